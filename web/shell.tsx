@@ -22,7 +22,7 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
     left.tone.localeCompare(right.tone),
   );
   const props = { session, cluster, problems };
-  const allowed = views.filter(({ area, isForOperator, isForTenant }) => {
+  const allowedViews = views.filter(({ area, isForOperator, isForTenant }) => {
     // A tenant is a customer who shares the cluster, and an operator is any user without a tenant. Some views are only
     // for one of them.
     if (session.tenant === undefined ? isForTenant : isForOperator) return false;
@@ -30,7 +30,7 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
     // instead.
     return area === undefined ? session.maySubscribe : [area].flat().some((one) => session.view.includes(one));
   });
-  const view = allowed.find(({ name }) => name === viewName() || viewName() === '');
+  const view = allowedViews.find(({ name }) => name === viewName() || viewName() === '');
   const title = view?.title ?? 'Not available';
   useEffect(() => {
     const update = (): void => setHash(location.hash);
@@ -46,7 +46,7 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
   }, [hash]);
   return (
     <div class="shell">
-      <Navigation session={session} allowed={allowed} current={view} skip={() => heading.current?.focus()} />
+      <Navigation session={session} allowed={allowedViews} current={view} skip={() => heading.current?.focus()} />
       <main class="stack">
         <header class="top">
           <div>

@@ -34,7 +34,7 @@ class ObedientDevice extends SimDevice {
     counts.openMax = Math.max(counts.openMax, counts.open);
     clock.setTimer(after(clock.now(), 200), () => {
       counts.open -= 1;
-      this.say('reply', { id: readField(command, 'id') }).say('report', readField(command, 'input'));
+      this.publish('reply', { id: readField(command, 'id') }).publish('report', readField(command, 'input'));
     });
   }
 }

@@ -45,11 +45,11 @@ export class GatedMachine implements LabMachine {
   }
 
   get nextAt(): number {
-    const { prober, relay, facts, antiEntropy, reconnect } = this.#engine;
+    const { prober, relay, memberStates, antiEntropy, reconnect } = this.#engine;
     const probeAt = this.#probeStuck ? Number.POSITIVE_INFINITY : prober.nextAt;
     const gossipAt = this.#gossipStuck ? Number.POSITIVE_INFINITY : this.#rounds.nextAt(false);
     const others = this.#isBlocked ? Number.POSITIVE_INFINITY : Math.min(antiEntropy.nextAt, reconnect.nextAt);
-    return Math.min(probeAt, gossipAt, relay.nextAt, facts.nextAt, others);
+    return Math.min(probeAt, gossipAt, relay.nextAt, memberStates.nextAt, others);
   }
 
   block(): void {
@@ -73,14 +73,14 @@ export class GatedMachine implements LabMachine {
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
-    const { prober, relay, facts, antiEntropy, reconnect, joiner } = this.#engine;
+    const { prober, relay, memberStates, antiEntropy, reconnect, joiner } = this.#engine;
     if (!this.#probeStuck) {
       const sends = this.#sent();
       prober.tick(now, out);
       this.#probeStuck = this.#isBlocked && this.#sent() > sends;
     }
     relay.tick(now, out);
-    facts.tick(now, out);
+    memberStates.tick(now, out);
     if (!this.#isBlocked) {
       antiEntropy.tick(now, out);
       const lost = reconnect.tick(now);

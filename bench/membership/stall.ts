@@ -56,7 +56,7 @@ async function runStalls(n: number, seed: number): Promise<StallRun> {
     const eventsBefore = sim.events.length;
     for (const name of stalled) sim.network.machine(name).loop.stall(durationMs, phases[random.below(3)] ?? 'timer');
     await sim.run(durationMs);
-    total.backMs.push(await sim.until(() => sim.agree(), 'one view after the stall', 30_000));
+    total.backMs.push(await sim.until(() => sim.allAgree(), 'one view after the stall', 30_000));
     await sim.run(2000);
     total.stalls += count;
     for (const event of sim.events.slice(eventsBefore)) {

@@ -9,7 +9,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { writeDirectly } from '../../src/io/transport/write-directly.js';
 import { beatMs } from '../../src/state/sinks/beat.js';
-import { quietLimits } from '../../src/state/sinks/linger.js';
+import { quietPeriodFactor } from '../../src/state/sinks/linger.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { until } from '../harness/clock.js';
 import { BareLog, batchSizeAt, createFramer, packetSizeAt, readBatch } from './bare-log.js';
@@ -107,7 +107,7 @@ class BareNode {
       let lastMs = 0;
       return createFramer(packetSizeAt, (packet) => {
         const nowMs = Date.now();
-        const wasQuiet = nowMs - lastMs >= quietLimits * lingerMaxMs;
+        const wasQuiet = nowMs - lastMs >= quietPeriodFactor * lingerMaxMs;
         lastMs = nowMs;
         this.#onPacket(device, packet, wasQuiet ? Math.max(lingerMaxMs, beatMs) : beatMs);
       });

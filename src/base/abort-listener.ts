@@ -17,9 +17,9 @@ export interface AbortHandler {
 
 /** Calls the listener when the signal is aborted, or synchronously if it already is. */
 export function onAbort(signal: AbortSource, listener: (reason: ClusterError) => void): Unlisten {
-  const own = new AbortListener(signal);
-  own.start((reason) => listener(ClusterError.from(reason, 'cancelled')));
-  return () => own.stop();
+  const abortListener = new AbortListener(signal);
+  abortListener.start((reason) => listener(ClusterError.from(reason, 'cancelled')));
+  return () => abortListener.stop();
 }
 
 /** Settles like the promise, or rejects as soon as the signal is aborted. */

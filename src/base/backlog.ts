@@ -6,11 +6,11 @@ import { ClusterError } from './errors.js';
  */
 export class Backlog {
   readonly #sizes = new Map<string, number>();
-  readonly #refusal: string;
+  readonly #overloadMessage: string;
 
-  /** `refusal` is the error message for an owner that exceeds its limit. */
-  constructor(refusal: string) {
-    this.#refusal = refusal;
+  /** `overloadMessage` is the error message for an owner that exceeds its limit. */
+  constructor(overloadMessage: string) {
+    this.#overloadMessage = overloadMessage;
   }
 
   /**
@@ -18,12 +18,12 @@ export class Backlog {
    * would exceed `sizeMax`, unless it has no other work.
    */
   add(owner: string, size: number, sizeMax: number): () => void {
-    const before = this.#sizes.get(owner) ?? 0;
-    if (before > 0 && before + size > sizeMax) throw new ClusterError('overloaded', this.#refusal);
-    this.#sizes.set(owner, before + size);
+    const pendingSize = this.#sizes.get(owner) ?? 0;
+    if (pendingSize > 0 && pendingSize + size > sizeMax) throw new ClusterError('overloaded', this.#overloadMessage);
+    this.#sizes.set(owner, pendingSize + size);
     return () => {
-      const left = (this.#sizes.get(owner) ?? 0) - size;
-      if (left > 0) this.#sizes.set(owner, left);
+      const remainingSize = (this.#sizes.get(owner) ?? 0) - size;
+      if (remainingSize > 0) this.#sizes.set(owner, remainingSize);
       else this.#sizes.delete(owner);
     };
   }

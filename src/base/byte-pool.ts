@@ -9,11 +9,11 @@ export class BytePool {
   /** Offset in the writer's buffer at which the current message begins. */
   #start = 0;
   /**
-   * The writer's buffer as of the last `end`. Its `ArrayBuffer` is cached in `#memory`, because creating a view from
+   * The writer's buffer as of the last `end`. Its `ArrayBuffer` is cached in `#arrayBuffer`, because creating a view from
    * that is faster than `subarray`.
    */
   #bytes = this.#writer.buffer;
-  #memory = this.#bytes.buffer;
+  #arrayBuffer = this.#bytes.buffer;
 
   /** Begins a message. No other message may begin before `end`. */
   begin(expectedBytes: number): ByteWriter {
@@ -31,9 +31,9 @@ export class BytePool {
     if (buffer.length > bufferBytes) this.#writer = new ByteWriter(0);
     if (buffer !== this.#bytes) {
       this.#bytes = buffer;
-      this.#memory = buffer.buffer;
+      this.#arrayBuffer = buffer.buffer;
     }
-    return new Uint8Array(this.#memory, this.#start, length - this.#start);
+    return new Uint8Array(this.#arrayBuffer, this.#start, length - this.#start);
   }
 
   /** Copies a range of `source` into the pool, and returns the copy. */

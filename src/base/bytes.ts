@@ -70,14 +70,14 @@ export class ByteWriter {
 
   /** The multi-byte case. It is separate so that `varint` stays small enough for V8 to inline. */
   #longVarint(value: number): void {
-    if (!Number.isSafeInteger(value) || value < 0) refuseVarint(value);
+    if (!Number.isSafeInteger(value) || value < 0) throwVarintRangeError(value);
     this.#reserve(8);
-    let rest = value;
-    while (rest >= 0x80) {
-      this.#bytes[this.#length++] = (rest % 0x80) | 0x80;
-      rest = Math.floor(rest / 0x80);
+    let remaining = value;
+    while (remaining >= 0x80) {
+      this.#bytes[this.#length++] = (remaining % 0x80) | 0x80;
+      remaining = Math.floor(remaining / 0x80);
     }
-    this.#bytes[this.#length++] = rest;
+    this.#bytes[this.#length++] = remaining;
   }
 
   bytes(source: Uint8Array): void {
@@ -91,7 +91,7 @@ export class ByteWriter {
     // UTF-8 takes at most three bytes per UTF-16 unit. The length is known only afterwards, so the string is moved if
     // its length needs more than one byte.
     this.#reserve(value.length * 3 + 8);
-    if (value.length <= 40 && this.#ascii(value)) return;
+    if (value.length <= 40 && this.#tryWriteAscii(value)) return;
     const lengthAt = this.#length;
     const written = textInto(value, this.#bytes.subarray(lengthAt + 1));
     if (written < 0x80) {
@@ -99,10 +99,10 @@ export class ByteWriter {
       this.#length = lengthAt + 1 + written;
       return;
     }
-    const head = written < 0x4000 ? 2 : written < 0x20_0000 ? 3 : 4;
-    this.#bytes.copyWithin(lengthAt + head, lengthAt + 1, lengthAt + 1 + written);
+    const prefixBytes = written < 0x4000 ? 2 : written < 0x20_0000 ? 3 : 4;
+    this.#bytes.copyWithin(lengthAt + prefixBytes, lengthAt + 1, lengthAt + 1 + written);
     this.varint(written);
-    this.#length = lengthAt + head + written;
+    this.#length = lengthAt + prefixBytes + written;
   }
 
   /** Varint length, then the bytes. */
@@ -146,13 +146,15 @@ export class ByteWriter {
   }
 
   #endLongBlock(start: number, length: number): void {
-    const more = length < 0x20_0000 ? 1 : length < 0x1000_0000 ? 2 : 6;
-    this.#reserve(more);
-    this.#bytes.copyWithin(start + more, start, this.#length);
+    const extraPrefixBytes = length < 0x20_0000 ? 1 : length < 0x1000_0000 ? 2 : 6;
+    this.#reserve(extraPrefixBytes);
+    this.#bytes.copyWithin(start + extraPrefixBytes, start, this.#length);
     this.#length = start - 2;
     this.varint(length);
     // The length may take fewer bytes than were reserved, so move the block directly behind it.
-    if (this.#length < start + more) this.#bytes.copyWithin(this.#length, start + more, start + more + length);
+    if (this.#length < start + extraPrefixBytes) {
+      this.#bytes.copyWithin(this.#length, start + extraPrefixBytes, start + extraPrefixBytes + length);
+    }
     this.#length += length;
   }
 
@@ -188,7 +190,7 @@ export class ByteWriter {
   }
 
   /** Fast path for a short string, for which a loop beats the encoder. Returns false if the string is not ASCII. */
-  #ascii(value: string): boolean {
+  #tryWriteAscii(value: string): boolean {
     const bytes = this.#bytes;
     let at = this.#length;
     bytes[at++] = value.length;
@@ -220,7 +222,7 @@ export class ByteWriter {
  */
 const spareBytes = 16;
 
-function refuseVarint(value: number): never {
+function throwVarintRangeError(value: number): never {
   throw new RangeError(`${value} is not an integer from 0 to 2^53 - 1`);
 }
 
@@ -254,23 +256,28 @@ export class ByteReader {
   }
 
   u8(): number {
-    if (!this.#has(1)) return 0;
+    if (!this.#checkAvailable(1)) return 0;
     return this.#bytes[this.#at++] ?? 0;
   }
 
   u16(): number {
-    if (!this.#has(2)) return 0;
-    return this.#next() * 0x100 + this.#next();
+    if (!this.#checkAvailable(2)) return 0;
+    return this.#readByteUnchecked() * 0x100 + this.#readByteUnchecked();
   }
 
   u24(): number {
-    if (!this.#has(3)) return 0;
-    return this.#next() * 0x1_0000 + this.#next() * 0x100 + this.#next();
+    if (!this.#checkAvailable(3)) return 0;
+    return this.#readByteUnchecked() * 0x1_0000 + this.#readByteUnchecked() * 0x100 + this.#readByteUnchecked();
   }
 
   u32(): number {
-    if (!this.#has(4)) return 0;
-    return this.#next() * 0x100_0000 + this.#next() * 0x1_0000 + this.#next() * 0x100 + this.#next();
+    if (!this.#checkAvailable(4)) return 0;
+    return (
+      this.#readByteUnchecked() * 0x100_0000 +
+      this.#readByteUnchecked() * 0x1_0000 +
+      this.#readByteUnchecked() * 0x100 +
+      this.#readByteUnchecked()
+    );
   }
 
   /** Reads an integer. One above 2^53 - 1 is malformed. */
@@ -305,7 +312,7 @@ export class ByteReader {
   }
 
   skip(length: number): void {
-    if (this.#has(length)) this.#at += length;
+    if (this.#checkAvailable(length)) this.#at += length;
   }
 
   /** Sets `ok` to false, for a caller that finds the content malformed. */
@@ -315,7 +322,7 @@ export class ByteReader {
 
   /** Returns the next bytes without a copy. */
   bytes(length: number): Uint8Array {
-    if (!this.#has(length)) return emptyBytes;
+    if (!this.#checkAvailable(length)) return emptyBytes;
     const start = this.#at;
     this.#at += length;
     return this.#bytes.subarray(start, this.#at);
@@ -325,7 +332,7 @@ export class ByteReader {
   text(maxBytes: number): string {
     const length = this.varint();
     if (length > maxBytes) this.#ok = false;
-    if (!this.#has(length)) return '';
+    if (!this.#checkAvailable(length)) return '';
     const start = this.#at;
     this.#at += length;
     return sliceToText(this.#bytes, start, this.#at);
@@ -343,11 +350,11 @@ export class ByteReader {
     return this.bytes(this.remaining);
   }
 
-  #next(): number {
+  #readByteUnchecked(): number {
     return this.#bytes[this.#at++] ?? 0;
   }
 
-  #has(length: number): boolean {
+  #checkAvailable(length: number): boolean {
     if (this.#ok && length <= this.#end - this.#at) return true;
     this.#ok = false;
     return false;

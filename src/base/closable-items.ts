@@ -12,12 +12,12 @@ interface Observer {
  * the next item, which a quiet source may never have. The iterator's `return()` MUST work while a `next()` is pending.
  */
 export function closeOnUnsubscribe<Items extends AsyncIterable<unknown>>(items: Items): Items {
-  const value = (): object => ({ subscribe: (observer: Observer) => subscribe(items, observer) });
+  const toObservable = (): object => ({ subscribe: (observer: Observer) => subscribe(items, observer) });
   // RxJS uses `Symbol.observable` only if a polyfill was loaded before it. RxJS is not imported here, because browsers
   // load this file.
   const symbol: unknown = Reflect.get(Symbol, 'observable');
-  if (typeof symbol === 'symbol') Object.defineProperty(items, symbol, { value });
-  return Object.defineProperty(items, '@@observable', { value });
+  if (typeof symbol === 'symbol') Object.defineProperty(items, symbol, { value: toObservable });
+  return Object.defineProperty(items, '@@observable', { value: toObservable });
 }
 
 /**
@@ -30,10 +30,10 @@ export function closableGenerator<Item, End>(
 ): AsyncGenerator<Item, End> {
   const closed = new CancelSource();
   const items = generate(closed);
-  const finish = items.return.bind(items);
+  const originalReturn = items.return.bind(items);
   items.return = (value) => {
     closed.cancel();
-    return finish(value);
+    return originalReturn(value);
   };
   return closeOnUnsubscribe(items);
 }
@@ -47,13 +47,13 @@ export function readUntil<Item>(closed: CancelToken, source: AsyncIterable<Item>
 
 function subscribe(items: AsyncIterable<unknown>, observer: Observer): { unsubscribe(): void } {
   const closed = new CancelSource();
-  const pass = async (): Promise<void> => {
+  const forwardItems = async (): Promise<void> => {
     for await (const item of readUntil(closed, items)) {
       observer.next(item);
       if (closed.cancelled) return;
     }
     observer.complete();
   };
-  pass().catch((error: unknown) => observer.error(error));
+  forwardItems().catch((error: unknown) => observer.error(error));
   return { unsubscribe: () => closed.cancel() };
 }

@@ -29,7 +29,7 @@ export type Replacer = (value: object) => unknown;
 /** Returns the first part of a value that is not data, or `undefined` when all of it is. */
 export function findDataError(value: unknown, replace?: Replacer): DataError | undefined {
   try {
-    return isData(value, 0) ? undefined : toDataError(locate(value, [], replace));
+    return isData(value, 0) ? undefined : toDataError(locateError(value, [], replace));
   } catch (error) {
     return { path: '', why: `reading it fails: ${errorText(error)}` };
   }
@@ -79,50 +79,52 @@ export function countCheckedMaps(): number {
  * Lets a codec enforce its limits on objects. It is called with a field's name and 1-based position if the name is
  * longer than 1,024 characters or the position exceeds 1,024, and throws if the codec cannot encode the field.
  */
-export type CheckWide = (name: string, count: number) => void;
+export type CheckFieldLimits = (name: string, count: number) => void;
 
-const wideCount = 1024;
+const fieldCheckThreshold = 1024;
 
 /**
  * Says whether a value is data of this realm, with `depth` objects around it. This is the fast check: it builds no paths and
  * allocates nothing.
  */
-export function isData(value: unknown, depth: number, checkWide?: CheckWide): boolean {
+export function isData(value: unknown, depth: number, checkFieldLimits?: CheckFieldLimits): boolean {
   const type = typeof value;
   if (type !== 'object') return type !== 'function' && type !== 'symbol';
-  return value === null || (depth < dataDepthMax && isDataObject(value as object, depth + 1, checkWide));
+  return value === null || (depth < dataDepthMax && isDataObject(value as object, depth + 1, checkFieldLimits));
 }
 
-function isDataObject(value: object, depth: number, checkWide: CheckWide | undefined): boolean {
+function isDataObject(value: object, depth: number, checkFieldLimits: CheckFieldLimits | undefined): boolean {
   if (Array.isArray(value)) {
     // The decoder tags long arrays of numbers, and those have a faster check.
     if (isNumberList(value)) return true;
-    for (let index = 0; index < value.length; index += 1) if (!isData(value[index], depth, checkWide)) return false;
+    for (let index = 0; index < value.length; index += 1) {
+      if (!isData(value[index], depth, checkFieldLimits)) return false;
+    }
     return true;
   }
   const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== Object.prototype && prototype !== null) return isBuiltIn(value, depth, checkWide);
+  if (prototype !== Object.prototype && prototype !== null) return isBuiltIn(value, depth, checkFieldLimits);
   const record = value as Readonly<Record<string, unknown>>;
   let count = 0;
   for (const key in record) {
     count += 1;
-    if (count > wideCount || key.length > wideCount) checkWide?.(key, count);
+    if (count > fieldCheckThreshold || key.length > fieldCheckThreshold) checkFieldLimits?.(key, count);
     // An own key `__proto__` would change the prototype of the object that a receiver builds.
-    if (key === '__proto__' || !isData(record[key], depth, checkWide)) return false;
+    if (key === '__proto__' || !isData(record[key], depth, checkFieldLimits)) return false;
   }
   return true;
 }
 
-function isBuiltIn(value: object, depth: number, checkWide: CheckWide | undefined): boolean {
+function isBuiltIn(value: object, depth: number, checkFieldLimits: CheckFieldLimits | undefined): boolean {
   if (value instanceof Map) {
     checkedMapCount += 1;
     // Iterating over the entries would allocate an array for each.
-    for (const key of value.keys()) if (!isData(key, depth, checkWide)) return false;
-    for (const item of value.values()) if (!isData(item, depth, checkWide)) return false;
+    for (const key of value.keys()) if (!isData(key, depth, checkFieldLimits)) return false;
+    for (const item of value.values()) if (!isData(item, depth, checkFieldLimits)) return false;
     return true;
   }
   if (value instanceof Set) {
-    for (const item of value) if (!isData(item, depth, checkWide)) return false;
+    for (const item of value) if (!isData(item, depth, checkFieldLimits)) return false;
     return true;
   }
   return (
@@ -139,12 +141,12 @@ function copyData(value: unknown, depth: number, replace?: Replacer): unknown {
   if (depth >= dataDepthMax) return notData;
   if (Array.isArray(value)) return copyItems(value, depth + 1, replace);
   const replaced = replace === undefined ? value : replace(value);
-  if (hasOnlyFields(replaced)) return copyFields(replaced, depth + 1, replace);
+  if (isPlainObjectValue(replaced)) return copyFields(replaced, depth + 1, replace);
   // Counting a replacement as a level ends an endless chain of replacements.
   return replaced === value ? copyBuiltIn(value, depth, replace) : copyData(replaced, depth + 1, replace);
 }
 
-function hasOnlyFields(value: unknown): value is object {
+function isPlainObjectValue(value: unknown): value is object {
   return typeof value === 'object' && value !== null && isPlainObject(value);
 }
 
@@ -166,9 +168,9 @@ function copyBuiltIn(value: object, depth: number, replace?: Replacer): unknown 
 function copyItems(items: readonly unknown[], depth: number, replace?: Replacer): unknown {
   const copy: unknown[] = [];
   for (const item of items) {
-    const own = copyData(item, depth, replace);
-    if (own === notData) return notData;
-    copy.push(own);
+    const itemCopy = copyData(item, depth, replace);
+    if (itemCopy === notData) return notData;
+    copy.push(itemCopy);
   }
   return copy;
 }
@@ -176,9 +178,9 @@ function copyItems(items: readonly unknown[], depth: number, replace?: Replacer)
 function copyFields(value: object, depth: number, replace?: Replacer): unknown {
   const copy: Record<string, unknown> = {};
   for (const key in value) {
-    const own = key === '__proto__' ? notData : copyData(Reflect.get(value, key), depth, replace);
-    if (own === notData) return notData;
-    copy[key] = own;
+    const fieldCopy = key === '__proto__' ? notData : copyData(Reflect.get(value, key), depth, replace);
+    if (fieldCopy === notData) return notData;
+    copy[key] = fieldCopy;
   }
   return copy;
 }
@@ -186,11 +188,11 @@ function copyFields(value: object, depth: number, replace?: Replacer): unknown {
 function copyView(view: ArrayBufferView): unknown {
   // This `slice` keeps the class of a Buffer, whose own `slice` does not copy.
   if (view instanceof Uint8Array && 'readUInt8' in view) return Uint8Array.prototype.slice.call(view);
-  return toOwnView(view, new Uint8Array(view.buffer, view.byteOffset, view.byteLength).slice());
+  return createViewInThisRealm(view, new Uint8Array(view.buffer, view.byteOffset, view.byteLength).slice());
 }
 
 /** A view of this realm over `bytes`, of the same type as `view`. */
-function toOwnView(view: ArrayBufferView, bytes = view): unknown {
+function createViewInThisRealm(view: ArrayBufferView, bytes = view): unknown {
   const { buffer, byteOffset, byteLength } = bytes;
   const name = typedArrayName(view);
   if (name === undefined) return new DataView(buffer, byteOffset, byteLength);
@@ -236,7 +238,7 @@ interface FoundError {
 }
 
 /** Finds the first part that is not data, in one pass. `ancestors` is the stack of objects that contain the value. */
-function locate(value: unknown, ancestors: object[], replace?: Replacer): FoundError | undefined {
+function locateError(value: unknown, ancestors: object[], replace?: Replacer): FoundError | undefined {
   if (typeof value !== 'object' || value === null) {
     return isData(value, 0) ? undefined : { steps: [], why: `a ${typeof value} is not data` };
   }
@@ -246,7 +248,9 @@ function locate(value: unknown, ancestors: object[], replace?: Replacer): FoundE
   let error: FoundError | undefined;
   if (replaced === value || replaced === notData) error = locateInside(value, ancestors, replace);
   else {
-    error = hasOnlyFields(replaced) ? locateInside(replaced, ancestors, replace) : locate(replaced, ancestors, replace);
+    error = isPlainObjectValue(replaced)
+      ? locateInside(replaced, ancestors, replace)
+      : locateError(replaced, ancestors, replace);
   }
   ancestors.pop();
   return error;
@@ -257,10 +261,10 @@ function locate(value: unknown, ancestors: object[], replace?: Replacer): FoundE
  * object.
  */
 function explainDepth(chain: readonly object[]): FoundError {
-  const again = chain.findIndex((one, index) => chain.indexOf(one) < index);
-  return again < 0
+  const firstRepeatIndex = chain.findIndex((one, index) => chain.indexOf(one) < index);
+  return firstRepeatIndex < 0
     ? { steps: [], why: `it is nested deeper than ${dataDepthMax}` }
-    : { steps: [], stepsMax: again, why: 'it contains itself' };
+    : { steps: [], stepsMax: firstRepeatIndex, why: 'it contains itself' };
 }
 
 function locateInside(value: object, ancestors: object[], replace?: Replacer): FoundError | undefined {
@@ -270,12 +274,14 @@ function locateInside(value: object, ancestors: object[], replace?: Replacer): F
       const error =
         key === '__proto__'
           ? { steps: [], why: 'this key is refused' }
-          : locate(Reflect.get(value, key), ancestors, replace);
+          : locateError(Reflect.get(value, key), ancestors, replace);
       if (error !== undefined) return withStep(error, `.${key}`);
     }
     return undefined;
   }
-  if (ArrayBuffer.isView(value) ? toOwnView(value) !== notData : value instanceof DateType) return undefined;
+  if (ArrayBuffer.isView(value) ? createViewInThisRealm(value) !== notData : value instanceof DateType) {
+    return undefined;
+  }
   // Try `instanceof` first. The checks for other realms throw internally, which is slow.
   if (value instanceof ArrayBuffer) return undefined;
   if (value instanceof Set) return locateInItems(value, ancestors, replace);
@@ -288,7 +294,7 @@ function locateInside(value: object, ancestors: object[], replace?: Replacer): F
 function locateInItems(items: Iterable<unknown>, ancestors: object[], replace?: Replacer): FoundError | undefined {
   let index = 0;
   for (const item of items) {
-    const error = locate(item, ancestors, replace);
+    const error = locateError(item, ancestors, replace);
     if (error !== undefined) return withStep(error, `[${index}]`);
     index += 1;
   }
@@ -301,9 +307,9 @@ function locateInEntries(
   replace?: Replacer,
 ): FoundError | undefined {
   for (const [key, item] of map) {
-    const inKey = locate(key, ancestors, replace);
+    const inKey = locateError(key, ancestors, replace);
     if (inKey !== undefined) return withStep(inKey, `<key ${nameOf(key)}>`);
-    const inItem = locate(item, ancestors, replace);
+    const inItem = locateError(item, ancestors, replace);
     if (inItem !== undefined) return withStep(inItem, `<${nameOf(key)}>`);
   }
   return undefined;
@@ -386,6 +392,6 @@ function typedArrayName(view: ArrayBufferView): string | undefined {
 }
 
 function classNameOf(value: object): string {
-  const made: unknown = Reflect.get(value, 'constructor');
-  return typeof made === 'function' ? made.name : 'an unknown class';
+  const constructor: unknown = Reflect.get(value, 'constructor');
+  return typeof constructor === 'function' ? constructor.name : 'an unknown class';
 }

@@ -24,8 +24,8 @@ export interface ErrorOrigin {
 }
 
 const causesMax = 8;
-const textMax = 2048;
-const stackMax = 8192;
+const messageLengthMax = 2048;
+const stackLengthMax = 8192;
 /** Maximum length of `details` as JSON. Longer details are not sent. */
 export const detailsMax = 16_384;
 /** Longest error body that is parsed. Of a longer one, only the code of the frame is used. */
@@ -38,13 +38,13 @@ const bodyMax = 131_072;
 export function writeErrorBody(error: ClusterError, origin: ErrorOrigin): Uint8Array {
   const body: Record<string, unknown> = {
     code: error.code,
-    message: withoutCode(errorText(error)).slice(0, textMax),
+    message: withoutCode(errorText(error)).slice(0, messageLengthMax),
     node: error.node ?? origin.node,
   };
   const details = toJson(error.details);
   if (details !== undefined) body['details'] = details;
   // Read the stack only if it is sent. The engine formats it on first access, which takes longer than a call.
-  const stack = origin.exposeStacks ? toText(readField(error, 'stack')) : '';
+  const stack = origin.exposeStacks ? toTruncatedString(readField(error, 'stack')) : '';
   if (stack !== '') body['stack'] = stack;
   const causes = readCauses(error.cause, origin.exposeStacks);
   if (causes.length > 0) body['causes'] = causes;
@@ -72,14 +72,14 @@ export interface ErrorFrame {
  */
 export function readErrorBody({ data, node, ran, code }: ErrorFrame): ClusterError {
   const body = data.length > bodyMax ? {} : parseBody(data);
-  const { code: word } = body;
-  const text = toText(body['message']).slice(0, textMax) || 'the other side failed';
-  const at = typeof body['node'] === 'string' ? body['node'].slice(0, 64) : node;
-  const known = typeof word === 'string' && isErrorCode(word) ? word : code;
+  const { code: bodyCode } = body;
+  const message = toTruncatedString(body['message']).slice(0, messageLengthMax) || 'the other side failed';
+  const originNode = typeof body['node'] === 'string' ? body['node'].slice(0, 64) : node;
+  const errorCode = typeof bodyCode === 'string' && isErrorCode(bodyCode) ? bodyCode : code;
   // An error that was relayed by several nodes names its origin only once.
-  const place = text.endsWith(`(at ${at})`) ? '' : ` (at ${at})`;
-  return new ClusterError(known, `${text}${place}`, {
-    node: at,
+  const originSuffix = message.endsWith(`(at ${originNode})`) ? '' : ` (at ${originNode})`;
+  return new ClusterError(errorCode, `${message}${originSuffix}`, {
+    node: originNode,
     ran,
     details: body['details'],
     cause: buildCauses(body),
@@ -124,29 +124,32 @@ function readCauses(first: unknown, exposeStacks: boolean): readonly Cause[] {
   const causes: Cause[] = [];
   for (let cause = first; isError(cause) && causes.length < causesMax; cause = readField(cause, 'cause')) {
     // These fields may hold anything or throw, because user code created the error.
-    const name = toText(readField(cause, 'name'));
-    const message = toText(readField(cause, 'message')).slice(0, textMax);
-    causes.push(exposeStacks ? { name, message, stack: toText(readField(cause, 'stack')) } : { name, message });
+    const name = toTruncatedString(readField(cause, 'name'));
+    const message = toTruncatedString(readField(cause, 'message')).slice(0, messageLengthMax);
+    causes.push(
+      exposeStacks ? { name, message, stack: toTruncatedString(readField(cause, 'stack')) } : { name, message },
+    );
   }
   return causes;
 }
 
 /** Rebuilds the chain of causes as plain errors. Returns the outermost. */
 function buildCauses(body: Readonly<Record<string, unknown>>): Error | undefined {
-  const listed: readonly unknown[] = Array.isArray(body['causes']) ? body['causes'].slice(0, causesMax) : [];
+  const sentCauses: readonly unknown[] = Array.isArray(body['causes']) ? body['causes'].slice(0, causesMax) : [];
   // The stack of the remote error itself becomes the first cause, because the rebuilt error has a local stack.
-  const own = typeof body['stack'] === 'string' ? [{ name: 'RemoteError', message: '', stack: body['stack'] }] : [];
-  return [...own, ...listed].toReversed().reduce<Error | undefined>((inner, item) => {
+  const remoteStackCause =
+    typeof body['stack'] === 'string' ? [{ name: 'RemoteError', message: '', stack: body['stack'] }] : [];
+  return [...remoteStackCause, ...sentCauses].toReversed().reduce<Error | undefined>((inner, item) => {
     const part = isRecord(item) ? item : {};
-    const error = new Error(toText(part['message']), inner === undefined ? undefined : { cause: inner });
-    error.name = toText(part['name']) || 'Error';
-    error.stack = toText(part['stack']) || `${error.name}: ${error.message}`;
+    const error = new Error(toTruncatedString(part['message']), inner === undefined ? undefined : { cause: inner });
+    error.name = toTruncatedString(part['name']) || 'Error';
+    error.stack = toTruncatedString(part['stack']) || `${error.name}: ${error.message}`;
     return error;
   }, undefined);
 }
 
-function toText(value: unknown): string {
-  return typeof value === 'string' ? value.slice(0, stackMax) : '';
+function toTruncatedString(value: unknown): string {
+  return typeof value === 'string' ? value.slice(0, stackLengthMax) : '';
 }
 
 function parseBody(data: Uint8Array): Readonly<Record<string, unknown>> {
@@ -155,7 +158,7 @@ function parseBody(data: Uint8Array): Readonly<Record<string, unknown>> {
     return isRecord(body) ? body : {};
   } catch {
     // The body is not JSON. Other RSocket servers send plain text.
-    return { message: bytesToText(data.subarray(0, textMax)) };
+    return { message: bytesToText(data.subarray(0, messageLengthMax)) };
   }
 }
 

@@ -118,14 +118,14 @@ export class ClusterError extends Error {
  */
 function toClusterError(cause: unknown, code: ErrorCode): ClusterError {
   if (cause instanceof ClusterError) return cause;
-  return fromOtherCopy(cause) ?? new ClusterError(code, errorText(cause), { cause });
+  return convertForeignClusterError(cause) ?? new ClusterError(code, errorText(cause), { cause });
 }
 
 /**
  * Converts a `ClusterError` of another copy of this package. A program may load it twice, say by `import` and in a
  * bundle, and each copy then has its own class.
  */
-function fromOtherCopy(cause: unknown): ClusterError | undefined {
+function convertForeignClusterError(cause: unknown): ClusterError | undefined {
   if (readField(cause, 'name') !== 'ClusterError') return undefined;
   const code = readField(cause, 'code');
   if (typeof code !== 'string' || !isErrorCode(code)) return undefined;
@@ -140,12 +140,12 @@ function fromOtherCopy(cause: unknown): ClusterError | undefined {
 }
 
 /** Returns a copy of the error that states that the work did not begin. */
-export function notRun(error: ClusterError): ClusterError {
+export function markAsNotRun(error: ClusterError): ClusterError {
   return withRan(error, false);
 }
 
 /** Returns the error, or a copy that states that the work has begun, so that `mayHaveRun` is true whatever the code. */
-export function begun(error: ClusterError): ClusterError {
+export function markAsMayHaveRun(error: ClusterError): ClusterError {
   return mayHaveRun(error) ? error : withRan(error, true);
 }
 
@@ -214,8 +214,8 @@ const mayHaveRunCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ]);
 
 /** True if a string from the wire is a code that this build knows. Later builds may send others. */
-export function isErrorCode(word: string): word is ErrorCode {
-  return allCodes.has(word);
+export function isErrorCode(code: string): code is ErrorCode {
+  return allCodes.has(code);
 }
 
 const allCodes: ReadonlySet<string> = new Set<ErrorCode>([

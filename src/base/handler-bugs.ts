@@ -32,13 +32,15 @@ const handlerFields = 'service method subscription responder stream consumer job
  * Returns the log fields for a value that user code threw: `error`, and for a bug also `handlerStack`. Never throws.
  */
 export function thrownToFields(error: unknown): LogFields {
-  const bug = unwrap(error);
-  return readField(bug, 'name') === 'ClusterError' || !isError(bug) ? { error } : { error, handlerStack: toStack(bug) };
+  const bug = unwrapHandlerError(error);
+  return readField(bug, 'name') === 'ClusterError' || !isError(bug)
+    ? { error }
+    : { error, handlerStack: formatStackWithCauses(bug) };
 }
 
 /** Logs a bug whose failure is reported elsewhere, mostly to a caller. `StackLimit` drops the whole line when it repeats. */
 export function logHandlerBug(logger: Logger, fields: LogFields, error: unknown): void {
-  if (isDeliberate(unwrap(error))) return;
+  if (isDeliberate(unwrapHandlerError(error))) return;
   // Log only the message of a thrown object that is no error. An HTTP response, for example, may contain secrets, and
   // subscribers of the log get all fields.
   logger.error(bugMessage, { ...fields, ...thrownToFields(isError(error) ? error : errorText(error)) });
@@ -51,8 +53,8 @@ export function logHandlerBug(logger: Logger, fields: LogFields, error: unknown)
 export class StackLimit {
   readonly #clock: Pick<Clock, 'now'>;
   /** Allows each distinct stack once per period, and remembers up to 256 of them. */
-  readonly #each = new KeyLimit(periodMs, 256);
-  readonly #all = new WindowLimit(stacksMax, periodMs);
+  readonly #perStackLimit = new KeyLimit(periodMs, 256);
+  readonly #totalLimit = new WindowLimit(stacksMax, periodMs);
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock;
@@ -70,7 +72,9 @@ export class StackLimit {
     const nowMs = this.#clock.now();
     // Include the handler's names, because the error of a library often has no frame of the calling handler.
     const names = handlerFields.map((name) => fields[name]).filter((name) => typeof name === 'string');
-    if (this.#each.take([text, ...names, ...frames].join('\n'), nowMs) && this.#all.take(nowMs)) return fields;
+    if (this.#perStackLimit.take([text, ...names, ...frames].join('\n'), nowMs) && this.#totalLimit.take(nowMs)) {
+      return fields;
+    }
     return text === bugMessage ? undefined : { ...fields, handlerStack: undefined };
   }
 }
@@ -89,8 +93,8 @@ export function thrownToStack(error: unknown): LogFields {
 /** Wraps a logger with a `StackLimit`. */
 export function limitStacks(logger: Logger, clock: Pick<Clock, 'now'>): Logger {
   const limit = new StackLimit(clock);
-  return createLogger((level, text, all) => {
-    const fields = limit.take(text, all);
+  return createLogger((level, text, originalFields) => {
+    const fields = limit.take(text, originalFields);
     if (fields !== undefined) logger[level](text, fields);
   });
 }
@@ -104,7 +108,7 @@ export function toFrames(stack: string): string[] {
  * Returns the original error of a local handler, which the event bus wraps in a `handler-failed` error. An error with a
  * `node` field came from another node, and stays wrapped because its cause is only a reconstruction.
  */
-function unwrap(error: unknown): unknown {
+function unwrapHandlerError(error: unknown): unknown {
   const isWrapped = readField(error, 'code') === 'handler-failed' && readField(error, 'node') === undefined;
   return (isWrapped ? readField(error, 'cause') : undefined) ?? error;
 }
@@ -119,7 +123,7 @@ function isDeliberate(error: unknown): boolean {
 }
 
 /** Formats an error and its chain of causes as one stack trace. */
-function toStack(first: Error): string {
+function formatStackWithCauses(first: Error): string {
   const parts: string[] = [];
   for (let error: unknown = first; isError(error) && parts.length < errorsMax; error = readField(error, 'cause')) {
     const [name, stack, message] = [readField(error, 'name'), readField(error, 'stack'), errorText(error)];

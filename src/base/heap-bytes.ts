@@ -2,7 +2,7 @@
  * Estimates how much heap a value takes, so that queues and caches can be limited by memory and not only by their
  * number of items.
  *
- * There are two traversals: `walk` for immutable data, and `addLive` for values that the user's program owns, which may
+ * There are two traversals: `estimateBytes` for immutable data, and `addValueBytes` for values that the user's program owns, which may
  * change, contain cycles or have getters. The literal numbers in both approximate V8's sizes in bytes: an overhead per
  * object, field or string, 8 per reference, and 2 per character.
  */
@@ -13,7 +13,7 @@ import { isMap, isPlainObject, isSet } from './data.js';
 const sizeCache = new WeakMap<object, number>();
 
 /**
- * Depth at which the traversal stops, which bounds the recursion but not the work. `walk` does not detect cycles, so a
+ * Depth at which the traversal stops, which bounds the recursion but not the work. `estimateBytes` does not detect cycles, so a
  * value that refers to itself more than once takes exponential time. Only a program in this process can publish a
  * cycle.
  */
@@ -24,7 +24,7 @@ const numberBytes = 24;
  * If no more than this many bytes remain until the limit, visiting items one by one is cheaper than checking a whole
  * array with `isNumberList`.
  */
-const shortWalkBytes = 4_194_304;
+const numberListCheckBytesMin = 4_194_304;
 /** Heap bytes of an entry of a `Map`, which counts as an array of two. */
 const entryBytes = 72;
 
@@ -33,17 +33,17 @@ const entryBytes = 72;
  * cached.
  */
 export function toHeapBytes(value: unknown): number {
-  if (typeof value !== 'object' || value === null) return walk(value, 0, true);
-  const known = sizeCache.get(value);
-  if (known !== undefined) return known;
-  const bytes = walk(value, 0, true);
+  if (typeof value !== 'object' || value === null) return estimateBytes(value, 0, true);
+  const cachedBytes = sizeCache.get(value);
+  if (cachedBytes !== undefined) return cachedBytes;
+  const bytes = estimateBytes(value, 0, true);
   if (bytes > 4096) sizeCache.set(value, bytes);
   return bytes;
 }
 
 /** Like `toHeapBytes`, but uncached and without the contents of byte arrays, which lie outside the heap. */
 export function toObjectBytes(value: unknown): number {
-  return walk(value, 0, false);
+  return estimateBytes(value, 0, false);
 }
 
 /**
@@ -51,10 +51,10 @@ export function toObjectBytes(value: unknown): number {
  * and follows neither cycles nor class instances. `countsBytes` includes the contents of byte arrays.
  */
 export function toLiveBytes(value: unknown, bytesMax: number, countsBytes: boolean): number {
-  if (typeof value !== 'object' || value === null) return walk(value, 0, countsBytes);
-  const sum: LiveSum = { bytes: 0, most: bytesMax, countsBytes, path: [] };
+  if (typeof value !== 'object' || value === null) return estimateBytes(value, 0, countsBytes);
+  const sum: BoundedEstimate = { bytes: 0, most: bytesMax, countsBytes, path: [] };
   try {
-    addLive(value, 0, sum);
+    addValueBytes(value, 0, sum);
   } catch {
     // A getter of the program has thrown. The code that reads the field later will get that error.
   }
@@ -63,7 +63,7 @@ export function toLiveBytes(value: unknown, bytesMax: number, countsBytes: boole
 
 type Fields = Readonly<Record<string, unknown>>;
 
-interface LiveSum {
+interface BoundedEstimate {
   bytes: number;
   /** The traversal stops once `bytes` exceeds this. */
   readonly most: number;
@@ -73,9 +73,9 @@ interface LiveSum {
   readonly path: object[];
 }
 
-function addLive(value: unknown, depth: number, sum: LiveSum): void {
+function addValueBytes(value: unknown, depth: number, sum: BoundedEstimate): void {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) {
-    sum.bytes += 8 + walk(value, 0, sum.countsBytes);
+    sum.bytes += 8 + estimateBytes(value, 0, sum.countsBytes);
     return;
   }
   sum.bytes += 72;
@@ -84,40 +84,40 @@ function addLive(value: unknown, depth: number, sum: LiveSum): void {
   for (let at = 0; at < depth; at += 1) if (path[at] === value) return;
   if (depth > depthMax) return;
   path[depth] = value;
-  addLiveParts(value, depth, sum);
+  addChildBytes(value, depth, sum);
 }
 
-function addLiveParts(value: object, depth: number, sum: LiveSum): void {
+function addChildBytes(value: object, depth: number, sum: BoundedEstimate): void {
   const { most } = sum;
   if (Array.isArray(value)) {
-    if (most - sum.bytes > shortWalkBytes && isNumberList(value)) sum.bytes += value.length * numberBytes;
-    else for (let at = 0; at < value.length && sum.bytes <= most; at += 1) addLive(value[at], depth + 1, sum);
+    if (most - sum.bytes > numberListCheckBytesMin && isNumberList(value)) sum.bytes += value.length * numberBytes;
+    else for (let at = 0; at < value.length && sum.bytes <= most; at += 1) addValueBytes(value[at], depth + 1, sum);
   } else if (isPlainObject(value)) {
-    addLiveFields(value as Fields, depth + 1, sum);
+    addFieldBytes(value as Fields, depth + 1, sum);
   } else if (value instanceof Map) {
     sum.bytes += value.size * entryBytes;
-    addLiveItems(value.keys(), depth + 1, sum);
-    addLiveItems(value.values(), depth + 1, sum);
-  } else if (value instanceof Set) addLiveItems(value, depth + 1, sum);
+    addItemBytes(value.keys(), depth + 1, sum);
+    addItemBytes(value.values(), depth + 1, sum);
+  } else if (value instanceof Set) addItemBytes(value, depth + 1, sum);
 }
 
 /** With a `for...in` loop, V8 allocates no array of names, and reads each field without a lookup. */
-function addLiveFields(fields: Fields, depth: number, sum: LiveSum): void {
+function addFieldBytes(fields: Fields, depth: number, sum: BoundedEstimate): void {
   for (const name in fields) {
     if (sum.bytes > sum.most) return;
     sum.bytes += 24 + 2 * name.length;
-    addLive(fields[name], depth, sum);
+    addValueBytes(fields[name], depth, sum);
   }
 }
 
-function addLiveItems(items: Iterable<unknown>, depth: number, sum: LiveSum): void {
+function addItemBytes(items: Iterable<unknown>, depth: number, sum: BoundedEstimate): void {
   for (const item of items) {
     if (sum.bytes > sum.most) return;
-    addLive(item, depth, sum);
+    addValueBytes(item, depth, sum);
   }
 }
 
-function walk(value: unknown, depth: number, countsBytes: boolean): number {
+function estimateBytes(value: unknown, depth: number, countsBytes: boolean): number {
   if (typeof value === 'string') return 24 + 2 * value.length;
   if (typeof value !== 'object' || value === null || depth > depthMax) return 16;
   if (ArrayBuffer.isView(value)) return 200 + (countsBytes ? value.byteLength : 0);
@@ -134,7 +134,7 @@ function walkFields(fields: Fields, depth: number, countsBytes: boolean): number
   for (const name in fields) {
     // V8 optimizes this check away in a `for...in` loop, unlike `Object.hasOwn`.
     if (!Object.prototype.hasOwnProperty.call(fields, name)) continue;
-    bytes += 32 + 2 * name.length + walk(fields[name], depth, countsBytes);
+    bytes += 32 + 2 * name.length + estimateBytes(fields[name], depth, countsBytes);
   }
   return bytes;
 }
@@ -147,6 +147,6 @@ function walkEntries(map: ReadonlyMap<unknown, unknown>, depth: number, countsBy
 
 function walkItems(items: Iterable<unknown>, depth: number, countsBytes: boolean): number {
   let bytes = 0;
-  for (const item of items) bytes += 8 + walk(item, depth, countsBytes);
+  for (const item of items) bytes += 8 + estimateBytes(item, depth, countsBytes);
   return bytes;
 }

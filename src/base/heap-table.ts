@@ -88,7 +88,7 @@ export function shareOfHeap(name: keyof typeof heapTable, heapLimitBytes: number
  * The first threshold of the heap guard, as a fraction of the whole heap. Above it, new work of the largest owners is
  * refused.
  */
-export const nearShare = 0.7;
+export const nearlyFullShare = 0.7;
 /** Heap usage above which new work of all owners is refused. */
 export const fullShare = 0.85;
 /**
@@ -100,7 +100,7 @@ export const urgentShare = 0.9;
  * Heap usage above which even a strict MQTT session, which otherwise never drops messages, drops one that can no longer
  * be rejected to its publisher. A crash of the process would lose more.
  */
-export const lastShare = 0.95;
+export const lastResortShare = 0.95;
 /** The smallest significant change of the heap usage. A smaller one may be garbage. */
 export const changeShare = 0.01;
 

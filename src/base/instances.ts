@@ -43,10 +43,10 @@ function isBuiltInData(value: object): boolean {
 function toFieldsOrRefuse(value: object): unknown {
   const tag = tagOf(value);
   if (boxedTags.has(tag)) return value.valueOf();
-  const isPending = typeof Reflect.get(value, 'then') === 'function' || Symbol.asyncIterator in value;
+  const isAsync = typeof Reflect.get(value, 'then') === 'function' || Symbol.asyncIterator in value;
   // Errors and built-in objects without enumerable fields, such as a RegExp, hold their content in internal state.
   const isOpaque = tag === 'Error' || (tag !== 'Object' && Object.keys(value).length === 0);
-  return isPending || isOpaque ? notData : toFields(value);
+  return isAsync || isOpaque ? notData : toFields(value);
 }
 
 function toFields(value: object): object {

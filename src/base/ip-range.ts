@@ -12,8 +12,10 @@ export interface IpRange {
 export function findIpRange(text: string): IpRange | undefined {
   const [, host = '', bits] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
   const ip = findIp(host);
-  const free = bits === undefined ? 0 : (host.includes(':') ? 128 : 32) - Number(bits);
-  return ip === undefined || free < 0 ? undefined : { prefix: ip >> BigInt(free), freeBits: BigInt(free) };
+  const freeBitCount = bits === undefined ? 0 : (host.includes(':') ? 128 : 32) - Number(bits);
+  return ip === undefined || freeBitCount < 0
+    ? undefined
+    : { prefix: ip >> BigInt(freeBitCount), freeBits: BigInt(freeBitCount) };
 }
 
 /** The IP address in `host:port` as a number; `undefined` for a Unix socket. */
@@ -53,10 +55,10 @@ export function findIp(host: string): bigint | undefined {
 
 function findIpv6(host: string): bigint | undefined {
   // `::` stands for one or more groups of zeros, and may occur only once.
-  const [head = [], tail, more] = host.split('::').map((part) => (part === '' ? [] : part.split(':')));
+  const [head = [], tail, afterSecondGap] = host.split('::').map((part) => (part === '' ? [] : part.split(':')));
   const zeros = tail === undefined ? 0 : Math.max(1, 8 - head.length - tail.length);
   const groups = [...head, ...Array.from({ length: zeros }, () => '0'), ...(tail ?? [])];
-  if (more !== undefined || groups.length !== 8 || !groups.every((group) => /^[\da-f]{1,4}$/i.test(group))) {
+  if (afterSecondGap !== undefined || groups.length !== 8 || !groups.every((group) => /^[\da-f]{1,4}$/i.test(group))) {
     return undefined;
   }
   return groups.reduce((ip, group) => (ip << 16n) | BigInt(`0x${group}`), 0n);

@@ -9,14 +9,14 @@ import { finishNow, type Sliced } from './time/slices.js';
  * can be written with three. The JSON may have 65,536 of them, plus one for every 8 characters.
  */
 export function isJsonTooDense(text: string): boolean {
-  let left = 65_536 + text.length / 8;
-  if (text.length <= left) return false;
+  let containersLeft = 65_536 + text.length / 8;
+  if (text.length <= containersLeft) return false;
   let isInString = false;
   for (let at = 0; at < text.length; at += 1) {
     const code = text.charCodeAt(at);
     if (code === quote) isInString = !isInString;
     else if (isInString) at += code === backslash ? 1 : 0;
-    else if ((code === openList || code === openObject) && (left -= 1) < 0) return true;
+    else if ((code === openList || code === openObject) && (containersLeft -= 1) < 0) return true;
   }
   return false;
 }
@@ -39,16 +39,16 @@ export function findJsonHeapBytes(json: string | Uint8Array): number {
  * True if the objects, arrays, fields and items of JSON would take more than `bytesMax` of the heap. Its strings do not
  * count.
  */
-export function hasHeavierParts(text: string, bytesMax: number): boolean {
+export function exceedsStructureBytes(text: string, bytesMax: number): boolean {
   // No character costs more than 64 bytes, so a short string needs no scan.
-  return text.length * 64 > bytesMax && finishNow(weighInSlices(text, bytesMax));
+  return text.length * 64 > bytesMax && finishNow(exceedsStructureBytesInSlices(text, bytesMax));
 }
 
-/** Like `hasHeavierParts`, but yields after each chunk. */
-export function* weighInSlices(text: string, bytesMax: number): Sliced<boolean> {
+/** Like `exceedsStructureBytes`, but yields after each chunk. */
+export function* exceedsStructureBytesInSlices(text: string, bytesMax: number): Sliced<boolean> {
   const scan = { at: 0, isInText: false, left: bytesMax };
   while (scan.at < text.length && scan.left >= 0) {
-    weighChunk(text, scan, Math.min(text.length, scan.at + chunkLength));
+    scanChunk(text, scan, Math.min(text.length, scan.at + chunkLength));
     yield;
   }
   return scan.left < 0;
@@ -60,7 +60,7 @@ const chunkLength = 262_144;
  * Advances `scan` to `end`, and subtracts estimated heap bytes from the budget `scan.left`: 64 per object or array, 16
  * per further item, and 48 per field.
  */
-function weighChunk(text: string, scan: { at: number; isInText: boolean; left: number }, end: number): void {
+function scanChunk(text: string, scan: { at: number; isInText: boolean; left: number }, end: number): void {
   let { at, isInText, left } = scan;
   for (; at < end; at += 1) {
     const code = text.charCodeAt(at);

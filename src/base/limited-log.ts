@@ -19,20 +19,20 @@ export class LimitedLog {
   }
 
   error(text: string, fields: LogFields): void {
-    if (this.#take()) this.#logger.error(text, this.#complete(fields));
+    if (this.#tryAcquire()) this.#logger.error(text, this.#withDroppedCount(fields));
   }
 
   warn(text: string, fields: LogFields): void {
-    if (this.#take()) this.#logger.warn(text, this.#complete(fields));
+    if (this.#tryAcquire()) this.#logger.warn(text, this.#withDroppedCount(fields));
   }
 
-  #take(): boolean {
+  #tryAcquire(): boolean {
     if (this.#limit.take(this.#clock.now())) return true;
     this.#droppedCount += 1;
     return false;
   }
 
-  #complete(fields: LogFields): LogFields {
+  #withDroppedCount(fields: LogFields): LogFields {
     const leftOut = this.#droppedCount;
     this.#droppedCount = 0;
     return leftOut === 0 ? fields : { ...fields, leftOut };

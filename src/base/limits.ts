@@ -45,7 +45,7 @@ export const eventBytesMax: number = payloadBytesMax - 4_194_304;
  * Maximum number of subscription groups on one node that can receive the same event or request. Further groups get
  * nothing.
  */
-export const groupsWonMax = 4096;
+export const receivingGroupsMax = 4096;
 
 /** Longest lifetime of an event and longest wait for a response: the limit of one Node timer, almost 25 days. */
 export const waitMaxMs = 0x7fff_ffff;

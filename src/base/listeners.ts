@@ -11,10 +11,10 @@ export class Listeners<T> {
 
   add(listener: (event: T) => void): Unlisten {
     // Wrap the listener, so that a function that is added twice counts as two listeners, which are removed separately.
-    const own = (event: T): void => listener(event);
-    this.#listeners = [...this.#listeners, own];
+    const wrapper = (event: T): void => listener(event);
+    this.#listeners = [...this.#listeners, wrapper];
     return () => {
-      this.#listeners = this.#listeners.filter((other) => other !== own);
+      this.#listeners = this.#listeners.filter((other) => other !== wrapper);
     };
   }
 

@@ -31,9 +31,9 @@ export const logLevels = ['error', 'warn', 'info', 'debug'] as const;
 /** A level of log lines. Each level includes the ones before it. */
 export type LogLevel = 'error' | 'warn' | 'info' | 'debug';
 
-/** Says whether a logger with the level `set` writes a line of this level. */
-export function includesLevel(set: LogLevel, level: LogLevel): boolean {
-  return logLevels.indexOf(level) <= logLevels.indexOf(set);
+/** Says whether a logger with the level `threshold` writes a line of this level. */
+export function includesLevel(threshold: LogLevel, level: LogLevel): boolean {
+  return logLevels.indexOf(level) <= logLevels.indexOf(threshold);
 }
 
 /** Discards every line. */
@@ -48,11 +48,11 @@ export const silentLogger: Logger = {
  * Adapts a program's logger to `Logger`: adds a missing `warn`, and passes errors that its functions throw to
  * `onThrow`.
  */
-export function completeLogger(given: GivenLogger, onThrow: (error: unknown) => void): Logger {
+export function completeLogger(userLogger: GivenLogger, onThrow: (error: unknown) => void): Logger {
   const write = (level: keyof GivenLogger, text: string, fields: LogFields | undefined): void => {
     try {
-      if (level === 'warn' && given.warn === undefined) given.error(text, fields);
-      else given[level]?.(text, fields);
+      if (level === 'warn' && userLogger.warn === undefined) userLogger.error(text, fields);
+      else userLogger[level]?.(text, fields);
     } catch (error) {
       onThrow(error);
     }
@@ -67,9 +67,9 @@ export function completeLogger(given: GivenLogger, onThrow: (error: unknown) => 
 
 /** Creates a logger from one function that handles all levels. */
 export function createLogger(write: (level: keyof Logger, text: string, fields: LogFields) => void): Logger {
-  const at =
+  const forLevel =
     (level: keyof Logger): Logger['error'] =>
     (text, fields = {}) =>
       write(level, text, fields);
-  return { error: at('error'), warn: at('warn'), info: at('info'), debug: at('debug') };
+  return { error: forLevel('error'), warn: forLevel('warn'), info: forLevel('info'), debug: forLevel('debug') };
 }

@@ -7,11 +7,11 @@ import { ClusterError } from './errors.js';
  */
 
 /**
- * Throws unless `options` is an object whose keys are all in `names`. `of` names the owner of the options in the error
+ * Throws unless `options` is an object whose keys are all in `names`. `ownerName` names the owner of the options in the error
  * message. The check does not allocate, so it is cheap enough to run on every call.
  */
-export function checkOptionNames(options: unknown, names: ReadonlySet<string>, of: string): void {
-  const error = findOptionNameError(options, names, of);
+export function checkOptionNames(options: unknown, names: ReadonlySet<string>, ownerName: string): void {
+  const error = findOptionNameError(options, names, ownerName);
   if (error !== undefined) throw error;
 }
 
@@ -19,14 +19,14 @@ export function checkOptionNames(options: unknown, names: ReadonlySet<string>, o
 export function findOptionNameError(
   options: unknown,
   names: ReadonlySet<string>,
-  of: string,
+  ownerName: string,
 ): ClusterError | undefined {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
-    return optionError(`the options of ${of}`, `give an object of ${listOf(names)}`, options);
+    return optionError(`the options of ${ownerName}`, `give an object of ${listOf(names)}`, options);
   }
   for (const name in options) {
     if (names.has(name)) continue;
-    return new ClusterError('invalid-options', `${of} takes no option ${name}; give ${listOf(names)}`);
+    return new ClusterError('invalid-options', `${ownerName} takes no option ${name}; give ${listOf(names)}`);
   }
   return undefined;
 }
@@ -40,11 +40,11 @@ export type Defined<T> = { [Name in keyof T]: Exclude<T[Name], undefined> };
  */
 export function withoutUndefined<T extends object>(options: T): Defined<T>;
 export function withoutUndefined(options: object): object {
-  const given = { ...options };
-  for (const name of Object.keys(given)) {
-    if (Reflect.get(given, name) === undefined) Reflect.deleteProperty(given, name);
+  const copy = { ...options };
+  for (const name of Object.keys(copy)) {
+    if (Reflect.get(copy, name) === undefined) Reflect.deleteProperty(copy, name);
   }
-  return given;
+  return copy;
 }
 
 /** Throws unless a value is a function. */
@@ -102,8 +102,8 @@ export function optionError(option: string, advice: string, value: unknown): Clu
 
 /** Like `optionError`, for an option that holds a secret. The message shows only the type of the given value. */
 export function secretOptionError(option: string, advice: string, value: unknown): ClusterError {
-  const given = typeof value === 'object' ? describeGiven(value) : `a value of type ${typeof value}`;
-  return new ClusterError('invalid-options', `${option}: ${advice}, not ${given}`);
+  const description = typeof value === 'object' ? describeGiven(value) : `a value of type ${typeof value}`;
+  return new ClusterError('invalid-options', `${option}: ${advice}, not ${description}`);
 }
 
 /**

@@ -2,12 +2,12 @@
  * A lenient `parseExactJson` for JSON from devices and other systems. Trailing NUL characters are ignored, and `NaN`
  * and `Infinity`, which C and Python write, become `null`.
  */
-export function parseJson(given: string, depthMax = 1000): unknown {
+export function parseJson(input: string, depthMax = 1000): unknown {
   // Firmware in C often sends the NUL terminator of its string, or its whole zero-padded buffer.
-  let end = given.length;
-  while (end > 0 && given.charCodeAt(end - 1) === 0) end -= 1;
+  let end = input.length;
+  while (end > 0 && input.charCodeAt(end - 1) === 0) end -= 1;
   // Trim only objects and arrays: a binary payload such as 0x31 0x00 must not parse as a number.
-  const text = end < given.length && /^\s*[[{]/.test(given) ? given.slice(0, end) : given;
+  const text = end < input.length && /^\s*[[{]/.test(input) ? input.slice(0, end) : input;
   try {
     return parseExactJson(text, depthMax);
   } catch (error) {
@@ -19,19 +19,19 @@ export function parseJson(given: string, depthMax = 1000): unknown {
 }
 
 /**
- * Parses JSON without rounding integers: an integer above 2^53 becomes a string. `isQuoted` receives the source text of
+ * Parses JSON without rounding integers: an integer above 2^53 becomes a string. `shouldQuote` receives the source text of
  * each number, and decides whether it becomes a string. Throws a `SyntaxError` for invalid JSON, and a `RangeError` for
  * nesting deeper than `depthMax`.
  */
 export function parseExactJson(
   text: string,
   depthMax = 1000,
-  isQuoted: (word: string) => boolean = isLongInteger,
+  shouldQuote: (word: string) => boolean = isLongInteger,
 ): unknown {
   const value: unknown = JSON.parse(text);
   if (!hasLargeNumber(value, depthMax)) return value;
   // The first parse proved that the text is valid JSON, so every token outside a string is a value and can be quoted.
-  return JSON.parse(replaceBareTokens(text, (word) => (isQuoted(word) ? `"${word}"` : word)));
+  return JSON.parse(replaceBareTokens(text, (word) => (shouldQuote(word) ? `"${word}"` : word)));
 }
 
 /**

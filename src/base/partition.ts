@@ -46,7 +46,11 @@ export function findTopicPartition(
   if (keyAfter !== undefined) return findKeyPartition(findKeyAfter(topic, keyAfter, keyLevels), count);
   if (keyLevels === undefined) return findKeyPartition(topic, count);
   let end = 0;
-  for (let left = keyLevels + (topic.startsWith('/$tenant/') ? 2 : 0); left > 0 && end !== -1; left -= 1) {
+  for (
+    let levelsLeft = keyLevels + (topic.startsWith('/$tenant/') ? 2 : 0);
+    levelsLeft > 0 && end !== -1;
+    levelsLeft -= 1
+  ) {
     end = topic.indexOf('/', end + 1);
   }
   return hashPart(topic, 0, end === -1 ? topic.length : end) % count;
@@ -57,11 +61,13 @@ export function findTopicPartition(
  * the same key.
  */
 function findKeyAfter(topic: string, prefixes: readonly string[], levels = Infinity): string {
-  const root = topic.startsWith('/$tenant/') ? topic.indexOf('/', '/$tenant/'.length) : 0;
-  const prefix = prefixes.find((one) => topic.startsWith(one, root) && topic[root + one.length] === '/');
-  const start = root + (prefix?.length ?? 0);
+  const tenantPrefixLength = topic.startsWith('/$tenant/') ? topic.indexOf('/', '/$tenant/'.length) : 0;
+  const prefix = prefixes.find(
+    (one) => topic.startsWith(one, tenantPrefixLength) && topic[tenantPrefixLength + one.length] === '/',
+  );
+  const start = tenantPrefixLength + (prefix?.length ?? 0);
   let end = start;
-  for (let left = levels; left > 0 && end !== -1; left -= 1) end = topic.indexOf('/', end + 1);
+  for (let levelsLeft = levels; levelsLeft > 0 && end !== -1; levelsLeft -= 1) end = topic.indexOf('/', end + 1);
   const key = topic.slice(start, end === -1 ? undefined : end);
   return key.includes('%') ? segmentToText(key) : key;
 }

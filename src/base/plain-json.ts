@@ -17,11 +17,11 @@ export function setJsonEncoder(prototype: object, encode: Encode): void {
 /** `JSON.stringify` for a user's value. It applies the encoders of registered classes. */
 export function stringify(value: unknown): string {
   if (encoders.size === 0) return JSON.stringify(value);
-  return JSON.stringify(value, function replace(this: Readonly<Record<string, unknown>>, key, one: unknown) {
+  return JSON.stringify(value, function replace(this: Readonly<Record<string, unknown>>, key, converted: unknown) {
     // `this[key]` is the value before its `toJSON` ran, and the argument is the value after. Either may have an
     // encoder.
-    const encoded = findEncoded(this[key], stringify) ?? findEncoded(one, stringify);
-    return encoded === undefined ? one : JSON.parse(encoded);
+    const encoded = findEncoded(this[key], stringify) ?? findEncoded(converted, stringify);
+    return encoded === undefined ? converted : JSON.parse(encoded);
   });
 }
 
@@ -41,13 +41,14 @@ function findEncoded(value: unknown, write: (data: unknown) => string): string |
 export function toJson(value: unknown): string {
   // The result of a method that returns nothing.
   if (value === undefined) return 'null';
-  return JSON.stringify(value, function replace(this: Readonly<Record<string, unknown>>, key, one: unknown) {
-    const encoded = encoders.size === 0 ? undefined : (findEncoded(this[key], toJson) ?? findEncoded(one, toJson));
+  return JSON.stringify(value, function replace(this: Readonly<Record<string, unknown>>, key, converted: unknown) {
+    const encoded =
+      encoders.size === 0 ? undefined : (findEncoded(this[key], toJson) ?? findEncoded(converted, toJson));
     if (encoded !== undefined) return JSON.parse(encoded);
     // Node's `Buffer` has a `toJSON`, which has already run, so take the original value from its parent.
-    const given = typeof one === 'object' ? this[key] : one;
-    if (given instanceof Uint8Array) return { base64: bytesToBase64(given) };
-    if (one instanceof Map || one instanceof Set) return [...one];
-    return typeof one === 'bigint' ? one.toString() : one;
+    const original = typeof converted === 'object' ? this[key] : converted;
+    if (original instanceof Uint8Array) return { base64: bytesToBase64(original) };
+    if (converted instanceof Map || converted instanceof Set) return [...converted];
+    return typeof converted === 'bigint' ? converted.toString() : converted;
   });
 }

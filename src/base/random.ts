@@ -58,9 +58,9 @@ export function pickRandom<T>(random: Random, items: readonly T[]): T {
 export function shuffle(random: Random, items: unknown[]): void {
   for (let index = items.length - 1; index > 0; index -= 1) {
     const other = random.below(index + 1);
-    const held = items[index];
+    const swapped = items[index];
     items[index] = items[other];
-    items[other] = held;
+    items[other] = swapped;
   }
 }
 

@@ -27,10 +27,10 @@ export function releaseSource(source: unknown): void {
     if (isNodeStream(source)) {
       source.on('error', ignore);
       source.destroy();
-    } else if (has(source, 'getReader') && has(source, 'cancel')) {
+    } else if (hasMethod(source, 'getReader') && hasMethod(source, 'cancel')) {
       // A web stream. `cancel` rejects if a reader has locked the stream, but then that reader has closed it.
       ignoreRejection(source.cancel());
-    } else if (has(source, 'next') && has(source, 'return')) {
+    } else if (hasMethod(source, 'next') && hasMethod(source, 'return')) {
       ignoreRejection(source.return());
     }
   } catch {
@@ -44,10 +44,10 @@ export function ignoreRejection(closing: unknown): void {
 }
 
 function isNodeStream(source: unknown): source is NodeStream {
-  return has(source, 'on') && has(source, 'destroy') && has(source, 'pipe');
+  return hasMethod(source, 'on') && hasMethod(source, 'destroy') && hasMethod(source, 'pipe');
 }
 
-function has<Name extends string>(value: unknown, name: Name): value is Readonly<Record<Name, () => unknown>> {
+function hasMethod<Name extends string>(value: unknown, name: Name): value is Readonly<Record<Name, () => unknown>> {
   return typeof value === 'object' && value !== null && typeof Reflect.get(value, name) === 'function';
 }
 

@@ -12,12 +12,12 @@ export class RepeatedStringReader {
    * `reader` reads.
    */
   read(reader: ByteReader, bytes: Uint8Array, maxBytes: number): string {
-    if (!this.#isAt(bytes, reader.offset)) return (this.#last = reader.text(maxBytes));
+    if (!this.#matchesLastAt(bytes, reader.offset)) return (this.#last = reader.text(maxBytes));
     reader.skip(this.#last.length + 1);
     return this.#last;
   }
 
-  #isAt(bytes: Uint8Array, offset: number): boolean {
+  #matchesLastAt(bytes: Uint8Array, offset: number): boolean {
     const last = this.#last;
     // Only a string below 128 bytes has a one-byte length prefix.
     if (last.length >= 0x80 || bytes[offset] !== last.length) return false;

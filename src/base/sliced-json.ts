@@ -12,7 +12,7 @@ interface OpenContainer {
   readonly isList: boolean;
   /** Number of enclosing arrays and objects. */
   readonly depth: number;
-  readonly see: ChunkVisitor | undefined;
+  readonly visitChunk: ChunkVisitor | undefined;
   /** Offset of the first member that is not in `value` yet. */
   from: number;
   /** Offset of the most recent member. */
@@ -38,59 +38,61 @@ const [quote, backslash, comma, openList, closeList, openObject, closeObject] = 
  * about `chunkLength` characters. `JSON.parse` thus validates everything except the punctuation between the chunks.
  * Throws a `SyntaxError`, or a `RangeError` for a long text with more than 1,000 levels.
  */
-export function* parseJsonInSlices(text: string, chunkLength = 65_536, see?: ChunkVisitor): Sliced<unknown> {
+export function* parseJsonInSlices(text: string, chunkLength = 65_536, visitChunk?: ChunkVisitor): Sliced<unknown> {
   const start = text.search(/[^ \t\n\r]/);
-  if (text.length <= chunkLength || !isOpening(text.charCodeAt(start))) return parseChunk(text, { depth: 0, see });
+  if (text.length <= chunkLength || !isOpening(text.charCodeAt(start))) {
+    return parseChunk(text, { depth: 0, visitChunk });
+  }
   const ancestors: OpenContainer[] = [];
-  let open = openContainer(text, start, 0, see);
+  let current = openContainer(text, start, 0, visitChunk);
   for (let at = findDelimiter(text, start + 1); at < text.length; at = findDelimiter(text, at + 1)) {
     const code = text.charCodeAt(at);
     if (isOpening(code)) {
-      if (ancestors.push(open) >= depthMax) throw new RangeError(`JSON is nested deeper than ${depthMax}`);
-      open = openContainer(text, at, ancestors.length, see);
+      if (ancestors.push(current) >= depthMax) throw new RangeError(`JSON is nested deeper than ${depthMax}`);
+      current = openContainer(text, at, ancestors.length, visitChunk);
     } else if (code === comma) {
-      open.memberAt = at + 1;
-      if (at - open.from <= chunkLength) continue;
-      addRest(open, text.slice(open.from, at));
-      open.from = at;
+      current.memberAt = at + 1;
+      if (at - current.from <= chunkLength) continue;
+      addRemainingMembers(current, text.slice(current.from, at));
+      current.from = at;
       yield;
       // A closing bracket. A long container is parsed now and added to its parent; a short one is left for its parent's
       // chunk.
     } else {
       const outer = ancestors.pop();
-      const value = closeContainer(text, open, at, outer === undefined ? -1 : chunkLength);
+      const value = closeContainer(text, current, at, outer === undefined ? -1 : chunkLength);
       if (outer === undefined) return /[^ \t\n\r]/.test(text.slice(at + 1)) ? throwSyntaxError() : value;
       if (value !== undefined) {
-        addLongMember(text, outer, open.start, value);
+        addLongMember(text, outer, current.start, value);
         outer.from = at + 1;
         yield;
       }
-      open = outer;
+      current = outer;
     }
   }
   return throwSyntaxError();
 }
 
 /**
- * Like `parseJsonInSlices`, but returns an integer above 2^53 as a string instead of rounding it. `isQuoted` receives
- * the source text of a long number, and decides whether it becomes a string. `see` receives only the chunks of the
+ * Like `parseJsonInSlices`, but returns an integer above 2^53 as a string instead of rounding it. `shouldQuote` receives
+ * the source text of a long number, and decides whether it becomes a string. `visitChunk` receives only the chunks of the
  * first parse, in which such numbers are still rounded.
  */
 export function* parseExactJsonInSlices(
   text: string,
   chunkLength = 65_536,
-  see?: ChunkVisitor,
-  isQuoted: (word: string) => boolean = isLongInteger,
+  visitChunk?: ChunkVisitor,
+  shouldQuote: (word: string) => boolean = isLongInteger,
 ): Sliced<unknown> {
   const found = { hasLargeNumber: false };
   const value = yield* parseJsonInSlices(text, chunkLength, (chunk, depth) => {
     if (hasLargeNumber(chunk, depthMax - depth)) found.hasLargeNumber = true;
-    see?.(chunk, depth);
+    visitChunk?.(chunk, depth);
   });
   if (!found.hasLargeNumber) return value;
   yield;
   // The first parse proved that the text is valid JSON, so every token outside a string is a value and can be quoted.
-  return yield* parseJsonInSlices(yield* quoteLongIntegers(text, chunkLength, isQuoted), chunkLength);
+  return yield* parseJsonInSlices(yield* quoteLongIntegers(text, chunkLength, shouldQuote), chunkLength);
 }
 
 /**
@@ -103,30 +105,30 @@ export function* findDataErrorInSlices(value: unknown): Sliced<DataError | undef
   return error && { path: error.path.replace(/^\./, ''), why: error.why };
 }
 
-function* findNestedError(value: object, depth: number, isFull: IsFull): Sliced<DataError | undefined> {
+function* findNestedError(value: object, depth: number, isSliceFull: IsFull): Sliced<DataError | undefined> {
   if (depth >= dataDepthMax) return { path: '', why: `it is nested deeper than ${dataDepthMax}` };
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
-    if (isFull()) yield;
+    if (isSliceFull()) yield;
     if (key === '__proto__') return { path: `.${key}`, why: 'this key is refused' };
     const part: unknown = Reflect.get(value, key);
     const error =
-      typeof part === 'object' && part !== null ? yield* findNestedError(part, depth + 1, isFull) : undefined;
+      typeof part === 'object' && part !== null ? yield* findNestedError(part, depth + 1, isSliceFull) : undefined;
     if (error !== undefined) return { ...error, path: (typeof key === 'number' ? `[${key}]` : `.${key}`) + error.path };
   }
   return undefined;
 }
 
-function* quoteLongIntegers(json: string, chunkLength: number, isQuoted: (word: string) => boolean): Sliced<string> {
-  const isFull = countSteps(chunkLength / 4);
+function* quoteLongIntegers(json: string, chunkLength: number, shouldQuote: (word: string) => boolean): Sliced<string> {
+  const isSliceFull = countSteps(chunkLength / 4);
   let [quoted, from, isInString] = ['', 0, false];
   // Matches escapes, quotes, and tokens of at least 16 characters, which is the length of 2^53.
   for (const { 0: token, index } of json.matchAll(/\\[^]|"|[\w.+-]{16,}/g)) {
     if (token === '"') isInString = !isInString;
-    else if (!isInString && isQuoted(token)) {
+    else if (!isInString && shouldQuote(token)) {
       quoted += `${json.slice(from, index)}"${token}"`;
       from = index + token.length;
     }
-    if (isFull()) yield;
+    if (isSliceFull()) yield;
   }
   return quoted + json.slice(from);
 }
@@ -153,16 +155,21 @@ function findDelimiter(text: string, from: number): number {
  */
 function parseChunk(
   text: string,
-  { depth, see }: Pick<OpenContainer, 'depth' | 'see'>,
+  { depth, visitChunk }: Pick<OpenContainer, 'depth' | 'visitChunk'>,
 ): Record<string, unknown> | unknown[] {
   const chunk: Record<string, unknown> | unknown[] = JSON.parse(text);
-  see?.(chunk, depth);
+  visitChunk?.(chunk, depth);
   return chunk;
 }
 
-function openContainer(text: string, start: number, depth: number, see: ChunkVisitor | undefined): OpenContainer {
+function openContainer(
+  text: string,
+  start: number,
+  depth: number,
+  visitChunk: ChunkVisitor | undefined,
+): OpenContainer {
   const isList = text.charCodeAt(start) === openList;
-  return { start, isList, depth, see, from: start + 1, memberAt: start + 1, value: undefined };
+  return { start, isList, depth, visitChunk, from: start + 1, memberAt: start + 1, value: undefined };
 }
 
 /**
@@ -174,19 +181,19 @@ function closeContainer(text: string, open: OpenContainer, at: number, shortLeng
   if (open.value === undefined) {
     return at - open.start > shortLengthMax ? parseChunk(text.slice(open.start, at + 1), open) : undefined;
   }
-  addRest(open, text.slice(open.from, at));
+  addRemainingMembers(open, text.slice(open.from, at));
   return open.value;
 }
 
 /** Adds the remaining members, if there are any. After a long member, the rest may be only whitespace. */
-function addRest(open: OpenContainer, chunk: string): void {
+function addRemainingMembers(open: OpenContainer, chunk: string): void {
   if (open.value === undefined || /[^ \t\n\r]/.test(chunk)) addMembers(open, chunk);
 }
 
 /** Parses and adds at least one member. Every chunk except the first of a container begins with a comma. */
 function addMembers(open: OpenContainer, chunk: string): void {
-  const skipped = open.value === undefined ? 0 : (/^[ \t\n\r]*,/.exec(chunk) ?? throwSyntaxError())[0].length;
-  const members = chunk.slice(skipped);
+  const commaPrefixLength = open.value === undefined ? 0 : (/^[ \t\n\r]*,/.exec(chunk) ?? throwSyntaxError())[0].length;
+  const members = chunk.slice(commaPrefixLength);
   if (members.trim() === '') throwSyntaxError();
   const parsed = parseChunk(open.isList ? `[${members}]` : `{${members}}`, open);
   const { value } = open;

@@ -19,8 +19,8 @@ export function checkName(what: string, name: unknown, bytesMax: number): void {
 export function checkJson(what: string, value: unknown, bytesMax: number): string {
   const error = findJsonError(value);
   if (error !== undefined) {
-    const place = error.path === '' ? '' : ` (at ${error.path})`;
-    throw new ClusterError('invalid-value', `${what} must be JSON: ${error.why}${place}`);
+    const pathSuffix = error.path === '' ? '' : ` (at ${error.path})`;
+    throw new ClusterError('invalid-value', `${what} must be JSON: ${error.why}${pathSuffix}`);
   }
   const text = JSON.stringify(value);
   const bytes = utf8Length(text);

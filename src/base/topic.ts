@@ -34,7 +34,7 @@ export function normalizeTopic(topic: string): string {
   if (error !== undefined) {
     throw new ClusterError('invalid-topic', `topic ${JSON.stringify(topic.slice(0, 120))}: ${error}`);
   }
-  return addSlash(topic);
+  return normalizeSlashes(topic);
 }
 
 /** Returns the reason why a topic is invalid, or `undefined` if a program may publish on it. */
@@ -62,13 +62,13 @@ export function findTopicError(topic: string): string | undefined {
 /** Parses a pattern and expands its alternatives. Throws `invalid-topic`, with the invalid segment and the reason. */
 export function parsePattern(text: string): readonly TopicPattern[] {
   assertString('a pattern', text);
-  if (findTopicError(text) === undefined) return [new PlainPattern(addSlash(text))];
+  if (findTopicError(text) === undefined) return [new PlainPattern(normalizeSlashes(text))];
   const { choices, captures } = readChoices(text);
-  return expand(choices).map((whole, number) =>
+  return expand(choices).map((expandedText, combinationIndex) =>
     // A capture is a wildcard, so a pattern with captures is never exact.
     captures.length === 0
-      ? new PlainPattern(whole)
-      : { segments: pickSegments(choices, number), captures, text: whole, exact: false },
+      ? new PlainPattern(expandedText)
+      : { segments: pickSegments(choices, combinationIndex), captures, text: expandedText, exact: false },
   );
 }
 
@@ -87,7 +87,7 @@ export interface PatternSize {
 export function measurePattern(text: string): PatternSize {
   assertString('a pattern', text);
   if (findTopicError(text) === undefined) {
-    const topic = addSlash(text);
+    const topic = normalizeSlashes(text);
     return { count: 1, length: topic.length, segments: topicToSegments(topic).length, exact: true };
   }
   const { choices, count } = readChoices(text);
@@ -114,15 +114,17 @@ function readChoices(text: string): Choices {
   };
   if (text.length > topicLengthMax) fail(`it is longer than ${topicLengthMax} characters`);
   // Collapse consecutive ** into one. A final # counts as **.
-  const raw = trimSlashes(text)
+  const rawSegments = trimSlashes(text)
     .split('/')
     .filter((segment, index, all) => !(isDoubleStar(segment, index, all) && all[index - 1] === '**'));
-  if (raw.length > topicSegmentsMax) fail(`it has more than ${topicSegmentsMax} segments`);
+  if (rawSegments.length > topicSegmentsMax) fail(`it has more than ${topicSegmentsMax} segments`);
   const captures: TopicCapture[] = [];
-  const choices = raw.map((segment, index) => parseSegment(segment, { index, last: raw.length - 1, captures, fail }));
+  const choices = rawSegments.map((segment, index) =>
+    parseSegment(segment, { index, last: rawSegments.length - 1, captures, fail }),
+  );
   if (new Set(captures.map((capture) => capture.name)).size !== captures.length) fail('two captures share one name');
-  const doubles = choices.filter((choice) => choice[0] === '**').length;
-  if (doubles > topicDoubleStarsMax) fail(`it has more than ${topicDoubleStarsMax} times **`);
+  const doubleStarCount = choices.filter((choice) => choice[0] === '**').length;
+  if (doubleStarCount > topicDoubleStarsMax) fail(`it has more than ${topicDoubleStarsMax} times **`);
   const count = choices.reduce((product, choice) => product * choice.length, 1);
   if (count > topicAlternativesMax) fail(`its alternatives make more than ${topicAlternativesMax} patterns`);
   return { choices, captures, count };
@@ -253,24 +255,24 @@ export function readCaptures(pattern: TopicPattern, topic: string): Readonly<Rec
  * `searchCaptures`.
  */
 function scanCaptures({ segments, captures }: TopicPattern, topic: string): Record<string, string> | undefined {
-  const found: Record<string, string> = {};
+  const valuesByName: Record<string, string> = {};
   let start = 1;
-  let next = 0;
+  let captureIndex = 0;
   for (let index = 0; index < segments.length; index += 1) {
     const segment = segments[index] ?? '';
-    if (segment === '**') return index === segments.length - 1 ? found : undefined;
+    if (segment === '**') return index === segments.length - 1 ? valuesByName : undefined;
     const end = findSegmentEnd(topic, start, segment);
     if (end < 0) return {};
-    const capture = next < captures.length ? captures[next] : undefined;
+    const capture = captureIndex < captures.length ? captures[captureIndex] : undefined;
     if (capture?.index === index) {
       // An assignment to `__proto__` would set the prototype. The slow path creates an own field.
       if (capture.name === '__proto__') return undefined;
-      found[capture.name] = topic.slice(start, end);
-      next += 1;
+      valuesByName[capture.name] = topic.slice(start, end);
+      captureIndex += 1;
     }
     start = end + 1;
   }
-  return start > topic.length ? found : {};
+  return start > topic.length ? valuesByName : {};
 }
 
 /** Returns the end offset of the topic segment at `start`, or -1 if there is none or it does not match `segment`. */
@@ -336,7 +338,7 @@ function isWildcardCode(code: number): boolean {
   return code === 0x2a || code === 0x2b || code === 0x23 || code === 0x7b || code === 0x7d || code === 0x2c;
 }
 
-function addSlash(topic: string): string {
+function normalizeSlashes(topic: string): string {
   const isNormal = topic.charCodeAt(0) === slash && topic.charCodeAt(topic.length - 1) !== slash;
   return isNormal ? topic : `/${trimSlashes(topic)}`;
 }
@@ -367,11 +369,11 @@ const plainSegment = /^[\w.:$%-]+$/;
 function parseSegment(segment: string, context: SegmentContext): readonly string[] {
   const { index, last, captures, fail } = context;
   if (plainSegment.test(segment)) return [segment];
-  const at = `segment ${index + 1}`;
-  if (segment === '') return fail(`${at} is empty`);
+  const label = `segment ${index + 1}`;
+  if (segment === '') return fail(`${label} is empty`);
   if (segment === '*' || segment === '+') return ['*'];
   if (segment === '**') return ['**'];
-  if (segment === '#') return index === last ? ['**'] : fail(`${at}: # is allowed at the end only; use **`);
+  if (segment === '#') return index === last ? ['**'] : fail(`${label}: # is allowed at the end only; use **`);
   const capture = /^\{([A-Za-z_][A-Za-z0-9_]*)\}$/.exec(segment);
   if (capture !== null) {
     captures.push({ name: capture[1] ?? '', index });
@@ -379,9 +381,9 @@ function parseSegment(segment: string, context: SegmentContext): readonly string
   }
   const choices = segment.split(',');
   for (const choice of choices) {
-    if (choice === '') fail(`${at} has an empty alternative`);
-    if (/[*+#{}]/.test(choice)) fail(`${at} (${choice}) mixes a wildcard with text; a wildcard is a whole segment`);
-    if (/[\u0000-\u001f\u007f]/.test(choice)) fail(`${at} has a control character`);
+    if (choice === '') fail(`${label} has an empty alternative`);
+    if (/[*+#{}]/.test(choice)) fail(`${label} (${choice}) mixes a wildcard with text; a wildcard is a whole segment`);
+    if (/[\u0000-\u001f\u007f]/.test(choice)) fail(`${label} has a control character`);
   }
   return [...new Set(choices)];
 }
@@ -411,10 +413,10 @@ function expand(choices: readonly (readonly string[])[]): string[] {
  * strings.
  */
 function pickSegments(choices: readonly (readonly string[])[], number: number): string[] {
-  let rest = number;
+  let remainingIndex = number;
   const picked = choices.toReversed().map((choice) => {
-    const segment = choice[rest % choice.length] ?? '';
-    rest = Math.floor(rest / choice.length);
+    const segment = choice[remainingIndex % choice.length] ?? '';
+    remainingIndex = Math.floor(remainingIndex / choice.length);
     return segment;
   });
   return picked.toReversed();
@@ -431,8 +433,8 @@ function alignSegments(
   if (segment === undefined) return topicAt === topic.length ? [] : undefined;
   if (segment === '**') {
     for (let skip = topicAt; skip <= topic.length; skip += 1) {
-      const rest = alignSegments(pattern, topic, patternAt + 1, skip);
-      if (rest !== undefined) return [topicAt, ...rest];
+      const laterPositions = alignSegments(pattern, topic, patternAt + 1, skip);
+      if (laterPositions !== undefined) return [topicAt, ...laterPositions];
     }
     return undefined;
   }

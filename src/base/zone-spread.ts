@@ -9,21 +9,21 @@ export function findOnlyZone(zones: readonly (string | undefined)[]): string | u
 }
 
 /**
- * Orders candidates for a replica so that the first ones are in distinct zones. `own` is the zone that already has the
+ * Orders candidates for a replica so that the first ones are in distinct zones. `currentZone` is the zone that already has the
  * data. The first item of each other zone moves to the front, and the order is otherwise preserved. Items without a
  * zone are never moved to the front.
  */
 export function spreadOverZones<T>(
-  all: readonly T[],
-  own: string | undefined,
+  candidates: readonly T[],
+  currentZone: string | undefined,
   zoneOf: (one: T) => string | undefined,
 ): T[] {
-  const seen = new Set([undefined, own]);
-  const [first, rest]: [T[], T[]] = [[], []];
-  for (const one of all) {
+  const seen = new Set([undefined, currentZone]);
+  const [inNewZones, others]: [T[], T[]] = [[], []];
+  for (const one of candidates) {
     const zone = zoneOf(one);
-    (seen.has(zone) ? rest : first).push(one);
+    (seen.has(zone) ? others : inNewZones).push(one);
     seen.add(zone);
   }
-  return first.concat(rest);
+  return inNewZones.concat(others);
 }

@@ -52,9 +52,11 @@ export function addCommands(
   for (const [entry, heading] of sortIntoSections(commandSections, entries, ({ usage }) => usage.split(' ')[0])) {
     // Splits a usage such as `rule try <file>` into its group, `rule`, and the command with its arguments. The group of
     // a top-level command is ''.
-    const [, before = '', own = ''] = /^(?:([a-z ]+) )?([a-z]+(?: [<[].*)?)$/.exec(entry.usage) ?? [];
-    const parser = must(groups.get(before), `a group before ${entry.usage}`).command(own).description(entry.summary);
-    if (before === '' && heading !== undefined) parser.helpGroup(heading);
+    const [, groupPath = '', commandUsage = ''] = /^(?:([a-z ]+) )?([a-z]+(?: [<[].*)?)$/.exec(entry.usage) ?? [];
+    const parser = must(groups.get(groupPath), `a group before ${entry.usage}`)
+      .command(commandUsage)
+      .description(entry.summary);
+    if (groupPath === '' && heading !== undefined) parser.helpGroup(heading);
     if (entry.kind === 'group') groups.set(entry.usage, parser);
     else addCommand(parser, entry, context);
   }
@@ -66,52 +68,54 @@ export function addCommands(
  */
 function toCommand(operation: Operation, cli: PlainCommand): Command {
   const wire = must(operation.wire, `a method for ${cli.usage}`);
-  const withFlag = Object.entries(operation.input).filter(([, { traits }]) => traits.flag !== undefined);
+  const flagFields = Object.entries(operation.input).filter(([, { traits }]) => traits.flag !== undefined);
   return defineCommand({
     usage: cli.usage,
     summary: cli.summary ?? operation.summary,
-    flags: cli.flags ?? fields(Object.fromEntries(withFlag)),
-    run: async (work, input) => {
+    flags: cli.flags ?? fields(Object.fromEntries(flagFields)),
+    run: async (runtime, input) => {
       // The command line acts as no particular account, and is not limited to certain devices.
       const caller = { name: undefined, deviceScope: undefined };
-      const sent = await (cli.send === undefined ? operation.send(input, caller) : cli.send(input, work));
+      const request = await (cli.send === undefined ? operation.send(input, caller) : cli.send(input, runtime));
       // `cli.show` formats the whole response itself. Otherwise each row is printed; `follow` reads a streaming method.
-      if (cli.show !== undefined) return cli.show(work, await work.call(wire, sent), input);
+      if (cli.show !== undefined) return cli.show(runtime, await runtime.call(wire, request), input);
       let isEmpty = true;
       for await (const row of wire.method.kind === 'stream'
-        ? work.follow(wire, sent)
-        : [await work.call(wire, sent)].flat()) {
-        work.print(row, cli.lines?.(row) ?? toJson(row));
+        ? runtime.follow(wire, request)
+        : [await runtime.call(wire, request)].flat()) {
+        runtime.print(row, cli.lines?.(row) ?? toJson(row));
         isEmpty = false;
       }
-      return isEmpty && cli.empty !== undefined ? work.hint(cli.empty) : undefined;
+      return isEmpty && cli.empty !== undefined ? runtime.hint(cli.empty) : undefined;
     },
   });
 }
 
 /**
- * Adds the flags and the action of a command. `typed` records the flags that have a value, in the order in which the
+ * Adds the flags and the action of a command. `flagsInOrder` records the flags that have a value, in the order in which the
  * user gave them.
  */
 function addCommand(parser: Parser, command: Command, context: CommandContext): void {
-  const typed: CommandRuntime['typed'][number][] = [];
+  const flagsInOrder: CommandRuntime['typed'][number][] = [];
   for (const field of [...(command.usesNode ? Object.values(commonFlags) : []), ...Object.values(command.inputs)]) {
     const option = toOption(field);
     if (field === commonFlags.node) option.default(readVariable(context.terminal.env, 'SCALEBUS_NODE'));
-    parser.addOption(option).on(`option:${option.name()}`, (text: string) => typed.push({ flag: option.name(), text }));
+    parser
+      .addOption(option)
+      .on(`option:${option.name()}`, (text: string) => flagsInOrder.push({ flag: option.name(), text }));
   }
   parser.action(async () => {
     const flags = parser.opts();
-    const words = parser.registeredArguments.map((one, at): [string, unknown] => [
+    const positionals = parser.registeredArguments.map((one, at): [string, unknown] => [
       one.name(),
       parser.processedArgs[at],
     ]);
     const input = {
-      ...Object.fromEntries(words.filter(([, word]) => word !== undefined)),
+      ...Object.fromEntries(positionals.filter(([, word]) => word !== undefined)),
       ...readFlags(command.inputs, flags),
     };
     const common = readFlags(commonFlags, command.usesNode ? flags : { json: flags['json'] });
-    await command.run(createWork(context, common, typed), input);
+    await command.run(createWork(context, common, flagsInOrder), input);
   });
 }
 
@@ -125,7 +129,7 @@ function toOption(field: Field): Option {
   const option = new Option(spelling, about + unit).makeOptionMandatory(required);
   // The flag takes one word each time, so the next word is never read as another value.
   if (form.kind === 'list') {
-    return option.argParser((word, before: readonly string[] | undefined) => [...(before ?? []), word]);
+    return option.argParser((word, earlierValues: readonly string[] | undefined) => [...(earlierValues ?? []), word]);
   }
   if (form.kind === 'choice') option.choices(form.words.map(String));
   return typeof defaultValue === 'string' || typeof defaultValue === 'number'
@@ -137,19 +141,19 @@ function readFlags<S extends Shape>(shape: S, flags: Readonly<Record<string, unk
 function readFlags(shape: Shape, flags: Readonly<Record<string, unknown>>): object {
   const values = Object.entries(shape).flatMap(([name, field]) => {
     const option = toOption(field);
-    const given = flags[option.attributeName()] ?? field.traits.defaultValue;
-    return given === undefined ? [] : [[name, readFlag(field, option, given)]];
+    const rawValue = flags[option.attributeName()] ?? field.traits.defaultValue;
+    return rawValue === undefined ? [] : [[name, readFlag(field, option, rawValue)]];
   });
   return Object.fromEntries(values);
 }
 
-function readFlag(field: Field, { long }: Option, given: unknown): unknown {
+function readFlag(field: Field, { long }: Option, rawValue: unknown): unknown {
   try {
-    return read(field, given, { from: 'text' });
+    return read(field, rawValue, { from: 'text' });
   } catch (cause) {
-    const why = Array.isArray(given)
+    const why = Array.isArray(rawValue)
       ? withoutCode(errorText(cause))
-      : `${long} is ${JSON.stringify(given)}; expected ${expectedOf(field)}`;
+      : `${long} is ${JSON.stringify(rawValue)}; expected ${expectedOf(field)}`;
     throw new ClusterError('invalid-options', why, { cause });
   }
 }

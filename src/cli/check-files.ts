@@ -4,7 +4,7 @@ import { findYamlWarnings } from '../config/yaml-warnings.js';
 import { formOf } from '../config/field.js';
 import { isRecord } from '../config/field-errors.js';
 import { findField } from '../config/read.js';
-import { standIn } from '../config/read-leaf.js';
+import { dummyVariableValue } from '../config/read-leaf.js';
 import { decodeTextFile } from '../config/text-file.js';
 import { parseYaml } from '../config/yaml.js';
 import { ClusterError, errorText, readField, withoutCode } from '../base/errors.js';
@@ -34,15 +34,15 @@ export interface FileReport {
 
 /**
  * Implements `scalebus check`: validates a file as a node would when reading it. It starts nothing, and runs no code
- * that the file refers to. `given` is the type from `--as`, and is detected if undefined. `extensions` has the custom
+ * that the file refers to. `explicitType` is the type from `--as`, and is detected if undefined. `extensions` has the custom
  * steps and functions that rules may use.
  */
 export async function checkFile(
   file: string,
-  given: FileType | undefined,
+  explicitType: FileType | undefined,
   extensions: NodeExtensions,
 ): Promise<FileReport> {
-  let type = given;
+  let type = explicitType;
   try {
     type ??= await findType(file);
     const warnings = (await checks[type](file, extensions)) ?? [];
@@ -88,15 +88,16 @@ async function checkConfig(file: string, extensions: NodeExtensions): Promise<re
   const config = checkNodeConfig(file);
   const { rules, load, products = [], devices = [] } = config;
   const profiles = devices.filter((name) => !isModuleName(name));
-  for (const named of [...load, ...devices.filter(isModuleName), ...rules]) {
-    if (!existsSync(named)) throw new ClusterError('invalid-options', `there is no file ${named}`);
+  for (const path of [...load, ...devices.filter(isModuleName), ...rules]) {
+    if (!existsSync(path)) throw new ClusterError('invalid-options', `there is no file ${path}`);
   }
   if (products.length > 0) await readProductFiles(products);
   if (profiles.length > 0) await loadDeviceProtocol(profiles);
   // Rules may use steps from the config's `load` modules, which are never run here unless `--load` names them.
-  const isLoaded = load.length === 0 || Object.keys({ ...extensions.steps, ...extensions.functions }).length > 0;
-  const ruleWarnings = isLoaded ? await checkRuleFiles(rules, extensions) : [];
-  const unchecked = isLoaded || rules.length === 0 ? [] : ['its rules are not checked; give its modules with --load'];
+  const canCheckRules = load.length === 0 || Object.keys({ ...extensions.steps, ...extensions.functions }).length > 0;
+  const ruleWarnings = canCheckRules ? await checkRuleFiles(rules, extensions) : [];
+  const unchecked =
+    canCheckRules || rules.length === 0 ? [] : ['its rules are not checked; give its modules with --load'];
   const missing = findMissingFiles(config).map((field) => `${field} names a file that is not on this machine`);
   return [
     ...config.warnings,
@@ -110,19 +111,19 @@ async function checkConfig(file: string, extensions: NodeExtensions): Promise<re
  * because a malformed private key looks like a path and must not be printed.
  */
 function findMissingFiles({ node, http, mqtt, registryConfig }: NodeConfig): readonly string[] {
-  const places = [mqtt, mqtt?.listen].flat();
-  const named = {
+  const brokerAndListeners = [mqtt, mqtt?.listen].flat();
+  const pathsByField = {
     tls: pemsOf(node.tls),
     'httpCert or httpKey': pemsOf(http?.tls),
     'httpOidc.tls': [http?.oidc?.ca, ...pemsOf(http?.oidc?.tls)],
     'mqttBroker.tls': pemsOf(mqtt?.tls),
-    'mqttPasswords or a login': places
+    'mqttPasswords or a login': brokerAndListeners
       .flatMap((place) => readField(place, 'logins'))
       .map((login) => readField(login, 'file')),
-    'mqttAcl or aclFile': places.map((place) => readField(place, 'aclFile')),
+    'mqttAcl or aclFile': brokerAndListeners.map((place) => readField(place, 'aclFile')),
     registryConfig: [registryConfig],
   };
-  return Object.entries(named).flatMap(([field, paths]) => (paths.some(isMissing) ? [field] : []));
+  return Object.entries(pathsByField).flatMap(([field, paths]) => (paths.some(isMissing) ? [field] : []));
 }
 
 function pemsOf(tls: unknown): readonly unknown[] {
@@ -130,11 +131,11 @@ function pemsOf(tls: unknown): readonly unknown[] {
 }
 
 /**
- * True for a path that does not exist. Inline PEM text is not a path, and `standIn` replaces a variable that was not
+ * True for a path that does not exist. Inline PEM text is not a path, and `dummyVariableValue` replaces a variable that was not
  * read.
  */
 function isMissing(path: unknown): boolean {
-  return typeof path === 'string' && !isPem(path) && !path.includes(standIn) && !existsSync(path);
+  return typeof path === 'string' && !isPem(path) && !path.includes(dummyVariableValue) && !existsSync(path);
 }
 
 async function checkResources(file: string, extensions: NodeExtensions): Promise<readonly string[]> {
@@ -185,9 +186,11 @@ async function findType(file: string): Promise<FileType> {
     return keys.filter((key) => form.kind === 'group' && findField(form.shape, key, { from: 'file' }) !== undefined)
       .length;
   });
-  const likely = types.filter((_, index) => scores[index] === Math.max(...scores));
+  const bestScoringTypes = types.filter((_, index) => scores[index] === Math.max(...scores));
   // A rule always has a name.
-  const [best, ...others] = likely.filter((type) => type !== 'rule' || likely.length === 1 || keys.includes('name'));
+  const [best, ...others] = bestScoringTypes.filter(
+    (type) => type !== 'rule' || bestScoringTypes.length === 1 || keys.includes('name'),
+  );
   if (best !== undefined && others.length === 0) return best;
   const why = first === undefined ? 'it is empty' : 'cannot detect the file type; pass it with --as';
   throw new ClusterError('invalid-options', why);
@@ -197,10 +200,10 @@ async function readText(file: string): Promise<string> {
   const bytes = await readFile(file).catch((cause: unknown) => {
     throw new ClusterError('invalid-options', `${file} cannot be read: ${errorText(cause)}`, { cause });
   });
-  const read = decodeTextFile(bytes);
-  if (read.kind === 'text') return read.text;
+  const decoded = decodeTextFile(bytes);
+  if (decoded.kind === 'text') return decoded.text;
   throw new ClusterError(
     'invalid-options',
-    `${file}:${read.line}:${read.column}: expected ${read.expected}, found ${read.found}`,
+    `${file}:${decoded.line}:${decoded.column}: expected ${decoded.expected}, found ${decoded.found}`,
   );
 }

@@ -16,7 +16,7 @@ import type { GuestNode } from '../host/commands/guest-node.js';
 import type { Terminal } from '../host/commands/terminal.js';
 import { textToValue } from '../host/commands/text-to-value.js';
 import type { BuiltInService, Wire } from '../host/operations/wire.js';
-import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../io/nodejs/node-clock.js';
 import { readProcessUser } from '../io/nodejs/process-info.js';
 import type { GuestOptions } from '../node/guests/connect-guest.js';
 import { openClient } from './login/console-client.js';
@@ -38,7 +38,7 @@ export interface CommonFlags {
 }
 
 /**
- * Creates the runtime object that a command receives: its output, and its access to the cluster. `typed` has the flags
+ * Creates the runtime object that a command receives: its output, and its access to the cluster. `flagsInOrder` has the flags
  * in the order in which the user gave them. The option `outlastsInterrupt` makes a request continue after Ctrl-C.
  *
  * A command reaches the cluster in one of two ways. It connects directly to a node as a *guest*, a program that has a
@@ -47,23 +47,23 @@ export interface CommonFlags {
  */
 export function createWork(
   { terminal, connect }: CommandContext,
-  flags: CommonFlags,
-  typed: CommandRuntime['typed'],
+  commonFlags: CommonFlags,
+  flagsInOrder: CommandRuntime['typed'],
 ): NodeCommandRuntime {
-  const { json, timeoutMs } = flags;
-  const key = flags.key ?? readVariable(terminal.env, 'SCALEBUS_KEY');
+  const { json, timeoutMs } = commonFlags;
+  const key = commonFlags.key ?? readVariable(terminal.env, 'SCALEBUS_KEY');
   const openConsole = (signal = terminal.signal): ReturnType<typeof openClient> => {
-    const login = findLogin(terminal.env, flags.node, undefined);
+    const login = findLogin(terminal.env, commonFlags.node, undefined);
     if (login !== undefined) return openClient(login, { env: terminal.env, signal });
     throw new ClusterError(
       'invalid-options',
       'this command needs a login, not the cluster key: use scalebus login, and leave --node and SCALEBUS_NODE unset or set them to the URL of the console',
     );
   };
-  const work: NodeCommandRuntime = {
+  const runtime: NodeCommandRuntime = {
     terminal,
     json,
-    typed,
+    typed: flagsInOrder,
     timeoutMs,
     key,
     requestConsole: (path, body, options) =>
@@ -73,41 +73,41 @@ export function createWork(
         timeoutMs,
       ),
     followConsole: (path) => openConsole().items(path, undefined, terminal.signal),
-    usesLogin: () => findLogin(terminal.env, flags.node, key) !== undefined,
+    usesLogin: () => findLogin(terminal.env, commonFlags.node, key) !== undefined,
     print: (value, lines) => {
       for (const line of json ? [toJson(value)] : [lines].flat()) terminal.line(line);
     },
     hint: (text) => (json ? undefined : terminal.note(text)),
     toValue: (text) => textToValue(text, (warning) => terminal.note(warning)),
     variable: (name) => readVariable(terminal.env, name),
-    findUser: () => work.variable('USER') ?? work.variable('USERNAME') ?? readProcessUser(),
+    findUser: () => runtime.variable('USER') ?? runtime.variable('USERNAME') ?? readProcessUser(),
     connect: async (run, options) => {
       const signal = options?.outlastsInterrupt === true ? new AbortController().signal : terminal.signal;
-      const login = findLogin(terminal.env, flags.node, key);
-      const keyName = flags.key === undefined ? 'SCALEBUS_KEY' : '--key';
+      const login = findLogin(terminal.env, commonFlags.node, key);
+      const keyName = commonFlags.key === undefined ? 'SCALEBUS_KEY' : '--key';
       const guest = await (login === undefined
         ? connect({
-            ...targetOf(flags, work.variable('SCALEBUS_LABEL')),
+            ...targetOf(commonFlags, runtime.variable('SCALEBUS_LABEL')),
             ...findGuestSecurity(terminal.env),
             ...keyOf(key, keyName),
           })
         : (await import('./login/console-guest.js')).connectConsole(login, { env: terminal.env, signal }, timeoutMs));
       // An interrupt closes the link, which ends a call that still waits.
-      const leave = (): void => void guest.stop();
-      signal.addEventListener('abort', leave, { once: true });
+      const disconnect = (): void => void guest.stop();
+      signal.addEventListener('abort', disconnect, { once: true });
       // A login has no link that keeps the process alive between two requests.
-      const release = every(holdProcess(new NodeClock()), 60_000, () => undefined);
+      const stopKeepAlive = every(withProcessKeptAlive(new NodeClock()), 60_000, () => undefined);
       try {
-        if (signal.aborted) leave();
-        await run(withGuest(work, guest));
+        if (signal.aborted) disconnect();
+        await run(withGuest(runtime, guest));
       } finally {
-        release();
-        signal.removeEventListener('abort', leave);
+        stopKeepAlive();
+        signal.removeEventListener('abort', disconnect);
         await guest.stop();
       }
     },
   };
-  return work;
+  return runtime;
 }
 
 /**
@@ -115,8 +115,8 @@ export function createWork(
  * service, and find a node that provides it. A guest calls methods by name, so this overload is the one place where the
  * command line trusts a node's response to have the method's types.
  */
-function withGuest(work: NodeCommandRuntime, guest: GuestNode): GuestCommandRuntime;
-function withGuest(work: NodeCommandRuntime, guest: GuestNode): object {
+function withGuest(runtime: NodeCommandRuntime, guest: GuestNode): GuestCommandRuntime;
+function withGuest(runtime: NodeCommandRuntime, guest: GuestNode): object {
   const nodesOf = async ({ name }: BuiltInService): Promise<readonly string[]> =>
     (await guest.instances(name)).map(({ node }) => node).toSorted();
   const findService = async (service: BuiltInService): Promise<CommandCallOptions> => {
@@ -133,14 +133,14 @@ function withGuest(work: NodeCommandRuntime, guest: GuestNode): object {
     }
   };
   // Cache the node of each service, because an import makes a call for each row.
-  const found = new Map<BuiltInService, Promise<CommandCallOptions>>();
+  const targetByService = new Map<BuiltInService, Promise<CommandCallOptions>>();
   const locate = (service: BuiltInService): Promise<CommandCallOptions> => {
-    const target = found.get(service) ?? findService(service);
-    found.set(service, target);
+    const target = targetByService.get(service) ?? findService(service);
+    targetByService.set(service, target);
     return target;
   };
   return {
-    ...work,
+    ...runtime,
     guest,
     pause,
     nodesOf,
@@ -152,7 +152,7 @@ function withGuest(work: NodeCommandRuntime, guest: GuestNode): object {
       const capable = await wire.findAble?.(input, () => guest.instances(service.name));
       const node = capable?.find((one) => one === defaultTarget.node) ?? capable?.[0];
       const target = node === undefined ? defaultTarget : { node };
-      return guest.invoke(service.name, name, input, { timeoutMs: work.timeoutMs, ...target, ...options });
+      return guest.invoke(service.name, name, input, { timeoutMs: runtime.timeoutMs, ...target, ...options });
     },
     async *follow({ service, name }: Wire, input: unknown) {
       yield* guest.invokeStream(service.name, name, input, await locate(service));
@@ -161,14 +161,14 @@ function withGuest(work: NodeCommandRuntime, guest: GuestNode): object {
 }
 
 function pause(durationMs: number): Promise<void> {
-  return sleep(holdProcess(new NodeClock()), durationMs);
+  return sleep(withProcessKeptAlive(new NodeClock()), durationMs);
 }
 
 /** Validates the cluster key here, so that the error can name the flag or variable. The error never shows the key. */
-function keyOf(key: string | undefined, from: string): Pick<GuestOptions, 'key'> {
+function keyOf(key: string | undefined, sourceName: string): Pick<GuestOptions, 'key'> {
   if (key === undefined) return {};
   if (key.length >= 16) return { key };
-  throw new ClusterError('invalid-options', `${from} has ${key.length} characters; expected at least 16`);
+  throw new ClusterError('invalid-options', `${sourceName} has ${key.length} characters; expected at least 16`);
 }
 
 /** Minimum timeout for connecting. A short `--timeout` is meant for the response, and must not fail the handshake. */

@@ -63,17 +63,17 @@ export function createProgram(terminal: Terminal, connect: CommandContext['conne
 }
 
 function describeError(error: unknown, json: boolean): string {
-  const known = ClusterError.from(error, 'internal');
+  const clusterError = ClusterError.from(error, 'internal');
   return json
-    ? toJson({ error: known.code, message: known.message, details: known.details })
-    : `scalebus: ${known.message}`;
+    ? toJson({ error: clusterError.code, message: clusterError.message, details: clusterError.details })
+    : `scalebus: ${clusterError.message}`;
 }
 
 /**
- * Builds the tree of all commands. With `isNode`, only `scalebus node` is added, so that a node starts without loading
+ * Builds the tree of all commands. With `onlyNodeCommand`, only `scalebus node` is added, so that a node starts without loading
  * the others.
  */
-export async function buildCommands(context: CommandContext, isNode = false): Promise<Command> {
+export async function buildCommands(context: CommandContext, onlyNodeCommand = false): Promise<Command> {
   const { terminal } = context;
   const program = new Command('scalebus')
     .description('Run a node, or use a running one: publish, subscribe, request, call, inspect.')
@@ -90,7 +90,7 @@ export async function buildCommands(context: CommandContext, isNode = false): Pr
     .addHelpText('after', examples)
     .addHelpText('afterAll', exitCodeHelp);
   addNodeCommand(program, terminal);
-  if (!isNode) (await (loadedCommands ??= loadCommandAdder()))(program, context);
+  if (!onlyNodeCommand) (await (loadedCommands ??= loadCommandAdder()))(program, context);
   return program;
 }
 
@@ -119,7 +119,7 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     const { flag, about = '' } = field.traits;
     if (flag === undefined) continue;
     command.optionsGroup(heading);
-    if (isRepeated(field)) command.option(flag, `${about}; can be repeated`, gather);
+    if (isRepeated(field)) command.option(flag, `${about}; can be repeated`, collectRepeated);
     else command.option(flag, about);
   }
   command.optionsGroup('Options:');
@@ -139,6 +139,6 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
 }
 
 /** Collects an option that can be repeated. It takes one word each time, so the next word is never read as another value. */
-function gather(word: string, before: readonly string[] | undefined): readonly string[] {
-  return [...(before ?? []), word];
+function collectRepeated(word: string, earlierValues: readonly string[] | undefined): readonly string[] {
+  return [...(earlierValues ?? []), word];
 }

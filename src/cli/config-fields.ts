@@ -29,7 +29,7 @@ import { consoleFields, originField } from '../console/console-options.js';
 import { mqttBrokerFields } from '../features/broker/options.js';
 import { proxiesField } from '../io/transport/proxies-field.js';
 import { nodeFields } from '../node/options/node-fields.js';
-import { registryFields, writtenVoters } from '../state/registry/options.js';
+import { registryFields, configVoters } from '../state/registry/options.js';
 import { withoutOtherStores } from '../state/registry/store-options.js';
 
 /** The options of the command itself. */
@@ -134,8 +134,8 @@ export const commandFields = fields({
     converted(text(), (content, reading) => {
       // A value with a dot or a slash is a path, which is resolved against the config file. Any other is a built-in
       // name.
-      const given = findFileName(reading) ?? content;
-      return /[./\\]/.test(given) ? (reading.options.toPath?.(given) ?? given) : given;
+      const nameOrPath = findFileName(reading) ?? content;
+      return /[./\\]/.test(nameOrPath) ? (reading.options.toPath?.(nameOrPath) ?? nameOrPath) : nameOrPath;
     }),
     {
       flag: '--devices <PROTOCOL>',
@@ -165,9 +165,11 @@ export const commandFields = fields({
   }),
 });
 
-/** A voter is a node that stores the embedded registry by Raft. `true` and `self` both make this node the only one. */
-const self = converted(choice(['self', true]), () => 'self' as const);
-const voters = either([self, writtenVoters], { expected: 'true, or a list such as [a:7700, b:7700, c:7700]' });
+/** A voter is a node that stores the embedded registry by Raft. `true` and `selfAsOnlyVoter` both make this node the only one. */
+const selfAsOnlyVoter = converted(choice(['self', true]), () => 'self' as const);
+const voters = either([selfAsOnlyVoter, configVoters], {
+  expected: 'true, or a list such as [a:7700, b:7700, c:7700]',
+});
 
 /** The options that exist only as flags and variables. */
 export const flagFields = fields({
@@ -222,7 +224,7 @@ export const configFields = fields({
       fields(
         {
           ...registryFields.shape,
-          /** The addresses of the 1, 3 or 5 initial voters. `self` makes this node the only voter. */
+          /** The addresses of the 1, 3 or 5 initial voters. `selfAsOnlyVoter` makes this node the only voter. */
           voters,
         },
         { prepare: withoutOtherStores },

@@ -33,11 +33,11 @@ export function readConfigFile(
   const readFile = (path: string): string => readText(toPath(path));
   const files = new Map<string, string>();
   // Read the files that the YAML includes with a `!file` tag.
-  for (const { name, ...place } of document.namedFiles()) {
+  for (const { name, ...position } of document.namedFiles()) {
     try {
       files.set(name, readFile(name));
     } catch (cause) {
-      throw refusal(file, [{ ...place, message: errorText(cause) }], cause);
+      throw createConfigError(file, [{ ...position, message: errorText(cause) }], cause);
     }
   }
   // `typed` has the source text of scalars, as the user wrote them before YAML converted them.
@@ -55,7 +55,9 @@ export function readConfigFile(
     readFile,
   } as const;
   if (!isRecord(value)) {
-    throw refusal(file, [{ ...document.placeOf([]), message: 'expected keys and values such as "name: gateway"' }]);
+    throw createConfigError(file, [
+      { ...document.placeOf([]), message: 'expected keys and values such as "name: gateway"' },
+    ]);
   }
   const entries = Object.entries(value).filter(
     ([key]) => !replaced.has(findField(configFileFields.shape, key, readOptions)?.name ?? ''),
@@ -67,7 +69,7 @@ export function readConfigFile(
     });
   } catch (cause) {
     const errors = document.locate(cause);
-    throw errors === undefined ? cause : refusal(file, errors, cause);
+    throw errors === undefined ? cause : createConfigError(file, errors, cause);
   }
 }
 
@@ -80,16 +82,16 @@ function openFile(file: string): YamlDocument | undefined {
   }
   const content = decodeTextFile(bytes);
   if (content.kind !== 'text') {
-    throw refusal(file, [
+    throw createConfigError(file, [
       { line: content.line, column: content.column, message: `expected ${content.expected}; found ${content.found}` },
     ]);
   }
   const documents = [...parseYaml(content.text)];
   const [syntaxError] = documents.flatMap((document) => document.findError() ?? []);
-  if (syntaxError !== undefined) throw refusal(file, [syntaxError]);
+  if (syntaxError !== undefined) throw createConfigError(file, [syntaxError]);
   const [first, second] = documents.filter(({ isEmpty }) => !isEmpty);
   if (second === undefined) return first;
-  throw refusal(file, [
+  throw createConfigError(file, [
     { ...second.placeOf([]), message: 'a config file has one document; give resources to scalebus apply' },
   ]);
 }
@@ -100,7 +102,7 @@ function readText(path: string): string {
   throw new Error(`the file ${path} is not UTF-8 text`);
 }
 
-function refusal(file: string, errors: readonly LocatedError[], cause?: unknown): ClusterError {
+function createConfigError(file: string, errors: readonly LocatedError[], cause?: unknown): ClusterError {
   const lines = errors.map(({ line, column, message }) => `config file ${file}:${line}:${column}: ${message}`);
   return new ClusterError('invalid-options', lines.join('\n'), { cause, details: errors });
 }

@@ -3,7 +3,7 @@ import { withoutUndefined } from '../base/option-checks.js';
 import { toJson } from '../base/plain-json.js';
 import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
 import { connectGuest } from '../node/guests/connect-guest.js';
-import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../io/nodejs/node-clock.js';
 import { createNodeEnvironment, createOptionSources } from '../node/node-environment.js';
 import { failure, type Finding } from '../host/operations-service/finding.js';
 import { checkDataDirectory, judgeMachine, readMachineInfo } from '../host/operations-service/machine-checks.js';
@@ -34,7 +34,7 @@ const colors = { ok: pc.green, warning: pc.yellow, failed: pc.red } as const;
  * data directory, the ports and the way to the cluster, and prints each finding. Resolves with false if a check has
  * failed. Warnings do not count.
  */
-export async function examine(flags: Flags, terminal: Terminal, json: boolean): Promise<boolean> {
+export async function runDoctor(flags: Flags, terminal: Terminal, json: boolean): Promise<boolean> {
   let hasFailed = false;
   for await (const finding of runChecks(resolveNodeConfig(flags, terminal.env), terminal)) {
     const { check, result, text, advice } = finding;
@@ -54,25 +54,28 @@ async function* runChecks(config: NodeConfig, terminal: Terminal): AsyncGenerato
   const environment = createNodeEnvironment({ logger: false }, resolveNodeOptions({}, createOptionSources()));
   const deps: NetworkDeps = {
     ...environment,
-    clock: holdProcess(new NodeClock()),
+    clock: withProcessKeptAlive(new NodeClock()),
     connect: (address) => connectGuest({ addresses: [address], ...security, timeoutMs: 5000 }),
   };
   yield describeVersion();
   yield* judgeMachine(await readMachineInfo());
   if (data !== undefined) yield* await checkDataDirectory(data);
   // Each process listens on its own port, counted up from the configured one. Port 0 means any free port.
-  const length = listen?.port === 0 ? 1 : countProcesses(processes);
-  const links = listen === undefined ? [] : Array.from({ length }, (_, at) => ({ ...listen, port: listen.port + at }));
-  const running = await findOwnNode(deps, listen, config.node.name);
-  for (const address of links) yield await checkPort(deps, 'UDP', address, running);
+  const processCount = listen?.port === 0 ? 1 : countProcesses(processes);
+  const linkAddresses =
+    listen === undefined
+      ? []
+      : Array.from({ length: processCount }, (_, at) => ({ ...listen, port: listen.port + at }));
+  const runningNodeName = await findOwnNode(deps, listen, config.node.name);
+  for (const address of linkAddresses) yield await checkPort(deps, 'UDP', address, runningNodeName);
   const brokers =
     mqtt === undefined ? [] : resolveBrokerSettings(mqtt).listeners.filter(({ scheme }) => scheme !== 'unix');
-  const unstarted = yield* checkLinkPorts(deps, links, running);
+  const unusedOwnAddresses = yield* checkLinkPorts(deps, linkAddresses, runningNodeName);
   for (const address of [http, ...brokers.map((listener) => listener.address)]) {
-    if (address !== undefined) yield await checkPort(deps, 'TCP', address, running);
+    if (address !== undefined) yield await checkPort(deps, 'TCP', address, runningNodeName);
   }
-  yield* await checkOwnName(deps, config.node);
-  yield* checkCluster(deps, { seeds, key, unstarted }, terminal);
+  yield* await checkAdvertisedAddress(deps, config.node);
+  yield* checkCluster(deps, { seeds, key, unstarted: unusedOwnAddresses }, terminal);
 }
 
 /**
@@ -88,7 +91,7 @@ async function findOwnNode(
   return name === undefined || found === name ? found : undefined;
 }
 
-function checkOwnName(deps: NetworkDeps, node: NodeConfig['node']): ReturnType<typeof checkAdvertised> {
+function checkAdvertisedAddress(deps: NetworkDeps, node: NodeConfig['node']): ReturnType<typeof checkAdvertised> {
   const { advertise, profile, host = profile?.host ?? '127.0.0.1' } = node;
   return checkAdvertised(deps.resolver, { advertise, host, machineHosts: readProcessInfo(host).addresses });
 }
@@ -152,7 +155,7 @@ async function* checkLinkPorts(
 }
 
 function findOwnAddresses({ host, port }: Address): readonly string[] {
-  const isEvery = host === '0.0.0.0' || host === '::';
-  const hosts = isEvery ? ['127.0.0.1', '::1', ...readProcessInfo(host).addresses] : [host];
+  const isWildcard = host === '0.0.0.0' || host === '::';
+  const hosts = isWildcard ? ['127.0.0.1', '::1', ...readProcessInfo(host).addresses] : [host];
   return hosts.map((one) => addressToText({ host: one, port }));
 }

@@ -40,17 +40,17 @@ export const fileCommands = [
     run: async ({ print }, { files, as, load }) => {
       const { checkFile } = await import('./check-files.js');
       const extensions = await loadExtensions(load);
-      let isWrong = false;
+      let hasErrors = false;
       for (const file of files) {
         const report = await checkFile(file, as, extensions);
         const { type, faults, warnings } = report;
-        isWrong ||= faults.length > 0;
+        hasErrors ||= faults.length > 0;
         print(
           report,
           faults.length > 0 ? faults : [...warnings.map((line) => `warning: ${line}`), `${file}: ok (${type})`],
         );
       }
-      if (isWrong) throw new CommandFailure(exitCodes.usage);
+      if (hasErrors) throw new CommandFailure(exitCodes.usage);
     },
   }),
 ];

@@ -64,14 +64,16 @@ export function commonFieldsOf(kinds: ReadonlyMap<string, DocumentKind>): Group 
 /** Creates one schema for all resources, in which the value of `kind` selects the schema of the other fields. */
 function resourcesToSchema(kinds: ReadonlyMap<string, DocumentKind>): JsonSchema {
   const common = commonFieldsOf(kinds);
-  const given = Object.fromEntries(Object.keys(common.shape).map((key) => [key, { $ref: `#/properties/${key}` }]));
-  const allOf = [...kinds].map(([kind, { fields: own }], index) =>
-    selectedBy('kind', kind, withProperties(own, `#/allOf/${index}/else`, given)),
+  const commonFieldRefs = Object.fromEntries(
+    Object.keys(common.shape).map((key) => [key, { $ref: `#/properties/${key}` }]),
+  );
+  const allOf = [...kinds].map(([kind, { fields: kindFields }], index) =>
+    selectedBy('kind', kind, withProperties(kindFields, `#/allOf/${index}/else`, commonFieldRefs)),
   );
   return { ...fieldToSchema(common, { isFile: true }), additionalProperties: true, allOf };
 }
 
-function withProperties(field: Field, pointer: string, given: JsonSchema): JsonSchema {
+function withProperties(field: Field, pointer: string, extraProperties: JsonSchema): JsonSchema {
   const schema = fieldToSchema(field, { isFile: true, pointer });
-  return { ...schema, properties: Object.assign({}, schema['properties'], given) };
+  return { ...schema, properties: Object.assign({}, schema['properties'], extraProperties) };
 }

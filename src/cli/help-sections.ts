@@ -37,8 +37,8 @@ export function sortIntoSections<Item>(
   const itemNames = new Map(items.map((item) => [item, nameOf(item)]));
   const sorted = new Map<Item, string | undefined>();
   for (const [heading, names] of Object.entries(sections)) {
-    const own = names.split(' ').flatMap((name) => items.filter((item) => itemNames.get(item) === name));
-    for (const item of own) sorted.set(item, heading);
+    const sectionItems = names.split(' ').flatMap((name) => items.filter((item) => itemNames.get(item) === name));
+    for (const item of sectionItems) sorted.set(item, heading);
   }
   for (const item of items) if (!sorted.has(item)) sorted.set(item, undefined);
   return sorted;

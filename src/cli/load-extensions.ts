@@ -23,13 +23,13 @@ export interface NodeExtensions {
  */
 export async function loadExtensions(files: readonly string[]): Promise<NodeExtensions> {
   const extensions: NodeExtension[] = [];
-  const owners = new Map<string, string>();
+  const fileByPart = new Map<string, string>();
   for (const file of files) {
     const extension = await loadExtension(file);
     for (const part of partsOf(extension)) {
-      const owner = owners.get(part);
+      const owner = fileByPart.get(part);
       if (owner !== undefined) throw moduleError(file, `${part} is also in ${owner}; load only one of them`);
-      owners.set(part, file);
+      fileByPart.set(part, file);
     }
     extensions.push(extension);
   }

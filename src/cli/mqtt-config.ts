@@ -39,9 +39,12 @@ export function resolveMqttConfig(
       : [{ kind: 'password-file', file: passwords } as const, written?.logins ?? []].flat();
   const listen = mqtt === undefined ? undefined : replaceListeners(toUrls(mqtt, from), sources);
   const flags = withoutUndefined({ listen, logins, aclFile });
-  const given = { devices: true, insecure, ...written, ...flags };
-  const options = withOwnLogins(given, devices ?? []);
-  check(options, mqtt === undefined ? 'mqttBroker has a listener' : `${from} is ${JSON.stringify(mqtt)}`);
+  const merged = { devices: true, insecure, ...written, ...flags };
+  const options = withProtocolLogins(merged, devices ?? []);
+  validateBrokerOptions(
+    options,
+    mqtt === undefined ? 'mqttBroker has a listener' : `${from} is ${JSON.stringify(mqtt)}`,
+  );
   return options;
 }
 
@@ -54,11 +57,12 @@ function replaceListeners(urls: readonly string[], { from, written, warn }: Mqtt
   const listeners = [written?.listen ?? []]
     .flat()
     .map((one): MqttListener => (typeof one === 'string' ? { url: one } : one));
-  const start = `${from} replaces mqttBroker.listen, so the node ignores`;
+  const warningPrefix = `${from} replaces mqttBroker.listen, so the node ignores`;
   for (const { url, proxyProtocol: _inherited, ...others } of listeners) {
     const ignored = Object.keys(others).join(', ');
-    if (!urls.some((one) => isSameAddress(one, url))) warn(`${start} the listener ${url}: give only one of the two`);
-    else if (ignored !== '') warn(`${start} ${ignored} of the listener ${url}: give only one of the two`);
+    if (!urls.some((one) => isSameAddress(one, url))) {
+      warn(`${warningPrefix} the listener ${url}: give only one of the two`);
+    } else if (ignored !== '') warn(`${warningPrefix} ${ignored} of the listener ${url}: give only one of the two`);
   }
   return urls.map((url) => {
     const proxyProtocol = listeners.find((one) => isSameAddress(one.url, url))?.proxyProtocol;
@@ -73,26 +77,28 @@ function isSameAddress(url: string, other: string): boolean {
 /**
  * Adds the logins, that is, the ways to authenticate a client, that the JetLinks and ThingsBoard device protocols need.
  */
-function withOwnLogins(options: MqttBrokerOptions, devices: readonly string[]): MqttBrokerOptions {
+function withProtocolLogins(options: MqttBrokerOptions, devices: readonly string[]): MqttBrokerOptions {
   const { insecure, logins } = options;
-  const own = (['jetlinks', 'thingsboard'] as const).filter((kind) => devices.includes(kind)).map((kind) => ({ kind }));
+  const protocolLogins = (['jetlinks', 'thingsboard'] as const)
+    .filter((kind) => devices.includes(kind))
+    .map((kind) => ({ kind }));
   // An insecure broker without logins admits every client. Adding a login would lock the others out.
-  return own.length === 0 || (insecure === true && logins === undefined)
+  return protocolLogins.length === 0 || (insecure === true && logins === undefined)
     ? options
-    : { ...options, logins: [own, logins ?? []].flat() };
+    : { ...options, logins: [protocolLogins, logins ?? []].flat() };
 }
 
 /** Validates the options, so that an error is reported before the node starts. */
-function check(options: MqttBrokerOptions, where: string): void {
+function validateBrokerOptions(options: MqttBrokerOptions, where: string): void {
   try {
     resolveBrokerSettings(options);
   } catch (error) {
     if (!(error instanceof ClusterError) || error.code !== 'insecure-address') throw error;
-    const todo =
+    const advice =
       'give a loopback address, --mqtt-passwords FILE, logins in the config file, or --insecure for a closed network';
     throw new ClusterError(
       'insecure-address',
-      `${where}, which other machines can reach, and every client would be let in: ${todo}`,
+      `${where}, which other machines can reach, and every client would be let in: ${advice}`,
     );
   }
 }

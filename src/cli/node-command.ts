@@ -29,9 +29,9 @@ import { noteOpening } from '../host/readiness.js';
  * With `--processes`, the first process becomes a *supervisor*, which runs no node itself and starts the others. Each
  * of them comes here again, with `isSupervised()` true.
  */
-export async function runNode(given: NodeConfig, shared: Terminal, json: boolean): Promise<void> {
-  const terminal = isSupervised() && !json ? withProcessNumber(shared) : shared;
-  const config = await withRegistryFile(given, terminal);
+export async function runNode(baseConfig: NodeConfig, baseTerminal: Terminal, json: boolean): Promise<void> {
+  const terminal = isSupervised() && !json ? withProcessNumber(baseTerminal) : baseTerminal;
+  const config = await withRegistryFile(baseConfig, terminal);
   const { logLevel, logFormat: _format, ...others } = config.node;
   const options = { ...others, logger: terminalLogger(terminal, json, logLevel) };
   if (!isSupervised()) for (const warning of config.warnings) options.logger.warn(warning, {});
@@ -39,31 +39,31 @@ export async function runNode(given: NodeConfig, shared: Terminal, json: boolean
     const { supervise } = await import('../node/processes/supervise.js');
     return supervise(config.processes, options, terminal.signal);
   }
-  const own = isSupervised() ? { process: Number(terminal.env['SCALEBUS_PROCESS']) } : {};
-  const say: PrintStatus = (kind, fields) => {
+  const processField = isSupervised() ? { process: Number(terminal.env['SCALEBUS_PROCESS']) } : {};
+  const printStatus: PrintStatus = (kind, fields) => {
     const time = timeToText(terminal.clock.wallMs());
     // A plain line has no timestamp, because scripts read its first and last word.
-    const text = `${kind} ${describe(fields)}`;
-    terminal.line(escapeControls(json ? toJson({ kind, ...fields, ...own, time }) : text));
+    const text = `${kind} ${fieldValuesToText(fields)}`;
+    terminal.line(escapeControls(json ? toJson({ kind, ...fields, ...processField, time }) : text));
   };
   // On SIGHUP, a supervisor replaces its processes instead.
-  if (!isSupervised()) reloadAtSignal(terminal, options.logger, say);
+  if (!isSupervised()) reloadOnSighup(terminal, options.logger, printStatus);
   const extensions = await withDevices(await loadExtensions(config.load), config);
   const { steps, functions, protocol } = extensions;
   const resources = { ...options.resources, steps, functions, protocol };
-  const run = { config, terminal, extensions, say };
+  const run = { config, terminal, extensions, say: printStatus };
   if (!isSupervised()) return runUntilStopped(createNode({ ...options, resources }), run);
   const { runSupervised } = await import('../node/processes/supervised-process.js');
   return runSupervised({ ...options, resources }, (node, progress) => runUntilStopped(node, run, progress));
 }
 
 /** Reloads the watched files on SIGHUP, which the hooks of certbot and logrotate send. */
-function reloadAtSignal(terminal: Terminal, logger: Logger, say: PrintStatus): void {
+function reloadOnSighup(terminal: Terminal, logger: Logger, printStatus: PrintStatus): void {
   terminal.onReload?.(() => {
     logger.info('SIGHUP reads certificates, passwords and ACL files; the config file needs a restart', {
       requested: true,
     });
-    void WatchedFiles.readAllNow().then((files) => say('reloaded', { files }));
+    void WatchedFiles.readAllNow().then((files) => printStatus('reloaded', { files }));
   });
 }
 
@@ -93,12 +93,12 @@ async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeP
   try {
     if (!(await startNode(node, terminal.signal))) return;
     say('node', { name: node.name, address: node.address });
-    const ended = watchMembers(node, say);
+    const stoppedByItself = watchMembers(node, say);
     progress?.onJoined();
     await startModules(node, config, { extensions, say });
     progress?.onReady();
     // `replaced` means that the node has stopped by itself. That is an error, unless an operator has drained it.
-    if ((await Promise.race([whenAborted(terminal.signal), ended])) === 'replaced' && !wasDrained(node)) {
+    if ((await Promise.race([whenAborted(terminal.signal), stoppedByItself])) === 'replaced' && !wasDrained(node)) {
       if (readField(config.node.registry, 'onLost') === 'stop' && node.registry.state === 'lost') {
         throw new ClusterError(
           'quorum-lost',
@@ -139,7 +139,7 @@ async function startModules(
   { extensions, say }: { readonly extensions: NodeExtensions; readonly say: PrintStatus },
 ): Promise<void> {
   // Keep the node unready until the broker listens. A failure needs no cleanup, because it ends the command.
-  const onOpen = mqtt === undefined ? undefined : noteOpening(node.startup, 'mqtt broker');
+  const markBrokerReady = mqtt === undefined ? undefined : noteOpening(node.startup, 'mqtt broker');
   await extensions.start(node);
   const { steps, functions } = extensions;
   const expressionStepsMax = options.resources?.expressionStepsMax;
@@ -159,7 +159,7 @@ async function startModules(
     protocol === undefined || devices === false ? devices : { ...(devices === true ? {} : devices), protocol };
   const broker = createMqttBroker(node, { ...mqtt, devices: gateway });
   await broker.start();
-  onOpen?.();
+  markBrokerReady?.();
   for (const url of broker.urls) say('mqtt', { address: url.replace('mqtt://', '') });
 }
 
@@ -172,10 +172,10 @@ async function withDevices(extensions: NodeExtensions, { devices }: NodeConfig):
 /** Adds the registry options from `--registry-config`. Those of the node's own config override them. */
 async function withRegistryFile(config: NodeConfig, { env }: Terminal): Promise<NodeConfig> {
   if (config.registryConfig === undefined) return config;
-  const { registry: own } = config.node;
+  const { registry: inlineRegistry } = config.node;
   const registry = {
     ...(await readRegistryConfig(config.registryConfig, env)),
-    ...(typeof own === 'object' ? own : {}),
+    ...(typeof inlineRegistry === 'object' ? inlineRegistry : {}),
   };
   return { ...config, node: { ...config.node, registry } };
 }
@@ -184,14 +184,16 @@ async function withRegistryFile(config: NodeConfig, { env }: Terminal): Promise<
  * Prints every change of the membership. Resolves when the node has stopped by itself, for example because another node
  * took its name.
  */
-function watchMembers(node: ClusterNode, say: PrintStatus): Promise<'replaced'> {
+function watchMembers(node: ClusterNode, printStatus: PrintStatus): Promise<'replaced'> {
   return new Promise((resolve) => {
     node.members$.subscribe({
       next: (event) => {
-        if (event.kind === 'snapshot') return say('members', { names: event.members.map((member) => member.name) });
+        if (event.kind === 'snapshot') {
+          return printStatus('members', { names: event.members.map((member) => member.name) });
+        }
         const { name, address } = event.member;
         const tags = formatTags(event.member, false);
-        return say(event.kind, { name, address, ...(tags.length === 0 ? {} : { tags }) });
+        return printStatus(event.kind, { name, address, ...(tags.length === 0 ? {} : { tags }) });
       },
       complete: () => resolve('replaced'),
     });
@@ -205,7 +207,7 @@ function whenAborted(signal: AbortSignal): Promise<'asked'> {
   });
 }
 
-function describe(fields: Readonly<Record<string, unknown>>): string {
+function fieldValuesToText(fields: Readonly<Record<string, unknown>>): string {
   return Object.values(fields)
     .map((value) => (Array.isArray(value) ? value.join(', ') : value))
     .map((value) => (typeof value === 'string' ? value : toJson(value)))

@@ -4,7 +4,7 @@ import { isRecord } from '../config/field-errors.js';
 import type { Resolved, Shape, Variables } from '../config/field.js';
 import { fields } from '../config/kinds.js';
 import { read } from '../config/read.js';
-import { standIn } from '../config/read-leaf.js';
+import { dummyVariableValue } from '../config/read-leaf.js';
 import { findSettings, findShortKey, type Flags, readSetting } from '../config/settings.js';
 import type { ConsoleOptions } from '../console/console-options.js';
 import { findAddress, isLoopbackHost } from '../base/address.js';
@@ -49,14 +49,14 @@ export function checkNodeConfig(config: string): NodeConfig {
   const resolved = resolveConfig({ config }, {}, undefined);
   const { node, warnings } = resolved;
   // A missing key is only a warning, because it often comes from a variable of the node, which is unknown here.
-  const isOpen =
+  const isUnprotected =
     node.host !== undefined &&
     !isLoopbackHost(node.host) &&
     (node.key ?? node.tls) === undefined &&
     node.insecure !== true;
-  // Called only to validate the options. `standIn` is a dummy key.
-  resolveNodeOptions({ key: standIn, ...node }, createOptionSources());
-  const missing = isOpen ? [`config file ${config} has no key, so the node needs SCALEBUS_KEY`] : [];
+  // Called only to validate the options. `dummyVariableValue` is a dummy key.
+  resolveNodeOptions({ key: dummyVariableValue, ...node }, createOptionSources());
+  const missing = isUnprotected ? [`config file ${config} has no key, so the node needs SCALEBUS_KEY`] : [];
   if (node.edge !== undefined && node.data === undefined) {
     missing.push(`config file ${config} has no data, so the edge needs --data or SCALEBUS_DATA`);
   }
@@ -65,32 +65,32 @@ export function checkNodeConfig(config: string): NodeConfig {
 
 /**
  * `env` has the variables that override settings. `variables` has those that the secrets of the file may refer to, and
- * is `undefined` if the file is only checked. A check uses the dummy value `standIn` for a missing key.
+ * is `undefined` if the file is only checked. A check uses the dummy value `dummyVariableValue` for a missing key.
  */
 function resolveConfig(flags: Flags, env: Variables, variables: Variables | undefined): NodeConfig {
-  const switches = read(flagFields, merge({}, readSettings(flagFields.shape, flags, env)));
-  const outer = readSettings(configFields.shape, flags, env);
+  const flagOnlyOptions = read(flagFields, merge({}, readSettings(flagFields.shape, flags, env)));
+  const overrides = readSettings(configFields.shape, flags, env);
   const warnings: string[] = [];
-  const { config } = switches;
+  const { config } = flagOnlyOptions;
   const reading = {
     variables,
-    replaced: new Set(outer.map(({ key }) => key)),
+    replaced: new Set(overrides.map(({ key }) => key)),
     warn: (line: string) => warnings.push(line),
   };
-  const written = config === undefined ? {} : readConfigFile(config, reading);
-  if (written['listen'] !== undefined && (written['host'] ?? written['port']) !== undefined) {
+  const fileValues = config === undefined ? {} : readConfigFile(config, reading);
+  if (fileValues['listen'] !== undefined && (fileValues['host'] ?? fileValues['port']) !== undefined) {
     throw new ClusterError('invalid-options', `config file ${config}: give listen, or host and port, not both`);
   }
-  const given = merge(written, [...readShortKeys(written, config), ...outer]);
+  const merged = merge(fileValues, [...readShortKeys(fileValues, config), ...overrides]);
   // A check assumes that an edge has its key, because the key often comes from a variable of the node.
-  const isKeyMissing = variables === undefined && readField(given['edge'], 'key') === undefined;
-  const values = isKeyMissing ? withValue(given, ['edge', 'key'], standIn) : given;
+  const isKeyMissing = variables === undefined && readField(merged['edge'], 'key') === undefined;
+  const values = isKeyMissing ? withValue(merged, ['edge', 'key'], dummyVariableValue) : merged;
   const command = read(commandFields, { ...values, mqttBroker: undefined }, { allowsUnknown: true });
-  const node = toNodeOptions(values, command, switches);
-  const from = outer.find(({ key }) => key === 'mqtt')?.from ?? `config file ${config}: mqtt`;
+  const node = toNodeOptions(values, command, flagOnlyOptions);
+  const mqttSource = overrides.find(({ key }) => key === 'mqtt')?.from ?? `config file ${config}: mqtt`;
   const broker = read(commandFields.shape.mqttBroker, values['mqttBroker'] ?? {}, { withoutDefaults: true });
   const mqtt = resolveMqttConfig(command, {
-    from,
+    from: mqttSource,
     written: 'mqttBroker' in values ? broker : undefined,
     insecure: node.insecure === true,
     warn: reading.warn,
@@ -132,19 +132,19 @@ interface Replacement {
 
 function readSettings(shape: Shape, flags: Flags, env: Variables): readonly Replacement[] {
   return findSettings(shape).flatMap((setting) => {
-    const given = readSetting(setting, { flags, env, toPemPath: resolve });
+    const override = readSetting(setting, { flags, env, toPemPath: resolve });
     const { path } = setting;
-    return given === undefined ? [] : [{ ...given, path, key: findShortKey(setting) ?? path.join('.') }];
+    return override === undefined ? [] : [{ ...override, path, key: findShortKey(setting) ?? path.join('.') }];
   });
 }
 
 /** Reads the flat aliases of nested keys, such as `tlsCert` for `tls: { cert }`. */
-function readShortKeys(written: Values, file: string | undefined): readonly Replacement[] {
+function readShortKeys(fileValues: Values, file: string | undefined): readonly Replacement[] {
   return findSettings(configFields.shape).flatMap((setting) => {
     const [{ path }, key = ''] = [setting, findShortKey(setting)];
-    if (written[key] === undefined) return [];
-    if (path.reduce<unknown>(readField, written) === undefined) {
-      return [{ path, value: written[key], key, from: key }];
+    if (fileValues[key] === undefined) return [];
+    if (path.reduce<unknown>(readField, fileValues) === undefined) {
+      return [{ path, value: fileValues[key], key, from: key }];
     }
     throw new ClusterError(
       'invalid-options',
@@ -157,23 +157,23 @@ function merge(values: Values, replacements: readonly Replacement[]): Values {
   return replacements.reduce((merged, { path, value }) => withValue(merged, path, value), values);
 }
 
-function withValue(values: unknown, [name = '', ...rest]: readonly string[], value: unknown): Values {
-  const known = isRecord(values) ? values : {};
-  return { ...known, [name]: rest.length === 0 ? value : withValue(known[name], rest, value) };
+function withValue(values: unknown, [name = '', ...remainingPath]: readonly string[], value: unknown): Values {
+  const record = isRecord(values) ? values : {};
+  return { ...record, [name]: remainingPath.length === 0 ? value : withValue(record[name], remainingPath, value) };
 }
 
 function toNodeOptions(
   values: Values,
   { listen, acceptedKey }: Resolved<typeof commandFields>,
-  switches: Resolved<typeof flagFields>,
+  flagOnlyOptions: Resolved<typeof flagFields>,
 ): NodeConfig['node'] {
   checkTls(values['tls']);
-  const whole = {
+  const nodeValues = {
     ...values,
-    edge: findEdge(values['edge'], switches.isEdge === true),
-    registry: findRegistry(values['registry'], switches),
+    edge: findEdge(values['edge'], flagOnlyOptions.isEdge === true),
+    registry: findRegistry(values['registry'], flagOnlyOptions),
   };
-  const node = read(nodeFields, whole, { of: 'scalebus node', allowsUnknown: true, withoutDefaults: true });
+  const node = read(nodeFields, nodeValues, { of: 'scalebus node', allowsUnknown: true, withoutDefaults: true });
   const { host, port } = findAddress(listen ?? '') ?? node;
   return {
     // A node that other machines can reach defaults to the timings of a local network.
@@ -210,10 +210,10 @@ function findEdge(edge: unknown, isEdge: boolean): unknown {
  * Merges the registry flags into the file's registry options. `--registry` replaces only the voters, the nodes that
  * store the registry. `acceptDamage` lets a single voter start with corrupt data.
  */
-function findRegistry(written: unknown, { voters, acceptDamage }: Resolved<typeof flagFields>): unknown {
+function findRegistry(fileRegistry: unknown, { voters, acceptDamage }: Resolved<typeof flagFields>): unknown {
   const recovery = acceptDamage === true ? { acceptDamage } : undefined;
-  if (voters === false || (voters === undefined && !isRecord(written))) return recovery;
-  return { ...(isRecord(written) ? written : {}), ...withoutUndefined({ voters }), ...recovery };
+  if (voters === false || (voters === undefined && !isRecord(fileRegistry))) return recovery;
+  return { ...(isRecord(fileRegistry) ? fileRegistry : {}), ...withoutUndefined({ voters }), ...recovery };
 }
 
 function toConsoleOptions(command: Resolved<typeof commandFields>): ConsoleOptions | undefined {
@@ -224,7 +224,7 @@ function toConsoleOptions(command: Resolved<typeof commandFields>): ConsoleOptio
   if (http === undefined && command.httpConsole === undefined) return undefined;
   const tls = cert === undefined || key === undefined ? undefined : { cert, key };
   const users = Object.keys(httpUsers).length === 0 ? undefined : httpUsers;
-  const given = withoutUndefined({
+  const flatOptions = withoutUndefined({
     listen: http,
     users,
     accounts,
@@ -234,5 +234,5 @@ function toConsoleOptions(command: Resolved<typeof commandFields>): ConsoleOptio
     oidc: command.httpOidc,
     tls,
   });
-  return { ...command.httpConsole, ...given };
+  return { ...command.httpConsole, ...flatOptions };
 }

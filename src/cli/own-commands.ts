@@ -20,14 +20,14 @@ import { showTop } from './top-command.js';
 const withRegistry: WithRegistry = async ({ terminal: { env }, variable }, target, use) => {
   const { connectRegistry, connectStore } = await import('../node/connect-registry.js');
   const { key = variable('SCALEBUS_KEY'), timeoutMs = 10_000, sessionMs = 10_000 } = target;
-  const guest =
+  const connection =
     'file' in target
       ? await connectStore({ timeoutMs, sessionMs, ...(await readRegistryConfig(target.file, env)) })
       : await connectRegistry({ address: target.address, timeoutMs, sessionMs, ...findGuestSecurity(env), key });
   try {
-    await use(guest);
+    await use(connection);
   } finally {
-    await guest.stop();
+    await connection.stop();
   }
 };
 
@@ -55,8 +55,8 @@ export const ownCommands: readonly Entry[] = [
       json,
     }),
     run: async ({ terminal }, flags) => {
-      const { examine } = await import('./doctor-command.js');
-      if (!(await examine(flags, terminal, flags.json))) throw new CommandFailure(exitCodes.failed);
+      const { runDoctor } = await import('./doctor-command.js');
+      if (!(await runDoctor(flags, terminal, flags.json))) throw new CommandFailure(exitCodes.failed);
     },
   }),
   simulateCommand,

@@ -6,7 +6,7 @@ import { isSupervised } from '../io/transport/socket-listening.js';
 import { exitCodes } from '../host/commands/exit-code.js';
 import type { Terminal } from '../host/commands/terminal.js';
 import { escapeForTerminal } from '../base/log-text.js';
-import { devStopMaxMs, endAfterDev, followDev, isDevChild } from './project/dev-child.js';
+import { devStopMaxMs, killAfterDevExits, onDevDisconnect, isDevChild } from './project/dev-child.js';
 
 /** The commands that run nodes. Their output is only a log, so they continue if it cannot be written. */
 const servingCommands: ReadonlySet<string> = new Set(['node', 'dev']);
@@ -14,12 +14,12 @@ const servingCommands: ReadonlySet<string> = new Set(['node', 'dev']);
 /** The terminal of this process, which runs `command`. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */
 export function createProcessTerminal(command = ''): Terminal {
   const abort = new AbortController();
-  let hasSignal = false;
+  let hasReceivedSignal = false;
   const stop = (): void => {
     // A second signal exits immediately, except in a supervised process, which gets one from the terminal and one from
     // its supervisor.
-    if (hasSignal && !isSupervised()) process.exit(exitCodes.interrupted);
-    hasSignal = true;
+    if (hasReceivedSignal && !isSupervised()) process.exit(exitCodes.interrupted);
+    hasReceivedSignal = true;
     abort.abort();
   };
   process.on('SIGINT', stop);
@@ -27,15 +27,15 @@ export function createProcessTerminal(command = ''): Terminal {
   // A child of `scalebus dev` stops gracefully when its channel to the parent closes, and is killed if that takes too
   // long.
   if (isDevChild()) {
-    followDev(() => abort.abort());
-    endAfterDev(devStopMaxMs);
+    onDevDisconnect(() => abort.abort());
+    killAfterDevExits(devStopMaxMs);
   }
-  let hasScreen = false;
+  let hasLiveScreen = false;
   // Shut down gracefully on a SIGHUP that nobody else handles; by default Node.js would kill the process. The live
   // screen of `show`, as in `scalebus top`, adds a listener, but that one only restores the cursor. A supervised
   // process, one of several that `--processes` starts, leaves SIGHUP to its supervisor.
   process.on('SIGHUP', () => {
-    if (hasScreen || (process.listenerCount('SIGHUP') === 1 && !isSupervised())) abort.abort();
+    if (hasLiveScreen || (process.listenerCount('SIGHUP') === 1 && !isSupervised())) abort.abort();
   });
   const hasTty = process.stdout.isTTY || process.stderr.isTTY;
   // A process whose `scalebus dev` was killed loses its outputs, and shuts down gracefully because its channel closes.
@@ -57,7 +57,7 @@ export function createProcessTerminal(command = ''): Terminal {
     show: async (lines) => {
       // Imported lazily, because it would account for a fifth of the startup time of every other command.
       const { default: update } = await import('log-update');
-      hasScreen = true;
+      hasLiveScreen = true;
       // Clear everything first, because a partial update leaves the ends of longer lines behind.
       update.clear();
       update(escapeForTerminal(lines.join('\n')));

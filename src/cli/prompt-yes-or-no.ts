@@ -16,15 +16,15 @@ export async function promptYesOrNo(
 ): Promise<boolean | undefined> {
   const lines = createInterface({ ...options, prompt: `${question} [y/N] `, historySize: 0 });
   let result: boolean | undefined;
-  const refuse = (): void => void (result = false);
+  const defaultToNo = (): void => void (result = false);
   // Any key press makes the default result no. Only a complete line can make it yes.
-  options.input.on('data', refuse);
-  const typed = new Promise<string | void>((resolve) => lines.once('line', resolve).once('close', resolve));
+  options.input.on('data', defaultToNo);
+  const lineOrClose = new Promise<string | void>((resolve) => lines.once('line', resolve).once('close', resolve));
   lines.prompt();
-  if (await endsInTime(clock, timeoutMs, typed)) refuse();
-  options.input.off('data', refuse);
+  if (await endsInTime(clock, timeoutMs, lineOrClose)) defaultToNo();
+  options.input.off('data', defaultToNo);
   lines.close();
-  const line = await typed;
+  const line = await lineOrClose;
   if (typeof line === 'string') return /^y(?:es)?$/i.test(line.trim());
   options.output?.write('\n');
   return result;

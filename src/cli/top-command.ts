@@ -14,16 +14,16 @@ const topPeriodMs = 1000;
 /** `scalebus top`: members, links, subscriptions and topics with their rates, once or until the command is interrupted. */
 export async function showTop({ guest, terminal, json }: GuestCommandRuntime, once: boolean): Promise<void> {
   const { clock, signal } = terminal;
-  let before: TopSample | undefined;
+  let previous: TopSample | undefined;
   while (!signal.aborted) {
     const sample: TopSample = { at: clock.now(), stats: await guest.stats() };
     // A rate needs two samples, and a node starts counting topics at the first one, so `--once` shows the second
     // sample.
-    const isShown = !once || before !== undefined;
+    const isShown = !once || previous !== undefined;
     if (isShown && json) terminal.line(toJson(sample.stats));
-    else if (isShown && once) for (const line of topLines(sample, before)) terminal.line(line);
-    else if (isShown) await terminal.show(topLines(sample, before));
-    before = sample;
+    else if (isShown && once) for (const line of topLines(sample, previous)) terminal.line(line);
+    else if (isShown) await terminal.show(topLines(sample, previous));
+    previous = sample;
     if (once && isShown) return;
     await waitFor(clock, topPeriodMs, (done) => onAbort(signal, done));
   }
@@ -36,18 +36,18 @@ export interface TopSample {
 }
 
 /** Renders the view. Rates are events per second since the previous sample. */
-export function topLines(sample: TopSample, before: TopSample | undefined): string[] {
+export function topLines(sample: TopSample, previous: TopSample | undefined): string[] {
   const { stats } = sample;
-  const seconds = before === undefined ? undefined : (sample.at - before.at) / 1000;
+  const seconds = previous === undefined ? undefined : (sample.at - previous.at) / 1000;
   const rate = (count: number, earlier: number | undefined): string =>
     seconds === undefined || earlier === undefined ? '       -' : ((count - earlier) / seconds).toFixed(1).padStart(8);
   const topics = stats.topics.map(({ topic, count }) => {
     const earlier =
-      before === undefined ? undefined : (before.stats.topics.find((one) => one.topic === topic)?.count ?? 0);
+      previous === undefined ? undefined : (previous.stats.topics.find((one) => one.topic === topic)?.count ?? 0);
     return `  ${rate(count, earlier)}/s ${topic}`;
   });
   const subscriptions = stats.subscriptions.map((one) => {
-    const earlier = before?.stats.subscriptions.find((other) => other.id === one.id)?.received;
+    const earlier = previous?.stats.subscriptions.find((other) => other.id === one.id)?.received;
     const dropped = one.dropped > 0 ? pc.red(` ${one.dropped} dropped`) : '';
     return `  ${rate(one.received, earlier)}/s ${one.id} ${pc.dim(one.patterns.join(' '))}${dropped}${timingText(one.timing)}`;
   });
@@ -59,7 +59,7 @@ export function topLines(sample: TopSample, before: TopSample | undefined): stri
     // A lane is the stream of events from this node to one other node.
     pc.bold('events to nodes'),
     ...stats.lanes.map((lane) => {
-      const earlier = before?.stats.lanes.find((other) => other.node === lane.node)?.sent;
+      const earlier = previous?.stats.lanes.find((other) => other.node === lane.node)?.sent;
       return `  ${rate(lane.sent, earlier)}/s ${laneText(lane)}`;
     }),
     pc.bold('subscriptions'),

@@ -36,18 +36,18 @@ export function report(
 
 /** Records an error that says what the field expects and what was given. */
 export function reportExpected(field: Field, reading: ReadContext, about: FieldError['about']): undefined {
-  return report(reading, `give ${expectedOf(field)}, not ${describe(field, reading)}`, about);
+  return report(reading, `give ${expectedOf(field)}, not ${describeValue(field, reading)}`, about);
 }
 
-function describe(field: Field, { value, typed, options }: ReadContext): string {
+function describeValue(field: Field, { value, typed, options }: ReadContext): string {
   if (value === null && options.from === 'file') return 'nothing';
   if (typeof value === 'object' || value === undefined || value === '') return describeGiven(value);
   // A secret may also be in the wrong field: inside a URL, or as the content of a file. In the second case the value
   // differs from `typed`, the text that the user wrote.
-  const isRisky = typeof value === 'string' && (mayHoldSecret(value) || (typed ?? value) !== value);
+  const mayBeSecret = typeof value === 'string' && (mayHoldSecret(value) || (typed ?? value) !== value);
   // With `hidesTexts`, a scalar in place of a boolean or a collection is hidden: it may be a secret on the wrong line.
   const isHidden = options.hidesTexts === true && ['boolean', 'list', 'map', 'group'].includes(formOf(field).kind);
-  return isRisky || isHidden || holdsSecret(field) ? `a value of type ${typeof value}` : describeGiven(value);
+  return mayBeSecret || isHidden || holdsSecret(field) ? `a value of type ${typeof value}` : describeGiven(value);
 }
 
 /** Whether a string has several lines, like a PEM key, or is a URL with credentials or a query. */
@@ -65,7 +65,7 @@ export function expectedOf(field: Field): string {
   if (form.kind === 'group') {
     // Deprecated fields (`isOld`) are not suggested. Durations and sizes are listed under their name without the unit.
     const current = Object.entries(form.shape).filter(([, { traits }]) => traits.isOld !== true);
-    return `an object of ${current.map(([name, one]) => unitNameOf(form.shape, name, one) ?? name).join(', ')}`;
+    return `an object of ${current.map(([name, member]) => unitNameOf(form.shape, name, member) ?? name).join(', ')}`;
   }
   if (form.kind === 'union') return `an object whose ${form.tag} is one of ${Object.keys(form.groups).join(', ')}`;
   if (form.kind === 'either') {

@@ -161,7 +161,7 @@ type UnitName<S extends Shape, Name extends keyof S> = Exclude<WithoutUnit<Name,
  */
 type GivenAt<S extends Shape, Name extends keyof S> = [UnitName<S, Name>] extends [never] ? Given<S[Name]> : number;
 /** True if the declared name must be present. A required field with a short name may be given under either name. */
-type IsNeeded<S extends Shape, Name extends keyof S> =
+type IsMandatoryName<S extends Shape, Name extends keyof S> =
   PresenceIn<S[Name]> extends 'required' ? ([UnitName<S, Name>] extends [never] ? true : false) : false;
 
 /**
@@ -175,8 +175,8 @@ type Flat<T> = { [Name in keyof T]: T[Name] };
 
 /** The object type that a program may pass for a shape. */
 export type GivenShape<S extends Shape> = Flat<
-  { readonly [Name in keyof S as IsNeeded<S, Name> extends true ? Name : never]: Given<S[Name]> } & {
-    readonly [Name in keyof S as IsNeeded<S, Name> extends true ? never : Name]?: GivenAt<S, Name> | undefined;
+  { readonly [Name in keyof S as IsMandatoryName<S, Name> extends true ? Name : never]: Given<S[Name]> } & {
+    readonly [Name in keyof S as IsMandatoryName<S, Name> extends true ? never : Name]?: GivenAt<S, Name> | undefined;
   } & {
     readonly [Name in keyof S as Renamed<Name, Name, UnitName<S, Name>>]?: Exclude<Given<S[Name]>, number> | undefined;
   }

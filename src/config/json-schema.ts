@@ -36,11 +36,11 @@ export function fieldToSchema(field: Field, { isFile, pointer = '#', outer = new
   const form = formOf(field);
   const description = descriptionOf(field);
   const defaultValue = defaultOf(field, isFile);
-  const known = outer.get(form);
+  const enclosingPointer = outer.get(form);
   const context = { isFile, pointer, outer: new Map([...outer, [form, pointer]]) };
   return {
     ...(description === '' ? {} : { description }),
-    ...(known === undefined ? formToSchema(form, context) : { $ref: known }),
+    ...(enclosingPointer === undefined ? formToSchema(form, context) : { $ref: enclosingPointer }),
     ...(defaultValue === undefined ? {} : { default: defaultValue }),
     ...(field.traits.isOld === true ? { deprecated: true } : {}),
   };
@@ -65,21 +65,25 @@ export function defaultOf(field: Field, hasUnits: boolean): unknown {
 type ResolvedContext = Required<SchemaContext>;
 
 function formToSchema(form: ReturnType<typeof formOf>, context: ResolvedContext): JsonSchema {
-  const below = (steps: string): ResolvedContext => ({ ...context, pointer: `${context.pointer}/${steps}` });
+  const childContext = (steps: string): ResolvedContext => ({ ...context, pointer: `${context.pointer}/${steps}` });
   if (form.kind === 'lazy') return fieldToSchema(form.get(), context);
   if (form.kind === 'group') return groupToSchema(form.shape, context);
   if (form.kind === 'map') {
     const limit = form.max === undefined ? {} : { maxProperties: form.max };
-    return { type: 'object', additionalProperties: fieldToSchema(form.item, below('additionalProperties')), ...limit };
+    return {
+      type: 'object',
+      additionalProperties: fieldToSchema(form.item, childContext('additionalProperties')),
+      ...limit,
+    };
   }
   if (form.kind === 'either') {
     return {
-      anyOf: form.choices.filter(isData).map((choice, index) => fieldToSchema(choice, below(`anyOf/${index}`))),
+      anyOf: form.choices.filter(isData).map((choice, index) => fieldToSchema(choice, childContext(`anyOf/${index}`))),
     };
   }
   if (form.kind === 'union') {
     const allOf = Object.entries(form.groups).map(([word, { shape }], index) =>
-      selectedBy(form.tag, word, groupToSchema(shape, below(`allOf/${index}/else`), { [form.tag]: {} })),
+      selectedBy(form.tag, word, groupToSchema(shape, childContext(`allOf/${index}/else`), { [form.tag]: {} })),
     );
     return {
       type: 'object',
@@ -90,9 +94,9 @@ function formToSchema(form: ReturnType<typeof formOf>, context: ResolvedContext)
   }
   if (form.kind !== 'list') return leafToSchema(form, context.isFile);
   // A list with `single` also accepts one item by itself.
-  if (form.single === false) return { type: 'array', items: fieldToSchema(form.item, below('items')) };
-  const one = fieldToSchema(form.item, below('anyOf/0'));
-  return { anyOf: [one, { type: 'array', items: { $ref: `${context.pointer}/anyOf/0` } }] };
+  if (form.single === false) return { type: 'array', items: fieldToSchema(form.item, childContext('items')) };
+  const itemSchema = fieldToSchema(form.item, childContext('anyOf/0'));
+  return { anyOf: [itemSchema, { type: 'array', items: { $ref: `${context.pointer}/anyOf/0` } }] };
 }
 
 /** Applies `schema` only to objects whose field `tag` is `word`. */
@@ -101,27 +105,27 @@ export function selectedBy(tag: string, word: string, schema: JsonSchema): JsonS
   return { if: { not: { type: 'object', required: [tag], properties: { [tag]: { const: word } } } }, else: schema };
 }
 
-function groupToSchema(shape: Shape, context: ResolvedContext, given: JsonSchema = {}): JsonSchema {
-  const properties: Record<string, unknown> = { ...given };
+function groupToSchema(shape: Shape, context: ResolvedContext, extraProperties: JsonSchema = {}): JsonSchema {
+  const properties: Record<string, unknown> = { ...extraProperties };
   // Alternative spellings go into `patternProperties`, which editors accept but do not suggest.
   const patternProperties: Record<string, unknown> = {};
-  const needed: (readonly string[])[] = [];
+  const requiredSpellings: (readonly string[])[] = [];
   for (const [name, field] of Object.entries(shape).filter(([, part]) => isData(part))) {
-    const first = context.isFile ? (unitNameOf(shape, name, field) ?? name) : name;
-    const spellings = context.isFile ? [first, name, ...(field.traits.aliases ?? [])].flatMap(bothCases) : [name];
-    const pointer = `${context.pointer}/properties/${first}`;
-    const shown = first === name ? field : underUnitName(field);
-    properties[first] = fieldToSchema(shown, { ...context, pointer });
-    for (const other of spellings.filter((spelling) => spelling !== first)) {
+    const mainName = context.isFile ? (unitNameOf(shape, name, field) ?? name) : name;
+    const spellings = context.isFile ? [mainName, name, ...(field.traits.aliases ?? [])].flatMap(bothCases) : [name];
+    const pointer = `${context.pointer}/properties/${mainName}`;
+    const fieldUnderMainName = mainName === name ? field : underUnitName(field);
+    properties[mainName] = fieldToSchema(fieldUnderMainName, { ...context, pointer });
+    for (const other of spellings.filter((spelling) => spelling !== mainName)) {
       // The name with the unit (`drainMs`) accepts a plain number, so it cannot refer to the schema of the short name.
-      const takesNumber = shown !== field && !bothCases(first).includes(other);
+      const takesNumber = fieldUnderMainName !== field && !bothCases(mainName).includes(other);
       patternProperties[`^${other}$`] = takesNumber ? formToSchema(formOf(field), context) : { $ref: pointer };
     }
-    if (field.traits.required === true) needed.push([...new Set(spellings)]);
+    if (field.traits.required === true) requiredSpellings.push([...new Set(spellings)]);
   }
-  const required = needed.filter((names) => names.length === 1).flat();
+  const required = requiredSpellings.filter((names) => names.length === 1).flat();
   // A required field with several spellings must be present under any one of them.
-  const allOf = needed.filter((names) => names.length > 1).map((names) => ({ anyOf: names.map(requiring) }));
+  const allOf = requiredSpellings.filter((names) => names.length > 1).map((names) => ({ anyOf: names.map(requiring) }));
   return {
     type: 'object',
     properties,
@@ -146,9 +150,9 @@ function requiring(name: string): JsonSchema {
   return { properties: { [name]: {} }, required: [name] };
 }
 
-const numberText = String.raw`^\d+(\.\d+)?`;
+const numberPattern = String.raw`^\d+(\.\d+)?`;
 /** A secret may be given as `{ env: NAME }` or `{ file: PATH }`. */
-const namedSecret = ['env', 'file'].map((source) => ({
+const secretReferenceSchemas = ['env', 'file'].map((source) => ({
   type: 'object',
   properties: { [source]: { anyOf: [{ type: 'string' }, { type: 'number' }] } },
   required: [source],
@@ -156,29 +160,31 @@ const namedSecret = ['env', 'file'].map((source) => ({
 }));
 
 /** False for a huge numeric bound, which only means "no limit" and is omitted from the schema. */
-function isLimit(value: unknown): boolean {
+function isWorthKeeping(value: unknown): boolean {
   return typeof value !== 'number' || Math.abs(value) < Number.MAX_SAFE_INTEGER;
 }
 
 function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
   if (form.kind === 'choice') return { enum: form.words };
-  const own = Object.entries(toJsonSchema(schemaOf(form), { errorMode: 'ignore' }));
-  const schema = Object.fromEntries(own.filter(([name, value]) => name !== '$schema' && isLimit(value)));
+  const generatedEntries = Object.entries(toJsonSchema(schemaOf(form), { errorMode: 'ignore' }));
+  const schema = Object.fromEntries(
+    generatedEntries.filter(([name, value]) => name !== '$schema' && isWorthKeeping(value)),
+  );
   if (form.kind === 'duration' && form.bare === 'refused' && isFile) {
-    const withUnit = { type: 'string', pattern: `${numberText} ?[A-Za-z]+$` };
+    const withUnit = { type: 'string', pattern: `${numberPattern} ?[A-Za-z]+$` };
     return form.min > 0 ? withUnit : { anyOf: [withUnit, { enum: listBareTimes(form.min) }] };
   }
   if (form.kind === 'duration') {
     const bare = form.bare === 's' ? { type: 'number', minimum: 0 } : schema;
-    return { anyOf: [{ type: 'string', pattern: `${numberText} ?[A-Za-z]*$` }, bare] };
+    return { anyOf: [{ type: 'string', pattern: `${numberPattern} ?[A-Za-z]*$` }, bare] };
   }
   if (form.kind === 'size') {
-    return { anyOf: [{ type: 'string', pattern: `${numberText} ?([KMGTkmgt]i?)?[Bb]?$` }, schema] };
+    return { anyOf: [{ type: 'string', pattern: `${numberPattern} ?([KMGTkmgt]i?)?[Bb]?$` }, schema] };
   }
   if (!isFile) return schema;
   // No minimum length here: a placeholder such as `${KEY}` may be shorter than the secret must be.
   if (form.kind === 'secret' || (form.kind === 'path' && form.isSecret)) {
-    return { anyOf: [{ type: 'string' }, { type: 'number' }, ...namedSecret] };
+    return { anyOf: [{ type: 'string' }, { type: 'number' }, ...secretReferenceSchemas] };
   }
   const isText = form.kind === 'text' || form.kind === 'name';
   // YAML reads an unquoted `123` or `true` as a number or boolean. A file may use those in place of a string.

@@ -24,7 +24,7 @@ import type { LateSecret } from './secret-text.js';
 import { type BareUnit, type Duration, findDurationMs, findSizeBytes, type Size } from './units.js';
 
 /** Rejects a misspelt trait at compile time, which a type parameter alone would allow. */
-type Only<T, Known> = T & Readonly<Record<Exclude<keyof T, keyof Known>, never>>;
+type WithoutUnknownKeys<T, Known> = T & Readonly<Record<Exclude<keyof T, keyof Known>, never>>;
 
 interface Limited<In, Limit = number> extends Traits<In> {
   readonly min?: Limit;
@@ -67,7 +67,7 @@ const noLimit = Number.MAX_SAFE_INTEGER;
  */
 export function fields<S extends Shape, const T extends Traits<GivenShape<S>> = Traits<never>>(
   shape: S,
-  traits?: Only<T, Traits>,
+  traits?: WithoutUnknownKeys<T, Traits>,
 ): Group<S, PresenceOf<T>> {
   return { form: { kind: 'group', shape }, traits: traits ?? {}, shape };
 }
@@ -77,28 +77,28 @@ export function fields<S extends Shape, const T extends Traits<GivenShape<S>> = 
  * with `min: 0`.
  */
 export function text<const T extends TextTraits = Traits<never>>(
-  traits?: Only<T, TextTraits>,
+  traits?: WithoutUnknownKeys<T, TextTraits>,
 ): Field<string, string, PresenceOf<T>> {
   return { form: { kind: 'text', pattern: traits?.pattern, ...rangeOf(traits, 1) }, traits: traits ?? {} };
 }
 
 /** A string that names something, and is therefore safe to log. */
 export function name<const T extends Traits<string> = Traits<never>>(
-  traits?: Only<T, Traits>,
+  traits?: WithoutUnknownKeys<T, Traits>,
 ): Field<string, string, PresenceOf<T>> {
   return { form: { kind: 'name' }, traits: traits ?? {} };
 }
 
 /** An integer. The minimum is 1 unless `min` is given. */
 export function count<const T extends Limited<number> = Traits<never>>(
-  traits?: Only<T, Limited<number>>,
+  traits?: WithoutUnknownKeys<T, Limited<number>>,
 ): Field<number, number, PresenceOf<T>> {
   return { form: { kind: 'count', ...rangeOf(traits, 1) }, traits: traits ?? {} };
 }
 
 /** A finite number. */
 export function number<const T extends Limited<number> = Traits<never>>(
-  traits?: Only<T, Limited<number>>,
+  traits?: WithoutUnknownKeys<T, Limited<number>>,
 ): Field<number, number, PresenceOf<T>> {
   const { min = -Number.MAX_VALUE, max = Number.MAX_VALUE }: Limited<number> = traits ?? {};
   return { form: { kind: 'number', min, max }, traits: traits ?? {} };
@@ -106,7 +106,7 @@ export function number<const T extends Limited<number> = Traits<never>>(
 
 /** True or false. */
 export function boolean<const T extends Traits<boolean> = Traits<never>>(
-  traits?: Only<T, Traits>,
+  traits?: WithoutUnknownKeys<T, Traits>,
 ): Field<boolean, boolean, PresenceOf<T>> {
   return { form: { kind: 'boolean' }, traits: traits ?? {} };
 }
@@ -114,7 +114,7 @@ export function boolean<const T extends Traits<boolean> = Traits<never>>(
 /** One of a few words, numbers or booleans. Files and flags may write a word in any letter case. */
 export function choice<const Word extends string | number | boolean, const T extends Traits<Word> = Traits<never>>(
   words: readonly Word[],
-  traits?: Only<T, Traits>,
+  traits?: WithoutUnknownKeys<T, Traits>,
 ): Field<Word, Word, PresenceOf<T>> {
   return { form: { kind: 'choice', words }, traits: traits ?? {} };
 }
@@ -124,7 +124,7 @@ export function choice<const Word extends string | number | boolean, const T ext
  * `drain: 5s`.
  */
 export function duration<const T extends DurationTraits = Traits<never>>(
-  traits?: Only<T, DurationTraits>,
+  traits?: WithoutUnknownKeys<T, DurationTraits>,
 ): Field<number | Duration, number, PresenceOf<T>> {
   return {
     form: {
@@ -142,7 +142,7 @@ export function duration<const T extends DurationTraits = Traits<never>>(
  * `packetMax: 1MiB`.
  */
 export function size<const T extends Limited<number | Size, number | Size> = Traits<never>>(
-  traits?: Only<T, Limited<number>>,
+  traits?: WithoutUnknownKeys<T, Limited<number>>,
 ): Field<number | Size, number, PresenceOf<T>> {
   return { form: { kind: 'size', ...rangeOf(traits, 1, findSizeBytes) }, traits: traits ?? {} };
 }
@@ -152,21 +152,21 @@ export function size<const T extends Limited<number | Size, number | Size> = Tra
  * file.
  */
 export function path<const T extends Traits<string> = Traits<never>>(
-  traits?: Only<T, Traits>,
+  traits?: WithoutUnknownKeys<T, Traits>,
 ): Field<string, string, PresenceOf<T>> {
   return { form: { kind: 'path', takesPem: false, isSecret: false }, traits: traits ?? {} };
 }
 
 /** A certificate or key, as PEM text or a path. With `secret`, files may also use the syntax of a secret. */
 export function pem<const T extends Traits<string> & { readonly secret?: boolean } = Traits<never>>(
-  traits?: Only<T, Traits & { readonly secret?: boolean }>,
+  traits?: WithoutUnknownKeys<T, Traits & { readonly secret?: boolean }>,
 ): Field<string, string, PresenceOf<T>> {
   return { form: { kind: 'path', takesPem: true, isSecret: traits?.secret === true }, traits: traits ?? {} };
 }
 
 /** `host:port` or `[ipv6]:port`. It stays a string. */
 export function address<const T extends Traits<string> = Traits<never>>(
-  traits?: Only<T, Traits>,
+  traits?: WithoutUnknownKeys<T, Traits>,
 ): Field<string, string, PresenceOf<T>> {
   return { form: { kind: 'address' }, traits: traits ?? {} };
 }
@@ -176,21 +176,21 @@ export function address<const T extends Traits<string> = Traits<never>>(
  * field is read.
  */
 export function secret<const T extends Omit<Limited<string>, 'max'> = Traits<never>>(
-  traits?: Only<T, Omit<Limited<string>, 'max'>>,
+  traits?: WithoutUnknownKeys<T, Omit<Limited<string>, 'max'>>,
 ): Field<string, string, PresenceOf<T>> {
   return { form: { kind: 'secret', min: traits?.min ?? 1, isLate: false }, traits: traits ?? {} };
 }
 
 /** A secret that is resolved at each use, so that it can change while the node runs. It also takes `{ file: NAME }`. */
 export function lateSecret<const T extends Traits<string> = Traits<never>>(
-  traits?: Only<T, Traits>,
+  traits?: WithoutUnknownKeys<T, Traits>,
 ): Field<string | { readonly env: string } | { readonly file: string }, LateSecret, PresenceOf<T>> {
   return { form: { kind: 'secret', min: 0, isLate: true }, traits: traits ?? {} };
 }
 
 /** Arbitrary user data, which is passed on unchanged. */
 export function data<const T extends Traits = Traits<never>>(
-  traits?: Only<T, Traits>,
+  traits?: WithoutUnknownKeys<T, Traits>,
 ): Field<unknown, unknown, PresenceOf<T>> {
   return { form: { kind: 'data' }, traits: traits ?? {} };
 }
@@ -221,7 +221,7 @@ export function bytes(): Field<Uint8Array, Uint8Array, 'optional'> {
 /** A list. `min` and `max` count its items. */
 export function list<Item extends Field, const T extends ListTraits<Given<Item>> = Traits<never>>(
   item: Item,
-  traits?: Only<T, ListTraits<unknown>>,
+  traits?: WithoutUnknownKeys<T, ListTraits<unknown>>,
 ): Field<
   readonly Given<Item>[] | (T extends { readonly single: true | 'commas' } ? Given<Item> : never),
   readonly Resolved<Item>[],
@@ -233,7 +233,7 @@ export function list<Item extends Field, const T extends ListTraits<Given<Item>>
 /** A map with keys that the user chooses, such as tags. The keys are not normalized. */
 export function map<Item extends Field, const T extends MapTraits<Given<Item>> = Traits<never>>(
   item: Item,
-  traits?: Only<T, MapTraits<unknown>>,
+  traits?: WithoutUnknownKeys<T, MapTraits<unknown>>,
 ): Field<Readonly<Record<string, Given<Item>>>, Readonly<Record<string, Resolved<Item>>>, PresenceOf<T>> {
   const limit = traits?.max === undefined ? {} : { max: traits.max };
   return { form: { kind: 'map', item, ...limit }, traits: traits ?? {} };
@@ -257,7 +257,7 @@ export function union<const Tag extends string, Groups extends Readonly<Record<s
 /** The first of several fields that accepts the value, such as a short form and a long one. */
 export function either<const Choices extends readonly Field[], const T extends Traits = Traits<never>>(
   choices: Choices,
-  traits?: Only<T, Traits>,
+  traits?: WithoutUnknownKeys<T, Traits>,
 ): Field<Given<Choices[number]>, Resolved<Choices[number]>, PresenceOf<T>> {
   return { form: { kind: 'either', choices }, traits: traits ?? {} };
 }
@@ -282,7 +282,7 @@ export function lazy<In, Out>(get: () => Field<In, Out>): Field<In, Out, 'option
 /** Returns a field with additional traits, such as a default or a flag. */
 export function having<F extends Field, const T extends Traits<Given<F>>>(
   field: F,
-  traits: Only<T, Traits>,
+  traits: WithoutUnknownKeys<T, Traits>,
 ): Field<Given<F>, Resolved<F>, PresenceAfter<F, T>> {
   return { form: field.form, traits: { ...field.traits, ...traits } };
 }

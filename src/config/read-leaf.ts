@@ -24,7 +24,7 @@ import { findDurationMs, findSizeBytes } from './units.js';
 /** Reads a value that has no nested fields. On an error, records it and returns `undefined`. */
 export function readLeaf(field: Field, form: LeafForm, context: ReadContext): unknown {
   const { options } = context;
-  if (isGrouped(form, context)) {
+  if (mayHaveThousandsSeparator(form, context)) {
     return report(
       context,
       `${findSourceText(context)} may mean thousands; write it without the dot, or with fewer decimals`,
@@ -45,7 +45,7 @@ export function readLeaf(field: Field, form: LeafForm, context: ReadContext): un
 const numberKinds: ReadonlySet<string> = new Set(['count', 'number', 'duration', 'size']);
 
 /** Whether a number such as `20.000` must be rejected, because its dot may be a thousands separator. */
-function isGrouped({ kind }: LeafForm, context: ReadContext): boolean {
+function mayHaveThousandsSeparator({ kind }: LeafForm, context: ReadContext): boolean {
   return (
     numberKinds.has(kind) &&
     context.options.refusesGrouping === true &&
@@ -54,8 +54,8 @@ function isGrouped({ kind }: LeafForm, context: ReadContext): boolean {
 }
 
 /** Resolves a relative path. PEM text, which some path fields accept too, is left unchanged. */
-function resolvePath(given: string, { toPath }: ReadOptions): string {
-  return toPath === undefined || given.includes('-----BEGIN') ? given : toPath(given);
+function resolvePath(path: string, { toPath }: ReadOptions): string {
+  return toPath === undefined || path.includes('-----BEGIN') ? path : toPath(path);
 }
 
 /**
@@ -153,9 +153,9 @@ function readSecret(field: Field, form: LeafForm, context: ReadContext): string 
   const { options } = context;
   const isLate = form.kind === 'secret' && form.isLate;
   try {
-    const before = context.faults.length;
+    const errorCountBefore = context.faults.length;
     const parts = findSecretParts(context, isLate);
-    if (context.faults.length > before) return undefined;
+    if (context.faults.length > errorCountBefore) return undefined;
     if (parts === undefined) return reportExpected(field, context, 'type');
     for (const part of parts) {
       if (typeof part === 'string' || part.source === 'file') continue;
@@ -191,16 +191,16 @@ function findSecretParts(context: ReadContext, isLate: boolean): LateSecret | un
  * malformed, records an error and returns an empty list.
  */
 function findSecretReference(value: Readonly<Record<string, unknown>>, context: ReadContext): LateSecret | undefined {
-  const key = Object.keys(value).find((one) => /^(?:env|file)$/i.test(one));
+  const key = Object.keys(value).find((candidate) => /^(?:env|file)$/i.test(candidate));
   if (key === undefined) return undefined;
   const typed = isRecord(context.typed) ? context.typed[key] : undefined;
   const name = context.options.from === 'file' ? findSourceText({ ...context, value: value[key], typed }) : value[key];
-  const other = Object.keys(value).find((one) => one !== key);
-  if (other === undefined && typeof name === 'string' && name !== '') {
+  const extraKey = Object.keys(value).find((candidate) => candidate !== key);
+  if (extraKey === undefined && typeof name === 'string' && name !== '') {
     return [{ source: /^env$/i.test(key) ? 'env' : 'file', name }];
   }
-  const wrong = { ...context, path: [...context.path, other ?? key] };
-  report(wrong, 'give a string, { env: NAME } or { file: PATH }', other === undefined ? 'value' : 'name');
+  const errorContext = { ...context, path: [...context.path, extraKey ?? key] };
+  report(errorContext, 'give a string, { env: NAME } or { file: PATH }', extraKey === undefined ? 'value' : 'name');
   return [];
 }
 
@@ -221,7 +221,7 @@ function resolvePart(part: SecretPart, { variables, readFile }: ReadOptions): st
     if (readFile === undefined) throw new Error('give a string, { env: NAME } or !file PATH');
     return withoutLineEnd(readFile(part.name));
   }
-  if (variables === undefined) return standIn;
+  if (variables === undefined) return dummyVariableValue;
   const value = Object.hasOwn(variables, part.name) ? variables[part.name] : undefined;
   // Shells and CI systems write a variable that is not set as an empty one.
   if (value === undefined || value === '') throw new Error(`set the variable ${part.name} on this node`);
@@ -229,7 +229,7 @@ function resolvePart(part: SecretPart, { variables, readFile }: ReadOptions): st
 }
 
 /** The dummy value of every variable when a file is only validated. It is long enough for every key. */
-export const standIn = 'stand-in-for-the-value-of-a-variable';
+export const dummyVariableValue = 'stand-in-for-the-value-of-a-variable';
 
 function withoutLineEnd(text: string): string {
   let end = text.length;

@@ -31,8 +31,8 @@ export function read(field: Field, value: unknown, options: ReadOptions = {}): u
   const result = readValue(field, { value, typed: options.typed, path: [], options, faults: errors });
   if (errors.length === 0) return result;
   const lines = errors.slice(0, linesMax).map(({ message }) => message);
-  const about = errors.length > errorsMax ? 'at least ' : '';
-  if (errors.length > linesMax) lines.push(`and ${about}${errors.length - linesMax} more mistakes`);
+  const atLeast = errors.length > errorsMax ? 'at least ' : '';
+  if (errors.length > linesMax) lines.push(`and ${atLeast}${errors.length - linesMax} more mistakes`);
   const details = errors.slice(0, errorsMax);
   // Omit `details` for the options of a program: Node would print them with the error, and there are no line numbers to
   // find.
@@ -144,7 +144,7 @@ function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: strin
   const forgives = isCode ? field.traits.forgives : undefined;
   const value = isCode ? withInherited(context.value, shape) : context.value;
   const result: Record<string, unknown> = {};
-  const givenAs = new Map<string, string>();
+  const keyByFieldName = new Map<string, string>();
   const errorsEnd = faults.length + errorsMax;
   for (const key of Object.keys(value)) {
     if (faults.length > errorsEnd) return result;
@@ -157,12 +157,12 @@ function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: strin
     const part = { ...stepInto({ ...context, value }, key), needsUnit: spelling.needsUnit };
     const allowsEmpty = [forgives === 'null', isNullAbsent(spelling.field, options)].includes(true);
     if (part.value === undefined || (part.value === null && allowsEmpty)) continue;
-    const first = givenAs.get(spelling.name);
-    givenAs.set(spelling.name, key);
-    if (first === undefined) result[spelling.name] = readValue(spelling.field, part);
-    else report(part, `${first} is the same field; give only one of them`, 'name');
+    const earlierKey = keyByFieldName.get(spelling.name);
+    keyByFieldName.set(spelling.name, key);
+    if (earlierKey === undefined) result[spelling.name] = readValue(spelling.field, part);
+    else report(part, `${earlierKey} is the same field; give only one of them`, 'name');
   }
-  return withMissing(shape, result, context);
+  return fillMissing(shape, result, context);
 }
 
 function isNullAbsent({ form, traits }: Field, { allowsEmpty }: ReadOptions): boolean {
@@ -173,27 +173,27 @@ function isNullAbsent({ form, traits }: Field, { allowsEmpty }: ReadOptions): bo
  * Adds the inherited getters and methods of a class instance to its own fields. Otherwise an option that is implemented
  * as a method, such as an authorization hook, would be silently ignored.
  */
-function withInherited(given: object, shape: Shape): object {
+function withInherited(instance: object, shape: Shape): object {
   const inherited: Record<string, unknown> = {};
-  let holder = Reflect.getPrototypeOf(given);
-  for (; holder !== null && holder !== Object.prototype; holder = Reflect.getPrototypeOf(holder)) {
-    for (const key of Object.getOwnPropertyNames(holder)) {
+  let prototype = Reflect.getPrototypeOf(instance);
+  for (; prototype !== null && prototype !== Object.prototype; prototype = Reflect.getPrototypeOf(prototype)) {
+    for (const key of Object.getOwnPropertyNames(prototype)) {
       if (key === 'constructor' || findField(shape, key, {}) === undefined) continue;
-      const part: unknown = Reflect.get(given, key);
-      inherited[key] = typeof part === 'function' ? part.bind(given) : part;
+      const part: unknown = Reflect.get(instance, key);
+      inherited[key] = typeof part === 'function' ? part.bind(instance) : part;
     }
   }
-  return Object.keys(inherited).length === 0 ? given : { ...inherited, ...given };
+  return Object.keys(inherited).length === 0 ? instance : { ...inherited, ...instance };
 }
 
 /**
  * Fills in the defaults and reports missing required fields. The result is in declaration order, so equal definitions
  * serialize identically.
  */
-function withMissing(shape: Shape, given: Readonly<Record<string, unknown>>, group: ReadContext): unknown {
+function fillMissing(shape: Shape, values: Readonly<Record<string, unknown>>, group: ReadContext): unknown {
   const entries = Object.entries(shape).map(([name, part]): [string, unknown] => [
     name,
-    Object.hasOwn(given, name) ? given[name] : readMissing(part, name, group),
+    Object.hasOwn(values, name) ? values[name] : readMissing(part, name, group),
   ]);
   return Object.fromEntries(entries.filter(([, item]) => item !== undefined));
 }
@@ -249,15 +249,15 @@ function unknownFieldError(shape: Shape, key: string, { value, path, options }: 
   const usable = Object.entries(shape).filter(([, field]) => field.traits.isOld !== true && (!isFile || isData(field)));
   const unitNames = usable.map(([name, field]) => unitNameOf(shape, name, field) ?? name);
   const names = isFile ? unitNames : usable.map(([name]) => name);
-  const meant = findSimilarName(key, [...Object.keys(shape), ...unitNames]);
-  const advice = `${meant === undefined ? '' : `did you mean ${meant}? Or `}give ${names.join(', ') || 'no fields'}`;
+  const similarName = findSimilarName(key, [...Object.keys(shape), ...unitNames]);
+  const advice = `${similarName === undefined ? '' : `did you mean ${similarName}? Or `}give ${names.join(', ') || 'no fields'}`;
   const owner = pathToText([...(options.path ?? []), ...path]);
   const fieldError = (message: string): FieldError => ({ path: [...path, key], about: 'name', message });
   const within = owner === '' ? '' : `${owner}: `;
   // In the next two cases YAML has parsed a value as a key: `key:secret` without a space, or the text after a comma
   // inside `{ }`. It may be a secret, so the error does not show it.
   if (key.includes(':')) return fieldError(`${within}a colon needs a space after it`);
-  if (meant === undefined && partOf(value, key) === null && Object.values(shape).some(holdsSecret)) {
+  if (similarName === undefined && partOf(value, key) === null && Object.values(shape).some(holdsSecret)) {
     return fieldError(
       `${within}a field has an unknown name and no value; put a string with a comma in quotes, or ${advice}`,
     );
@@ -269,14 +269,14 @@ function unknownFieldError(shape: Shape, key: string, { value, path, options }: 
 
 function readList(field: Field, { item, single, min, max }: Form & { kind: 'list' }, context: ReadContext): unknown {
   const { value, path, options, faults } = context;
-  const readItems = <Item>(items: readonly Item[], toContext: (one: Item, index: number) => ReadContext): unknown =>
+  const readItems = <Item>(items: readonly Item[], toContext: (entry: Item, index: number) => ReadContext): unknown =>
     items.length >= min && items.length <= max
-      ? readEach(items, context, (one, index) => readValue(item, toContext(one, index)))
+      ? readEach(items, context, (entry, index) => readValue(item, toContext(entry, index)))
       : report(context, `give ${expectedOf(field)}, not ${items.length} items`);
   if (Array.isArray(value)) return readItems(value, (_, index) => stepInto(context, index));
   // With `single`, one value counts as a list of one. With `single: 'commas'`, a string is split instead.
   if (single === false) return reportExpected(field, context, 'type');
-  if (single === true || typeof value !== 'string') return readItems([context], (one) => one);
+  if (single === true || typeof value !== 'string') return readItems([context], (itemContext) => itemContext);
   return readItems(splitList(value), (text) => ({ value: text, typed: text, path, options, faults }));
 }
 
@@ -292,10 +292,12 @@ function readUnion(field: Field, { tag, groups }: Form & { kind: 'union' }, cont
   const { value } = context;
   if (!isRecord(value)) return reportExpected(field, context, 'type');
   const key = findSpelling(tag, Object.keys(value)) ?? tag;
-  const given = { ...stepInto(context, key), value: value[key] };
-  const word = readValue({ form: { kind: 'choice', words: Object.keys(groups) }, traits: {} }, given);
-  const group = typeof word === 'string' ? groups[word] : undefined;
-  return group === undefined ? undefined : Object.assign({ [tag]: word }, readGroup(group, group.shape, context, key));
+  const tagContext = { ...stepInto(context, key), value: value[key] };
+  const tagValue = readValue({ form: { kind: 'choice', words: Object.keys(groups) }, traits: {} }, tagContext);
+  const group = typeof tagValue === 'string' ? groups[tagValue] : undefined;
+  return group === undefined
+    ? undefined
+    : Object.assign({ [tag]: tagValue }, readGroup(group, group.shape, context, key));
 }
 
 /**
@@ -317,9 +319,9 @@ function readEither(field: Field, choices: readonly Field[], context: ReadContex
 }
 
 function readConverted({ traits }: Field, form: Form & { kind: 'converted' }, context: ReadContext): unknown {
-  const before = context.faults.length;
+  const errorCountBefore = context.faults.length;
   const value = readValue({ form: form.from.form, traits }, context);
-  if (context.faults.length > before) return undefined;
+  if (context.faults.length > errorCountBefore) return undefined;
   try {
     return form.convert(value, context);
   } catch (error) {

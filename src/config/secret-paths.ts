@@ -35,5 +35,5 @@ export function secrecyAt(field: Field, path: FieldPath): Secrecy {
 
 function strictest(fields: readonly Field[], path: FieldPath): Secrecy {
   const all = new Set(fields.map((field) => secrecyAt(field, path)));
-  return (['secret', 'open'] as const).find((one) => all.has(one)) ?? 'undeclared';
+  return (['secret', 'open'] as const).find((secrecy) => all.has(secrecy)) ?? 'undeclared';
 }

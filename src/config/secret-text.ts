@@ -32,8 +32,8 @@ export function splitSecret(text: string): LateSecret {
     }
     const name = token.slice(2, -1);
     if (variableName.test(name)) return [{ source: 'env', name }];
-    const [, first] = /^\s*([A-Z_][A-Z\d_]*)[\s:?-]/.exec(name) ?? [];
-    const advice = `write a variable as \${${first ?? 'NAME'}}, with nothing else in the braces`;
+    const [, suggestedName] = /^\s*([A-Z_][A-Z\d_]*)[\s:?-]/.exec(name) ?? [];
+    const advice = `write a variable as \${${suggestedName ?? 'NAME'}}, with nothing else in the braces`;
     throw new Error(`${advice}; if \${ is part of the secret, write $\${`);
   });
 }

@@ -31,9 +31,9 @@ export interface SettingSources {
 }
 
 /** The fields with a flag, a variable or a short key, also those in groups. */
-export function findSettings(shape: Shape, above: readonly string[] = []): readonly Setting[] {
+export function findSettings(shape: Shape, parentPath: readonly string[] = []): readonly Setting[] {
   return Object.entries(shape).flatMap(([name, field]) => {
-    const path = [...above, name];
+    const path = [...parentPath, name];
     const { flag, variable, key } = field.traits;
     if ((flag ?? variable ?? key) !== undefined) return [{ path, field }];
     return field.form.kind === 'group' ? findSettings(field.form.shape, path) : [];
@@ -56,11 +56,13 @@ export function readSetting(
   const [flag = ''] = field.traits.flag?.split(' ') ?? [];
   const { variable = '' } = field.traits;
   const flagValue = flags[toCamelCase(flag.slice(2))];
-  const given = flagValue ?? readVariable(env, variable);
-  if (given === undefined) return undefined;
+  const rawValue = flagValue ?? readVariable(env, variable);
+  if (rawValue === undefined) return undefined;
   const from = flagValue === undefined ? variable : flag;
   const form = formOf(field);
-  const value = isRepeated(field) ? toItems(form, [given].flat().map(String), flagValue === undefined, from) : given;
+  const value = isRepeated(field)
+    ? toItems(form, [rawValue].flat().map(String), flagValue === undefined, from)
+    : rawValue;
   const paths = form.kind === 'path' && form.takesPem ? { toPath: toPemPath } : {};
   return { from, value: read(field, value, { from: 'text', path: [from], withoutDefaults: true, ...paths }) };
 }
@@ -96,20 +98,20 @@ export function readVariable(env: Variables, variable: string): string | undefin
  * can set.
  */
 export function toFileShape(shape: Shape): Shape {
-  const long = makeSettingsOptional(shape);
-  const short = findSettings(shape).flatMap((setting): [string, Field][] => {
+  const declaredFields = makeSettingsOptional(shape);
+  const shortKeyFields = findSettings(shape).flatMap((setting): [string, Field][] => {
     const { path, field } = setting;
     const key = findShortKey(setting);
     if (key !== undefined) return [[key, toOptional(field)]];
     // If the short key is the name of the setting's own group, that key accepts either the setting's value or the whole
     // group.
     const [group = '', name = ''] = path;
-    const whole = long[group];
-    if (field.traits.key === undefined || whole === undefined) return [];
-    const choices = [converted(field, (value) => ({ [name]: value })), whole];
-    return [[group, { form: { kind: 'either', choices }, traits: whole.traits }]];
+    const groupField = declaredFields[group];
+    if (field.traits.key === undefined || groupField === undefined) return [];
+    const choices = [converted(field, (value) => ({ [name]: value })), groupField];
+    return [[group, { form: { kind: 'either', choices }, traits: groupField.traits }]];
   });
-  return { ...long, ...Object.fromEntries(short) };
+  return { ...declaredFields, ...Object.fromEntries(shortKeyFields) };
 }
 
 /**

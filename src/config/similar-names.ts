@@ -1,10 +1,10 @@
 import { readField } from '../base/errors.js';
 
 /** The known name that differs only in letter case, `_` and `-`. */
-export function findSpelling(given: string, known: readonly string[]): string | undefined {
-  if (known.includes(given)) return given;
-  const simple = simplify(given);
-  return known.find((name) => simplify(name) === simple);
+export function findSpelling(input: string, knownNames: readonly string[]): string | undefined {
+  if (knownNames.includes(input)) return input;
+  const simple = simplify(input);
+  return knownNames.find((name) => simplify(name) === simple);
 }
 
 /** Reads a field of an object, in any spelling of its name. */
@@ -13,16 +13,16 @@ export function readAnySpelling(fields: unknown, name: string): unknown {
 }
 
 /** Quotes an unknown name for an error message, and adds "did you mean …?" if a known name is similar. */
-export function suggestName(given: string, known: readonly string[]): string {
-  const shown = given.slice(0, 80);
-  const similar = findSimilarName(shown, known);
+export function suggestName(input: string, knownNames: readonly string[]): string {
+  const shown = input.slice(0, 80);
+  const similar = findSimilarName(shown, knownNames);
   return `${JSON.stringify(shown)}${similar === undefined ? '' : `; did you mean ${similar}?`}`;
 }
 
 /** The known name that a person probably meant. */
-export function findSimilarName(given: string, known: readonly string[]): string | undefined {
-  const simple = simplify(given);
-  return findSpelling(given, known) ?? known.find((name) => isTypo(simple, simplify(name)));
+export function findSimilarName(input: string, knownNames: readonly string[]): string | undefined {
+  const simple = simplify(input);
+  return findSpelling(input, knownNames) ?? knownNames.find((name) => isTypo(simple, simplify(name)));
 }
 
 /** Normalizes a name to lower case without `_` and `-`. */
@@ -31,11 +31,13 @@ export function simplify(name: string): string {
 }
 
 /** Whether two names differ by one wrong, missing or extra letter, or by two swapped neighbours. */
-function isTypo(given: string, name: string): boolean {
-  if (given.length < 3) return false;
-  let same = 0;
-  while (same < given.length && given[same] === name[same]) same += 1;
-  const [left, right] = [given.slice(same), name.slice(same)];
+function isTypo(input: string, name: string): boolean {
+  if (input.length < 3) return false;
+  let commonPrefixLength = 0;
+  while (commonPrefixLength < input.length && input[commonPrefixLength] === name[commonPrefixLength]) {
+    commonPrefixLength += 1;
+  }
+  const [left, right] = [input.slice(commonPrefixLength), name.slice(commonPrefixLength)];
   const swapped = left.charAt(1) + left.charAt(0) + left.slice(2);
   return left.slice(1) === right.slice(1) || left.slice(1) === right || left === right.slice(1) || swapped === right;
 }

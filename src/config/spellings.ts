@@ -12,7 +12,7 @@ const wordLengthMax = 256;
  */
 export class Spellings {
   /** The first spelling of each name, by its kind and normalized form. */
-  readonly #first = new Map<string, string>();
+  readonly #firstSpellings = new Map<string, string>();
   readonly #seen = new Set<string>();
 
   /**
@@ -21,12 +21,12 @@ export class Spellings {
    */
   add(what: string, text: string): string | undefined {
     if (text.length > wordLengthMax || this.#seen.has(`${what} ${text}`)) return undefined;
-    const word = `${what} ${text.normalize('NFKC').toLowerCase()}`.replace(/[.,;]$/, '');
-    const first = this.#first.get(word);
+    const normalized = `${what} ${text.normalize('NFKC').toLowerCase()}`.replace(/[.,;]$/, '');
+    const first = this.#firstSpellings.get(normalized);
     // Variants of tracked names are still reported after the limit, up to twice as many entries.
     if (this.#seen.size >= (first === undefined ? wordsMax : 2 * wordsMax)) return undefined;
     this.#seen.add(`${what} ${text}`);
-    if (first === undefined) return void this.#first.set(word, text);
+    if (first === undefined) return void this.#firstSpellings.set(normalized, text);
     const isCase = first.toLowerCase() === text.toLowerCase();
     return `${text} is another ${what} than ${first}: ${isCase ? 'case' : 'each character'} matters`;
   }

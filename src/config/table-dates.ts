@@ -45,12 +45,12 @@ export function isDateCell(text: string): boolean {
 
 /** Converts a time of day such as `1:05 PM` to `13:05`, followed by its UTC offset if it has one. */
 export function findTimeOfDay(text: string): string | undefined {
-  const [, hour, rest = '', half, zone = ''] = timeOfDayPattern.exec(text) ?? [];
-  if (hour === undefined || (half !== undefined && Number(hour) > 12)) return undefined;
-  const hours = half === undefined ? hour : String((Number(hour) % 12) + (/p/i.test(half) ? 12 : 0));
+  const [, hour, minutesAndSeconds = '', amOrPm, zone = ''] = timeOfDayPattern.exec(text) ?? [];
+  if (hour === undefined || (amOrPm !== undefined && Number(hour) > 12)) return undefined;
+  const hours = amOrPm === undefined ? hour : String((Number(hour) % 12) + (/p/i.test(amOrPm) ? 12 : 0));
   const offset = zone.replace(/^(?:UTC|GMT)$/i, 'Z').replace(/^(?:UTC|GMT)/i, '');
   // Pad a one-digit offset: `+5` becomes `+05`. The replacement is `$1`, a zero, and `$2`.
-  return hours.padStart(2, '0') + rest + offset.replace(/^([+-])(\d(?::\d\d)?)$/, '$10$2');
+  return hours.padStart(2, '0') + minutesAndSeconds + offset.replace(/^([+-])(\d(?::\d\d)?)$/, '$10$2');
 }
 
 /**
@@ -59,8 +59,8 @@ export function findTimeOfDay(text: string): string | undefined {
  */
 export class DateColumn {
   /** The orders that fit all dates so far, each with the earliest and latest year that it gives. */
-  readonly #fitting = new Map(orders.map((order) => [order, { first: Infinity, last: -Infinity }]));
-  readonly #given: DateOrder | undefined;
+  readonly #possibleOrders = new Map(orders.map((order) => [order, { first: Infinity, last: -Infinity }]));
+  readonly #explicitOrder: DateOrder | undefined;
   /** The order that the column title names, until a date contradicts it. */
   #titleOrder: DateOrder | undefined;
   #example: string | undefined;
@@ -70,21 +70,24 @@ export class DateColumn {
    */
   #isMonthly = true;
 
-  constructor(given?: DateOrder, title = '') {
+  constructor(explicitOrder?: DateOrder, title = '') {
     this.#titleOrder = orders.find((order) => titleForms[order]?.test(title) === true);
-    this.#given = given;
+    this.#explicitOrder = explicitOrder;
   }
 
   /** The orders that are still possible. Empty if the dates contradict each other. */
   get orders(): readonly DateOrder[] {
-    if (this.#given !== undefined) return [this.#given];
+    if (this.#explicitOrder !== undefined) return [this.#explicitOrder];
     if (this.#titleOrder !== undefined && this.#example !== undefined) return [this.#titleOrder];
-    const fitting = [...this.#fitting.keys()];
-    const near = [...this.#fitting].filter(([, { first, last }]) => last - first < wrongSpanYears);
+    const fitting = [...this.#possibleOrders.keys()];
+    const ordersWithShortSpan = [...this.#possibleOrders].filter(
+      ([, { first, last }]) => last - first < wrongSpanYears,
+    );
     // Rule out `ymd` if it spreads the dates over many years while another order does not. For example, a month of
     // dates from 01/12/25 to 31/12/25 would span 2001 to 2031. The other orders are common, so a long span does not
     // rule them out.
-    const isYearLast = !this.#isMonthly && near.length > 0 && near.every(([order]) => order !== 'ymd');
+    const isYearLast =
+      !this.#isMonthly && ordersWithShortSpan.length > 0 && ordersWithShortSpan.every(([order]) => order !== 'ymd');
     return isYearLast ? fitting.filter((order) => order !== 'ymd') : fitting;
   }
 
@@ -98,13 +101,13 @@ export class DateColumn {
     const meanings = toMeanings(text);
     const valid = orders.filter((order) => meanings[order] !== undefined);
     if (valid.length === 0) return;
-    if (findOnly(meanings, valid) === undefined) this.#example ??= text;
+    if (findUniqueMeaning(meanings, valid) === undefined) this.#example ??= text;
     this.#titleOrder = valid.find((order) => order === this.#titleOrder);
     this.#isMonthly &&= isMonthBoundary(meanings.ymd);
     const possible = hasDots(text) && valid.includes('dmy') ? ['dmy'] : valid;
-    for (const [order, years] of this.#fitting) {
+    for (const [order, years] of this.#possibleOrders) {
       const year = Number(meanings[order]?.slice(0, 4));
-      if (!possible.includes(order)) this.#fitting.delete(order);
+      if (!possible.includes(order)) this.#possibleOrders.delete(order);
       [years.first, years.last] = [Math.min(years.first, year), Math.max(years.last, year)];
     }
   }
@@ -118,7 +121,7 @@ export class DateColumn {
     if (meanings.fixed !== undefined) return meanings.fixed;
     const fitting = this.orders;
     const valid = (fitting.length > 0 ? fitting : orders).filter((order) => meanings[order] !== undefined);
-    const iso = findOnly(meanings, valid);
+    const iso = findUniqueMeaning(meanings, valid);
     if (iso !== undefined || valid.length === 0) return iso;
     const dates = valid.map((order) => `${meanings[order]?.slice(0, 10)} (${order})`).join(' or ');
     const why = fitting.length > 0 ? 'no other date decides' : 'the other dates have different orders';
@@ -127,7 +130,7 @@ export class DateColumn {
 }
 
 /** Returns the date if all `valid` orders agree on it. */
-function findOnly(meanings: Meanings, valid: readonly DateOrder[]): string | undefined {
+function findUniqueMeaning(meanings: Meanings, valid: readonly DateOrder[]): string | undefined {
   const [only, other] = new Set(valid.map((order) => meanings[order]));
   return other === undefined ? only : undefined;
 }
@@ -156,21 +159,21 @@ function toOrderedMeanings(text: string): Meanings {
   const [date, first = '', , second = '', last = ''] = yearLast.exec(text) ?? [];
   // A short text with dots, such as `1.2.10`, is a version number.
   if (date === undefined || (text.length < 8 && hasDots(text))) return {};
-  const rest = text.slice(date.length);
+  const timeText = text.slice(date.length);
   return {
-    dmy: joinDate(last, second, first, rest),
-    mdy: joinDate(last, first, second, rest),
-    ymd: /^\d\d\D\d\d\D\d\d$/.test(date) ? joinDate(first, second, last, rest) : undefined,
+    dmy: joinDate(last, second, first, timeText),
+    mdy: joinDate(last, first, second, timeText),
+    ymd: /^\d\d\D\d\d\D\d\d$/.test(date) ? joinDate(first, second, last, timeText) : undefined,
   };
 }
 
-function joinDate(year: string, month: string, day: string, rest: string): string | undefined {
-  const number = Number(month) || months.findIndex((name) => name.startsWith(month.toLowerCase())) + 1;
-  if (number < 1 || number > 12 || Number(day) < 1 || Number(day) > 31) return undefined;
+function joinDate(year: string, month: string, day: string, timeText: string): string | undefined {
+  const monthNumber = Number(month) || months.findIndex((name) => name.startsWith(month.toLowerCase())) + 1;
+  if (monthNumber < 1 || monthNumber > 12 || Number(day) < 1 || Number(day) > 31) return undefined;
   // Two-digit years mean 1970 to 2069.
   const fullYear = year.padStart(4, Number(year) < 70 ? '20' : '19');
-  const date = `${fullYear}-${String(number).padStart(2, '0')}-${day.padStart(2, '0')}`;
-  if (rest === '') return date;
-  const clock = findTimeOfDay(/^(?:T|_| - |,?\s+)(.*)$/i.exec(rest)?.[1] ?? '');
+  const date = `${fullYear}-${String(monthNumber).padStart(2, '0')}-${day.padStart(2, '0')}`;
+  if (timeText === '') return date;
+  const clock = findTimeOfDay(/^(?:T|_| - |,?\s+)(.*)$/i.exec(timeText)?.[1] ?? '');
   return clock && `${date}T${clock}`;
 }

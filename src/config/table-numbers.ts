@@ -24,7 +24,7 @@ type Tally = Map<DecimalSign, number>;
 
 const signs: readonly DecimalSign[] = ['.', ','];
 /** The numbers that are valid with each decimal separator, with an optional exponent or grouped thousands. */
-const forms = {
+const numberPatterns = {
   '.': /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|[1-9]\d{0,2}([,'’\s])\d{3}(?:\1\d{3})*(?:\.\d+)?)$/i,
   ',': /^[+-]?(?:(?:\d+(?:,\d*)?|,\d+)(?:e[+-]?\d+)?|[1-9]\d{0,2}([.'’\s])\d{3}(?:\1\d{3})*(?:,\d+)?)$/i,
 };
@@ -67,12 +67,12 @@ export class TableNumbers {
     if (!this.#columnTallies.has(column) && this.#columnTallies.size < columnsMax) {
       this.#columnTallies.set(column, { shown: new Map(), open: new Map() });
     }
-    const own = this.#columnTallies.get(column);
+    const columnTally = this.#columnTallies.get(column);
     if (other === undefined) {
       // A number such as 1.200,5 proves that thousands are grouped.
       const weight = text.includes(toOther(sign)) ? Infinity : 1;
-      for (const tally of [this.#tableTally, own?.shown]) count(tally, sign, weight);
-    } else if (/[.,]/.test(text)) count(own?.open, text.includes('.') ? '.' : ',', 1);
+      for (const tally of [this.#tableTally, columnTally?.shown]) count(tally, sign, weight);
+    } else if (/[.,]/.test(text)) count(columnTally?.open, text.includes('.') ? '.' : ',', 1);
     return true;
   }
 
@@ -84,8 +84,8 @@ export class TableNumbers {
     if (this.#isPlain(cell)) return [cell];
     const text = normalize(cell);
     const possible = this.#findSigns(text);
-    const own = possible.length > 1 ? this.#choose(column, text) : undefined;
-    return (own === undefined ? possible : [own]).map((sign) =>
+    const chosenSign = possible.length > 1 ? this.#chooseSign(column, text) : undefined;
+    return (chosenSign === undefined ? possible : [chosenSign]).map((sign) =>
       text.replaceAll(/[.,'’\s]/g, (found) => (found === sign ? '.' : '')),
     );
   }
@@ -95,34 +95,34 @@ export class TableNumbers {
   }
 
   #findSigns(text: string): readonly DecimalSign[] {
-    return signs.filter((sign) => sign === (this.#hints.given ?? sign) && forms[sign].test(text));
+    return signs.filter((sign) => sign === (this.#hints.given ?? sign) && numberPatterns[sign].test(text));
   }
 
   /**
    * Chooses the decimal separator for a cell that is valid with both, or returns `undefined` if the evidence does not
    * decide. The column's own evidence is preferred to that of the whole table.
    */
-  #choose(column: string, text: string): DecimalSign | undefined {
+  #chooseSign(column: string, text: string): DecimalSign | undefined {
     if (!/[.,]/.test(text)) return '.';
     const defaultSeparator = defaultSeparators[this.#hints.delimiter ?? ''];
-    const own = this.#columnTallies.get(column);
-    const shown = own !== undefined && own.shown.size > 0 ? own.shown : this.#tableTally;
-    const [sign, other] = shown.keys();
+    const columnTally = this.#columnTallies.get(column);
+    const evidence = columnTally !== undefined && columnTally.shown.size > 0 ? columnTally.shown : this.#tableTally;
+    const [sign, other] = evidence.keys();
     // Without any evidence, accept only the default separator, and only if the cell contains it.
-    if (sign === undefined) return [defaultSeparator ?? '.'].find((one) => text.includes(one));
+    if (sign === undefined) return [defaultSeparator ?? '.'].find((separator) => text.includes(separator));
     if (other !== undefined) return undefined;
     if (text.includes(sign)) return sign;
     // From here on, the separator in the cell would be read as grouping thousands, which makes the number a thousand
     // times larger. Evidence from other columns, which may hold versions such as 1.2, is not enough for that if the CSV
     // delimiter suggests the opposite.
-    if (shown === this.#tableTally && defaultSeparator === toOther(sign)) return undefined;
-    return isStray(sign, shown, own?.open) ? undefined : sign;
+    if (evidence === this.#tableTally && defaultSeparator === toOther(sign)) return undefined;
+    return isWeakEvidence(sign, evidence, columnTally?.open) ? undefined : sign;
   }
 }
 
 /** Whether the evidence for `sign` is too weak: a few cells such as `1,5` among many such as `1.250` may be typos. */
-function isStray(sign: DecimalSign, shown: Tally, open: Tally | undefined): boolean {
-  return 2 * (shown.get(sign) ?? 0) <= (open?.get(toOther(sign)) ?? 0);
+function isWeakEvidence(sign: DecimalSign, unambiguous: Tally, ambiguous: Tally | undefined): boolean {
+  return 2 * (unambiguous.get(sign) ?? 0) <= (ambiguous?.get(toOther(sign)) ?? 0);
 }
 
 function count(tally: Tally | undefined, sign: DecimalSign, weight: number): void {

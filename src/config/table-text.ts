@@ -35,18 +35,18 @@ export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => st
   // `lines` is the current line number. `tail` is the last two characters, to find mojibake that spans two chunks.
   let [lines, isFirst, tail] = [1, true, ''];
   /** Buffers the first non-ASCII bytes until there are enough for a whole character. */
-  let held: Uint8Array = new Uint8Array();
-  const refuse = (before: string): never => {
-    const line = lines + before.split('\n').length - 1;
+  let pendingBytes: Uint8Array = new Uint8Array();
+  const refuse = (textBeforeError: string): never => {
+    const line = lines + textBeforeError.split('\n').length - 1;
     throw invalid(`line ${line} is not UTF-8: save the file in that encoding (in Excel: "CSV UTF-8")`);
   };
   const toText = (bytes: Uint8Array, isLast: boolean): string => {
     decoder ??= findDecoder(bytes);
     let text: string;
     try {
-      const used = decoder ?? new TextDecoder();
+      const activeDecoder = decoder ?? new TextDecoder();
       // Without `stream`, some versions of Node.js take Windows-1252 for Latin-1.
-      text = used.decode(bytes, { stream: true }) + (isLast ? used.decode() : '');
+      text = activeDecoder.decode(bytes, { stream: true }) + (isLast ? activeDecoder.decode() : '');
     } catch {
       // The decoder's error has no position, so decode again leniently, and take the text before the first replacement
       // character. Skip leading ones, because a chunk may begin inside a character.
@@ -66,10 +66,10 @@ export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => st
   return (chunk, isLast) => {
     if (isFirst) decoder = readStart(chunk);
     isFirst = false;
-    const bytes = held.length === 0 ? chunk : Uint8Array.from([...held, ...chunk]);
+    const bytes = pendingBytes.length === 0 ? chunk : Uint8Array.from([...pendingBytes, ...chunk]);
     const at = decoder === undefined ? bytes.findIndex((byte) => byte > 0x7f) : -1;
     const end = !isLast && at >= 0 && at + characterBytesMax > bytes.length ? at : bytes.length;
-    held = bytes.subarray(end);
+    pendingBytes = bytes.subarray(end);
     return toText(bytes.subarray(0, end), isLast);
   };
 }

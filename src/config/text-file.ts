@@ -16,22 +16,22 @@ export type FileText =
  * in one of them is refused instead of guessed.
  */
 export function decodeTextFile(bytes: Uint8Array): FileText {
-  const { encoding, mark } = findMarked(bytes);
-  if (encoding === 'utf-32') return { kind: 'unreadable', line: 1, column: 1, expected: saveAs, found: 'UTF-32' };
-  const rest = bytes.subarray(mark.length);
-  const text = tryDecode(encoding, rest);
+  const { encoding, mark } = detectEncoding(bytes);
+  if (encoding === 'utf-32') return { kind: 'unreadable', line: 1, column: 1, expected: expectedUtf8, found: 'UTF-32' };
+  const content = bytes.subarray(mark.length);
+  const text = tryDecode(encoding, content);
   if (text !== undefined) return { kind: 'text', text };
-  if (encoding === 'utf-8') return locateInvalidByte(rest);
-  return { kind: 'unreadable', line: 1, column: 1, expected: saveAs, found: 'a corrupt file in UTF-16' };
+  if (encoding === 'utf-8') return locateInvalidByte(content);
+  return { kind: 'unreadable', line: 1, column: 1, expected: expectedUtf8, found: 'a corrupt file in UTF-16' };
 }
 
 /** Detects the encoding from the first bytes, for a file that is read in chunks. */
 export function findEncoding(start: Uint8Array): MarkedEncoding['encoding'] {
-  return findMarked(start).encoding;
+  return detectEncoding(start).encoding;
 }
 
-function findMarked(bytes: Uint8Array): MarkedEncoding {
-  return encodings.find(({ mark }) => startsWith(bytes, mark)) ?? withoutMark(bytes);
+function detectEncoding(bytes: Uint8Array): MarkedEncoding {
+  return encodings.find(({ mark }) => startsWith(bytes, mark)) ?? guessWithoutBom(bytes);
 }
 
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
@@ -54,7 +54,7 @@ const encodings: readonly MarkedEncoding[] = [
  * Guesses the encoding of a file without a byte order mark. Handwritten files begin with an ASCII character, which in
  * UTF-16 is one non-zero byte and one zero byte.
  */
-function withoutMark([first, second]: Uint8Array): MarkedEncoding {
+function guessWithoutBom([first, second]: Uint8Array): MarkedEncoding {
   if (first === undefined || second === undefined || (first === 0) === (second === 0)) return plain;
   return { encoding: first === 0 ? 'utf-16be' : 'utf-16le', mark: [] };
 }
@@ -65,7 +65,7 @@ function startsWith(bytes: Uint8Array, mark: readonly number[]): boolean {
   return bytes.length >= mark.length && mark.every((byte, index) => bytes[index] === byte);
 }
 
-const saveAs = 'a file in UTF-8; save it in that encoding';
+const expectedUtf8 = 'a file in UTF-8; save it in that encoding';
 
 function tryDecode(encoding: Encoding, bytes: Uint8Array): string | undefined {
   try {
@@ -86,11 +86,11 @@ function locateInvalidByte(bytes: Uint8Array): FileText {
     start = end + 1;
     end = bytes.indexOf(lineEnd, start);
   }
-  const rest = bytesToText(end < 0 ? bytes.subarray(start) : bytes.subarray(start, end));
-  const before = rest.slice(0, Math.max(0, rest.indexOf('\ufffd')));
-  const wrong = bytes[start + utf8Length(before)] ?? 0;
-  const found = `the byte 0x${wrong.toString(16).padStart(2, '0')} of another encoding`;
-  return { kind: 'unreadable', line, column: before.length + 1, expected: saveAs, found };
+  const lineText = bytesToText(end < 0 ? bytes.subarray(start) : bytes.subarray(start, end));
+  const before = lineText.slice(0, Math.max(0, lineText.indexOf('\ufffd')));
+  const invalidByte = bytes[start + utf8Length(before)] ?? 0;
+  const found = `the byte 0x${invalidByte.toString(16).padStart(2, '0')} of another encoding`;
+  return { kind: 'unreadable', line, column: before.length + 1, expected: expectedUtf8, found };
 }
 
 const lineEnd = 0x0a;

@@ -18,10 +18,10 @@ const timeUnits = [
 
 /** Parses a duration such as `30s`, `1.5h` or `2 min` into whole milliseconds. Returns `undefined` if it is invalid. */
 export function findDurationMs(text: string, bare: BareUnit = 'refused'): number | undefined {
-  const [, amount, given = bare] = /^(\d+(?:\.\d+)?)\s?([a-z]+)?$/i.exec(text.trim()) ?? [];
+  const [, amount, unitText = bare] = /^(\d+(?:\.\d+)?)\s?([a-z]+)?$/i.exec(text.trim()) ?? [];
   // `M` may mean months.
-  if (amount === undefined || given === 'M') return undefined;
-  const unitMs = timeUnits.find(([, , spelling]) => spelling.test(given))?.[1];
+  if (amount === undefined || unitText === 'M') return undefined;
+  const unitMs = timeUnits.find(([, , spelling]) => spelling.test(unitText))?.[1];
   const ms = Math.round(Number(amount) * (unitMs ?? Number.NaN));
   return Number.isSafeInteger(ms) ? ms : undefined;
 }

@@ -41,12 +41,12 @@ const unsplittableTags = /^tag:yaml\.org,2002:(?:set|omap|pairs)$/;
 export class ChunkedComposer {
   readonly #composer: Composer;
   readonly #options: ComposerOptions;
-  readonly #onWhole: (offset: number) => void;
+  readonly #onUnsplittable: (offset: number) => void;
   /**
    * The nodes that were cut out, keyed by the start offset of their collection and the end offset of its placeholder
    * item.
    */
-  readonly #cut = new Map<string, readonly unknown[]>();
+  readonly #extractedNodes = new Map<string, readonly unknown[]>();
   /** The decoded long strings that were cut out, by offset. */
   readonly #longStrings = new Map<number, string>();
   readonly #errors: YAMLError[] = [];
@@ -54,13 +54,13 @@ export class ChunkedComposer {
   #directives: ReturnType<Composer['streamInfo']>['directives'] | undefined;
 
   /**
-   * `composer` is the composer of the whole file. `onWhole` receives the offset of a very large collection that cannot
+   * `composer` is the composer of the whole file. `onUnsplittable` receives the offset of a very large collection that cannot
    * be split.
    */
-  constructor(composer: Composer, options: ComposerOptions, onWhole: (offset: number) => void) {
+  constructor(composer: Composer, options: ComposerOptions, onUnsplittable: (offset: number) => void) {
     this.#composer = composer;
     this.#options = options;
-    this.#onWhole = onWhole;
+    this.#onUnsplittable = onUnsplittable;
   }
 
   /** Takes the large collections out of a document, before the composer gets it. */
@@ -70,7 +70,7 @@ export class ChunkedComposer {
 
   /** Puts the nodes and strings that were cut out back into the composed tree. */
   graft(tree: Document.Parsed): void {
-    if (this.#cut.size + this.#longStrings.size > 0) this.#graftIn(tree.contents);
+    if (this.#extractedNodes.size + this.#longStrings.size > 0) this.#graftIn(tree.contents);
     if (this.#errors.length > 0) tree.errors = [...this.#errors, ...tree.errors].toSorted(byOffset);
     if (this.#warnings.length > 0) tree.warnings = [...this.#warnings, ...tree.warnings].toSorted(byOffset);
   }
@@ -79,10 +79,14 @@ export class ChunkedComposer {
    * Processes a collection or a long string, and returns the weight that is left for the composer. `mayCut` is false
    * inside a collection that cannot be split.
    */
-  *#cutPart(token: Collection | CST.FlowScalar, marks: readonly CST.SourceToken[], mayCut: boolean): Sliced<number> {
-    if ('items' in token) return yield* this.#cutIn(token, marks, mayCut);
+  *#cutPart(
+    token: Collection | CST.FlowScalar,
+    precedingTokens: readonly CST.SourceToken[],
+    mayCut: boolean,
+  ): Sliced<number> {
+    if ('items' in token) return yield* this.#cutCollection(token, precedingTokens, mayCut);
     // Leave a tagged string to the composer, because the tag determines its meaning.
-    if (!marks.some(({ type }) => type === 'tag')) yield* this.#cutString(token);
+    if (!precedingTokens.some(({ type }) => type === 'tag')) yield* this.#cutString(token);
     return 0;
   }
 
@@ -94,13 +98,13 @@ export class ChunkedComposer {
     const { source, offset, indent } = token;
     const parts: string[] = [];
     // A chunk must end neither inside an escape nor in white space, which may be folded.
-    const ending = /[^\\]{9}[^\s\\"]/g;
+    const safeChunkEnd = /[^\\]{9}[^\s\\"]/g;
     const onError = (at: number, code: YAMLError['code'], message: string): void => {
       if (this.#errors.length < errorsMax) this.#errors.push(new YAMLParseError([at, at + 1], code, message));
     };
     for (let start = 1; start < source.length;) {
-      ending.lastIndex = start + stringChunkLength;
-      const end = ending.test(source) ? ending.lastIndex : source.length;
+      safeChunkEnd.lastIndex = start + stringChunkLength;
+      const end = safeChunkEnd.test(source) ? safeChunkEnd.lastIndex : source.length;
       const chunk = `"${source.slice(start, end)}${end < source.length ? '"' : ''}`;
       const part = { type: 'double-quoted-scalar', offset: offset + start - 1, indent, source: chunk } as const;
       const { value } = CST.resolveAsScalar(part, true, onError);
@@ -115,32 +119,35 @@ export class ChunkedComposer {
   }
 
   /**
-   * Composes and removes the items of a collection in chunks, and returns the weight of the items that remain. `marks`
+   * Composes and removes the items of a collection in chunks, and returns the weight of the items that remain. `precedingTokens`
    * are the tokens before the collection, such as its tag.
    */
-  *#cutIn(token: Collection, marks: readonly CST.SourceToken[], mayCut: boolean): Sliced<number> {
-    const isWhole = mayCut && marks.some((mark) => mark.type === 'tag' && this.#isWholeTag(mark.source));
-    const isCut = mayCut && !isWhole;
+  *#cutCollection(token: Collection, precedingTokens: readonly CST.SourceToken[], mayCut: boolean): Sliced<number> {
+    const isUnsplittable =
+      mayCut && precedingTokens.some((mark) => mark.type === 'tag' && this.#isUnsplittableTag(mark.source));
+    const canSplit = mayCut && !isUnsplittable;
     const items: readonly Item[] = token.items;
     const nodes: unknown[] = [];
     // The index at which the current chunk begins, its weight so far, and the offset at which the previous chunk ended.
-    let [from, weight, end] = [0, 0, token.offset];
+    let [chunkStartIndex, weight, end] = [0, 0, token.offset];
     for (const [index, item] of items.entries()) {
       const { start, key, value } = item;
       if (weigh(item) > indicatorsMax) dropExcessIndicators(item);
       weight += weigh(item);
-      if (isLarge(key)) weight += yield* this.#cutPart(key, start, isCut);
-      if (isLarge(value)) weight += yield* this.#cutPart(value, marksOfValue(item), isCut);
-      if (weight < chunkWeight || !isCut || isTrailer(items, index)) continue;
-      nodes.push(...this.#compose(token, items.slice(from, index + 1), from === 0 ? undefined : end));
-      [from, weight, end] = [index + 1, 0, endOf(nodes.at(-1)) ?? end];
+      if (isLarge(key)) weight += yield* this.#cutPart(key, start, canSplit);
+      if (isLarge(value)) weight += yield* this.#cutPart(value, tokensBeforeValue(item), canSplit);
+      if (weight < chunkWeight || !canSplit || isTrailer(items, index)) continue;
+      nodes.push(
+        ...this.#compose(token, items.slice(chunkStartIndex, index + 1), chunkStartIndex === 0 ? undefined : end),
+      );
+      [chunkStartIndex, weight, end] = [index + 1, 0, endOf(nodes.at(-1)) ?? end];
       yield;
     }
-    if (isWhole && weight > 5 * chunkWeight) this.#onWhole(token.offset);
-    if (from === 0) return weight;
+    if (isUnsplittable && weight > 5 * chunkWeight) this.#onUnsplittable(token.offset);
+    if (chunkStartIndex === 0) return weight;
     // Replace the composed items with one placeholder, which weighs 1.
-    Object.assign(token, { items: [emptyItem(token, end), ...items.slice(from)] });
-    this.#cut.set(`${token.offset} ${end}`, nodes);
+    Object.assign(token, { items: [emptyItem(token, end), ...items.slice(chunkStartIndex)] });
+    this.#extractedNodes.set(`${token.offset} ${end}`, nodes);
     return weight + 1;
   }
 
@@ -157,10 +164,10 @@ export class ChunkedComposer {
       all.push({ ...emptyItem(token, offset), start: [{ type: 'comma', offset, indent, source: ',' }] });
       chunk.end = [{ type: isMap ? 'flow-map-end' : 'flow-seq-end', offset, indent, source: isMap ? '}' : ']' }];
     }
-    const made = this.#toNodes(Object.assign(chunk, { items: all }));
+    const composed = this.#toNodes(Object.assign(chunk, { items: all }));
     // Drop the nodes of the empty items again.
-    const nodes = made.slice(end === undefined ? 0 : 1, chunk.type === 'flow-collection' ? -1 : undefined);
-    if (this.#cut.size + this.#longStrings.size > 0) for (const node of nodes) this.#graftIn(node);
+    const nodes = composed.slice(end === undefined ? 0 : 1, chunk.type === 'flow-collection' ? -1 : undefined);
+    if (this.#extractedNodes.size + this.#longStrings.size > 0) for (const node of nodes) this.#graftIn(node);
     return nodes;
   }
 
@@ -186,14 +193,14 @@ export class ChunkedComposer {
     if (isPair(node)) for (const part of [node.key, node.value]) this.#graftIn(part);
     if (!isCollection(node)) return;
     for (const item of node.items) this.#graftIn(item);
-    const place = `${node.range?.[0]} ${endOf(node.items[0])}`;
-    const nodes = this.#cut.get(place);
+    const placeholderKey = `${node.range?.[0]} ${endOf(node.items[0])}`;
+    const nodes = this.#extractedNodes.get(placeholderKey);
     if (nodes === undefined) return;
-    this.#cut.delete(place);
+    this.#extractedNodes.delete(placeholderKey);
     node.items = nodes.concat(node.items.slice(1));
   }
 
-  #isWholeTag(source: string): boolean {
+  #isUnsplittableTag(source: string): boolean {
     // Ignore an invalid tag here: the composer reports it.
     return unsplittableTags.test(this.#findDirectives().tagName(source, () => undefined) ?? '');
   }
@@ -223,7 +230,7 @@ function shorten(tokens: readonly CST.SourceToken[]): CST.SourceToken[] {
   );
 }
 
-function marksOfValue({ start, sep = start }: Item): readonly CST.SourceToken[] {
+function tokensBeforeValue({ start, sep = start }: Item): readonly CST.SourceToken[] {
   return sep;
 }
 
@@ -246,10 +253,10 @@ function emptyItem(token: Collection, end: number): Item {
   if (token.type === 'flow-collection') {
     return token.start.source === '{' ? { start: [], key: empty, sep: [] } : { start: [], value: empty };
   }
-  const sign = { offset: end - 1, indent };
+  const indicatorPosition = { offset: end - 1, indent };
   return token.type === 'block-seq'
-    ? { start: [{ ...sign, type: 'seq-item-ind', source: '-' }], value: empty }
-    : { start: [{ ...sign, type: 'explicit-key-ind', source: '?' }], key: empty, sep: [] };
+    ? { start: [{ ...indicatorPosition, type: 'seq-item-ind', source: '-' }], value: empty }
+    : { start: [{ ...indicatorPosition, type: 'explicit-key-ind', source: '?' }], key: empty, sep: [] };
 }
 
 function endOf(item: unknown): number | undefined {

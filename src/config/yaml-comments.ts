@@ -3,7 +3,7 @@
  * author wrote around it. Positions are offsets in the text of the whole file.
  */
 
-const marker = /^---(?:[ \t]+|$)/;
+const documentMarker = /^---(?:[ \t]+|$)/;
 
 /**
  * Extracts the source of one YAML document, with its surrounding comments and without its `---`. `start` is the offset
@@ -12,7 +12,9 @@ const marker = /^---(?:[ \t]+|$)/;
  */
 export function cutDocument(text: string, start: number, end: number): { source: string; linesAbove: number } {
   const content = cutContent(text, start, findCommentsEnd(text, end));
-  const above = marker.test(lineAt(text, start)) ? readHeading(text, start) : readAbove(text, start);
+  const above = documentMarker.test(lineAt(text, start))
+    ? readCommentsAboveMarker(text, start)
+    : readLeadingComments(text, start);
   const first = above.findIndex((line) => line.trim() !== '');
   const lines = first < 0 ? [] : above.slice(first);
   return { source: [...lines, content].join('\n'), linesAbove: lines.length };
@@ -38,15 +40,15 @@ export function findCommentsEnd(text: string, contentEnd: number): number {
 }
 
 /** Returns the comment lines above the content at `start`, including those on and above the document's `---` line. */
-function readAbove(text: string, start: number): string[] {
+function readLeadingComments(text: string, start: number): string[] {
   const { lines, stop, stopAt } = readComments(text, start);
-  if (stop === undefined || !marker.test(stop)) return lines;
-  const rest = stop.replace(marker, '');
-  return hasContent(rest) ? lines : [...readHeading(text, stopAt), rest, ...lines];
+  if (stop === undefined || !documentMarker.test(stop)) return lines;
+  const markerLineRest = stop.replace(documentMarker, '');
+  return hasContent(markerLineRest) ? lines : [...readCommentsAboveMarker(text, stopAt), markerLineRest, ...lines];
 }
 
 /** Returns the comments above a `---`, unless they belong to the previous document. */
-function readHeading(text: string, markerAt: number): string[] {
+function readCommentsAboveMarker(text: string, markerAt: number): string[] {
   const { lines, stop } = readComments(text, markerAt);
   // They belong to this document only at the start of the file, or after `...`, which ends the previous one.
   return stop === undefined || /^\.{3}(?:\s|$)/.test(stop) ? lines : [];

@@ -7,20 +7,20 @@ import type { CST } from 'yaml';
  */
 export class FlowLists {
   /** Number of items already examined in each open sequence. */
-  readonly #seen = new WeakMap<CST.Token, number>();
+  readonly #examinedCounts = new WeakMap<CST.Token, number>();
 
   /** Converts the finished items of all open flow sequences on the parser's stack. */
   convertFinishedItems(stack: readonly CST.Token[]): void {
     for (const token of stack) {
       if (token.type !== 'flow-collection' || token.start.type !== 'flow-seq-start') continue;
       const { items } = token;
-      let index = this.#seen.get(token) ?? 0;
+      let index = this.#examinedCounts.get(token) ?? 0;
       for (; index < items.length - 1; index += 1) {
         const item = items[index];
         const converted = item && toValueItem(item);
         if (converted !== undefined) items[index] = converted;
       }
-      this.#seen.set(token, index);
+      this.#examinedCounts.set(token, index);
     }
   }
 }

@@ -52,26 +52,26 @@ export function* parseWithin(
   const { tokensMax, lengthMax, marksMax } = limits ?? noLimits;
   // The stack also has the document, and the value that is being read.
   const stackMax = limits === undefined ? Infinity : depthMax + 2;
-  const isFull = countSteps(stepsPerSlice);
-  let [start, tokens, marks] = [0, 0, 0];
+  const isSliceOver = countSteps(stepsPerSlice);
+  let [documentStart, tokens, aliasAndTagCount] = [0, 0, 0];
   // True if the current token is the text of an unquoted scalar. Its first character then has no syntactic meaning.
   let isScalarText = false;
   const lists = new FlowLists();
   for (const token of new Lexer().lex(text)) {
     const { offset } = parser;
     tokens += weigh(token, isScalarText);
-    if (!isScalarText && isAliasOrTag(token)) marks += 1;
-    if (offset + token.length - start > lengthMax) refuse(offset, `${lengthMax} characters`);
+    if (!isScalarText && isAliasOrTag(token)) aliasAndTagCount += 1;
+    if (offset + token.length - documentStart > lengthMax) refuse(offset, `${lengthMax} characters`);
     if (tokens > tokensMax) refuse(offset, `${tokensMax} tokens (names, values, signs and line ends)`);
-    if (marks > marksMax) refuse(offset, `${marksMax} aliases and tags`);
+    if (aliasAndTagCount > marksMax) refuse(offset, `${marksMax} aliases and tags`);
     if (parser.stack.length > stackMax) refuse(offset, `${depthMax} levels`);
     isScalarText = !isScalarText && token === scalarMark;
-    for (const done of parser.next(token)) {
-      if (done.type === 'document') [start, tokens, marks] = [offset, 0, 0];
-      yield done;
+    for (const parsedToken of parser.next(token)) {
+      if (parsedToken.type === 'document') [documentStart, tokens, aliasAndTagCount] = [offset, 0, 0];
+      yield parsedToken;
     }
     // A long token counts as one more step for each 64 characters.
-    if (!isFull(1 + token.length / 64)) continue;
+    if (!isSliceOver(1 + token.length / 64)) continue;
     // Convert the items of open `[a, b]` lists now. The parser would otherwise do it for all of them at the closing
     // bracket.
     lists.convertFinishedItems(parser.stack);
@@ -95,9 +95,9 @@ const scalarMark = '\u001F';
  */
 function weigh(token: string, isScalarText: boolean): number {
   if (!isScalarText && (token === scalarMark || token.startsWith(' '))) return 0;
-  const sign = !isScalarText && token.startsWith('"') ? /[\n\\]/g : /\n/g;
+  const costlyCharacters = !isScalarText && token.startsWith('"') ? /[\n\\]/g : /\n/g;
   let weight = 1;
-  if (token.length > 1) while (sign.test(token)) weight += 1;
+  if (token.length > 1) while (costlyCharacters.test(token)) weight += 1;
   return weight;
 }
 

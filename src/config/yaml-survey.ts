@@ -30,7 +30,7 @@ export interface YamlSurvey {
   readonly lostAt: number | undefined;
 }
 
-type Target = Scalar | YAMLMap | YAMLSeq;
+type AnchorTarget = Scalar | YAMLMap | YAMLSeq;
 
 const nodesPerSlice = 10_000;
 const repeatedKeysMax = 1000;
@@ -40,21 +40,26 @@ const repeatedKeysMax = 1000;
  * library would search the whole document for each key and each alias.
  */
 export function* surveyYaml(tree: Document.Parsed): Sliced<YamlSurvey> {
-  const [values, files, lost, repeated]: [Scalar[], Scalar[], number[], number[]] = [[], [], [], []];
-  const anchors = new Map<string, Target>();
-  const ancestors = new Set<Target>();
-  const isFull = countSteps(nodesPerSlice);
+  const [values, files, lostValueOffsets, duplicateKeyOffsets]: [Scalar[], Scalar[], number[], number[]] = [
+    [],
+    [],
+    [],
+    [],
+  ];
+  const anchors = new Map<string, AnchorTarget>();
+  const ancestors = new Set<AnchorTarget>();
+  const isSliceOver = countSteps(nodesPerSlice);
   const visitLeaf = (node: unknown, isKey: boolean): void => {
     if (isAlias(node)) {
       const target = anchors.get(node.source);
       // An alias without an anchor, or inside its own anchor, was probably meant as a string that begins with `*`.
-      if (target === undefined || ancestors.has(target)) lost.push(startOf(node));
+      if (target === undefined || ancestors.has(target)) lostValueOffsets.push(startOf(node));
       bindAlias(node, target);
     } else if (isScalar(node)) {
       const { type, source, tag, anchor } = node;
       if (anchor !== undefined) anchors.set(anchor, node);
       // A tag or anchor without a value was probably meant as a string that begins with `!` or `&`.
-      if (type === 'PLAIN' && source === '' && (tag ?? anchor) !== undefined) lost.push(startOf(node));
+      if (type === 'PLAIN' && source === '' && (tag ?? anchor) !== undefined) lostValueOffsets.push(startOf(node));
       if (tag === '!file') files.push(node);
       if (!isKey) values.push(node);
     }
@@ -65,30 +70,30 @@ export function* surveyYaml(tree: Document.Parsed): Sliced<YamlSurvey> {
     const keys = isMap(node) ? new Set<unknown>() : undefined;
     for (const item of node.items) {
       const [key, value] = isPair(item) ? [item.key, item.value] : [undefined, item];
-      if (isScalar(key) && keys?.has(key.value) === true) repeated.push(startOf(key));
+      if (isScalar(key) && keys?.has(key.value) === true) duplicateKeyOffsets.push(startOf(key));
       if (isScalar(key)) keys?.add(key.value);
       if (isCollection(key)) yield* walk(key);
       else visitLeaf(key, true);
       if (isCollection(value)) yield* walk(value);
       else visitLeaf(value, false);
-      if (isFull()) yield;
+      if (isSliceOver()) yield;
     }
     ancestors.delete(node);
   }
   if (isCollection(tree.contents)) yield* walk(tree.contents);
   else visitLeaf(tree.contents, false);
-  for (const offset of repeated.slice(0, repeatedKeysMax)) {
+  for (const offset of duplicateKeyOffsets.slice(0, repeatedKeysMax)) {
     tree.errors.push(new YAMLParseError([offset, offset + 1], 'DUPLICATE_KEY', 'Map keys must be unique'));
   }
-  if (repeated.length > 0) tree.errors.sort(byOffset);
-  return { values, files, lostAt: lost[0] };
+  if (duplicateKeyOffsets.length > 0) tree.errors.sort(byOffset);
+  return { values, files, lostAt: lostValueOffsets[0] };
 }
 
 /**
  * Makes an alias resolve to `target` without a search. With a context it still calls the library's method, which also
  * counts the uses of the anchor.
  */
-function bindAlias(alias: Alias, target: Target | undefined): void {
+function bindAlias(alias: Alias, target: AnchorTarget | undefined): void {
   const aliasResolveCache = target === undefined ? [] : [target];
   alias.resolve = (tree, context) =>
     context === undefined ? target : Alias.prototype.resolve.call(alias, tree, { ...context, aliasResolveCache });

@@ -58,22 +58,22 @@ class Conversion {
   readonly #tree: Document;
   readonly #read: (node: Scalar) => unknown;
   readonly #hasMerges: boolean;
-  readonly #isFull = countSteps(nodesPerSlice);
+  readonly #isSliceOver = countSteps(nodesPerSlice);
   readonly #anchors = new Map<Node, Anchor>();
 
   constructor(tree: Document, read: (node: Scalar) => unknown) {
     this.#tree = tree;
     this.#read = read;
-    this.#hasMerges = tree.schema.tags.some((one) => one.tag === mergeTag && Boolean(one.default));
+    this.#hasMerges = tree.schema.tags.some((schemaTag) => schemaTag.tag === mergeTag && Boolean(schemaTag.default));
   }
 
   *convert(node: unknown): Sliced<unknown> {
-    if (this.#isFull()) yield;
+    if (this.#isSliceOver()) yield;
     if (node === null) return null;
     if (isScalar(node)) return this.#recordAnchor(node, this.#read(node));
-    if (isAlias(node)) return this.#anchors.get(yield* this.#use(node))?.value;
-    if (isPair(node)) return yield* this.#fill({}, [node]);
-    if (isPlainMap(node)) return yield* this.#fill(this.#recordAnchor(node, {}), node.items);
+    if (isAlias(node)) return this.#anchors.get(yield* this.#resolveAlias(node))?.value;
+    if (isPair(node)) return yield* this.#addPairs({}, [node]);
+    if (isPlainMap(node)) return yield* this.#addPairs(this.#recordAnchor(node, {}), node.items);
     if (isMap(node) && node.tag === setTag) return yield* this.#toSet(node);
     if (!isSeq(node)) throw new NotPlain();
     if (node.constructor !== YAMLSeq) return yield* this.#toOrderedMap(node);
@@ -92,7 +92,7 @@ class Conversion {
   }
 
   /** Counts a use of an anchor, and returns its node. */
-  *#use(alias: Alias): Sliced<Node> {
+  *#resolveAlias(alias: Alias): Sliced<Node> {
     const target = alias.resolve(this.#tree);
     if (target === undefined) throw new NotPlain();
     // A map that so far was only the source of a merge (`<<`) has not been converted by itself yet.
@@ -107,7 +107,7 @@ class Conversion {
 
   /** The largest expansion inside a node: 1 for a scalar, and uses times weight for an alias. */
   *#weigh(node: unknown): Sliced<number> {
-    if (this.#isFull()) yield;
+    if (this.#isSliceOver()) yield;
     if (isAlias(node)) {
       const target = node.resolve(this.#tree);
       const anchor = target && this.#anchors.get(target);
@@ -121,11 +121,11 @@ class Conversion {
     return max;
   }
 
-  *#fill<Target extends Fields>(fields: Target, pairs: readonly Pair[]): Sliced<Target> {
+  *#addPairs<Target extends Fields>(fields: Target, pairs: readonly Pair[]): Sliced<Target> {
     for (const { key, value } of pairs) {
       if (this.#isMerge(key)) {
-        const source = isAlias(value) ? yield* this.#use(value) : value;
-        for (const one of isSeq(source) ? source.items : [source]) yield* this.#merge(fields, one);
+        const source = isAlias(value) ? yield* this.#resolveAlias(value) : value;
+        for (const sourceNode of isSeq(source) ? source.items : [source]) yield* this.#merge(fields, sourceNode);
         continue;
       }
       const name = isScalar(key) ? this.#recordAnchor(key, key.value) : yield* this.convert(key);
@@ -145,11 +145,11 @@ class Conversion {
   }
 
   /** Copies the fields of a map, except those that `fields` already has. */
-  *#merge(fields: Fields, given: unknown): Sliced<void> {
-    const source = isAlias(given) ? yield* this.#use(given) : given;
+  *#merge(fields: Fields, sourceNode: unknown): Sliced<void> {
+    const source = isAlias(sourceNode) ? yield* this.#resolveAlias(sourceNode) : sourceNode;
     if (!isPlainMap(source)) throw new NotPlain();
-    for (const [name, value] of yield* this.#fill(new Map<unknown, unknown>(), source.items)) {
-      if (this.#isFull()) yield;
+    for (const [name, value] of yield* this.#addPairs(new Map<unknown, unknown>(), source.items)) {
+      if (this.#isSliceOver()) yield;
       if (!(fields instanceof Map ? fields.has(name) : Object.hasOwn(fields, String(name)))) {
         setField(fields, name, value);
       }

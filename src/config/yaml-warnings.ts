@@ -24,21 +24,21 @@ export function findYamlWarnings({ file, text }: { readonly file: string; readon
 
 const warningsMax = 10;
 /** Warning for a decimal comma in a flow map, where YAML reads `n: 1,5` as `n: 1` and a key `5`. */
-const loneNumber = 'this number is a name without a value; write decimals with a dot, as in 1.5';
+const decimalCommaWarning = 'this number is a name without a value; write decimals with a dot, as in 1.5';
 /** Matches a word or a topic. It excludes addresses, which have a colon, because address fields accept commas. */
 const wordOrTopic = /^(?:[\w-]+|\/[^\s:]*)$/;
 /**
  * Matches the fields `ifInvalid`, `ifUnknown` and `ifUnreachable` of a product (a kind of device). Released versions
  * accept them without a value, although the default may be the opposite of what was meant.
  */
-const policy = /^if[_-]?(?:invalid|unknown|unreachable)$/i;
+const policyFieldName = /^if[_-]?(?:invalid|unknown|unreachable)$/i;
 /** Matches an amount whose dot may be a thousands separator: many countries write 1095 days as `1.095d`. */
 const groupedAmount = /^[1-9]\d{0,2}\.\d{3} ?(?:ms|[smhd]|(?:sec|second|min|minute|hour|day)s?|[kmgt]i?b)$/i;
 
 function findKeyWarning(name: string, { value }: Pair): string | undefined {
-  if (value === null && /^\d+$/.test(name)) return loneNumber;
+  if (value === null && /^\d+$/.test(name)) return decimalCommaWarning;
   const isEmpty = value === null || (isScalar(value) && (value.value ?? '') === '');
-  return isEmpty && policy.test(name)
+  return isEmpty && policyFieldName.test(name)
     ? 'this field is empty, so its default applies; set a value, or remove it'
     : undefined;
 }

@@ -80,8 +80,8 @@ const shortLengthMax = 4096;
 
 /** Parses the documents of a YAML or JSON text, one at a time. Throws `too-large` beyond the `limits`. */
 export function* parseYaml(text: string, options: YamlOptions = {}): Generator<YamlDocument> {
-  const known = (options.limits ?? options.schema) === undefined ? parsedCache.get(text) : undefined;
-  if (known !== undefined && known.merge === options.merge) yield* known.documents;
+  const cached = (options.limits ?? options.schema) === undefined ? parsedCache.get(text) : undefined;
+  if (cached !== undefined && cached.merge === options.merge) yield* cached.documents;
   else for (const step of parse(text, options, false)) if (step !== undefined) yield step;
 }
 
@@ -106,17 +106,17 @@ export async function withYaml<Result>(
 ): Promise<Result> {
   const isShort = text.length <= shortLengthMax;
   if (isShort && options.limits === undefined) return use();
-  const line = queues.get(clock) ?? {
+  const nodeQueue = queues.get(clock) ?? {
     queue: new SliceQueue(clock),
     backlog: new Backlog('too many documents are waiting to be checked: try again when those are done'),
   };
-  queues.set(clock, line);
+  queues.set(clock, nodeQueue);
   // All callers share one limit, under the empty key.
-  const release = options.limits === undefined ? undefined : line.backlog.add('', text.length, waitingLengthMax);
+  const release = options.limits === undefined ? undefined : nodeQueue.backlog.add('', text.length, waitingLengthMax);
   const work = collect(parseYamlInSlices(text, options));
   const entry = { documents: [] as readonly YamlDocument[], merge: options.merge };
   try {
-    entry.documents = isShort ? finishNow(work) : await line.queue.run(work);
+    entry.documents = isShort ? finishNow(work) : await nodeQueue.queue.run(work);
     parsedCache.set(text, entry);
     return await use();
   } finally {
@@ -138,11 +138,11 @@ function* collect(steps: Iterable<YamlDocument | undefined>): Sliced<YamlDocumen
 
 /** The only place that calls the YAML parser. With `isChunked`, large collections are composed in chunks. */
 function* parse(
-  given: string,
+  rawText: string,
   { limits, file = 'text', ...options }: YamlOptions,
   isChunked: boolean,
 ): Generator<YamlDocument | undefined> {
-  const text = repairYaml(given);
+  const text = repairYaml(rawText);
   const lines = new LineCounter();
   // The pretty errors of the parser quote the line, which may hold a secret.
   const fixed = { prettyErrors: false, stringKeys: true, logLevel: 'error', uniqueKeys: false } as const;
@@ -154,15 +154,15 @@ function* parse(
     const details = [{ file, line, column, message }];
     throw new ClusterError('too-large', `${file}:${line}:${column}: ${message}`, { details });
   };
-  const onWhole = (offset: number): void => {
+  const onUnsplittable = (offset: number): void => {
     if (limits !== undefined) refuse(offset, 'some thousand items in a !!set, !!omap or !!pairs');
   };
   // One entry for each document that the composer has not emitted yet. It emits a document only when it receives the
   // next one.
-  const open: ChunkedComposer[] = [];
+  const pendingComposers: ChunkedComposer[] = [];
   function* finish(trees: Iterable<Document.Parsed>): Generator<YamlDocument | undefined> {
     for (const tree of trees) {
-      open.shift()?.graft(tree);
+      pendingComposers.shift()?.graft(tree);
       if (limits !== undefined) checkAliases(tree, limits, refuse);
       yield new YamlDocument(text, tree, lines, yield* surveyYaml(tree));
     }
@@ -170,8 +170,8 @@ function* parse(
   lines.addNewLine(0);
   for (const token of parseWithin(new Parser(lines.addNewLine), text, limits, refuse)) {
     if (isChunked && token?.type === 'document') {
-      const chunked = new ChunkedComposer(composer, settings, onWhole);
-      open.push(chunked);
+      const chunked = new ChunkedComposer(composer, settings, onUnsplittable);
+      pendingComposers.push(chunked);
       yield* chunked.cut(token);
     }
     if (token === undefined) yield;
@@ -248,22 +248,22 @@ export class YamlDocument {
     const read = (node: Scalar): unknown => (contents.has(node) ? contents.get(node) : node.value);
     // The incremental conversion returns `notPlain` for a tree that it cannot handle. The library then converts it in
     // one step.
-    const plain = yield* treeToValue(this.tree, read);
-    const value = plain === notPlain ? this.#toValue(files, read) : plain;
+    const converted = yield* treeToValue(this.tree, read);
+    const value = converted === notPlain ? this.#toValue(files, read) : converted;
     yield;
-    if (plain === notPlain) return { value, typed: this.#toValue(values, readTyped) };
+    if (converted === notPlain) return { value, typed: this.#toValue(values, readTyped) };
     const typed = yield* treeToValue(this.tree, readTyped);
     return { value, typed: typed === notPlain ? this.#toValue(values, readTyped) : typed };
   }
 
   /** Converts the tree with the library, while the values of `scalars` are temporarily replaced. */
   #toValue(scalars: readonly Scalar[], replace: (node: Scalar) => unknown): unknown {
-    const before = scalars.map(({ value }) => value);
+    const originalValues = scalars.map(({ value }) => value);
     try {
       for (const node of scalars) node.value = replace(node);
       return this.tree.toJS();
     } finally {
-      for (const [index, node] of scalars.entries()) node.value = before[index];
+      for (const [index, node] of scalars.entries()) node.value = originalValues[index];
     }
   }
 
@@ -283,9 +283,9 @@ export class YamlDocument {
     for (const [index, step] of path.entries()) {
       const { key, value } = findPart(isAlias(node) ? this.resolve(node) : node, step);
       node = value;
-      const shown = part === 'name' || index < path.length - 1 || !isNode(value) ? key : value;
-      if (!isNode(shown)) break;
-      offset = shown.range?.[0] ?? offset;
+      const positionNode = part === 'name' || index < path.length - 1 || !isNode(value) ? key : value;
+      if (!isNode(positionNode)) break;
+      offset = positionNode.range?.[0] ?? offset;
     }
     return this.placeAt(offset);
   }
@@ -311,9 +311,11 @@ function readTyped({ source }: Scalar): unknown {
   return source;
 }
 
-function findPart(whole: unknown, step: string | number): { readonly key?: unknown; readonly value?: unknown } {
-  if (isSeq(whole)) return { key: whole.items[Number(step)], value: whole.items[Number(step)] };
-  return (isMap(whole) ? whole.items.find(({ key }) => isScalar(key) && key.value === step) : undefined) ?? {};
+function findPart(collection: unknown, step: string | number): { readonly key?: unknown; readonly value?: unknown } {
+  if (isSeq(collection)) return { key: collection.items[Number(step)], value: collection.items[Number(step)] };
+  return (
+    (isMap(collection) ? collection.items.find(({ key }) => isScalar(key) && key.value === step) : undefined) ?? {}
+  );
 }
 
 interface OffsetError {

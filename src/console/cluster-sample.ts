@@ -56,7 +56,7 @@ const queryTimeoutMs = 1000;
 const waitMs = 100;
 const staleMs = 10_000;
 const smallClusterMax = 30;
-const goneMs = 3_600_000;
+const goneRetentionMs = 3_600_000;
 const metrics = [
   'bus_events_sent_total',
   'bus_events_refused_total',
@@ -98,8 +98,8 @@ export class ClusterSample {
 
   async read(): Promise<ClusterSampleData> {
     const members = this.#node.members().toSorted((left, right) => (left.name < right.name ? -1 : 1));
-    const seen = new Map(members.map(({ name, status }) => [name, status]));
-    const polls = new Map(members.map(({ name }) => [name, this.#pollIfDue(name, seen)]));
+    const localStatuses = new Map(members.map(({ name, status }) => [name, status]));
+    const polls = new Map(members.map(({ name }) => [name, this.#pollIfDue(name, localStatuses)]));
     this.#polls = polls;
     await endsInTime(this.#clock, waitMs, Promise.all([...polls.values()].flatMap(({ running }) => running ?? [])));
     const instances = this.#node.rpc.instances(nodeServiceName);
@@ -110,11 +110,11 @@ export class ClusterSample {
       nodes: withVersions<SampledNode>(members, instances).map(({ name, address, status, version, commit }) =>
         Object.assign({ name, address, status }, withoutUndefined({ version, commit }), polls.get(name)?.result),
       ),
-      gone: this.#gone.filter((one) => !seen.has(one.name) && atMs - one.atMs < goneMs),
+      gone: this.#gone.filter((one) => !localStatuses.has(one.name) && atMs - one.atMs < goneRetentionMs),
     };
   }
 
-  #pollIfDue(name: string, seen: ReadonlyMap<string, string>): NodePoll {
+  #pollIfDue(name: string, localStatuses: ReadonlyMap<string, string>): NodePoll {
     const now = this.#clock.now();
     const last = this.#polls.get(name);
     if (last !== undefined && (last.running !== undefined || now - last.at < this.periodMs)) return last;
@@ -123,12 +123,12 @@ export class ClusterSample {
       running: undefined,
       result: last !== undefined && now - last.at < staleMs ? last.result : {},
     };
-    poll.running = this.#fetchStats(name, seen, poll);
+    poll.running = this.#fetchStats(name, localStatuses, poll);
     return poll;
   }
 
-  async #fetchStats(node: string, seen: ReadonlyMap<string, string>, poll: NodePoll): Promise<void> {
-    const isSmall = seen.size <= smallClusterMax;
+  async #fetchStats(node: string, localStatuses: ReadonlyMap<string, string>, poll: NodePoll): Promise<void> {
+    const isSmall = localStatuses.size <= smallClusterMax;
     // `rowsMax` limits the lists in the response, such as subscriptions. A large cluster gets fewer rows per node.
     const query: SummaryQuery = { rowsMax: isSmall ? smallClusterMax : 3, metrics };
     try {
@@ -139,7 +139,7 @@ export class ClusterSample {
           members: isSmall ? stats.members : [],
           subscriptions: stats.subscriptions.slice(0, query.rowsMax),
         },
-        differences: compareMembers(stats.members, seen).slice(0, smallClusterMax),
+        differences: compareMembers(stats.members, localStatuses).slice(0, smallClusterMax),
       };
     } catch (error) {
       poll.result = { error: withoutCode(errorText(error)) };
@@ -148,10 +148,15 @@ export class ClusterSample {
   }
 }
 
-function compareMembers(members: NodeSummary['members'], seen: ReadonlyMap<string, string>): NodeSummary['members'] {
+function compareMembers(
+  members: NodeSummary['members'],
+  localStatuses: ReadonlyMap<string, string>,
+): NodeSummary['members'] {
   const names = new Set(members.map(({ name }) => name));
   return [
-    ...members.filter(({ name, status }) => seen.get(name) !== status).map(({ name, status }) => ({ name, status })),
-    ...[...seen.keys()].filter((name) => !names.has(name)).map((name) => ({ name, status: 'missing' })),
+    ...members
+      .filter(({ name, status }) => localStatuses.get(name) !== status)
+      .map(({ name, status }) => ({ name, status })),
+    ...[...localStatuses.keys()].filter((name) => !names.has(name)).map((name) => ({ name, status: 'missing' })),
   ];
 }

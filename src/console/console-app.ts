@@ -129,7 +129,7 @@ export class ConsoleApp {
   readonly #parts: ConsoleParts;
   /** The callers of the open live responses, except those that have their own limit. */
   readonly #viewers = new Set<Caller>();
-  readonly #polls = new KeyLimit(pollAuditMs, auditedPollsMax);
+  readonly #pollAuditLimit = new KeyLimit(pollAuditMs, auditedPollsMax);
   readonly #budget: TurnBudget;
   readonly #longBodies: SliceQueue;
 
@@ -172,10 +172,10 @@ export class ConsoleApp {
     const preflight = findCorsOrigin(request, corsOrigins) === undefined ? undefined : handlePreflight(request);
     if (preflight !== undefined) return preflight;
     if (path !== '/metrics' && !path.startsWith('/api/')) return pageResponse(await page(), request);
-    const withoutLogin = sessionHandlers.get(`${method} ${path}`);
-    if (withoutLogin !== undefined) {
+    const sessionHandler = sessionHandlers.get(`${method} ${path}`);
+    if (sessionHandler !== undefined) {
       const parts = { ...this.#parts, guard: this.guard };
-      return withBody(request, pending, loginBytesMax, (whole) => withoutLogin(parts, whole));
+      return withBody(request, pending, loginBytesMax, (whole) => sessionHandler(parts, whole));
     }
     const caller = await this.guard.admit(request);
     if (!(caller instanceof Caller)) return caller;
@@ -188,14 +188,18 @@ export class ConsoleApp {
   /**
    * Reads the body, and authenticates again if the login may have changed. The client controls how long its body takes.
    */
-  #respondWithBody(request: ConsoleRequest, pending: PendingBody | undefined, first: Caller): Promise<ConsoleResponse> {
+  #respondWithBody(
+    request: ConsoleRequest,
+    pending: PendingBody | undefined,
+    initialCaller: Caller,
+  ): Promise<ConsoleResponse> {
     const { clock } = this.#parts;
-    const { principal } = first;
-    const dueAt = after(clock.now(), this.#parts.recheckMs);
+    const { principal } = initialCaller;
+    const recheckAt = after(clock.now(), this.#parts.recheckMs);
     return withBody(request, pending, bodyBytesMax, async (whole) => {
-      // `first.principal` is a new object once the caller's permissions have changed.
-      const isCurrent = first.principal === principal && clock.now() < dueAt;
-      const caller = isCurrent ? first : await this.guard.admit(request);
+      // `initialCaller.principal` is a new object once the caller's permissions have changed.
+      const isCurrent = initialCaller.principal === principal && clock.now() < recheckAt;
+      const caller = isCurrent ? initialCaller : await this.guard.admit(request);
       return caller instanceof Caller ? this.#respondToApi(whole, caller) : caller;
     });
   }
@@ -213,11 +217,11 @@ export class ConsoleApp {
       if (allowed === '') return refusal(404, `there is no ${path}; /api/openapi.json lists all endpoints`);
       return { ...refusal(405, `${path} takes ${allowed}`), headers: { allow: allowed } };
     }
-    return this.#runCounted(found, request, caller);
+    return this.#runWithQuotas(found, request, caller);
   }
 
   /** Runs a route, and charges the body to the login from before it is parsed until the response has ended. */
-  async #runCounted(found: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<ConsoleResponse> {
+  async #runWithQuotas(found: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<ConsoleResponse> {
     const { usage } = this.#parts;
     const counted = { isTraffic: false };
     const countAsTraffic = (): void => {
@@ -226,13 +230,13 @@ export class ConsoleApp {
     };
     if (isTraffic(found.route.operation)) countAsTraffic();
     let heldBytes = 0;
-    let close: (() => void) | undefined;
+    let releaseMemory: (() => void) | undefined;
     const hold = (bytes: number): void => {
       // Release and reopen the reservation, so that its earlier part does not cause a refusal.
-      close?.();
-      close = undefined;
+      releaseMemory?.();
+      releaseMemory = undefined;
       heldBytes += bytes;
-      close = usage.openRequest(caller.principal, heldBytes);
+      releaseMemory = usage.openRequest(caller.principal, heldBytes);
     };
     try {
       hold(findJsonHeapBytes(request.body));
@@ -242,13 +246,13 @@ export class ConsoleApp {
       if (counted.isTraffic && caller.principal.quotas.connectionsMax !== undefined) {
         throwRefusal(usage.findRefusal(caller.principal, 'connections'));
       }
-      const live = this.#whileAdmitted(response, request, caller);
+      const live = this.#endWithLogin(response, request, caller);
       // A live response retains its input. Release it when the client disconnects, because the response may never run.
-      if (close !== undefined) request.gone.listen(close);
-      close = undefined;
+      if (releaseMemory !== undefined) request.gone.listen(releaseMemory);
+      releaseMemory = undefined;
       return live;
     } finally {
-      close?.();
+      releaseMemory?.();
     }
   }
 
@@ -295,8 +299,8 @@ export class ConsoleApp {
         const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, response) };
         // Requests that need no administrative permission (`right`), such as those of producers, go to a separate part
         // of the audit log, as do refused ones. They therefore cannot push out the entries of administrators.
-        const isCommon = right === undefined || findNamedPermission(operation, caller) !== undefined;
-        const kind = isCommon || result === 'unauthorized' ? 'other' : 'administration';
+        const isNonAdministrative = right === undefined || findNamedPermission(operation, caller) !== undefined;
+        const kind = isNonAdministrative || result === 'unauthorized' ? 'other' : 'administration';
         const entry = { ...caller.author, from: request.from, ...change, result };
         if (audit.isPolled === true) this.#recordPoll(entry);
         else this.#parts.audit.record(entry, kind);
@@ -306,7 +310,7 @@ export class ConsoleApp {
 
   #recordPoll(entry: AuditChange): void {
     const { audit, clock } = this.#parts;
-    if (entry.result === 'unauthorized' || this.#polls.take(shortenKey(JSON.stringify(entry)), clock.now())) {
+    if (entry.result === 'unauthorized' || this.#pollAuditLimit.take(shortenKey(JSON.stringify(entry)), clock.now())) {
       audit.record(entry);
     }
   }
@@ -362,7 +366,7 @@ export class ConsoleApp {
    * Wraps a live response so that it ends after a logout or a password change. The status has already been sent, so an
    * error becomes the event `failed`.
    */
-  #whileAdmitted({ run, hasOwnLimit = false }: LiveResponse, request: ConsoleRequest, caller: Caller): LiveResponse {
+  #endWithLogin({ run, hasOwnLimit = false }: LiveResponse, request: ConsoleRequest, caller: Caller): LiveResponse {
     if (!hasOwnLimit) this.#checkViewers(caller);
     const { clock, usage } = this.#parts;
     return {
@@ -375,21 +379,21 @@ export class ConsoleApp {
         };
         const check = (): Promise<unknown> =>
           this.guard.findCaller(request, caller).then((found) => found ?? fail('the login has ended'), fail);
-        const cancel = every(clock, recheckMs, () => void check());
+        const stopRechecks = every(clock, recheckMs, () => void check());
         const unlisten = this.guard.follow(request, caller, check);
         gone.listen((reason) => end.cancel(reason));
         if (!hasOwnLimit) this.#viewers.add(caller);
-        const holding = usage.open(caller.principal);
-        holding.add('connections', 1, heapCosts.connection + toObjectBytes(request.headers));
-        holding.allowClosing(fail);
+        const quotaUsage = usage.open(caller.principal);
+        quotaUsage.add('connections', 1, heapCosts.connection + toObjectBytes(request.headers));
+        quotaUsage.allowClosing(fail);
         try {
           await run(send, end);
         } catch (error) {
           fail(error);
         }
         this.#viewers.delete(caller);
-        holding.close();
-        cancel();
+        quotaUsage.close();
+        stopRechecks();
         unlisten();
       },
     };
@@ -400,14 +404,12 @@ async function withBody(
   request: ConsoleRequest,
   pending: PendingBody | undefined,
   bytesMax: number,
-  response: (whole: ConsoleRequest) => Promise<ConsoleResponse>,
+  respond: (whole: ConsoleRequest) => Promise<ConsoleResponse>,
 ): Promise<ConsoleResponse> {
-  if (pending === undefined) return response(request);
+  if (pending === undefined) return respond(request);
   const body = await pending.read(bytesMax);
   if (request.gone.cancelled) throw new ClusterError('cancelled', 'the client has gone', { ran: false });
-  return body === undefined
-    ? refusal(413, `the body is larger than ${bytesMax} bytes`)
-    : response({ ...request, body });
+  return body === undefined ? refusal(413, `the body is larger than ${bytesMax} bytes`) : respond({ ...request, body });
 }
 
 /**

@@ -21,13 +21,13 @@ const account = fields({
  * Accepts any object with a password, because a program may pass its own user records, which have more fields. `code`
  * declares an option that only a program can set, not a configuration file.
  */
-const ownAccount = code<ConsoleAccount>(expected, (user) => {
+const applicationAccount = code<ConsoleAccount>(expected, (user) => {
   const password = readField(user, 'password');
   return typeof password === 'string' && password !== '';
 });
 
 /** A program may pass the options of its own HTTPS server. */
-const ownTls = code<Resolved<typeof serverTls>>('{ cert, key }', (tls) =>
+const applicationTls = code<Resolved<typeof serverTls>>('{ cert, key }', (tls) =>
   ['cert', 'key'].every((part) => Boolean(readField(tls, part))),
 );
 
@@ -51,7 +51,7 @@ export const consoleFields = fields({
    * User names and passwords that are valid only for this console. A user given as a plain password has full access. A
    * user given as `{ password, mayChange }` is read-only unless `mayChange` is `true`.
    */
-  users: map(either([secret({ expected }), account, ownAccount], { expected }), {
+  users: map(either([secret({ expected }), account, applicationAccount], { expected }), {
     expected: "an object of names and passwords, such as { anna: 'a long secret text' }",
   }),
   /** A custom credential check that replaces `users`. Returns `undefined` for a wrong name or password. */
@@ -75,7 +75,7 @@ export const consoleFields = fields({
   /** Maximum number of concurrent WebSocket clients. @defaultValue 10000 */
   socketsMax: count({ min: 0, max: 1_000_000 }),
   /** The certificate and key, which enable HTTPS. */
-  tls: either([serverTls, ownTls], { expected: '{ cert, key } with PEM strings or paths' }),
+  tls: either([serverTls, applicationTls], { expected: '{ cert, key } with PEM strings or paths' }),
 });
 
 /** How a node shows its cluster over HTTP. */

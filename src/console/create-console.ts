@@ -32,9 +32,9 @@ const stopGraceMs = 2000;
  * Creates the console of a running node: its state for people, programs, probes and Prometheus. Throws `invalid-options`, `insecure-address`, `not-started`
  * or `stopped`.
  */
-export function createConsole(node: ClusterNode, given: ConsoleOptions = {}): NodeConsole {
+export function createConsole(node: ClusterNode, rawOptions: ConsoleOptions = {}): NodeConsole {
   checkRunning(node);
-  const options = read(consoleFields, given, { of: 'createConsole' });
+  const options = read(consoleFields, rawOptions, { of: 'createConsole' });
   return new ConsoleOnNode(node, checkListen(node, options), options);
 }
 
@@ -42,7 +42,7 @@ class ConsoleOnNode implements NodeConsole {
   readonly #node: ClusterNode;
   readonly #listen: Address;
   readonly #options: ConsoleSettings;
-  readonly #forget: Unlisten;
+  readonly #removeStopHooks: Unlisten;
   #loading: Promise<OpenConsole> | undefined;
   #server: Server | undefined;
   #starting: Promise<void> | undefined;
@@ -54,12 +54,12 @@ class ConsoleOnNode implements NodeConsole {
     this.#options = options;
     // A stopping node ends only the live responses. The server closes afterwards, so that probes get responses until
     // the node has stopped.
-    const forgetModule = node.parts.onStop('console', () => this.#endLiveResponses());
+    const removeStopHook = node.parts.onStop('console', () => this.#endLiveResponses());
     // `members$` completes when the node has stopped.
-    const end = node.members$.subscribe({ complete: () => void this.stop() });
-    this.#forget = () => {
-      forgetModule();
-      end.unsubscribe();
+    const nodeStopped = node.members$.subscribe({ complete: () => void this.stop() });
+    this.#removeStopHooks = () => {
+      removeStopHook();
+      nodeStopped.unsubscribe();
     };
   }
 
@@ -128,7 +128,7 @@ class ConsoleOnNode implements NodeConsole {
   }
 
   async #stop(): Promise<void> {
-    this.#forget();
+    this.#removeStopHooks();
     await this.#endLiveResponses();
     const server = this.#server;
     if (server === undefined) return;

@@ -55,8 +55,8 @@ export class HttpListener {
   readonly #unread: UnreadBytes;
   readonly #clock: Clock;
   readonly #corsOrigins: readonly string[] | undefined;
-  readonly #readers = new WeakMap<Socket, SlowReader>();
-  readonly #closings = new WeakMap<Socket, CancelSource>();
+  readonly #slowReaders = new WeakMap<Socket, SlowReader>();
+  readonly #closeTokens = new WeakMap<Socket, CancelSource>();
   readonly #viewers = new Set<ServerResponse>();
   /** The live responses that have their own limit, and do not count against `viewersMax`. */
   readonly #selfLimited = new Set<ServerResponse>();
@@ -93,7 +93,7 @@ export class HttpListener {
     response.on('close', () => gone.cancel(clientGone));
     // A pipelined response that waits behind another one has no socket yet, and gets no `close` event if the client
     // leaves.
-    if (response.socket === null) gone.listen(this.#closingOf(request.socket).listen(() => gone.cancel(clientGone)));
+    if (response.socket === null) gone.listen(this.#closeTokenOf(request.socket).listen(() => gone.cancel(clientGone)));
     // Only a TLS socket has the property `encrypted`.
     if ('encrypted' in request.socket) response.setHeader('strict-transport-security', 'max-age=86400');
     const mountName = findMountWithoutSlash(request);
@@ -135,20 +135,20 @@ export class HttpListener {
    * `close` event.
    */
   #readerOf(socket: Socket): SlowReader {
-    const known = this.#readers.get(socket);
-    if (known !== undefined) return known;
+    const existing = this.#slowReaders.get(socket);
+    if (existing !== undefined) return existing;
     const reader = new SlowReader(this.#unread, () => socket.destroy());
-    this.#readers.set(socket, reader);
-    this.#closingOf(socket).listen(() => reader.end());
+    this.#slowReaders.set(socket, reader);
+    this.#closeTokenOf(socket).listen(() => reader.end());
     return reader;
   }
 
   /** Returns a token that is cancelled when the socket closes. All requests of a socket share this one listener. */
-  #closingOf(socket: Socket): CancelSource {
-    const known = this.#closings.get(socket);
-    if (known !== undefined) return known;
+  #closeTokenOf(socket: Socket): CancelSource {
+    const existing = this.#closeTokens.get(socket);
+    if (existing !== undefined) return existing;
     const closing = new CancelSource();
-    this.#closings.set(socket, closing);
+    this.#closeTokens.set(socket, closing);
     if (socket.destroyed) closing.cancel();
     else socket.once('close', () => closing.cancel());
     return closing;
@@ -177,12 +177,12 @@ export class HttpListener {
       return true;
     };
     gone.listen(every(this.#clock, heartbeatMs, () => send(heartbeat)));
-    const open = hasOwnLimit ? this.#selfLimited : this.#viewers;
-    open.add(response);
+    const openResponses = hasOwnLimit ? this.#selfLimited : this.#viewers;
+    openResponses.add(response);
     try {
       await run(send, gone);
     } finally {
-      open.delete(response);
+      openResponses.delete(response);
     }
     response.end();
   }
@@ -200,11 +200,11 @@ function findMountWithoutSlash(request: IncomingMessage): string | undefined {
 /** Converts a request of Node's server to a `ConsoleRequest` without its body. */
 export function toRequest(request: IncomingMessage, gone: CancelSource, from: string): ConsoleRequest {
   const { method = 'GET', url = '/', headers, socket } = request;
-  const mark = url.indexOf('?');
+  const queryStart = url.indexOf('?');
   return {
     method,
-    path: mark < 0 ? url : url.slice(0, mark),
-    query: new URLSearchParams(mark < 0 ? '' : url.slice(mark + 1)),
+    path: queryStart < 0 ? url : url.slice(0, queryStart),
+    query: new URLSearchParams(queryStart < 0 ? '' : url.slice(queryStart + 1)),
     headers,
     from,
     isSecure: 'encrypted' in socket,

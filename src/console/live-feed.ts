@@ -36,10 +36,10 @@ export interface FeedParts {
 const bytesPerSecond = 1_000_000;
 
 /** Cache with which the feeds of a node share the JSON of an event's value. */
-const findWritten = perClock(() => new ValueJsonCache());
+const findJsonCache = perClock(() => new ValueJsonCache());
 
 /** The JSON of an event before and after its value. */
-function toEventEnds(atMs: number, { topic, headers, source }: BusEvent): JsonAffixes {
+function toEventAffixes(atMs: number, { topic, headers, source }: BusEvent): JsonAffixes {
   return [`{"atMs":${atMs},"topic":${toJson(topic)},"value":`, `,${toJson({ headers, source }).slice(1)}`];
 }
 
@@ -58,15 +58,15 @@ export class LiveFeed {
   readonly #parts: FeedParts;
   readonly #request: FeedRequest;
   readonly #send: Send;
-  readonly #stops: (() => void)[] = [];
+  readonly #cleanups: (() => void)[] = [];
   /** Events sent in the current second. */
-  #events = 0;
+  #eventCount = 0;
   /** Size of the events encoded in the current second. */
   #bytes = 0;
   /** Dropped events that have not been reported yet. */
   #dropped = 0;
   /** True while a large event is being encoded in slices. Later events would overtake it, so they are dropped. */
-  #isWriting = false;
+  #isEncoding = false;
   #isGone = false;
 
   constructor(parts: FeedParts, request: FeedRequest, send: Send) {
@@ -79,46 +79,46 @@ export class LiveFeed {
   run(gone: CancelToken): Promise<void> {
     const { topics, sample } = this.#request;
     if (topics.length > 0) {
-      const subscription = this.#parts.bus.subscribe(topics, (event) => this.#take(event));
-      this.#stops.push(() => subscription.stop());
+      const subscription = this.#parts.bus.subscribe(topics, (event) => this.#onEvent(event));
+      this.#cleanups.push(() => subscription.stop());
     }
-    this.#repeat(1000, () => this.#endSecond());
+    this.#repeat(1000, () => this.#resetRateWindow());
     if (sample) this.#startSamples(gone);
     return new Promise((resolve) => {
       gone.listen(() => {
         this.#isGone = true;
-        for (const stop of this.#stops) stop();
+        for (const stop of this.#cleanups) stop();
         resolve();
       });
     });
   }
 
-  #take(event: BusEvent): void {
+  #onEvent(event: BusEvent): void {
     if (!this.#request.caller.principal.allows('receive', event)) return;
-    if (this.#isWriting || this.#events >= this.#request.eventsPerSecond || this.#bytes >= bytesPerSecond) {
+    if (this.#isEncoding || this.#eventCount >= this.#request.eventsPerSecond || this.#bytes >= bytesPerSecond) {
       this.#dropped += 1;
       return;
     }
     const { clock } = this.#parts;
     const { topic, value, headers, source } = event;
     const atMs = clock.wallMs();
-    const written = findWritten(clock);
-    const known = written.find(event, this);
+    const jsonCache = findJsonCache(clock);
+    const cachedValueJson = jsonCache.find(event, this);
     // `writeResponseJson` returns a string for a small event, and a promise for a large one that it encodes in time
     // slices.
     const json =
-      known === undefined
+      cachedValueJson === undefined
         ? writeResponseJson(clock, { atMs, topic, value, headers, source })
-        : toEventEnds(atMs, event).join(known);
-    if (known === undefined && typeof json === 'string') {
-      written.store(event, this, json, () => toEventEnds(atMs, event));
+        : toEventAffixes(atMs, event).join(cachedValueJson);
+    if (cachedValueJson === undefined && typeof json === 'string') {
+      jsonCache.store(event, this, json, () => toEventAffixes(atMs, event));
     }
     if (typeof json === 'string') this.#sendEvent(this.#toMatchingMessage(json));
     else void this.#sendLong(json);
   }
 
   async #sendLong(writing: Promise<string>): Promise<void> {
-    this.#isWriting = true;
+    this.#isEncoding = true;
     try {
       const json = await writing;
       const text = this.#isGone ? undefined : this.#toMatchingMessage(json);
@@ -127,7 +127,7 @@ export class LiveFeed {
     } catch (error) {
       if (!this.#isGone) this.#send(toMessage('failed', { message: errorText(error) }));
     }
-    this.#isWriting = false;
+    this.#isEncoding = false;
   }
 
   /** Returns the message for an event, or `undefined` if it does not match the search. */
@@ -140,13 +140,13 @@ export class LiveFeed {
 
   #sendEvent(text: string | Uint8Array | undefined): void {
     if (text === undefined) return;
-    this.#events += 1;
+    this.#eventCount += 1;
     if (!this.#send(text)) this.#dropped += 1;
   }
 
-  #endSecond(): void {
+  #resetRateWindow(): void {
     if (this.#dropped > 0 && this.#send(toMessage('left-out', { count: this.#dropped }))) this.#dropped = 0;
-    this.#events = 0;
+    this.#eventCount = 0;
     this.#bytes = 0;
   }
 
@@ -164,6 +164,6 @@ export class LiveFeed {
   }
 
   #repeat(periodMs: number, run: () => void): void {
-    this.#stops.push(every(this.#parts.clock, periodMs, run));
+    this.#cleanups.push(every(this.#parts.clock, periodMs, run));
   }
 }

@@ -61,7 +61,7 @@ let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
  */
 export async function openConsole(node: ClusterNode, options: ConsoleSettings): Promise<OpenConsole> {
   const entries = [...operations, ...(await loadOperations())];
-  const all = entries.filter((entry) => entry.kind === 'operation');
+  const allOperations = entries.filter((entry) => entry.kind === 'operation');
   const routes = toRoutes(entries);
   const { clock, logger, metrics, access } = node.parts;
   const { sample, fleet, schemas } = serveConsole(node);
@@ -74,7 +74,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   const unlisten = access.listen((account) => void (needsLogin ||= hasLogin(options, access, [account])));
   const app = new ConsoleApp({
     ...logins,
-    operations: all,
+    operations: allOperations,
     node: hostOf(node),
     clock,
     logger,
@@ -98,7 +98,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   const unread = node.parts.unread ?? new UnreadBytes(Infinity);
   const listener = new HttpListener(app, { clock, logger, corsOrigins: options.corsOrigins }, port, unread);
   const sockets = new SocketListener({
-    operations: all,
+    operations: allOperations,
     node: hostOf(node),
     clock,
     logger,
@@ -169,10 +169,12 @@ async function createServer(tls: ConsoleSettings['tls'], files: WatchedFiles): P
   };
   if (tls === undefined) return createHttpServer(limits);
   // `ca` and `crl` only serve to verify client certificates, so they are omitted without mutual TLS.
-  const { mutual = false, ca, crl: _crl, ...own } = tls;
+  const { mutual = false, ca, crl: _crl, ...serverCertificate } = tls;
   if (mutual && !ca) throw new ClusterError('invalid-options', 'option tls: give ca with mutual');
   const server = createHttpsServer({ ...limits, handshakeTimeout: requestMs, requestCert: mutual });
-  await watchCertificates(files, mutual ? tls : own, (certificates) => server.setSecureContext(certificates));
+  await watchCertificates(files, mutual ? tls : serverCertificate, (certificates) =>
+    server.setSecureContext(certificates),
+  );
   return server;
 }
 

@@ -96,7 +96,7 @@ export const operations = [
     takesAnyBody: true,
     right: ({ service }, caller) => caller.require('call', service),
     audit: ['node'],
-    answer: ({ service, method, ...at }, request: OwnRequest): unknown => {
+    answer: ({ service, method, ...routing }, request: OwnRequest): unknown => {
       const { node, caller, clock, options, holdItems, body, idempotencyKey, trace } = request;
       const isKeyed = idempotencyKey !== undefined && takesKeyHeader(node, service);
       const call = allowCall(node, caller, {
@@ -104,7 +104,7 @@ export const operations = [
         method,
         options: {
           ...options(),
-          ...at,
+          ...routing,
           holdItems,
           ...(trace && { headers: trace }),
           ...(isKeyed && { idempotencyKey }),

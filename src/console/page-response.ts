@@ -48,14 +48,14 @@ export function pageResponse(files: ReadonlyMap<string, PageFile>, request: Cons
   const file = files.get(name);
   if (file === undefined) return refusal(404, `there is no ${path}`);
   // The header lists `gzip`, and does not rule it out with `q=0`.
-  const isPacked = /\bgzip\b(?!; ?q=0(?!\.0*[1-9]))/.test(readHeader(request, 'accept-encoding') ?? '');
+  const acceptsGzip = /\bgzip\b(?!; ?q=0(?!\.0*[1-9]))/.test(readHeader(request, 'accept-encoding') ?? '');
   return {
     status: 200,
     type: `${types[name.slice(name.lastIndexOf('.') + 1)] ?? 'text/plain'}; charset=utf-8`,
-    body: isPacked ? file.gzip : file.body,
+    body: acceptsGzip ? file.gzip : file.body,
     headers: {
       vary: 'accept-encoding',
-      ...(isPacked ? { 'content-encoding': 'gzip' } : {}),
+      ...(acceptsGzip ? { 'content-encoding': 'gzip' } : {}),
       // The other files can be cached forever, because their names change with their content.
       ...(name === 'index.html' ? {} : { 'cache-control': 'public, max-age=31536000, immutable' }),
     },

@@ -17,12 +17,12 @@ import { isJsonTooDense, tooDenseText } from '../base/json-size.js';
 
 /** Reads the query string. Empty and unknown parameters are ignored. Throws `invalid-options`. */
 export function readQuery<S extends Shape>(shape: S, { query }: Pick<ConsoleRequest, 'query'>): ResolvedShape<S> {
-  const given = Object.entries(shape).flatMap(([name, field]) =>
+  const parameters = Object.entries(shape).flatMap(([name, field]) =>
     spellingsOf(shape, name)
       .filter((key) => (query.get(key) ?? '') !== '')
       .map((key) => [key, formOf(field).kind === 'list' ? query.getAll(key) : query.get(key)] as const),
   );
-  return readFields(shape, Object.fromEntries(given), 'text');
+  return readFields(shape, Object.fromEntries(parameters), 'text');
 }
 
 /** Throws `invalid-options` for a parameter, or a repeated value of one, that `readQuery` would ignore. */
@@ -85,16 +85,16 @@ function spellingsOf(shape: Shape, name: string): readonly string[] {
  * Validates the input. With `from` set to `text`, all values are strings, as in a query, and are converted to the types
  * of their fields. With `code`, they already have those types.
  */
-function readFields<S extends Shape>(shape: S, given: object, from: 'code' | 'text'): ResolvedShape<S> {
+function readFields<S extends Shape>(shape: S, input: object, from: 'code' | 'text'): ResolvedShape<S> {
   for (const [name, { traits }] of Object.entries(shape)) {
-    if (traits.required !== true || spellingsOf(shape, name).some((key) => key in given)) continue;
+    if (traits.required !== true || spellingsOf(shape, name).some((key) => key in input)) continue;
     throw new ClusterError(
       'invalid-options',
       `${name} is missing: add ${from === 'text' ? `?${name}=…` : 'it to the body'}`,
     );
   }
   try {
-    return read(fields(shape), given, { from, allowsEmpty: 'except-data' });
+    return read(fields(shape), input, { from, allowsEmpty: 'except-data' });
   } catch (cause) {
     // Drop the error's details, which serve only to find the lines in a file.
     throw new ClusterError('invalid-options', withoutCode(errorText(cause)), { cause });
@@ -103,8 +103,8 @@ function readFields<S extends Shape>(shape: S, given: object, from: 'code' | 'te
 
 /** Parses the body as JSON. An empty body is `undefined`. */
 export function readJson({ body }: Pick<ConsoleRequest, 'body'>): unknown {
-  const known = readAhead.get(body);
-  return known === undefined ? finishNow(readInSlices(body)) : known();
+  const preparedResult = preparedBodies.get(body);
+  return preparedResult === undefined ? finishNow(readInSlices(body)) : preparedResult();
 }
 
 /**
@@ -114,9 +114,9 @@ export function readJson({ body }: Pick<ConsoleRequest, 'body'>): unknown {
 export function* prepareJson({ body }: Pick<ConsoleRequest, 'body'>): Sliced<void> {
   try {
     const value = yield* readInSlices(body);
-    readAhead.set(body, () => value);
+    preparedBodies.set(body, () => value);
   } catch (error) {
-    readAhead.set(body, () => {
+    preparedBodies.set(body, () => {
       throw error;
     });
   }
@@ -124,7 +124,7 @@ export function* prepareJson({ body }: Pick<ConsoleRequest, 'body'>): Sliced<voi
 }
 
 /** The results of `prepareJson`, by body. Each function returns the value or throws the error. */
-const readAhead = new WeakMap<Uint8Array, () => unknown>();
+const preparedBodies = new WeakMap<Uint8Array, () => unknown>();
 
 function* readInSlices(body: Uint8Array): Sliced<unknown> {
   if (body.length === 0) return undefined;

@@ -53,27 +53,27 @@ export async function relayCall(call: RelayedCall, request: OwnRequest): Promise
   const { audit, run } = isSystemService(call.service)
     ? planOperation(call, input, request)
     : planCall(call, input, request);
-  const place = withoutUndefined({ node: call.node, timeoutMs: call.timeoutMs });
-  const record = (result: string, output?: unknown): void => {
+  const routing = withoutUndefined({ node: call.node, timeoutMs: call.timeoutMs });
+  const recordAudit = (result: string, output?: unknown): void => {
     if (audit === undefined) return;
     const change = { action: findAction(audit, input), subject: findSubject(audit, input, output, call.node), result };
     // Frequent and refused calls go to a separate part of the audit log, so that they cannot push out the entries of
     // administrators.
-    const isCommon = audit.isFrequent === true || result === 'unauthorized';
-    request.record(change, isCommon ? 'other' : 'administration');
+    const isNonAdministrative = audit.isFrequent === true || result === 'unauthorized';
+    request.record(change, isNonAdministrative ? 'other' : 'administration');
   };
   if (call.isStream === true) {
     return liveItems(request.clock, (cancel) =>
-      readItems(() => run({ ...place, cancel, holdItems: request.holdItems }), request, record),
+      readItems(() => run({ ...routing, cancel, holdItems: request.holdItems }), request, recordAudit),
     );
   }
   try {
     // An audited change is not cancelled with its request, so that the audit log gets the result.
-    const output = await run({ ...(audit === undefined && request.options()), ...place });
-    record('done', output);
+    const output = await run({ ...(audit === undefined && request.options()), ...routing });
+    recordAudit('done', output);
     return await (encodeLater(request.clock, codec, output) ?? codec.encode(output));
   } catch (error) {
-    record(ClusterError.from(error, 'internal').code);
+    recordAudit(ClusterError.from(error, 'internal').code);
     throw error;
   }
 }
@@ -105,13 +105,13 @@ function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): 
     run: (options) => {
       // Check the permission. Without a fixed one (`right`), it depends on names in the input, which are validated
       // first.
-      operation.admit(operation.right === undefined ? readNamed(operation, input) : Object(input), caller);
+      operation.admit(operation.right === undefined ? readPermissionFields(operation, input) : Object(input), caller);
       checkKind(call, wire.method.kind === 'stream');
       // Pass the user's name, so that another node charges the items to this user too, and the history records who gave
       // a command.
-      const named = { ...options, headers: { 'scalebus-user': caller.name } };
-      const send = (given: unknown): Promise<unknown> => callWire(node.rpc, wire, given, named);
-      const items = (given: unknown): AsyncIterable<unknown> => follow(node.rpc, wire, given, named);
+      const optionsWithUser = { ...options, headers: { 'scalebus-user': caller.name } };
+      const send = (value: unknown): Promise<unknown> => callWire(node.rpc, wire, value, optionsWithUser);
+      const items = (value: unknown): AsyncIterable<unknown> => follow(node.rpc, wire, value, optionsWithUser);
       // An operation's own `relay` function restricts the input and output to what the caller may see.
       if (operation.relay !== undefined) return operation.relay(input, { ...request, call: send, items });
       return call.isStream === true ? items(input) : send(input);
@@ -123,13 +123,13 @@ function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): 
  * Validates the required and string fields of the input as the HTTP endpoint would, because a permission that depends
  * on the input reads names from it.
  */
-function readNamed({ input: shape }: Operation, input: unknown): object {
-  const named = Object.entries(shape).filter(
+function readPermissionFields({ input: shape }: Operation, input: unknown): object {
+  const relevantFields = Object.entries(shape).filter(
     ([name, field]) =>
       field.traits.required === true || (formOf(field).kind === 'text' && readField(input, name) !== undefined),
   );
   return Object.fromEntries(
-    named.map(([name, field]) => [name, read(field, readField(input, name), { path: [name] })]),
+    relevantFields.map(([name, field]) => [name, read(field, readField(input, name), { path: [name] })]),
   );
 }
 
@@ -146,9 +146,9 @@ function planCall(call: RelayedCall, input: unknown, { node, caller, countAsTraf
   };
 }
 
-function checkKind({ method, isStream = false }: RelayedCall, isDeclared: boolean): void {
-  if (isStream === isDeclared) return;
-  throw new ClusterError('invalid-options', `${method} is ${isDeclared ? 'a' : 'no'} stream`, { ran: false });
+function checkKind({ method, isStream = false }: RelayedCall, isDeclaredAsStream: boolean): void {
+  if (isStream === isDeclaredAsStream) return;
+  throw new ClusterError('invalid-options', `${method} is ${isDeclaredAsStream ? 'a' : 'no'} stream`, { ran: false });
 }
 
 /**

@@ -7,13 +7,13 @@ export class RequestBody {
   readonly #request: IncomingMessage;
   #bytesMax = bodyBytesMax;
   #writer: ByteWriter | undefined;
-  #whole: Promise<Uint8Array | undefined> | undefined;
+  #collecting: Promise<Uint8Array | undefined> | undefined;
 
   constructor(request: IncomingMessage) {
     this.#request = request;
     // Start reading a chunked body immediately. Node.js holds an object for each unread chunk, which costs far more
     // than the bytes while a slow login is checked.
-    if (request.headers['transfer-encoding'] !== undefined) this.#whole = this.#collect();
+    if (request.headers['transfer-encoding'] !== undefined) this.#collecting = this.#collect();
   }
 
   /**
@@ -32,7 +32,7 @@ export class RequestBody {
   async read(bytesMax: number): Promise<Uint8Array | undefined> {
     this.#bytesMax = Math.min(this.#bytesMax, bytesMax);
     if (Math.max(this.#announcedBytes, this.#writer?.length ?? 0) > bytesMax) return undefined;
-    const body = await (this.#whole ??= this.#collect());
+    const body = await (this.#collecting ??= this.#collect());
     return body !== undefined && body.length <= bytesMax ? body : undefined;
   }
 

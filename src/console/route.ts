@@ -21,9 +21,13 @@ export function toRoutes(entries: readonly Entry[]): readonly Route[] {
   return entries.flatMap((operation) => {
     if (operation.kind !== 'operation' || operation.http === undefined) return [];
     const [method = '', path = ''] = operation.http.split(' ');
-    const rest = Object.fromEntries(Object.entries(operation.input).filter(([name]) => !path.includes(`{${name}}`)));
+    const nonPathInputs = Object.fromEntries(
+      Object.entries(operation.input).filter(([name]) => !path.includes(`{${name}}`)),
+    );
     const hasBody = method === 'POST' && operation.takesAnyBody !== true;
-    return [{ method, path, query: hasBody ? {} : rest, body: hasBody ? rest : undefined, operation }];
+    return [
+      { method, path, query: hasBody ? {} : nonPathInputs, body: hasBody ? nonPathInputs : undefined, operation },
+    ];
   });
 }
 
@@ -51,11 +55,11 @@ export function findRoute(
   return { methods };
 }
 
-function matchPath(pattern: readonly string[], given: readonly string[]): Record<string, string> | undefined {
-  if (pattern.length !== given.length) return undefined;
+function matchPath(pattern: readonly string[], segments: readonly string[]): Record<string, string> | undefined {
+  if (pattern.length !== segments.length) return undefined;
   const values: Record<string, string> = {};
   for (const [index, part] of pattern.entries()) {
-    const text = given[index] ?? '';
+    const text = segments[index] ?? '';
     if (!part.startsWith('{')) {
       if (part !== text) return undefined;
       continue;

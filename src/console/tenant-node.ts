@@ -25,16 +25,19 @@ function toTenantRpc({ name, rpc }: ConsoleNode, tenant: string, operations: rea
     return rule;
   };
   // A method that is marked `isLocal` always runs on this node, whichever node the tenant has requested.
-  const place = ({ isLocal }: TenantCall<unknown, unknown>, options: InvokeOptions = {}): InvokeOptions =>
+  const routeOptions = ({ isLocal }: TenantCall<unknown, unknown>, options: InvokeOptions = {}): InvokeOptions =>
     isLocal === true ? { ...options, node: name } : options;
   const allowed = {
     instances: (service: string) => rpc.instances(service),
     async invoke(service: string, method: string, input: unknown, options?: InvokeOptions): Promise<unknown> {
       try {
         const rule = findRule(service, method);
-        return rule.output(await rpc.invoke(service, method, rule.input(input, tenant), place(rule, options)), tenant);
+        return rule.output(
+          await rpc.invoke(service, method, rule.input(input, tenant), routeOptions(rule, options)),
+          tenant,
+        );
       } catch (error) {
-        throw toOwnError(tenant, error);
+        throw toTenantError(tenant, error);
       }
     },
     async *invokeStream(
@@ -45,13 +48,18 @@ function toTenantRpc({ name, rpc }: ConsoleNode, tenant: string, operations: rea
     ): AsyncIterable<unknown> {
       try {
         const rule = findRule(service, method);
-        for await (const item of rpc.invokeStream(service, method, rule.input(input, tenant), place(rule, options))) {
-          const own = rule.output(item, tenant);
+        for await (const item of rpc.invokeStream(
+          service,
+          method,
+          rule.input(input, tenant),
+          routeOptions(rule, options),
+        )) {
+          const translated = rule.output(item, tenant);
           // The translation returns `undefined` for an item that the tenant must not see.
-          if (own !== undefined) yield own;
+          if (translated !== undefined) yield translated;
         }
       } catch (error) {
-        throw toOwnError(tenant, error);
+        throw toTenantError(tenant, error);
       }
     },
   };
@@ -68,7 +76,7 @@ function toTenantRpc({ name, rpc }: ConsoleNode, tenant: string, operations: rea
  * Converts an error to the tenant's own names. The default code is `invalid-value`, because a translation throws a
  * `TypeError` for a malformed input.
  */
-function toOwnError(tenant: string, error: unknown): ClusterError {
+function toTenantError(tenant: string, error: unknown): ClusterError {
   const { code, message, details, ran } = ClusterError.from(error, 'invalid-value');
   return new ClusterError(code, stripTenantPrefixes(tenant, withoutCode(message)), {
     ...(details !== undefined && { details: JSON.parse(stripTenantPrefixes(tenant, toJson(details))) }),

@@ -67,10 +67,10 @@ export class Budget {
   /** Steps spent since the last `begin`. */
   #used = 0;
   /** Steps refilled since the first call of `isLowFor` in this event loop turn. Undefined before that call. */
-  #earnedInTurn: number | undefined;
+  #refilledInTurn: number | undefined;
   #refusal: ClusterError | undefined;
   /** Cached error of `checkCapacity`, because capturing its stack would be most of the cost of a refusal. */
-  #busy: ClusterError | undefined;
+  #busyError: ClusterError | undefined;
 
   private constructor(clock: BudgetClock, tenant: string) {
     this.tenant = tenant;
@@ -99,10 +99,10 @@ export class Budget {
   /** Starts an evaluation: deducts the previous one from the quota, and refills the quota for the elapsed time. */
   begin(): void {
     const nowMs = this.#clock.wallMs();
-    const earned = (Math.max(0, nowMs - this.#filledAtMs) * quotaStepsPerSecond) / 1000;
-    const left = this.#quota - this.#used;
-    this.#quota = Math.min(quotaStepsMax, left + earned);
-    if (this.#earnedInTurn !== undefined) this.#earnedInTurn += this.#quota - left;
+    const refill = (Math.max(0, nowMs - this.#filledAtMs) * quotaStepsPerSecond) / 1000;
+    const remaining = this.#quota - this.#used;
+    this.#quota = Math.min(quotaStepsMax, remaining + refill);
+    if (this.#refilledInTurn !== undefined) this.#refilledInTurn += this.#quota - remaining;
     this.#filledAtMs = nowMs;
     this.#used = 0;
     this.#refusal = undefined;
@@ -112,39 +112,39 @@ export class Budget {
   refill(): void {
     this.#quota = quotaStepsMax;
     this.#used = 0;
-    this.#earnedInTurn = undefined;
+    this.#refilledInTurn = undefined;
   }
 
   /**
    * True if deferrable work should not start now, because it might fail halfway. Must not be called during an
    * evaluation.
    */
-  isLowFor(what: keyof typeof stepsToBegin): boolean {
+  isLowFor(workKind: keyof typeof stepsToBegin): boolean {
     this.begin();
-    if (this.#earnedInTurn === undefined && this.#clock.afterTurn !== undefined) {
-      this.#earnedInTurn = 0;
+    if (this.#refilledInTurn === undefined && this.#clock.afterTurn !== undefined) {
+      this.#refilledInTurn = 0;
       this.#clock.afterTurn(this.#endTurn);
     }
     // Ignore the steps refilled in this turn. On a slow machine they come back as fast as they are used, and the turn
     // would never end.
-    return this.#quota - (this.#earnedInTurn ?? 0) < stepsToBegin[what];
+    return this.#quota - (this.#refilledInTurn ?? 0) < stepsToBegin[workKind];
   }
 
   readonly #endTurn = (): void => {
-    this.#earnedInTurn = undefined;
+    this.#refilledInTurn = undefined;
   };
 
   /** Throws `overloaded` if the quota is low, so that the sender of an event retries. */
-  checkCapacity(what: keyof typeof stepsToBegin): void {
+  checkCapacity(workKind: keyof typeof stepsToBegin): void {
     const nowMs = this.#clock.wallMs();
     // Within `refusalMs` of a refusal, refuse again without a check. The wall clock may jump back, hence the absolute
     // value.
-    if (Math.abs(nowMs - this.#refusedAtMs[what]) >= refusalMs) {
-      if (!this.isLowFor(what)) return;
-      this.#refusedAtMs[what] = nowMs;
+    if (Math.abs(nowMs - this.#refusedAtMs[workKind]) >= refusalMs) {
+      if (!this.isLowFor(workKind)) return;
+      this.#refusedAtMs[workKind] = nowMs;
     }
-    this.#busy ??= createBusyRefusal();
-    throw this.#busy;
+    this.#busyError ??= createBusyRefusal();
+    throw this.#busyError;
   }
 
   /**
@@ -163,7 +163,7 @@ export class Budget {
    * Charges the quota for work outside an evaluation. Throws `overloaded`, or `too-large` if the steps exceed the burst
    * size.
    */
-  take(steps: number): void {
+  spendOutsideEvaluation(steps: number): void {
     this.begin();
     if (steps > quotaStepsMax) {
       throw new ClusterError('too-large', `this needs ${steps} steps, and a tenant has ${quotaStepsMax} at once`);

@@ -33,18 +33,18 @@ export const dataFunctions: readonly (readonly [name: string, run: (...values: u
  * Built-in functions that take CEL values, with their signatures. `numberType` is the CEL type that their numeric
  * results have for the type checker. `dyn` is CEL's type for a value of any type.
  */
-export function typedFunctions(number: 'double' | 'dyn'): readonly TypedFunction[] {
+export function typedFunctions(numberType: 'double' | 'dyn'): readonly TypedFunction[] {
   return [
     [`${ownTimestamp}(dyn): google.protobuf.Timestamp`, timestamp],
     ['timestamp(double): google.protobuf.Timestamp', timestamp],
     ...timeMethods,
     ['fromBase64(string): bytes', base64ToBytes],
     ['fromHex(string): bytes', hexToBytes],
-    [`bits(dyn, int, int): ${number}`, bits],
+    [`bits(dyn, int, int): ${numberType}`, bits],
     ['merge(map, map): map', (left: object, right: object) => ({ ...toObject(left), ...toObject(right) })],
     ['without(map, string): map', without],
     ['toMap(list, dyn): map', toMap],
-    ...numberTypes.flatMap((type) => [numberReader(type, '', number), numberReader(type, 'le', number)]),
+    ...numberTypes.flatMap((type) => [numberReader(type, '', numberType), numberReader(type, 'le', numberType)]),
   ];
 }
 
@@ -61,7 +61,7 @@ function timestamp(value: unknown): Date {
 
 function toTimeMs(value: unknown, functionName: string): number {
   if (typeof value === 'object' && value !== null && isDate(value)) return value.getTime();
-  const timeMs = typeof value === 'string' ? textToTimestamp(value) : countToTimestamp(value);
+  const timeMs = typeof value === 'string' ? textToTimestamp(value) : numberToTimestamp(value);
   // CEL timestamps range from the year 1 to the year 9999.
   if (timeMs !== undefined && timeMs >= -62_135_596_800_000 && timeMs <= 253_402_300_799_999) return timeMs;
   throw new RangeError(`${functionName}() requires a string in ISO 8601 format, or a time since 1970`);
@@ -87,7 +87,7 @@ function textToTimestamp(text: string): number | undefined {
  * Converts a number since 1970 to milliseconds. `findEpochMs` infers its unit from its magnitude. An integer that is
  * too small for that means seconds, as CEL specifies.
  */
-function countToTimestamp(value: unknown): number | undefined {
+function numberToTimestamp(value: unknown): number | undefined {
   if (typeof value === 'bigint') return findEpochMs(Number(value)) ?? Number(value) * 1000;
   return typeof value === 'number' ? findEpochMs(value) : undefined;
 }
@@ -99,11 +99,11 @@ const numberTypes = ['Int8', 'Uint8', 'Int16', 'Uint16', 'Int32', 'Uint32', 'Flo
 /**
  * Creates a method of bytes that reads a number at an offset, such as `uint16le(2)`. An empty `order` means big-endian.
  */
-function numberReader(type: (typeof numberTypes)[number], order: '' | 'le', number: string): TypedFunction {
+function numberReader(type: (typeof numberTypes)[number], order: '' | 'le', numberType: string): TypedFunction {
   const length = Number(type.replace(/\D+/, '')) / 8;
   const getter = `get${type}` as const;
   return [
-    `bytes.${type.toLowerCase()}${order}(dyn): ${number}`,
+    `bytes.${type.toLowerCase()}${order}(dyn): ${numberType}`,
     (bytes: Uint8Array, at: number | bigint) => viewAt(bytes, Number(at), length)[getter](0, order === 'le'),
   ];
 }
@@ -178,10 +178,10 @@ function distanceM(fromLat: unknown, fromLon: unknown, toLat: unknown, toLon: un
  * Ray casting: counts the edges east of the point. Longitudes are relative to the first corner, so the polygon may
  * cross the date line.
  */
-function inPolygon(givenLat: unknown, givenLon: unknown, polygon: unknown): boolean {
+function inPolygon(pointLat: unknown, pointLon: unknown, polygon: unknown): boolean {
   if (!Array.isArray(polygon) || polygon.length < 3) throw new Error('inPolygon needs three or more [lat, lon]');
   const [, origin] = toCorner(polygon[0], 0);
-  const [lat, lon] = toCorner([givenLat, givenLon], origin);
+  const [lat, lon] = toCorner([pointLat, pointLon], origin);
   let [fromLat, fromLon] = toCorner(polygon.at(-1), origin);
   let isInside = false;
   for (const corner of polygon) {

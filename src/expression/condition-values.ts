@@ -33,7 +33,7 @@ interface Scope {
 }
 
 /** The values that explain a subexpression, or `undefined` if it does not have the expected result. */
-type Found = readonly ConditionValue[] | undefined;
+type Explanation = readonly ConditionValue[] | undefined;
 
 const negated = { '<': '>=', '<=': '>', '>': '<=', '>=': '<' } as const;
 const mirrored = { '<': '>', '<=': '>=', '>': '<', '>=': '<=' } as const;
@@ -60,22 +60,24 @@ export function findFieldPath(node: ASTNode | undefined): readonly string[] | un
   if (node === undefined) return undefined;
   const { op, args } = node;
   if (op === 'id') return [args];
-  if (op === '.' || op === '.?') return below(args[0], [args[1]]);
-  if (op === '[]' || op === '[?]') return args[1].op === 'value' ? below(args[0], [String(args[1].args)]) : undefined;
+  if (op === '.' || op === '.?') return childPath(args[0], [args[1]]);
+  if (op === '[]' || op === '[?]') {
+    return args[1].op === 'value' ? childPath(args[0], [String(args[1].args)]) : undefined;
+  }
   if (op === 'rcall') return args[0] === 'orValue' ? findFieldPath(args[1]) : undefined;
   return op === 'call' ? findCalledPath(...args) : undefined;
 }
 
 function findCalledPath(name: string, [first, second]: readonly ASTNode[]): readonly string[] | undefined {
   if (name === 'double') return findFieldPath(first);
-  return name === 'valueAt' && second?.op === 'value' ? below(first, String(second.args).split('.')) : undefined;
+  return name === 'valueAt' && second?.op === 'value' ? childPath(first, String(second.args).split('.')) : undefined;
 }
 
-function below(parent: ASTNode | undefined, names: readonly string[]): readonly string[] | undefined {
+function childPath(parent: ASTNode | undefined, names: readonly string[]): readonly string[] | undefined {
   return findFieldPath(parent)?.concat(names);
 }
 
-function explain(node: ASTNode, expected: boolean, scope: Scope): Found {
+function explain(node: ASTNode, expected: boolean, scope: Scope): Explanation {
   const { op, args } = node;
   if (op === '!_') return explain(args, !expected, scope);
   if (op === '&&' || op === '||') {
@@ -84,12 +86,12 @@ function explain(node: ASTNode, expected: boolean, scope: Scope): Found {
     return sides.length >= ((op === '&&') === expected ? 2 : 1) ? sides.flat() : undefined;
   }
   if (evaluate(node, scope.message) === !expected) return undefined;
-  const read = listFields(node, scope);
-  if (op !== '<' && op !== '<=' && op !== '>' && op !== '>=') return read;
+  const fieldValues = listFields(node, scope);
+  if (op !== '<' && op !== '<=' && op !== '>' && op !== '>=') return fieldValues;
   const operator = expected ? op : negated[op];
   const bounded =
     findBounded(args[0], operator, args[1], scope) ?? findBounded(args[1], mirrored[operator], args[0], scope);
-  return bounded === undefined ? read : [bounded, ...read];
+  return bounded === undefined ? fieldValues : [bounded, ...fieldValues];
 }
 
 /**
@@ -129,8 +131,8 @@ function evaluate(node: ASTNode | undefined, message: RuleMessage): unknown {
   // The only method with a path is `x.orValue(fallback)`.
   if (op === 'rcall') return readPath(path, message) ?? evaluate(args[2][0], message);
   if (op !== 'call' || args[0] !== 'double') return readPath(path, message);
-  const given = evaluate(args[1][0], message);
-  return isShort(given) ? Number(given) : undefined;
+  const operand = evaluate(args[1][0], message);
+  return isShort(operand) ? Number(operand) : undefined;
 }
 
 function calculate({ op, args }: ASTNode, message: RuleMessage): unknown {

@@ -134,7 +134,7 @@ const preparedEvaluators = new WeakSet<Evaluator>();
 /**
  * Errors that were already charged for. An evaluation that runs in time slices rethrows the same error in every slice.
  */
-const paidErrors = new WeakSet<Error>();
+const chargedErrors = new WeakSet<Error>();
 
 /**
  * Patches the evaluator to charge for caught errors and for type detection on objects with many fields. Returns false
@@ -149,29 +149,33 @@ export function prepareEvaluator(evaluator: Evaluator, counter: StepCounter): bo
     if (!(value instanceof Error)) return value;
     // `halt` is the sentinel error that interrupts an evaluation. CEL must not catch it like an ordinary error.
     if (value === halt) throw halt;
-    if (!paidErrors.has(value)) counter.pay(failureSteps + errorText(value).length / 16);
-    paidErrors.add(value);
+    if (!chargedErrors.has(value)) counter.pay(failureSteps + errorText(value).length / 16);
+    chargedErrors.add(value);
     return value;
   };
   evaluator.debugTypeDeep = (value) =>
-    findType(typeof value === 'object' && value !== null && isPlainObject(value) ? toNarrow(value, counter) : value);
+    findType(
+      typeof value === 'object' && value !== null && isPlainObject(value) ? reduceToFirstField(value, counter) : value,
+    );
   return true;
 }
 
 /** Caches the name of the first field of each wide object. */
-const firstNames = new WeakMap<object, string>();
+const firstFieldNames = new WeakMap<object, string>();
 
 /**
  * Reduces a wide object, which has more than `narrowFieldsMax` fields, to its first field, from which cel-js derives
  * the type of the object. To find that field, V8 enumerates all of them, which a loop would repeat for every item.
  */
-function toNarrow(fields: object, counter: StepCounter): object {
-  const known = firstNames.get(fields);
-  if (known !== undefined && Object.hasOwn(fields, known)) return { [known]: Reflect.get(fields, known) as unknown };
+function reduceToFirstField(fields: object, counter: StepCounter): object {
+  const firstName = firstFieldNames.get(fields);
+  if (firstName !== undefined && Object.hasOwn(fields, firstName)) {
+    return { [firstName]: Reflect.get(fields, firstName) as unknown };
+  }
   const names = Object.keys(fields);
   const first = names[0];
   counter.pay(names.length > narrowFieldsMax ? names.length * wideFieldSteps : 8);
   if (first === undefined || names.length <= narrowFieldsMax || Object.hasOwn(fields, 'constructor')) return fields;
-  firstNames.set(fields, first);
-  return toNarrow(fields, counter);
+  firstFieldNames.set(fields, first);
+  return reduceToFirstField(fields, counter);
 }

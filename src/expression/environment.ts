@@ -8,7 +8,7 @@ import { matchesFunction } from './parse-expression.js';
 
 export interface EnvironmentOptions {
   /** Selects the operator overloads: `profiles` for device profiles, and `rules` for rules and bridges. */
-  readonly arithmetic: keyof typeof ownOperators;
+  readonly arithmetic: keyof typeof extraOperators;
   /**
    * User-defined functions. Each replaces all built-in overloads of its name, so adding a built-in function cannot
    * break an existing program.
@@ -23,9 +23,9 @@ export interface EnvironmentOptions {
  * and no variables. Throws `invalid-options` if CEL does not allow the name of a function.
  */
 export function createEnvironment({ arithmetic, functions = {}, acceptsEveryName }: EnvironmentOptions): Environment {
-  const ownNames = Object.keys(functions);
-  const key = JSON.stringify([arithmetic, ownNames.filter((name) => builtInNames.has(name))]);
-  const base = bases.get(key) ?? createBase(arithmetic, ownNames);
+  const userFunctionNames = Object.keys(functions);
+  const key = JSON.stringify([arithmetic, userFunctionNames.filter((name) => builtInNames.has(name))]);
+  const base = bases.get(key) ?? createBase(arithmetic, userFunctionNames);
   bases.set(key, base);
   const environment = base.clone({ unlistedVariablesAreDyn: acceptsEveryName === true });
   for (const [name, run] of Object.entries(functions)) addFunction(environment, name, run);
@@ -41,8 +41,8 @@ const bases = new Map<string, Environment>();
 const nameOf = ([signature]: readonly [string, unknown]): string => signature.replace(/\(.*/, '');
 const builtInNames: ReadonlySet<string> = new Set([...typedFunctions('dyn'), ...dataFunctions].map(nameOf));
 
-function createBase(arithmetic: EnvironmentOptions['arithmetic'], ownNames: readonly string[]): Environment {
-  const isFree = (entry: readonly [string, unknown]): boolean => !ownNames.includes(nameOf(entry));
+function createBase(arithmetic: EnvironmentOptions['arithmetic'], userFunctionNames: readonly string[]): Environment {
+  const isNotOverridden = (entry: readonly [string, unknown]): boolean => !userFunctionNames.includes(nameOf(entry));
   const environment = new Environment({
     homogeneousAggregateLiterals: false,
     enableOptionalTypes: true,
@@ -51,14 +51,14 @@ function createBase(arithmetic: EnvironmentOptions['arithmetic'], ownNames: read
   // Rules have no `==` between a double and an integer. Their numeric functions therefore return `dyn`, CEL's type for
   // any value, which can be compared with both.
   const typed = typedFunctions(arithmetic === 'rules' ? 'dyn' : 'double');
-  for (const [signature, run] of typed.filter(isFree)) environment.registerFunction(signature, run);
+  for (const [signature, run] of typed.filter(isNotOverridden)) environment.registerFunction(signature, run);
   environment.registerFunction(...matchesFunction);
-  for (const [name, run] of dataFunctions.filter(isFree)) addFunction(environment, name, run);
+  for (const [name, run] of dataFunctions.filter(isNotOverridden)) addFunction(environment, name, run);
   for (const [sign, calculate] of Object.entries(mixedOperators)) {
     environment.registerOperator(`double ${sign} int: double`, calculate);
     environment.registerOperator(`int ${sign} double: double`, calculate);
   }
-  const [signature, calculate] = ownOperators[arithmetic];
+  const [signature, calculate] = extraOperators[arithmetic];
   return environment.registerOperator(signature, calculate);
 }
 
@@ -78,7 +78,7 @@ const mixedOperators = {
   '%': (left: Operand, right: Operand) => Number(left) % Number(right),
 } as const;
 
-const ownOperators = {
+const extraOperators = {
   rules: ['double % double: double', mixedOperators['%']],
   profiles: ['double == int', (left: Operand, right: Operand) => left === Number(right)],
 } as const;

@@ -150,13 +150,13 @@ export class ExpressionCompiler {
   }
 
   /** Compiles an expression. If it is invalid, reports the position and the reason, and returns `undefined`. */
-  compile(given: SourceText): RuleValue | undefined {
-    return this.#compileOrDefer(given, () => {
+  compile(source: SourceText): RuleValue | undefined {
+    return this.#compileOrDefer(source, () => {
       // `repairSpaces` replaces non-breaking spaces, which come with pasted text. `place` of a `SourceText` maps an
       // offset to its line and column in the file.
-      const placed = { ...given, text: repairSpaces(given.text) };
-      const compiler = this.#compilerFor(placed);
-      return compiler.#check(placed) === undefined ? undefined : compiler.#toEvaluator(placed);
+      const repairedSource = { ...source, text: repairSpaces(source.text) };
+      const compiler = this.#compilerFor(repairedSource);
+      return compiler.#check(repairedSource) === undefined ? undefined : compiler.#toEvaluator(repairedSource);
     });
   }
 
@@ -166,17 +166,29 @@ export class ExpressionCompiler {
   }
 
   /**
-   * Wraps `whole`, the compiled form of `text`, so that it returns `undefined` (unknown) if a field of one of the
+   * Wraps `fullCondition`, the compiled form of `text`, so that it returns `undefined` (unknown) if a field of one of the
    * variables in `roots` is missing from the message. `unknownIf` selects how readily the result is unknown. `text` is
    * only parsed at the first message, when it is known to be valid.
    */
-  toPartial(text: string, whole: RuleValue<boolean>, roots: readonly string[], unknownIf: UnknownIf): PartialCondition {
+  toPartial(
+    text: string,
+    fullCondition: RuleValue<boolean>,
+    roots: readonly string[],
+    unknownIf: UnknownIf,
+  ): PartialCondition {
     const compile = (part: string): RuleValue<boolean> => {
-      const placed = { text: part, place: () => ({ line: 1, column: 1 }) };
-      return this.#compilerFor(placed).#compileCondition(placed) ?? whole;
+      const source = { text: part, place: () => ({ line: 1, column: 1 }) };
+      return this.#compilerFor(source).#compileCondition(source) ?? fullCondition;
     };
     const create = (): PartialCondition =>
-      toPartialCondition({ text: repairSpaces(text), ast: this.parse(text), roots, unknownIf, whole, compile });
+      toPartialCondition({
+        text: repairSpaces(text),
+        ast: this.parse(text),
+        roots,
+        unknownIf,
+        whole: fullCondition,
+        compile,
+      });
     let run: PartialCondition | undefined;
     return (message) => (run ??= create())(message);
   }
@@ -231,31 +243,34 @@ export class ExpressionCompiler {
     return this.#withAttributes;
   }
 
-  #recordAttributeUses(ast: ASTNode, placed: SourceText): void {
+  #recordAttributeUses(ast: ASTNode, source: SourceText): void {
     const { facts, offered } = this.#scope;
     if (facts === undefined || offered === undefined) return;
     const names = new Set<string>();
     collectNames(ast, names);
     for (const name of facts.filter((one) => names.has(one) && !offered.used.has(one))) {
-      offered.used.set(name, placed.place(placed.text.indexOf(name)));
+      offered.used.set(name, source.place(source.text.indexOf(name)));
     }
   }
 
   #compileCondition(condition: SourceText): RuleValue<boolean> | undefined {
     const text = repairSpaces(condition.text);
-    const placed = { ...condition, text };
-    const type = this.#check(placed);
+    const source = { ...condition, text };
+    const type = this.#check(source);
     if (type === undefined) return undefined;
     if (type !== 'bool' && type !== 'dyn') {
-      this.#report(placed.place(0), 'a condition, which is true or false', `an expression that gives ${type}`);
+      this.#report(source.place(0), 'a condition, which is true or false', `an expression that gives ${type}`);
       return undefined;
     }
-    const run = this.#toEvaluator(placed);
+    const run = this.#toEvaluator(source);
     return (message) => {
       const result = run(message);
       if (typeof result === 'boolean') return result;
-      const given = typeof result === 'object' ? 'an object' : JSON.stringify(result);
-      throw new ClusterError('handler-failed', `${text}: a condition gives true or false, this one gives ${given}`);
+      const resultText = typeof result === 'object' ? 'an object' : JSON.stringify(result);
+      throw new ClusterError(
+        'handler-failed',
+        `${text}: a condition gives true or false, this one gives ${resultText}`,
+      );
     };
   }
 
@@ -270,14 +285,14 @@ export class ExpressionCompiler {
   }
 
   /** Type-checks an expression and returns its type. Reports an error and returns `undefined` if it is invalid. */
-  #check(placed: SourceText): string | undefined {
-    const { valid, error, type = 'dyn' } = this.#environment.check(placed.text);
+  #check(source: SourceText): string | undefined {
+    const { valid, error, type = 'dyn' } = this.#environment.check(source.text);
     // Even a valid expression is rejected if it has an unquoted date, which CEL would read as a subtraction.
     const mistake =
-      findDate(placed.text) ??
-      (valid ? this.#findUnmetered(placed.text) : explainMistake(placed.text, error, this.#names));
+      findDate(source.text) ??
+      (valid ? this.#findUnmetered(source.text) : explainMistake(source.text, error, this.#names));
     if (mistake === undefined) return type;
-    this.#report(placed.place(mistake.offset), mistake.expected, mistake.found);
+    this.#report(source.place(mistake.offset), mistake.expected, mistake.found);
     return undefined;
   }
 
@@ -286,25 +301,25 @@ export class ExpressionCompiler {
     return this.budget && findUnmetered(this.#environment.parse(text).ast);
   }
 
-  #toEvaluator(placed: SourceText): RuleValue {
-    const { text } = placed;
+  #toEvaluator(source: SourceText): RuleValue {
+    const { text } = source;
     const { warn, budget, meter, functions, clock } = this.#scope;
     const environment = this.#environment;
     const run = parseExpression(environment, text, warn, this.#findInstrument());
     collectNames(run.ast, this.used);
-    this.#recordAttributeUses(run.ast, placed);
+    this.#recordAttributeUses(run.ast, source);
     if (budget !== undefined) return noteMissingFields(this.#runInBudget(text, run, budget), run.ast);
     const fast = compileFast(run.ast, (name) => this.#nameToValue(name));
-    const full = noteMissingFields(
+    const libraryEvaluator = noteMissingFields(
       meter === undefined
         ? runInLibrary(text, run, clock)
         : runCounted({ environment, functions, text, meter }, run, clock, meter),
       run.ast,
     );
-    if (fast === undefined) return full;
+    if (fast === undefined) return libraryEvaluator;
     return (message) => {
       const result = fast(message);
-      return isShort(result) ? result : full(message);
+      return isShort(result) ? result : libraryEvaluator(message);
     };
   }
 
@@ -326,7 +341,7 @@ export class ExpressionCompiler {
 
   #runInBudget(text: string, run: (context: Record<string, unknown>) => unknown, budget: Budget): RuleValue {
     const startSteps = 10 + this.#names.length;
-    const runPaid = (context: Record<string, unknown>): unknown => {
+    const runCharged = (context: Record<string, unknown>): unknown => {
       budget.spend(startSteps);
       const result = run(context);
       budget.weigh(result);
@@ -334,7 +349,7 @@ export class ExpressionCompiler {
     };
     // After an error, `runInLibrary` searches all values of the message for some that cel-js cannot read. The callback
     // charges for that search.
-    const evaluate = runInLibrary(text, runPaid, this.#clock, ({ value, variables, facts }) => {
+    const evaluate = runInLibrary(text, runCharged, this.#clock, ({ value, variables, facts }) => {
       budget.spend(errorSteps + text.length);
       budget.weigh(facts === undefined ? [value, variables] : [value, variables, facts]);
     });

@@ -23,7 +23,10 @@ export function explainMistake(text: string, error: TypeCheckResult['error'], na
   if (code === 'no_matching_overload') {
     return { offset, expected: functionHint(summary), found: summary.replace(/^found /, '') };
   }
-  return findHabit(text, offset) ?? findNonAscii(text, offset) ?? { offset, expected: 'an expression', found: summary };
+  return (
+    findForeignOperator(text, offset) ??
+    findNonAscii(text, offset) ?? { offset, expected: 'an expression', found: summary }
+  );
 }
 
 /**
@@ -96,9 +99,9 @@ function isRuleWithoutKey(names: readonly string[]): boolean {
 const literals: ReadonlySet<string> = new Set(['true', 'false', 'null']);
 
 /** Detects an operator from another language at the offset of the compile error. */
-function findHabit(text: string, offset: number): Mistake | undefined {
+function findForeignOperator(text: string, offset: number): Mistake | undefined {
   const plain = blankStringLiterals(text);
-  for (const [pattern, replacement] of habits) {
+  for (const [pattern, replacement] of foreignSyntax) {
     for (const match of plain.matchAll(pattern)) {
       const end = match.index + match[0].length;
       if (match.index <= offset && offset <= end + 1) {
@@ -124,7 +127,7 @@ function findNonAscii(text: string, offset: number): Mistake | undefined {
 }
 
 /** Syntax of other languages, and what to write in CEL instead. */
-const habits: readonly (readonly [RegExp, string])[] = [
+const foreignSyntax: readonly (readonly [RegExp, string])[] = [
   [/!==/g, '!='],
   [/===/g, '=='],
   [/<>/g, '!='],
@@ -154,8 +157,8 @@ const celEquivalents: Readonly<Record<string, string>> = {
 
 function functionHint(summary: string): string {
   const name = /'(?:[^'(]*\.)?(\w+)\(/.exec(summary)?.[1] ?? '';
-  const known = Object.hasOwn(celEquivalents, name) ? celEquivalents[name] : undefined;
-  return known ?? 'a function of the language, with values that it takes';
+  const equivalent = Object.hasOwn(celEquivalents, name) ? celEquivalents[name] : undefined;
+  return equivalent ?? 'a function of the language, with values that it takes';
 }
 
 /** Replaces each string literal with spaces, so offsets are preserved. */

@@ -19,9 +19,9 @@ export function compileFast(node: ASTNode, nameToValue: (name: string) => FastVa
     isComplete &&= compiled !== undefined;
     return compiled ?? (() => undefined);
   };
-  const whole = compile(node);
+  const compiledRoot = compile(node);
   // oxlint-disable-next-line typescript/no-unnecessary-condition -- `compile` sets it
-  return isComplete ? whole : undefined;
+  return isComplete ? compiledRoot : undefined;
 }
 
 /** Adds all identifiers that an expression uses to `names`. */
@@ -70,8 +70,11 @@ function isPair(args: unknown): args is [ASTNode, ASTNode] {
   return Array.isArray(args) && args.length === 2;
 }
 
-function literal(given: unknown): FastValue | undefined {
-  const value = typeof given === 'bigint' && Number.isSafeInteger(Number(given)) ? Number(given) : given;
+function literal(literalValue: unknown): FastValue | undefined {
+  const value =
+    typeof literalValue === 'bigint' && Number.isSafeInteger(Number(literalValue))
+      ? Number(literalValue)
+      : literalValue;
   return value === null || isScalar(value) ? () => value : undefined;
 }
 
@@ -93,9 +96,9 @@ function has(node: ASTNode | undefined, compile: Compile): FastValue | undefined
 
 function choose(condition: FastValue, whenTrue: FastValue, whenFalse: FastValue): FastValue {
   return (message) => {
-    const holds = condition(message);
-    if (holds === true) return whenTrue(message);
-    return holds === false ? whenFalse(message) : undefined;
+    const result = condition(message);
+    if (result === true) return whenTrue(message);
+    return result === false ? whenFalse(message) : undefined;
   };
 }
 
@@ -116,11 +119,11 @@ function equal(expectsEqual: boolean, left: FastValue, right: FastValue): FastVa
     const first = left(message);
     const second = right(message);
     // Only compare with `null`, or two short values of one type. In other cases, `===` may differ from CEL's equality.
-    const isKnown =
+    const isComparable =
       second === null
         ? first === null || isScalar(first) || isRecord(first)
         : isShort(first) && typeof first === typeof second;
-    return isKnown ? (first === second) === expectsEqual : undefined;
+    return isComparable ? (first === second) === expectsEqual : undefined;
   };
 }
 

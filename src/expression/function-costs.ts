@@ -20,39 +20,39 @@ const forEachCharacter =
   ([text]) =>
     lengthOf(text) * steps;
 
-const search: FunctionCost = ([text, part]) => (lengthOf(text) * lengthOf(part)) / 32;
+const searchCost: FunctionCost = ([text, part]) => (lengthOf(text) * lengthOf(part)) / 32;
 
-const match: FunctionCost = ([text, pattern]) => (lengthOf(text) + 1) * (2 + measurePattern(String(pattern)) / 2);
+const matchCost: FunctionCost = ([text, pattern]) => (lengthOf(text) + 1) * (2 + measurePattern(String(pattern)) / 2);
 
-const readTime: FunctionCost = ([text]) => 20 + lengthOf(text) ** 2 / 32;
+const parseTimeCost: FunctionCost = ([text]) => 20 + lengthOf(text) ** 2 / 32;
 
 /** Cost of a date method. Any call with a time zone may have to create a formatter. */
-const inZone: FunctionCost = (values) => (values.length > 1 ? 2000 : 0);
+const timeZoneCost: FunctionCost = (values) => (values.length > 1 ? 2000 : 0);
 
-const named = (names: string, cost: FunctionCost): [string, FunctionCost][] =>
+const withCost = (names: string, cost: FunctionCost): [string, FunctionCost][] =>
   names.split(' ').map((name) => [name, cost]);
 
 /** All functions and macros that an expression with a budget can use. A new function needs a row here, or tenants cannot use it. */
 export const functionCosts: ReadonlyMap<string, FunctionCost> = new Map([
   // The arguments of these are counted as they are evaluated.
-  ...named('has all exists exists_one map filter bind or orValue', () => 0),
+  ...withCost('has all exists exists_one map filter bind or orValue', () => 0),
   // The time and memory that these take are at most a small multiple of the size of their arguments.
-  ...named('dyn type bool size bytes double int uint string hasValue value none of at', () => 2),
-  ...named('startsWith endsWith lowerAscii upperAscii trim substring hex base64', () => 2),
-  ...named('abs round distanceM inPolygon bits merge without toMap', () => 10),
-  ...named('int8 uint8 int16 uint16 int32 uint32 float32 float64', () => 5),
-  ...named('int8le uint8le int16le uint16le int32le uint32le float32le float64le', () => 5),
-  ...named('getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getMonth', inZone),
-  ...named('getHours getMinutes getSeconds getMilliseconds', inZone),
-  ...named(ownTimeMethods.join(' '), inZone),
-  ...named('contains indexOf lastIndexOf', search),
-  ...named('matches matchesPattern', match),
-  ...named('timestamp timestampOfAnyForm', readTime),
-  ['isoTime', (values) => readTime(values) + inZone(values)],
-  ...named('json', ([text]) => errorSteps + lengthOf(text) * 2),
-  ...named('fromBase64', forEachCharacter(1)),
-  ...named('fromHex', forEachCharacter(3)),
-  ['split', (values) => lengthOf(values[0]) + search(values)],
+  ...withCost('dyn type bool size bytes double int uint string hasValue value none of at', () => 2),
+  ...withCost('startsWith endsWith lowerAscii upperAscii trim substring hex base64', () => 2),
+  ...withCost('abs round distanceM inPolygon bits merge without toMap', () => 10),
+  ...withCost('int8 uint8 int16 uint16 int32 uint32 float32 float64', () => 5),
+  ...withCost('int8le uint8le int16le uint16le int32le uint32le float32le float64le', () => 5),
+  ...withCost('getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getMonth', timeZoneCost),
+  ...withCost('getHours getMinutes getSeconds getMilliseconds', timeZoneCost),
+  ...withCost(ownTimeMethods.join(' '), timeZoneCost),
+  ...withCost('contains indexOf lastIndexOf', searchCost),
+  ...withCost('matches matchesPattern', matchCost),
+  ...withCost('timestamp timestampOfAnyForm', parseTimeCost),
+  ['isoTime', (values) => parseTimeCost(values) + timeZoneCost(values)],
+  ...withCost('json', ([text]) => errorSteps + lengthOf(text) * 2),
+  ...withCost('fromBase64', forEachCharacter(1)),
+  ...withCost('fromHex', forEachCharacter(3)),
+  ['split', (values) => lengthOf(values[0]) + searchCost(values)],
   ['join', ([list, separator]) => (lengthOf(list) * lengthOf(separator)) / charactersPerStep],
   ['valueAt', ([, path]) => 10 + lengthOf(path) ** 2 / charactersPerStep],
   // cel-js parses a duration with a regular expression that backtracks.

@@ -8,8 +8,8 @@ import { numberOperators } from './fast-expression.js';
  * checks, because it would accept `topic > 5`.
  */
 export function withLongIntegers(environment: Environment): Environment {
-  const known = clones.get(environment);
-  if (known !== undefined) return known;
+  const cached = clones.get(environment);
+  if (cached !== undefined) return cached;
   const clone = environment.clone();
   for (const [sign, calculate] of Object.entries({ ...numberOperators, '%': remainder })) {
     const result = /[<>]/.test(sign) ? 'bool' : 'double';

@@ -60,7 +60,7 @@ interface Evaluator {
  * AST nodes whose values are charged by size. They are operands, so the charge comes before an operator or function
  * receives the value.
  */
-const weighed = new WeakSet<ASTNode>();
+const chargedBySize = new WeakSet<ASTNode>();
 const meteredEvaluators = new WeakSet<Evaluator>();
 
 /**
@@ -72,10 +72,10 @@ const meteredEvaluators = new WeakSet<Evaluator>();
  */
 export function meterExpression(root: ASTNode, budget: Budget): void {
   const nodes = listNodes(root);
-  for (const node of nodes) weighed.add(node);
+  for (const node of nodes) chargedBySize.add(node);
   // The cost of reading a field does not depend on the size of the object.
   for (const { op, args } of nodes) {
-    if (op === '.' || op === '.?' || op === '[]' || op === '[?]') weighed.delete(args[0]);
+    if (op === '.' || op === '.?' || op === '[]' || op === '[?]') chargedBySize.delete(args[0]);
   }
   // cel-js only assigns the handlers of calls just before the first evaluation.
   Reflect.set(root, 'evaluate', (evaluator: Evaluator, _root: ASTNode, context: unknown): unknown => {
@@ -83,7 +83,7 @@ export function meterExpression(root: ASTNode, budget: Budget): void {
     for (const node of nodes) meterCall(node, budget);
     Reflect.deleteProperty(root, 'evaluate');
     // The root's value is the result, for which the caller charges.
-    weighed.delete(root);
+    chargedBySize.delete(root);
     return evaluator.run(root, context);
   });
 }
@@ -96,7 +96,7 @@ function meterEvaluator(evaluator: Evaluator, budget: Budget): void {
   evaluator.run = (node, context) => {
     budget.spend(2);
     const value = run(node, context);
-    if (weighed.has(node)) budget.weigh(value);
+    if (chargedBySize.has(node)) budget.weigh(value);
     return value;
   };
   evaluator.tryEval = (node, context) => {

@@ -56,7 +56,7 @@ interface Path {
   readonly refusesNull?: boolean;
 }
 
-const needsNumbers: ReadonlySet<string> = new Set(['<', '<=', '>', '>=', '+', '-', '*', '/', '%']);
+const numericOperators: ReadonlySet<string> = new Set(['<', '<=', '>', '>=', '+', '-', '*', '/', '%']);
 
 /**
  * Makes a condition three-valued. A message with all fields runs the whole condition. For any other message the
@@ -65,20 +65,20 @@ const needsNumbers: ReadonlySet<string> = new Set(['<', '<=', '>', '>=', '+', '-
 export function toPartialCondition(condition: ParsedCondition): PartialCondition {
   const paths = findPaths(condition.ast, condition.roots, true);
   const guarded = condition.unknownIf === 'guarded' ? findGuarded(condition.ast, paths) : [];
-  let parts: PartialCondition | undefined;
+  let splitCondition: PartialCondition | undefined;
   return (message) => {
     if (!isAnyPathMissing(paths, message)) return condition.whole(message);
-    const holds = (parts ??= compilePart(condition.ast, condition))(message);
+    const result = (splitCondition ??= compilePart(condition.ast, condition))(message);
     // If all guarded fields are missing, `false` only comes from the presence tests, so the condition is unknown.
-    return holds === false && guarded.length > 0 && guarded.every((path) => isPathMissing(path, message))
+    return result === false && guarded.length > 0 && guarded.every((path) => isPathMissing(path, message))
       ? undefined
-      : holds;
+      : result;
   };
 }
 
 /** True if an expression tests whether `value` has a field. */
 export function testsPresence(ast: ASTNode): boolean {
-  return findTests(ast).length > 0;
+  return findPresenceTests(ast).length > 0;
 }
 
 /**
@@ -87,26 +87,26 @@ export function testsPresence(ast: ASTNode): boolean {
  * absence of a field, so the result is then empty.
  */
 function findGuarded(ast: ASTNode, paths: readonly Path[]): readonly Path[] {
-  const read = dropParents(paths).filter((path) => path.names[0] === 'value' && path.takesNull !== true);
+  const readPaths = dropParents(paths).filter((path) => path.names[0] === 'value' && path.takesNull !== true);
   const isGuard = (test: ASTNode): boolean => {
-    const tested = findTested(test);
-    return tested !== undefined && read.some((path) => isBelow(path, tested));
+    const tested = findTestedField(test);
+    return tested !== undefined && readPaths.some((path) => isAtOrBelow(path, tested));
   };
-  const tests = findTests(ast);
-  return tests.length > 0 && tests.every(isGuard) ? read : [];
+  const tests = findPresenceTests(ast);
+  return tests.length > 0 && tests.every(isGuard) ? readPaths : [];
 }
 
 /**
  * Returns the AST nodes that test whether `value` has a field. These include `x.?y` and `has(x.y) ? … : …`, which do
  * not count as guards.
  */
-function findTests(node: unknown): readonly ASTNode[] {
-  if (Array.isArray(node)) return node.flatMap((part) => findTests(part));
+function findPresenceTests(node: unknown): readonly ASTNode[] {
+  if (Array.isArray(node)) return node.flatMap((part) => findPresenceTests(part));
   if (!isNode(node)) return [];
   const { op, args } = node;
   if (op === '?:' && testsPresence(args[0])) return [node];
-  const path = op === '.?' || op === '[?]' ? toPath(args[0]) : findTested(node);
-  return path?.names[0] === 'value' ? [node] : findTests(args);
+  const path = op === '.?' || op === '[?]' ? toPath(args[0]) : findTestedField(node);
+  return path?.names[0] === 'value' ? [node] : findPresenceTests(args);
 }
 
 /**
@@ -119,10 +119,10 @@ export function toMissingFieldFinder(
   isInAnyBranch: boolean,
   unknownIf: UnknownIf,
 ): RuleValue<string | undefined> {
-  const read = findPaths(ast, roots, isInAnyBranch);
+  const readPaths = findPaths(ast, roots, isInAnyBranch);
   // A guard as in `x != null && int(x) > 1` shows that the other branch cannot handle `null`.
-  const guardsNull = isInAnyBranch && read.some((path) => path.takesNull === true);
-  const paths = unknownIf === 'failing' && !guardsNull ? allowNull(read) : read;
+  const guardsNull = isInAnyBranch && readPaths.some((path) => path.takesNull === true);
+  const paths = unknownIf === 'failing' && !guardsNull ? allowNull(readPaths) : readPaths;
   return (message) => {
     for (const path of paths) if (isPathMissing(path, message)) return pathToString(path);
     return undefined;
@@ -135,8 +135,8 @@ export function toMissingFieldFinder(
  */
 export function toServesAsPrevious(ast: ASTNode): RuleValue<boolean> {
   const paths = findPaths(ast, ['previous'], true).filter(({ names }) => names[1] === 'properties');
-  const own = Array.from(dropParents(paths), (path) => ({ ...path, names: path.names.with(0, 'value') }));
-  return (report) => own.some((path) => !isPathMissing(path, report));
+  const pathsInReport = Array.from(dropParents(paths), (path) => ({ ...path, names: path.names.with(0, 'value') }));
+  return (report) => pathsInReport.some((path) => !isPathMissing(path, report));
 }
 
 const missingFields = new WeakMap<Error, string>();
@@ -160,7 +160,7 @@ export function noteMissingFields(run: RuleValue, ast: ASTNode): RuleValue {
       paths ??= findPaths(ast, undefined, true);
       const why = firstLine(error.cause);
       const missing = paths.filter(
-        (path) => isOfReport(path, message) && isPathMissing(path, message) && mayCause(path, why),
+        (path) => isReportProperty(path, message) && isPathMissing(path, message) && mayCause(path, why),
       );
       const path = missing.find(({ names }) => names[0] === 'value') ?? missing[0];
       if (path !== undefined) missingFields.set(error, pathToString(path));
@@ -181,7 +181,7 @@ function mayCause({ names }: Path, why: string): boolean {
  * True if the path leads to a property of a device report, or into `latest`, the device's latest values, which are
  * among its attributes (`facts`).
  */
-function isOfReport({ names: [root = '', field] }: Path, message: RuleMessage): boolean {
+function isReportProperty({ names: [root = '', field] }: Path, message: RuleMessage): boolean {
   if (root === 'latest') return message.facts?.[root] !== undefined;
   const report = root === 'value' ? message.value : message.variables?.[root];
   return field === 'properties' && (report === null || hasFields(readField(report, field)));
@@ -199,20 +199,20 @@ function compilePart(node: ASTNode, condition: ParsedCondition): PartialConditio
   if (op === '!_') return choose(compile(args), no, yes);
   if (op === '?:') return choose(compile(args[0]), compile(args[1]), compile(args[2]));
   const paths = findPaths(node, condition.roots, false);
-  const plain = condition.compile(sourceOf(node, condition.text));
+  const twoValued = condition.compile(sourceOf(node, condition.text));
   if (condition.unknownIf === 'failing') {
     // Only evaluating a function shows whether it accepts `null`.
     return unknownIfMissing(allowNull(paths), (message) =>
-      isAnyPathMissing(paths, message) ? tryEvaluate(plain, message) : plain(message),
+      isAnyPathMissing(paths, message) ? tryEvaluate(twoValued, message) : twoValued(message),
     );
   }
-  const run = unknownIfMissing(paths, plain);
-  const tested = findTested(node);
+  const run = unknownIfMissing(paths, twoValued);
+  const tested = findTestedField(node);
   if (tested?.names[0] !== 'value' || tested.valuePath !== undefined) return run;
   // A presence test must be false for `null`. Otherwise the other fields of the condition could not decide its result.
   return (message) => {
-    const holds = run(message);
-    return holds === true && isPathMissing(tested, message) ? false : holds;
+    const result = run(message);
+    return result === true && isPathMissing(tested, message) ? false : result;
   };
 }
 
@@ -241,8 +241,8 @@ function unknownIfMissing(paths: readonly Path[], run: PartialCondition): Partia
 
 function choose(test: PartialCondition, whenTrue: PartialCondition, whenFalse: PartialCondition): PartialCondition {
   return (message) => {
-    const holds = test(message);
-    return holds === undefined ? undefined : (holds ? whenTrue : whenFalse)(message);
+    const result = test(message);
+    return result === undefined ? undefined : (result ? whenTrue : whenFalse)(message);
   };
 }
 
@@ -280,11 +280,11 @@ function sourceOf({ start, end }: ASTNode, whole: string): string {
 }
 
 /** The field whose presence `has(x.y)`, `"y" in x`, `x.y != null` or `valueAt(x, "y")` tests. */
-function findTested(node: ASTNode): Path | undefined {
+function findTestedField(node: ASTNode): Path | undefined {
   const { op, args } = node;
   if (op === 'call' && args[0] === 'has') return toPath(args[1][0]);
   if (op === '!=') return isNull(args[1]) ? findField(args[0]) : undefined;
-  if (op === 'in') return below(toPath(args[1]), toStringLiteral(args[0]));
+  if (op === 'in') return childPath(toPath(args[1]), toStringLiteral(args[0]));
   return op === 'call' ? toPath(node) : undefined;
 }
 
@@ -315,7 +315,7 @@ function findPaths(root: ASTNode, roots: readonly string[] | undefined, isInAnyB
     if (!isNode(node)) return;
     const [path, compared] = [toPath(node), findComparedWithNull(node)];
     if (compared !== undefined) paths.push({ ...compared, takesNull: true });
-    else if (path === undefined) visit(findNeeded(node, isInAnyBranch), needsNumbers.has(node.op));
+    else if (path === undefined) visit(findEvaluatedOperands(node, isInAnyBranch), numericOperators.has(node.op));
     else if (refusesNull) paths.push({ ...path, refusesNull });
     else if (path.names.length > 1 && path.valuePath === undefined) paths.push(path);
   };
@@ -323,7 +323,7 @@ function findPaths(root: ASTNode, roots: readonly string[] | undefined, isInAnyB
   return paths.filter(({ names: [name = ''] }) => roots?.includes(name) !== false);
 }
 
-function findNeeded({ op, args }: ASTNode, isInAnyBranch: boolean): unknown {
+function findEvaluatedOperands({ op, args }: ASTNode, isInAnyBranch: boolean): unknown {
   if (op === '&&' || op === '||') return isInAnyBranch ? args : [];
   if (op === '?:') return isInAnyBranch ? args : args[0];
   if (op === 'call' && args[0] === 'has') return args[1][0]?.op === '.' ? args[1][0].args[0] : [];
@@ -335,24 +335,24 @@ function toPath(node: ASTNode | undefined): Path | undefined {
   if (node === undefined) return undefined;
   const { op, args } = node;
   if (op === 'id') return { names: [args] };
-  if (op === '.') return below(toPath(args[0]), args[1]);
-  if (op === '[]') return below(toPath(args[0]), toStringLiteral(args[1]));
+  if (op === '.') return childPath(toPath(args[0]), args[1]);
+  if (op === '[]') return childPath(toPath(args[0]), toStringLiteral(args[1]));
   if (op !== 'call' || args[0] !== 'valueAt') return undefined;
   const [parent, valuePath] = [toPath(args[1][0]), toStringLiteral(args[1][1])];
   return parent && valuePath !== undefined && parent.valuePath === undefined ? { ...parent, valuePath } : undefined;
 }
 
-function below(parent: Path | undefined, name: string | undefined): Path | undefined {
+function childPath(parent: Path | undefined, name: string | undefined): Path | undefined {
   if (parent === undefined || name === undefined || parent.valuePath !== undefined) return undefined;
   return { names: [...parent.names, name] };
 }
 
 /** Removes each path that is a proper prefix of another, such as `a.b` next to `a.b.c`. */
 function dropParents(paths: readonly Path[]): readonly Path[] {
-  return paths.filter((path) => !paths.some((other) => isBelow(other, path) && !isBelow(path, other)));
+  return paths.filter((path) => !paths.some((other) => isAtOrBelow(other, path) && !isAtOrBelow(path, other)));
 }
 
-function isBelow(path: Path, { names, valuePath }: Path): boolean {
+function isAtOrBelow(path: Path, { names, valuePath }: Path): boolean {
   return names.every((name, at) => name === path.names[at]) && (valuePath ?? path.valuePath) === path.valuePath;
 }
 

@@ -15,11 +15,11 @@ import { findOwnTimeMethod } from './zone-functions.js';
  * Internal name to which calls of `matches` are rewritten, because cel-js does not allow its own `matches` to be
  * replaced.
  */
-const ownMatches = 'matchesPattern';
+const matchesAlias = 'matchesPattern';
 
 /** The function that `parseExpression` needs in its environment. */
 export const matchesFunction = [
-  `string.${ownMatches}(string): bool`,
+  `string.${matchesAlias}(string): bool`,
   (text: string, pattern: string): boolean => toPattern(pattern).test(text),
 ] as const;
 
@@ -78,7 +78,7 @@ export function parseWith(
     if (Array.isArray(node)) return node.forEach(visit);
     if (!isNode(node)) return;
     if (node.op === 'rcall' && node.args[0] === 'matches') {
-      node.args[0] = ownMatches;
+      node.args[0] = matchesAlias;
       const warning = warn && findPatternWarning(node.args[2][0]);
       if (warning !== undefined) warn?.(`${text}: ${warning}`);
     }

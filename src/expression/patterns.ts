@@ -81,8 +81,11 @@ function translate(source: string): { readonly source: string } | Refusal {
     // Inside a class, RE2 reads `[:` as the start of a POSIX class such as `[:alpha:]`, and JavaScript does not.
     const isNamedClass = isInClass && token === '[:';
     // A class such as \s cannot end a range, so JavaScript takes the dash as a character.
-    const isOddRange = isInClass && /^\\[sS]$/.test(token) && /^-\\.[^]|^[^]\\.-[^\]]/.test(source.slice(index - 1));
-    if (isNamedClass || isOddRange || ambiguousToken.test(token)) return { why: `RE2 reads ${token} in another way` };
+    const isClassNextToDash =
+      isInClass && /^\\[sS]$/.test(token) && /^-\\.[^]|^[^]\\.-[^\]]/.test(source.slice(index - 1));
+    if (isNamedClass || isClassNextToDash || ambiguousToken.test(token)) {
+      return { why: `RE2 reads ${token} in another way` };
+    }
     result += translateToken(token, isInClass);
     if (token === ']') isInClass = false;
     else if (token.startsWith('[')) isInClass = true;

@@ -37,8 +37,8 @@ export function runInLibrary(
       if (readable === message) throw toFailure(text, error, message.value);
       try {
         return evaluate(readable);
-      } catch (again) {
-        throw toFailure(text, again);
+      } catch (retryError) {
+        throw toFailure(text, retryError);
       }
     }
   };
@@ -58,8 +58,8 @@ export function runCounted(expression: SlicedExpression, run: Run, clock: WallCl
     (message) => meter.pay(countSearch(message, meter.capacity)),
   );
   return (message) => {
-    const known = meter.known?.get(expression);
-    if (known !== undefined) return known();
+    const cachedResult = meter.known?.get(expression);
+    if (cachedResult !== undefined) return cachedResult();
     meter.begin();
     try {
       return evaluate(message);
@@ -124,17 +124,18 @@ function* runInSlices(
     yield;
     // Search for unreadable values and retry, as `runInLibrary` does. The search is skipped if a limit has already
     // ended the evaluation (`refusal`), or if the search itself would exceed a hard limit. A soft limit only warns.
-    const isLong = evaluation.refusal === undefined && countSearch(message, evaluation.capacity) > evaluation.capacity;
-    if (isLong && !meter.isHard) meter.warn?.();
-    const maySearch = evaluation.refusal === undefined && !(isLong && meter.isHard);
+    const isSearchTooLong =
+      evaluation.refusal === undefined && countSearch(message, evaluation.capacity) > evaluation.capacity;
+    if (isSearchTooLong && !meter.isHard) meter.warn?.();
+    const maySearch = evaluation.refusal === undefined && !(isSearchTooLong && meter.isHard);
     yield;
     const readable = maySearch ? toReadableMessage(message) : message;
     if (readable === message) throw toFailure(text, error, message.value);
     yield;
     try {
       return yield* evaluate(readable);
-    } catch (again) {
-      throw toFailure(text, again);
+    } catch (retryError) {
+      throw toFailure(text, retryError);
     }
   }
 }

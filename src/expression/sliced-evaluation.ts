@@ -88,11 +88,11 @@ type SavedNode = { readonly outcome: unknown } | { readonly startBytes: number }
 export class SlicedEvaluation implements StepCounter {
   readonly #expression: SlicedExpression;
   readonly #bytesMax: number;
-  /** Stack of the finished operands of all unfinished nodes. Only the first `#endedCount` entries are valid. */
-  readonly #endedNodes: ASTNode[] = [];
-  /** The value or `Failure` of each node in `#endedNodes`, at the same index. */
+  /** Stack of the finished operands of all unfinished nodes. Only the first `#finishedCount` entries are valid. */
+  readonly #finishedNodes: ASTNode[] = [];
+  /** The value or `Failure` of each node in `#finishedNodes`, at the same index. */
   readonly #outcomes: unknown[] = [];
-  #endedCount = 0;
+  #finishedCount = 0;
   /**
    * Node states saved by the previous slice. Each is removed when its node is resumed, so the map is empty once new
    * work starts.
@@ -161,12 +161,12 @@ export class SlicedEvaluation implements StepCounter {
         return parsed(context);
       } catch (error) {
         if (error !== halt || this.#refusal !== undefined) throw error;
-        const ended = this.#endedNodes.slice(0, this.#endedCount);
-        for (const [at, node] of ended.entries()) this.#savedNodes.set(node, { outcome: this.#outcomes[at] });
+        const finished = this.#finishedNodes.slice(0, this.#finishedCount);
+        for (const [at, node] of finished.entries()) this.#savedNodes.set(node, { outcome: this.#outcomes[at] });
         // cel-js passes the root through its evaluator only in the first slice.
         this.#savedNodes.delete(parsed.ast);
       } finally {
-        this.#endedCount = 0;
+        this.#finishedCount = 0;
       }
       if (this.#usedSteps > totalMax) this.#refuse(`more than ${totalMax} steps`);
       yield;
@@ -181,7 +181,7 @@ export class SlicedEvaluation implements StepCounter {
       evaluator.run = (node, context) => this.#runNode(evaluator, node, context);
       for (const node of listNodes(root)) {
         const loop = findLoop(node);
-        if (loop !== undefined) wrapHandler<unknown, Loop>(loop, (handle) => this.#toLoop(evaluator, handle));
+        if (loop !== undefined) wrapHandler<unknown, Loop>(loop, (handle) => this.#toResumableLoop(evaluator, handle));
         else if (node.op === 'call' && node.args[0] === 'json' && !Object.hasOwn(functions, 'json')) {
           wrapHandler<readonly unknown[], unknown>(node, (handle) => this.#toJsonReader(handle));
         }
@@ -213,13 +213,13 @@ export class SlicedEvaluation implements StepCounter {
 
   #evaluate(evaluator: Evaluator, node: ASTNode, context: unknown, startBytes: number): unknown {
     // When this node finishes, its operands are popped from the stack, and its own outcome replaces them.
-    const count = this.#endedCount;
+    const stackHeight = this.#finishedCount;
     let outcome: unknown;
     try {
       outcome = evaluateNode(evaluator, node, context);
       // If the value is a number or a boolean, everything that the node allocated is garbage.
       if (typeof outcome !== 'object' && typeof outcome !== 'string') this.#bytes = startBytes;
-      else this.#weigh(node, outcome);
+      else this.#countAllocation(node, outcome);
     } catch (error) {
       if (error === halt) {
         this.#savedNodes.set(node, { startBytes });
@@ -228,13 +228,13 @@ export class SlicedEvaluation implements StepCounter {
       outcome = new Failure(error);
       this.#bytes = startBytes;
     }
-    this.#endedCount = count;
+    this.#finishedCount = stackHeight;
     return this.#finishNode(node, outcome);
   }
 
   #finishNode(node: ASTNode, outcome: unknown): unknown {
-    this.#endedNodes[this.#endedCount] = node;
-    this.#outcomes[this.#endedCount++] = outcome;
+    this.#finishedNodes[this.#finishedCount] = node;
+    this.#outcomes[this.#finishedCount++] = outcome;
     if (typeof outcome === 'object' && outcome instanceof Failure) throw outcome.error;
     return outcome;
   }
@@ -243,7 +243,7 @@ export class SlicedEvaluation implements StepCounter {
    * Adds the estimated size of the value that a node has created to `#bytes`. `accuPush` appends one item to the result
    * of a loop, and an `rcall` with a handler is a method call that is not a macro.
    */
-  #weigh(node: ASTNode, value: unknown): void {
+  #countAllocation(node: ASTNode, value: unknown): void {
     const op: string = node.op;
     if (op === 'accuPush') this.#bytes += 24;
     else if (node.op === 'list' || node.op === 'map') this.#bytes += 48 + 16 * node.args.length;
@@ -257,15 +257,15 @@ export class SlicedEvaluation implements StepCounter {
   /**
    * Wraps the handler of a loop in a version that keeps its progress in `#loops`, so that it can resume after a pause.
    */
-  #toLoop(evaluator: Evaluator, handle: Handler<unknown, Loop>): Handler<unknown, Loop> {
-    return (given, loop, third, outer) => {
+  #toResumableLoop(evaluator: Evaluator, handle: Handler<unknown, Loop>): Handler<unknown, Loop> {
+    return (collection, loop, third, outer) => {
       let state = this.#loops.get(loop);
       const context = loop.iterCtx.reuse(outer);
       if (state === undefined) {
         // Let cel-js throw its own error for a value that is not a collection.
-        if (typeof given !== 'object' || given === null) return handle(given, loop, third, outer);
+        if (typeof collection !== 'object' || collection === null) return handle(collection, loop, third, outer);
         context.accuValue = evaluateNode(evaluator, loop.init, context);
-        state = { items: this.#toItems(given), at: 0, sum: context.accuValue, firstError: undefined };
+        state = { items: this.#toItems(collection), at: 0, sum: context.accuValue, firstError: undefined };
         this.#loops.set(loop, state);
       }
       try {
@@ -282,13 +282,13 @@ export class SlicedEvaluation implements StepCounter {
   }
 
   #iterate(evaluator: Evaluator, loop: Loop, state: LoopState, context: LoopContext): void {
-    const count = this.#endedCount;
+    const stackHeight = this.#finishedCount;
     for (; state.at < state.items.length && loop.condition?.(state.sum) !== false; state.at += 1) {
       context.setIterValue(state.items[state.at], evaluator);
       const sum = loop.errorsAreFatal ? evaluator.run(loop.step, context) : evaluator.tryEval(loop.step, context);
       if (sum instanceof Error) state.firstError ??= sum;
       else state.sum = sum;
-      this.#endedCount = count;
+      this.#finishedCount = stackHeight;
     }
   }
 

@@ -18,42 +18,42 @@ export class TemplateCompiler {
   }
 
   /** Compiles the template of a topic to publish on. The parts outside the braces are validated at compile time. */
-  compileTopic(placed: SourceText): RuleValue<string> | undefined {
-    const parts = this.#parse(placed);
+  compileTopic(source: SourceText): RuleValue<string> | undefined {
+    const parts = this.#parse(source);
     if (parts === undefined) return undefined;
     const sample = parts.map((part) => (typeof part === 'string' ? part : 'x')).join('');
     const error = findTopicError(sample);
     if (error !== undefined) {
-      this.#report(placed.place(0), 'a topic', `${JSON.stringify(placed.text)}: ${error}`);
+      this.#report(source.place(0), 'a topic', `${JSON.stringify(source.text)}: ${error}`);
       return undefined;
     }
     return join(parts, topicSegment);
   }
 
   /** Compiles the template of any other string, such as a device id. */
-  compileText(placed: SourceText, escape = (text: string): string => text): RuleValue<string> | undefined {
-    const parts = this.#parse(placed);
+  compileText(source: SourceText, escape = (text: string): string => text): RuleValue<string> | undefined {
+    const parts = this.#parse(source);
     return parts === undefined ? undefined : join(parts, escape);
   }
 
-  #parse(placed: SourceText): readonly TemplatePart[] | undefined {
+  #parse(source: SourceText): readonly TemplatePart[] | undefined {
     const parts: TemplatePart[] = [];
-    const { text } = placed;
-    let isCorrect = true;
+    const { text } = source;
+    let isValid = true;
     for (const match of text.matchAll(/([^{}]+)|\{([^{}]*)\}|[{}]/g)) {
       const [all, plain, inner] = match;
       const start = match.index + 1;
       if (plain !== undefined) parts.push(plain);
       else if (inner === undefined) {
-        this.#report(placed.place(match.index), 'an expression in braces, such as {device}', `a lone ${all}`);
-        isCorrect = false;
+        this.#report(source.place(match.index), 'an expression in braces, such as {device}', `a lone ${all}`);
+        isValid = false;
       } else {
-        const expression = this.#expressions.compile({ text: inner, place: (offset) => placed.place(start + offset) });
-        if (expression === undefined) isCorrect = false;
+        const expression = this.#expressions.compile({ text: inner, place: (offset) => source.place(start + offset) });
+        if (expression === undefined) isValid = false;
         else parts.push({ text: inner, expression });
       }
     }
-    return isCorrect ? parts : undefined;
+    return isValid ? parts : undefined;
   }
 }
 

@@ -7,13 +7,15 @@ import { isMap } from '../base/data.js';
 export function valueAt(value: unknown, path: unknown): unknown {
   if (typeof path !== 'string') throw new Error('valueAt needs a path as a string, such as "ENERGY.Power"');
   let inner = value;
-  for (let rest = path; ;) {
-    const whole = fieldOf(inner, rest);
+  for (let remainingPath = path; ;) {
+    const whole = fieldOf(inner, remainingPath);
     if (whole !== undefined) return whole;
-    let dot = rest.indexOf('.');
-    while (dot >= 0 && fieldOf(inner, rest.slice(0, dot)) === undefined) dot = rest.indexOf('.', dot + 1);
+    let dot = remainingPath.indexOf('.');
+    while (dot >= 0 && fieldOf(inner, remainingPath.slice(0, dot)) === undefined) {
+      dot = remainingPath.indexOf('.', dot + 1);
+    }
     if (dot < 0) return null;
-    [inner, rest] = [fieldOf(inner, rest.slice(0, dot)), rest.slice(dot + 1)];
+    [inner, remainingPath] = [fieldOf(inner, remainingPath.slice(0, dot)), remainingPath.slice(dot + 1)];
   }
 }
 

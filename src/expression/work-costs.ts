@@ -47,8 +47,10 @@ export function countParts(value: unknown, stepsMax: number, depth = 0): number 
   if (value instanceof Optional) return 2 + countParts(value.orValue(null), stepsMax, depth + 1);
   if (!(value instanceof Map || value instanceof Set)) return 10;
   // A `Map` costs more, because it is converted to an object.
-  const own = value.size * (value instanceof Map ? 25 : 1);
-  return own > stepsMax ? own : 2 + own + countItems([...value.values()], stepsMax - own, depth + 1);
+  const entrySteps = value.size * (value instanceof Map ? 25 : 1);
+  return entrySteps > stepsMax
+    ? entrySteps
+    : 2 + entrySteps + countItems([...value.values()], stepsMax - entrySteps, depth + 1);
 }
 
 function countItems(items: readonly unknown[], stepsMax: number, depth: number): number {
@@ -105,7 +107,7 @@ const countLinear = (value: unknown): number =>
  * Cost of `==` and `!=`. A comparison stops at the end of the smaller value, so the larger one is not counted in full.
  */
 function countEquality(left: unknown, right: unknown, stepsMax: number): number {
-  if (typeof left !== 'object' || typeof right !== 'object') return countOrder(left, right);
+  if (typeof left !== 'object' || typeof right !== 'object') return countStringComparison(left, right);
   if (left === null || right === null || left === right) return 0;
   for (let bound = 1000; ; bound = Math.min(stepsMax, bound * 32)) {
     const steps = Math.min(countParts(left, bound), countParts(right, bound));
@@ -113,7 +115,7 @@ function countEquality(left: unknown, right: unknown, stepsMax: number): number 
   }
 }
 
-function countOrder(left: unknown, right: unknown): number {
+function countStringComparison(left: unknown, right: unknown): number {
   return typeof left === 'string' && typeof right === 'string'
     ? Math.min(left.length, right.length) / copiedPerStep
     : 0;
@@ -123,7 +125,7 @@ function countOrder(left: unknown, right: unknown): number {
 export const operatorCosts: ReadonlyMap<string, OperatorCost> = new Map<string, OperatorCost>([
   ['==', countEquality],
   ['!=', countEquality],
-  ...['<', '<=', '>', '>='].map((sign) => [sign, countOrder] as const),
+  ...['<', '<=', '>', '>='].map((sign) => [sign, countStringComparison] as const),
   ['+', (left, right) => countLinear(left) + countLinear(right)],
   ['in', (item, list, stepsMax) => (lengthOf(list) === 0 ? 0 : lengthOf(list) * (0.25 + countParts(item, stepsMax)))],
   ['[]', (list) => (list instanceof Set ? list.size : 0)],
@@ -137,7 +139,7 @@ const callSteps = 12;
  */
 const visitAll: CallCost = (values, stepsMax) => callSteps + countItems(values, stepsMax, 0);
 
-const forEachPart =
+const costPerItem =
   (steps: number): CallCost =>
   (values, stepsMax) =>
     visitAll(values, stepsMax) + lengthOf(values[0]) * steps;
@@ -147,36 +149,36 @@ const scaledTenantCost = (name: string, factor: number): CallCost => {
   return (values, stepsMax) => visitAll(values, stepsMax) + cost(values) * factor;
 };
 
-const named = (names: string, cost: CallCost): [string, CallCost][] => names.split(' ').map((name) => [name, cost]);
+const withCost = (names: string, cost: CallCost): [string, CallCost][] => names.split(' ').map((name) => [name, cost]);
 
 const callCosts: ReadonlyMap<string, CallCost> = new Map<string, CallCost>([
-  ...named('dyn type hasValue value of at substring', () => callSteps),
-  ...named('int8 uint8 int16 uint16 int32 uint32 float32 float64', () => callSteps),
-  ...named('int8le uint8le int16le uint16le int32le uint32le float32le float64le', () => callSteps),
-  ...named('startsWith endsWith', ([text, part]) => callSteps + countOrder(text, part)),
+  ...withCost('dyn type hasValue value of at substring', () => callSteps),
+  ...withCost('int8 uint8 int16 uint16 int32 uint32 float32 float64', () => callSteps),
+  ...withCost('int8le uint8le int16le uint16le int32le uint32le float32le float64le', () => callSteps),
+  ...withCost('startsWith endsWith', ([text, part]) => callSteps + countStringComparison(text, part)),
   [
     'size',
     ([one]) =>
       callSteps +
       (typeof one === 'string' ? one.length / 3 : one instanceof Map || one instanceof Set ? 0 : countListing(one)),
   ],
-  ...named('string bytes', forEachPart(0.03)),
-  ...named('hex base64', forEachPart(0.1)),
-  ...named('lowerAscii upperAscii fromBase64 double', forEachPart(0.2)),
-  ['split', forEachPart(0.5)],
-  ['json', forEachPart(1)],
-  ['matchesPattern', forEachPart(4)],
-  ['fromHex', forEachPart(6)],
+  ...withCost('string bytes', costPerItem(0.03)),
+  ...withCost('hex base64', costPerItem(0.1)),
+  ...withCost('lowerAscii upperAscii fromBase64 double', costPerItem(0.2)),
+  ['split', costPerItem(0.5)],
+  ['json', costPerItem(1)],
+  ['matchesPattern', costPerItem(4)],
+  ['fromHex', costPerItem(6)],
   ['inPolygon', (values, stepsMax) => visitAll(values, stepsMax) + lengthOf(values[2]) * 15],
   ['toMap', ([names]) => callSteps + lengthOf(names) * (lengthOf(names) > narrowFieldsMax ? 100 : 10)],
-  ...named('merge without', ([left, right]) => 100 + 6 * (countListing(left) + countListing(right))),
+  ...withCost('merge without', ([left, right]) => 100 + 6 * (countListing(left) + countListing(right))),
   ['lastIndexOf', ([text, part]) => callSteps + lengthOf(text) * (0.1 + lengthOf(part) / 200)],
   ['join', (values, stepsMax) => scaledTenantCost('join', 1)(values, stepsMax) + 3 * lengthOf(values[0])],
   ...['valueAt', 'duration', 'timestampOfAnyForm'].map((name) => [name, scaledTenantCost(name, 1)] as const),
   ['isoTime', scaledTenantCost('isoTime', 3)],
-  ...named('getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getMonth', scaledTenantCost('getDate', 3)),
-  ...named('getHours getMinutes getSeconds getMilliseconds', scaledTenantCost('getDate', 3)),
-  ...named(ownTimeMethods.join(' '), scaledTenantCost('getDate', 3)),
+  ...withCost('getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getMonth', scaledTenantCost('getDate', 3)),
+  ...withCost('getHours getMinutes getSeconds getMilliseconds', scaledTenantCost('getDate', 3)),
+  ...withCost(ownTimeMethods.join(' '), scaledTenantCost('getDate', 3)),
 ]);
 
 /** Returns the cost of a function. `isUserDefined` means that a user-defined function has this name. */

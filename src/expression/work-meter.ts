@@ -29,7 +29,7 @@ export type KnownResults = ReadonlyMap<object, () => unknown>;
  * The default of `stepsMax` if `expressionStepsMax` is not set. More work than this without a pause only causes a
  * warning.
  */
-export const warnedSteps = 2_000_000;
+export const warningStepsMax = 2_000_000;
 
 /** Thrown to interrupt an evaluation. It is created once, because capturing a stack is slow. */
 export const halt = new ClusterError('too-large', 'the expression goes on in slices');
@@ -65,7 +65,7 @@ export class WorkMeter implements StepCounter {
   #span: 'one' | 'shared' | 'repeatable' = 'one';
 
   constructor(stepsMax?: number) {
-    this.stepsMax = stepsMax ?? warnedSteps;
+    this.stepsMax = stepsMax ?? warningStepsMax;
     this.isHard = stepsMax !== undefined;
     this.#limit = this.stepsMax;
   }

@@ -10,14 +10,14 @@ import { zoneToOffsets } from '../base/time/zone-offsets.js';
  * Cache of the offset function of each zone. Loading a zone is slow, and the cache is bounded because the name can come
  * from an event.
  */
-const openZones = new BoundedMap<string, (timeMs: number) => number>(64);
+const offsetsByZone = new BoundedMap<string, (timeMs: number) => number>(64);
 
 /**
  * Returns the milliseconds by which a zone is ahead of UTC at a given time. Throws `RangeError` for an unknown zone.
  */
 export function readOffsetMs(zone: string, timeMs: number): number {
-  const offsetAt = openZones.get(zone) ?? zoneToOffsets(zone);
-  openZones.set(zone, offsetAt);
+  const offsetAt = offsetsByZone.get(zone) ?? zoneToOffsets(zone);
+  offsetsByZone.set(zone, offsetAt);
   return offsetAt(timeMs);
 }
 
@@ -43,9 +43,9 @@ function readDayOfYear(date: Date): number {
 }
 
 /** Internal names to which calls are rewritten, because cel-js does not allow its own methods to be replaced. */
-export const ownTimeMethods: readonly string[] = Object.keys(partReaders).map(toOwnName);
+export const ownTimeMethods: readonly string[] = Object.keys(partReaders).map(toInternalName);
 
-function toOwnName(name: string): string {
+function toInternalName(name: string): string {
   return `${name}InZone`;
 }
 
@@ -54,8 +54,8 @@ function toOwnName(name: string): string {
  * correct.
  */
 export function findOwnTimeMethod(name: string, count: number): string | undefined {
-  const isLocal = count === 1 ? Object.hasOwn(partReaders, name) : count === 0 && name === 'getDayOfYear';
-  return isLocal ? toOwnName(name) : undefined;
+  const dependsOnLocalZone = count === 1 ? Object.hasOwn(partReaders, name) : count === 0 && name === 'getDayOfYear';
+  return dependsOnLocalZone ? toInternalName(name) : undefined;
 }
 
 /** The replacement methods with their CEL signatures. */
@@ -67,6 +67,6 @@ export const timeMethods: readonly (readonly [signature: string, run: (date: Dat
       const offsetMs = zone === '' && name === 'getDayOfYear' ? 0 : readOffsetMs(zone, date.getTime());
       return BigInt(read(timeToDate(date.getTime() + offsetMs)));
     };
-    return [`google.protobuf.Timestamp.${toOwnName(name)}(string): int`, run] as const;
+    return [`google.protobuf.Timestamp.${toInternalName(name)}(string): int`, run] as const;
   }),
 ];

@@ -27,7 +27,7 @@ export class AuditLog {
   readonly #logger: Logger;
   readonly #warnings: LimitedLog;
   readonly #listeners = new Listeners<AuditEntry>();
-  #opened: AuditStore | undefined;
+  #lazyStore: AuditStore | undefined;
 
   constructor(node: AuditHost) {
     const { clock, logger } = node.parts;
@@ -42,23 +42,23 @@ export class AuditLog {
    * afterwards.
    */
   get #store(): AuditStore {
-    return (this.#opened ??= new AuditStore(this.#node, entriesMax));
+    return (this.#lazyStore ??= new AuditStore(this.#node, entriesMax));
   }
 
-  record({ subject, account, ...given }: AuditChange, kind: AuditKind = 'other'): void {
+  record({ subject, account, ...change }: AuditChange, kind: AuditKind = 'other'): void {
     const subjects =
-      typeof subject === 'string' ? [truncate(subject)] : subject.map((one) => truncate(one, subjectPartMax));
+      typeof subject === 'string' ? [truncate(subject)] : subject.map((part) => truncate(part, subjectPartMax));
     const [user, from, action, result] = [
-      truncate(given.user),
-      truncate(given.from),
-      truncate(given.action),
-      truncate(given.result),
+      truncate(change.user),
+      truncate(change.from),
+      truncate(change.action),
+      truncate(change.result),
     ];
-    const owner = this.#node.parts.access.findTenantOf(account ?? given.user);
+    const owner = this.#node.parts.access.findTenantOf(account ?? change.user);
     // The devices of a tenant that is being removed keep trying to log in, and their entries must not delay the
     // removal.
     const tenant = owner?.phase === 'removing' ? undefined : owner?.name;
-    for (const one of subjects) this.#add({ user, from, action, subject: one, result }, kind, tenant);
+    for (const part of subjects) this.#add({ user, from, action, subject: part, result }, kind, tenant);
   }
 
   #add(fields: Omit<AuditEntry, 'atMs' | 'node'>, kind: AuditKind, tenant: string | undefined): void {
@@ -86,7 +86,7 @@ export class AuditLog {
   read(search: string, limit: number, tenant?: string): readonly AuditEntry[] {
     return this.#store
       .list()
-      .filter((one) => tenant === undefined || one.tenant === tenant)
+      .filter((stored) => tenant === undefined || stored.tenant === tenant)
       .map(({ entry }) => (tenant === undefined ? entry : toTenantEntry(tenant, entry)))
       .filter(({ user, action, subject, result }) =>
         [user, action, subject, result].some((text) => text.includes(search)),
@@ -104,8 +104,8 @@ export class AuditLog {
   /**
    * Detaches all entries from a tenant, so that only the operator can read them. Rejects unless the change is on disk.
    */
-  disown(tenant: string): Promise<void> {
-    return this.#store.disown(tenant);
+  detachTenant(tenant: string): Promise<void> {
+    return this.#store.detachTenant(tenant);
   }
 }
 

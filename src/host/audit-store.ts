@@ -88,17 +88,17 @@ export class AuditStore {
   /**
    * Detaches all entries from a tenant, so that only the operator can read them. Rejects unless the change is on disk.
    */
-  async disown(tenant: string): Promise<void> {
+  async detachTenant(tenant: string): Promise<void> {
     for (const kind of ['administration', 'other'] as const) {
       const entries = this.#entries[kind];
-      for (const [at, one] of entries.entries()) {
-        if (one.tenant !== tenant) continue;
-        const next = { ...one, tenant: undefined };
+      for (const [index, numbered] of entries.entries()) {
+        if (numbered.tenant !== tenant) continue;
+        const detached = { ...numbered, tenant: undefined };
         // Write to disk before updating memory, so that a retry after a failure finds the entry again. `exempt` writes
         // are accepted even if the store has reached its size limit.
-        this.#state?.write([toChange(this.#toKey(kind, next), next)], 'exempt');
-        this.#unwritten.delete(this.#toKey(kind, next));
-        entries[at] = next;
+        this.#state?.write([toChange(this.#toKey(kind, detached), detached)], 'exempt');
+        this.#unwritten.delete(this.#toKey(kind, detached));
+        entries[index] = detached;
       }
     }
     await this.#state?.stored();

@@ -27,18 +27,18 @@ const none: readonly string[] = [];
  * Returns the node names of the candidates without the capability, in their order. Allocates nothing if all have it.
  */
 export function findMissingCapability<One extends Candidate>(
-  all: readonly One[],
-  has: Capability<NoInfer<One>>,
+  candidates: readonly One[],
+  hasCapability: Capability<NoInfer<One>>,
 ): readonly string[] {
-  return all.every(has) ? none : findCapable(all, (one) => !has(one));
+  return candidates.every(hasCapability) ? none : findCapable(candidates, (one) => !hasCapability(one));
 }
 
 /** Returns the node names of the candidates with the capability, in their order. */
 export function findCapable<One extends Candidate>(
-  all: readonly One[],
-  has: Capability<NoInfer<One>>,
+  candidates: readonly One[],
+  hasCapability: Capability<NoInfer<One>>,
 ): readonly string[] {
-  return all.filter(has).map((one: Candidate) => ('node' in one ? one.node : one.name));
+  return candidates.filter(hasCapability).map((one: Candidate) => ('node' in one ? one.node : one.name));
 }
 
 /** Matches an instance that has this tag, with any value. */
@@ -52,13 +52,13 @@ export function byMethod(method: string): Capability<{ readonly service: { reado
 }
 
 /**
- * Matches a member that advertised this capability in its hello. `unlinked` is the result for a member without a link,
+ * Matches a member that advertised this capability in its hello. `ifUnlinked` is the result for a member without a link,
  * which includes this node.
  */
 export function byHello(
   links: LinkLookup,
   capability: string,
-  unlinked: 'capable' | 'lacking',
+  ifUnlinked: 'capable' | 'lacking',
 ): Capability<{ readonly name: string }> {
-  return ({ name }) => links.findLink(name)?.peer.capabilities.has(capability) ?? unlinked === 'capable';
+  return ({ name }) => links.findLink(name)?.peer.capabilities.has(capability) ?? ifUnlinked === 'capable';
 }

@@ -42,10 +42,10 @@ type WatchParts = Pick<NodeEnvironment, 'clock' | 'logger' | 'metrics' | 'isTime
 export class ClockWatch {
   readonly #host: FeatureHost;
   readonly #parts: WatchParts;
-  readonly #clock: Clock;
+  readonly #backgroundClock: Clock;
   readonly #check: ClockCheck;
   /** Fires the next poll. `set` only ever moves it to an earlier time. */
-  readonly #alarm: Alarm;
+  readonly #pollTimer: Alarm;
   #cluster: { readonly links: Links; readonly machine: string } | undefined;
   /**
    * The wall time as last written to disk, and its uncertainty (`doubtMs`): how far it was ahead of the time that the
@@ -61,10 +61,10 @@ export class ClockWatch {
     const { clock, isTimeFake = () => false } = parts;
     this.#host = host;
     this.#parts = parts;
-    this.#clock = clock.background ?? clock;
+    this.#backgroundClock = clock.background ?? clock;
     const machine = { now: () => clock.now(), wallMs: () => readMachineMs(clock) };
-    this.#alarm = new Alarm(this.#clock, () => this.#poll());
-    this.#check = new ClockCheck(machine, isTimeFake, () => this.#alarm.set(clock.now()));
+    this.#pollTimer = new Alarm(this.#backgroundClock, () => this.#poll());
+    this.#check = new ClockCheck(machine, isTimeFake, () => this.#pollTimer.set(clock.now()));
     const stored = bytesToTimes(host.storage?.state.table(clockTable).get('times'));
     // The state of the last run: the system time, the time that the node trusted, the time that it was about to trust,
     // and for how long that time had already been stable.
@@ -86,16 +86,16 @@ export class ClockWatch {
 
   /** The storage of the node MUST still be open. */
   stop(): void {
-    if (!this.#isStopped && this.#cluster !== undefined) this.#store(true);
+    if (!this.#isStopped && this.#cluster !== undefined) this.#persist(true);
     this.#isStopped = true;
-    this.#alarm.stop();
+    this.#pollTimer.stop();
   }
 
   #poll(): void {
     for (const link of this.#chooseLinks()) this.#requestTime(link);
-    this.#store(false);
+    this.#persist(false);
     this.#report();
-    this.#alarm.set(nextOnGrid(this.#clock, pollIntervalMs));
+    this.#pollTimer.set(nextOnGrid(this.#backgroundClock, pollIntervalMs));
   }
 
   /**
@@ -107,14 +107,14 @@ export class ClockWatch {
     const capable = this.#cluster?.links.links().filter(({ peer }) => peer.capabilities.has(clockCapability)) ?? [];
     for (const link of capable.toSorted((left, right) => (left.peer.name < right.peer.name ? -1 : 1))) {
       const machine = addressToMachine(link.peer.address);
-      const isNew = link.peer.role === 'peer' && machine !== this.#cluster?.machine && !chosen.has(machine);
-      if (isNew && chosen.size < machinesMax) chosen.set(machine, link);
+      const isNewMachine = link.peer.role === 'peer' && machine !== this.#cluster?.machine && !chosen.has(machine);
+      if (isNewMachine && chosen.size < machinesMax) chosen.set(machine, link);
     }
     return [...chosen.values()];
   }
 
   #requestTime({ peer: { name, address } }: Link): void {
-    const clock = this.#clock;
+    const clock = this.#backgroundClock;
     const requestedAt = clock.now();
     this.#cluster?.links.exchange(
       { name, address, kind: 'clock', data: emptyBytes, timeoutMs: retryMs },
@@ -123,7 +123,7 @@ export class ClockWatch {
         const [wallMs] = bytesToTimes(response);
         // After a pause of this process, a stale response can arrive before its timeout fires.
         if (wallMs === undefined || clock.now() - requestedAt > retryMs) {
-          return this.#alarm.set(after(clock.now(), retryMs));
+          return this.#pollTimer.set(after(clock.now(), retryMs));
         }
         this.#check.recordVote(addressToMachine(address), wallMs);
         this.#report();
@@ -140,16 +140,16 @@ export class ClockWatch {
 
   /**
    * Stores the time for the next start: hourly, every ten minutes while the clock is uncertain, whenever the
-   * uncertainty changes, and at shutdown (`isLast`).
+   * uncertainty changes, and at shutdown (`isShutdown`).
    */
-  #store(isLast: boolean): void {
+  #persist(isShutdown: boolean): void {
     if (this.#parts.isTimeFake?.() === true) return;
     const { wallMs, believedMs, nextMs, servedMs } = this.#check.savedState;
     const uncertaintyMs = wallMs - believedMs;
     const stored = this.#stored ?? { wallMs: -Infinity, doubtMs: uncertaintyMs };
     // `probationMs` is one hour.
     const isRecent = Math.abs(wallMs - stored.wallMs) < (uncertaintyMs === 0 ? probationMs : pollIntervalMs);
-    if (isRecent && Math.abs(uncertaintyMs - stored.doubtMs) < retryMs && !isLast) return;
+    if (isRecent && Math.abs(uncertaintyMs - stored.doubtMs) < retryMs && !isShutdown) return;
     try {
       this.#host.storage?.state.table(clockTable).put('times', timesToBytes([wallMs, believedMs, nextMs, servedMs]));
       this.#stored = { wallMs, doubtMs: uncertaintyMs };
@@ -182,7 +182,7 @@ export class ClockWatch {
   #report(): void {
     const { logger, metrics } = this.#parts;
     const clockError = this.#findClockError();
-    if (clockError !== undefined) this.#alarm.set(after(this.#clock.now(), retryMs));
+    if (clockError !== undefined) this.#pollTimer.set(after(this.#backgroundClock.now(), retryMs));
     const isNew = clockError?.kind !== this.#reportedKind;
     this.#reportedKind = clockError?.kind;
     clockMetrics.error.in(metrics).set(Math.round((clockError?.aheadMs ?? 0) / 1000));

@@ -46,44 +46,45 @@ export class DataKeys {
   /** Functions that each erase superseded values from one of this node's logs. */
   readonly erasers: Set<() => Promise<void>> = new Set();
   /** Notified by a `SecretHolder` when it receives a value that is not encrypted with the first key. */
-  readonly oldValues: Listeners<void> = new Listeners();
+  readonly oldValueListeners: Listeners<void> = new Listeners();
   /** Undefined on a node without a data key. */
   choice: KeyChoice | undefined;
   /** True if the node started with a data key to which it has not finished converting its secrets. */
   isNew = false;
   readonly #deps: DataKeysDeps;
   readonly #keys = new Map<string, Uint8Array>();
-  readonly #reported = new Set<string>();
+  readonly #reportedMissingIds = new Set<string>();
   #hasWarned = false;
 
-  constructor(deps: DataKeysDeps, given: readonly Uint8Array[]) {
+  constructor(deps: DataKeysDeps, rawKeys: readonly Uint8Array[]) {
     this.#deps = deps;
-    for (const key of given) {
-      const derive = (use: string): Uint8Array => deps.secrets.hmac(key, textToBytes(`scalebus data key 1 ${use}`));
+    for (const key of rawKeys) {
+      const derive = (purpose: string): Uint8Array =>
+        deps.secrets.hmac(key, textToBytes(`scalebus data key 1 ${purpose}`));
       const id = Array.from(derive('id').subarray(0, 4), (byte) => byte.toString(16).padStart(2, '0')).join('');
       this.#keys.set(id, derive('cipher'));
     }
     this.ids = [...this.#keys.keys()];
   }
 
-  /** Whether `notePlain` would still warn. */
+  /** Whether `warnOfPlainText` would still warn. */
   get wouldWarn(): boolean {
     return this.ids.length === 0 && !this.#hasWarned;
   }
 
   /** Called when this node holds a secret as plain text. Logs a warning once if the node has no data key. */
-  notePlain(): void {
+  warnOfPlainText(): void {
     if (!this.wouldWarn) return;
     this.#hasWarned = true;
     this.#deps.logger.warn('secrets are stored as plain text: give all nodes the same dataKey (SCALEBUS_DATA_KEY)');
   }
 
   /**
-   * Encrypts with one of `ids`, and returns `ID:BASE64`. `place` names what the secret belongs to, such as a resource.
-   * It is authenticated, so the result can be decrypted only with the same `place`.
+   * Encrypts with one of `ids`, and returns `ID:BASE64`. `owner` names what the secret belongs to, such as a resource.
+   * It is authenticated, so the result can be decrypted only with the same `owner`.
    */
-  seal(key: string, text: string, place: string): string {
-    const sealed = this.#deps.cipher.seal(this.#find(key), textToBytes(text), textToBytes(place));
+  seal(key: string, text: string, owner: string): string {
+    const sealed = this.#deps.cipher.seal(this.#getKey(key), textToBytes(text), textToBytes(owner));
     this.choice?.onUsed(key);
     return `${key}:${bytesToBase64(sealed)}`;
   }
@@ -91,24 +92,24 @@ export class DataKeys {
   /**
    * Decrypts a value. Throws `incompatible` if this node does not have the key, and `damaged` if the value is corrupt.
    */
-  open(sealed: string, place: string): string {
+  open(sealed: string, owner: string): string {
     const key = keyOfSealed(sealed);
     // The ciphertext follows the 8 characters of the key id and the colon.
-    const plain = this.#deps.cipher.open(this.#find(key), base64ToBytes(sealed.slice(9)), textToBytes(place));
-    if (plain === undefined) throw new ClusterError('damaged', `the encrypted value of ${place} is damaged`);
+    const plain = this.#deps.cipher.open(this.#getKey(key), base64ToBytes(sealed.slice(9)), textToBytes(owner));
+    if (plain === undefined) throw new ClusterError('damaged', `the encrypted value of ${owner} is damaged`);
     this.choice?.onUsed(key);
     return bytesToText(plain);
   }
 
-  #find(id: string): Uint8Array {
+  #getKey(id: string): Uint8Array {
     const key = this.#keys.get(id);
     if (key !== undefined) return key;
     const { nodeName, logger, concerns } = this.#deps;
-    const has = this.ids.length === 0 ? 'has no data key' : `has only ${this.ids.join(', ')}`;
-    const message = `secrets are encrypted with the data key ${id}, and node ${nodeName} ${has}`;
+    const availableKeys = this.ids.length === 0 ? 'has no data key' : `has only ${this.ids.join(', ')}`;
+    const message = `secrets are encrypted with the data key ${id}, and node ${nodeName} ${availableKeys}`;
     const remedy = 'start it with that key as dataKey (SCALEBUS_DATA_KEY), or among earlierDataKeys';
-    if (!this.#reported.has(id)) {
-      this.#reported.add(id);
+    if (!this.#reportedMissingIds.has(id)) {
+      this.#reportedMissingIds.add(id);
       logger.error(`${message}: ${remedy}`);
       concerns.raise({
         check: 'secrets',

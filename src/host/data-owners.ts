@@ -91,17 +91,18 @@ export class DataOwners {
   /**
    * Returns the widest retention limits among the grace periods of these resources. A store MUST retain the data that
    * they allow. An empty object means that everything must be retained, and `undefined` that no grace period applies.
-   * `place` is where the data is stored: a low disk cancels the grace periods only for data on that disk.
+   * `medium` is where the data is stored: a low disk cancels the grace periods only for data on that disk.
    */
-  findEarlierLimits(ids: readonly string[], place: 'disk' | 'database' = 'disk'): RetentionLimits | undefined {
-    if (ids.length === 0 || (place === 'disk' && this.isDiskLow())) return undefined;
+  findEarlierLimits(ids: readonly string[], medium: 'disk' | 'database' = 'disk'): RetentionLimits | undefined {
+    if (ids.length === 0 || (medium === 'disk' && this.isDiskLow())) return undefined;
     if (this.source === undefined) return this.#clock.now() < this.#unknownUntilMs ? {} : undefined;
-    const all = ids
+    const earlierLimits = ids
       .flatMap((id) => this.listGraces(id))
       .flatMap(({ limits }) => (limits === undefined ? [] : [limits]));
-    if (all[0] === undefined) return undefined;
-    const widest = (name: string): number => all.reduce((max, one) => Math.max(max, one[name] ?? Infinity), 0);
-    return Object.fromEntries(Object.keys(all[0]).map((name) => [name, widest(name)]));
+    if (earlierLimits[0] === undefined) return undefined;
+    const widest = (name: string): number =>
+      earlierLimits.reduce((max, limits) => Math.max(max, limits[name] ?? Infinity), 0);
+    return Object.fromEntries(Object.keys(earlierLimits[0]).map((name) => [name, widest(name)]));
   }
 
   /** Returns the revisions whose discarded data this node still retains, oldest first. */

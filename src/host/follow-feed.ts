@@ -19,12 +19,12 @@ export interface FeedDeps {
  */
 export class FollowFeed {
   readonly #deps: FeedDeps;
-  readonly #budget: WindowLimit;
-  #omitted = 0;
+  readonly #rateLimit: WindowLimit;
+  #omittedCount = 0;
 
   constructor(deps: FeedDeps, perSecondMax: number) {
     this.#deps = deps;
-    this.#budget = new WindowLimit(perSecondMax, 1000);
+    this.#rateLimit = new WindowLimit(perSecondMax, 1000);
   }
 
   get followers(): Followers {
@@ -33,9 +33,9 @@ export class FollowFeed {
 
   send(topic: string, create: () => object): void {
     if (!this.followers.matches(topic)) return;
-    if (!this.#budget.take(this.#deps.clock.now())) return this.#omit();
-    const entry = { ...create(), ...(this.#omitted === 0 ? {} : { omitted: this.#omitted }) };
-    this.#omitted = 0;
+    if (!this.#rateLimit.take(this.#deps.clock.now())) return this.#omit();
+    const entry = { ...create(), ...(this.#omittedCount === 0 ? {} : { omitted: this.#omittedCount }) };
+    this.#omittedCount = 0;
     // Defer the publish, because the entry may have been logged from inside the bus or a link.
     this.#deps.clock.afterTurn(() => {
       try {
@@ -48,7 +48,7 @@ export class FollowFeed {
   }
 
   #omit(): void {
-    this.#omitted += 1;
+    this.#omittedCount += 1;
     telemetryMetrics.omitted.in(this.#deps.metrics).add();
   }
 }

@@ -33,7 +33,7 @@ interface MapParts<Entry> {
   /** Removes the expired entries, and returns their keys. */
   sweep(): readonly string[];
   send(node: string, entry: Entry): Promise<unknown>;
-  /** Compares digests with a peer and, if they differ, passes the peer's entries to `take`. */
+  /** Compares digests with a peer and, if they differ, passes the peer's entries to `mergeEntries`. */
   compare(node: string): Promise<void>;
   /**
    * While true, this node initiates no comparisons after its start. `compare` MUST therefore also send the entries that
@@ -61,7 +61,7 @@ export class GossipedMap<Entry> {
    * Changes not yet written to disk; `undefined` deletes the key. They are already merged in memory, so no peer would
    * send them again.
    */
-  readonly #unstored = new Map<string, Entry | undefined>();
+  readonly #pendingWrites = new Map<string, Entry | undefined>();
   #unlisten: Unlisten | undefined;
   #cancelRounds: CancelTimer | undefined;
   #round = 0;
@@ -79,7 +79,7 @@ export class GossipedMap<Entry> {
   load(): void {
     for (const [key, bytes] of this.#table?.entries() ?? []) {
       // A stored entry that does not change the map is obsolete, so delete it from disk.
-      if (!this.#parts.merge(this.#parts.parse(bytesToText(bytes)))) this.#unstored.set(key, undefined);
+      if (!this.#parts.merge(this.#parts.parse(bytesToText(bytes)))) this.#pendingWrites.set(key, undefined);
     }
     void this.#storeOrWarn();
   }
@@ -106,22 +106,22 @@ export class GossipedMap<Entry> {
   async broadcast(entry: Entry): Promise<readonly string[]> {
     const peers = this.#findPeers();
     const sent = Promise.allSettled(peers.map((node) => this.#parts.send(node, entry)));
-    await this.take([entry]);
+    await this.mergeEntries([entry]);
     const results = await sent;
     return peers.filter((_peer, index) => results[index]?.status === 'rejected');
   }
 
   /** Merges entries. Resolves when they are in effect on this node and stored. */
-  async take(entries: readonly Entry[]): Promise<void> {
+  async mergeEntries(entries: readonly Entry[]): Promise<void> {
     const changes = entries.filter((entry) => this.#parts.merge(entry));
     if (changes.length === 0) return;
-    for (const entry of changes) this.#unstored.set(this.#parts.keyOf(entry), entry);
+    for (const entry of changes) this.#pendingWrites.set(this.#parts.keyOf(entry), entry);
     this.#scheduleRounds();
     await Promise.all([this.#parts.onChange(changes), this.#parts.needsDisk ? this.#store() : this.#storeOrWarn()]);
   }
 
   sweep(): void {
-    for (const key of this.#parts.sweep()) this.#unstored.set(key, undefined);
+    for (const key of this.#parts.sweep()) this.#pendingWrites.set(key, undefined);
     void this.#storeOrWarn();
     this.#scheduleRounds();
   }
@@ -131,10 +131,10 @@ export class GossipedMap<Entry> {
     if (this.#parts.isIdle?.() === true) {
       this.#cancelRounds?.();
       this.#cancelRounds = undefined;
-    } else this.#cancelRounds ??= onGrid(this.#node.parts.clock, comparePeriodMs, () => this.#repair());
+    } else this.#cancelRounds ??= onGrid(this.#node.parts.clock, comparePeriodMs, () => this.#runRound());
   }
 
-  #repair(): void {
+  #runRound(): void {
     this.sweep();
     this.#parts.onRound?.();
     const peers = this.#findPeers();
@@ -151,11 +151,11 @@ export class GossipedMap<Entry> {
   }
 
   async #store(): Promise<void> {
-    if (this.#unstored.size === 0) return;
-    for (const [key, entry] of this.#unstored) {
+    if (this.#pendingWrites.size === 0) return;
+    for (const [key, entry] of this.#pendingWrites) {
       if (entry === undefined) this.#table?.delete(key);
       else this.#table?.put(key, textToBytes(JSON.stringify(entry)));
-      this.#unstored.delete(key);
+      this.#pendingWrites.delete(key);
     }
     await this.#node.parts.storage?.state.stored();
   }
@@ -166,7 +166,7 @@ export class GossipedMap<Entry> {
 
   #findPeers(): readonly string[] {
     const { service, method } = this.#parts.peers;
-    const capable = this.#node.rpc.instances(service).filter((one) => method in one.service.methods);
+    const capable = this.#node.rpc.instances(service).filter((instance) => method in instance.service.methods);
     return capable.map(({ node }) => node).filter((node) => node !== this.#node.name);
   }
 }

@@ -16,21 +16,21 @@ const periodsMin = 5;
  */
 export class GrowingBacklogs {
   /** For each non-empty queue, its last `periodsMin` sampled lengths and its minimum length since it was last empty. */
-  #seen = new Map<string, { readonly recent: readonly number[]; readonly least: number }>();
+  #history = new Map<string, { readonly recent: readonly number[]; readonly least: number }>();
 
   /**
    * Takes a sample of the non-empty queues, each listed once, and returns the growing ones by the subject of their
    * notice, such as `backlog of rule cool`. Tenant queues are skipped, because they are the tenant's responsibility.
    */
   sample(lags: readonly QueueLength[]): ReadonlySet<string> {
-    const [earlier, growing] = [this.#seen, new Set<string>()];
-    this.#seen = new Map();
+    const [previousHistory, growing] = [this.#history, new Set<string>()];
+    this.#history = new Map();
     for (const lag of lags) {
       // The name of a consumer has the form `CONSUMER of STREAM`, and either part can belong to a tenant.
       if (lag.name.split(' of ').some((name) => findTenant(name) !== undefined)) continue;
       const subject = subjectOf(lag);
-      const { recent = [], least = Infinity } = earlier.get(subject) ?? {};
-      this.#seen.set(subject, {
+      const { recent = [], least = Infinity } = previousHistory.get(subject) ?? {};
+      this.#history.set(subject, {
         recent: [...recent, lag.waiting].slice(-periodsMin),
         least: Math.min(least, lag.waiting),
       });

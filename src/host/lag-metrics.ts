@@ -19,27 +19,27 @@ const periodMs = 5000;
  */
 export function exportLagMetrics(metrics: Metrics, clock: Clock, list: () => Promise<readonly Lag[]>): CancelTimer {
   if (metrics === noMetrics) return () => undefined;
-  let shown: readonly Lag[] = [];
+  let exported: readonly Lag[] = [];
   let isStopped = false;
   const set = ({ kind, name, waiting, oldestMs }: Lag): void => {
     lagMetrics.waiting.in(metrics, { kind, name }).set(waiting);
     lagMetrics.oldest.in(metrics, { kind, name }).set(oldestMs / 1000);
   };
-  const show = (lags: readonly Lag[]): void => {
+  const exportLags = (lags: readonly Lag[]): void => {
     const next = isStopped ? [] : lags;
-    for (const { kind, name } of shown) {
+    for (const { kind, name } of exported) {
       if (next.some((lag) => lag.name === name && lag.kind === kind)) continue;
       // Set it to zero first, because some metrics backends cannot delete a series.
       set({ kind, name, waiting: 0, oldestMs: 0 });
       for (const metric of Object.values(lagMetrics)) metrics.forget?.(metric.name, { kind, name });
     }
-    shown = next;
-    for (const lag of shown) set(lag);
+    exported = next;
+    for (const lag of exported) set(lag);
   };
-  const cancel = onGrid(clock, periodMs, () => void list().then(show));
+  const cancel = onGrid(clock, periodMs, () => void list().then(exportLags));
   return () => {
     isStopped = true;
     cancel();
-    show([]);
+    exportLags([]);
   };
 }

@@ -10,7 +10,7 @@ import { exportLagMetrics } from './lag-metrics.js';
 import type { Metrics } from '../io/metrics/api.js';
 
 /** The part of a lag that its source knows synchronously. */
-export interface FoundLag extends Omit<Lag, 'oldestMs'> {
+export interface PartialLag extends Omit<Lag, 'oldestMs'> {
   /** Returns the age of the oldest event. Called only for a non-empty queue, and may read the disk. */
   readonly findOldestMs: () => number | Promise<number>;
 }
@@ -27,7 +27,7 @@ const readTimeoutMs = 500;
 export class Lags {
   readonly #clock: Clock;
   readonly #metrics: Metrics;
-  readonly #sources = new Set<() => readonly FoundLag[]>();
+  readonly #sources = new Set<() => readonly PartialLag[]>();
   /** Stops the polling, which runs while there is at least one source. */
   #stopPolling: CancelTimer | undefined;
   #notices: readonly HealthFinding[] = [];
@@ -42,7 +42,7 @@ export class Lags {
     return this.#sources.size === 0 ? [] : this.#notices;
   }
 
-  add(find: () => readonly FoundLag[]): Unlisten {
+  add(find: () => readonly PartialLag[]): Unlisten {
     if (this.#sources.size === 0) this.#stopPolling = this.#startPolling();
     this.#sources.add(find);
     return () => {
@@ -52,10 +52,10 @@ export class Lags {
 
   /** Returns the lags of the longest queues. Never rejects. */
   async list(): Promise<readonly Lag[]> {
-    const found = this.#find();
-    if (found.length === 0) return [];
-    const longest = found.toSorted((left, right) => right.waiting - left.waiting).slice(0, lagsMax);
-    const ages = new Map<FoundLag, number>();
+    const lags = this.#collect();
+    if (lags.length === 0) return [];
+    const longest = lags.toSorted((left, right) => right.waiting - left.waiting).slice(0, lagsMax);
+    const ages = new Map<PartialLag, number>();
     const readings = longest.map(async (lag) => ages.set(lag, Math.max(0, Math.round(await lag.findOldestMs()))));
     // Failed reads are ignored, because the stream reports a failing disk itself.
     await endsInTime(this.#clock, readTimeoutMs, Promise.allSettled(readings));
@@ -64,7 +64,7 @@ export class Lags {
     );
   }
 
-  #find(): readonly FoundLag[] {
+  #collect(): readonly PartialLag[] {
     return [...this.#sources].flatMap((find) => find()).filter(({ waiting }) => waiting > 0);
   }
 
@@ -73,7 +73,7 @@ export class Lags {
     const backlogs = new GrowingBacklogs();
     const sample = async (): Promise<void> => {
       const growing = backlogs.sample(
-        mergeLags(this.#find().map(({ kind, name, waiting }) => ({ kind, name, waiting, oldestMs: 0 }))),
+        mergeLags(this.#collect().map(({ kind, name, waiting }) => ({ kind, name, waiting, oldestMs: 0 }))),
       );
       // Reading the ages costs disk I/O, so do it only if a backlog is growing.
       this.#notices = growing.size === 0 ? [] : backlogsToNotices(await this.list(), growing);

@@ -7,7 +7,7 @@ import { perNode } from './host-of.js';
 /** The keys with which a node encrypts the secrets that it stores. */
 export const dataKeysOf: (node: Pick<HostNode, 'parts'>) => DataKeys = perNode('data keys', (host) => {
   const { secrets, cipher, logger } = host.environment;
-  const given = readField(host.options, 'dataKeys');
-  const keys = Array.isArray(given) ? given.filter((key) => key instanceof Uint8Array) : [];
+  const configuredKeys = readField(host.options, 'dataKeys');
+  const keys = Array.isArray(configuredKeys) ? configuredKeys.filter((key) => key instanceof Uint8Array) : [];
   return new DataKeys({ nodeName: host.name, secrets, cipher, logger, concerns: healthOf(host) }, keys);
 });

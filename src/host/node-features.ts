@@ -12,7 +12,7 @@ import type {
 } from './feature.js';
 import type { ResourceKind } from './resource-kind.js';
 
-type OwnFeature<Options> = Feature<RunningFeature, unknown, Options>;
+type HostedFeature<Options> = Feature<RunningFeature, unknown, Options>;
 
 /** Runs one step of a stop. It reports a failure and does not reject. */
 export type StopStep = (name: string, stop: () => Promise<void>) => Promise<void>;
@@ -25,23 +25,23 @@ export type StopStep = (name: string, stop: () => Promise<void>) => Promise<void
  */
 export class NodeFeatures<Options> {
   readonly #host: FeatureHost<Options>;
-  readonly #features: readonly OwnFeature<Options>[];
+  readonly #features: readonly HostedFeature<Options>[];
   readonly #starts = new Map<string, Promise<RunningFeature>>();
   readonly #running = new Map<string, RunningFeature>();
   readonly #singletons = new Map<string, unknown>();
   /** Features whose stop stage has been reached, whether or not they were started. */
   readonly #stopped = new Set<string>();
 
-  constructor(host: FeatureHost<Options>, features: readonly OwnFeature<Options>[]) {
+  constructor(host: FeatureHost<Options>, features: readonly HostedFeature<Options>[]) {
     this.#host = host;
     this.#features = features;
   }
 
   use<Running>(feature: FeatureRef<Running, unknown>): Promise<Running>;
   use({ name }: FeatureRef<unknown, unknown>): Promise<unknown> {
-    const known = this.#starts.get(name);
-    if (known !== undefined) return known;
-    const feature = this.#declared(name);
+    const existingStart = this.#starts.get(name);
+    if (existingStart !== undefined) return existingStart;
+    const feature = this.#getDeclaration(name);
     const { state } = this.#host;
     // These rejections are not cached in `#starts`, because the node may start later.
     if (state === 'idle') {
@@ -63,7 +63,7 @@ export class NodeFeatures<Options> {
 
   api<Api>(feature: FeatureRef<unknown, Api>): Api;
   api({ name }: FeatureRef<unknown, unknown>): unknown {
-    return this.keep(name, () => must(this.#declared(name).api, `an api of ${name}`)(this.#host));
+    return this.keep(name, () => must(this.#getDeclaration(name).api, `an api of ${name}`)(this.#host));
   }
 
   keep<Value>(name: string, create: () => Value): Value;
@@ -79,8 +79,10 @@ export class NodeFeatures<Options> {
 
   loadExtensions<Value>(point: ExtensionPoint<Value>): Promise<readonly Value[]>;
   async loadExtensions({ name }: ExtensionPoint<unknown>): Promise<readonly unknown[]> {
-    const own = this.#features.flatMap(({ extensions = [] }) => extensions.filter(({ point }) => point === name));
-    const modules = await Promise.all(own.map(({ load }) => load()));
+    const contributions = this.#features.flatMap(({ extensions = [] }) =>
+      extensions.filter(({ point }) => point === name),
+    );
+    const modules = await Promise.all(contributions.map(({ load }) => load()));
     return modules.map(({ extend }) => extend(this.#host));
   }
 
@@ -127,14 +129,14 @@ export class NodeFeatures<Options> {
     for (const running of [...this.#running.values()].toReversed()) running.close?.();
   }
 
-  async #start({ name, needs = [], load }: OwnFeature<Options>): Promise<RunningFeature> {
+  async #start({ name, needs = [], load }: HostedFeature<Options>): Promise<RunningFeature> {
     const [module] = await Promise.all([load?.(), ...needs.map((need) => this.use(need))]);
     const running = (await module?.start(this.#host)) ?? {};
     this.#running.set(name, running);
     return running;
   }
 
-  #declared(name: string): OwnFeature<Options> {
+  #getDeclaration(name: string): HostedFeature<Options> {
     return must(
       this.#features.find((feature) => feature.name === name),
       `${name} in the list of features`,

@@ -66,7 +66,7 @@ export type HealthFinding = Concern | (Notice & { readonly kind: 'notice'; reado
 /** A finding with the name of its check. */
 export type CheckedFinding = HealthFinding & { readonly check: HealthCheck };
 
-type OpenWarning = RaisedConcern & { readonly check: HealthCheck };
+type ActiveWarning = RaisedConcern & { readonly check: HealthCheck };
 
 const warningsMax = 200;
 const charactersMax = 500;
@@ -81,7 +81,7 @@ const charactersMax = 500;
 export class NodeHealth {
   readonly #clock: { wallMs(): number };
   /** Raised warnings by kind and subject. Each kind has its own limit, so that many risks cannot evict a loss. */
-  readonly #open: Readonly<Record<Concern['kind'], BoundedMap<string, OpenWarning>>> = {
+  readonly #raised: Readonly<Record<Concern['kind'], BoundedMap<string, ActiveWarning>>> = {
     stopped: new BoundedMap(warningsMax),
     lost: new BoundedMap(warningsMax),
     'at-risk': new BoundedMap(warningsMax),
@@ -99,12 +99,12 @@ export class NodeHealth {
   /** Replaces an earlier warning of the same kind and subject. The returned function clears this one, but not one that has replaced it. */
   raise(warning: Concern & { readonly check?: HealthCheck }): () => void {
     const { kind, subject, check = 'data' } = warning;
-    const open = this.#open[kind];
-    const sinceMs = open.get(subject)?.sinceMs ?? this.#clock.wallMs();
+    const raisedOfKind = this.#raised[kind];
+    const sinceMs = raisedOfKind.get(subject)?.sinceMs ?? this.#clock.wallMs();
     const raised = { ...warning, message: warning.message.slice(0, charactersMax), sinceMs, check };
-    open.set(subject, raised);
+    raisedOfKind.set(subject, raised);
     return () => {
-      if (open.get(subject) === raised) open.delete(subject);
+      if (raisedOfKind.get(subject) === raised) raisedOfKind.delete(subject);
     };
   }
 
@@ -130,14 +130,14 @@ export class NodeHealth {
     const nowMs = this.#clock.wallMs();
     const found = this.#runChecks()
       // A status report has separate fields for notices and failed resources.
-      .flatMap((one) => (one.kind === 'notice' || one.check === 'resource' ? [] : one))
+      .flatMap((finding) => (finding.kind === 'notice' || finding.check === 'resource' ? [] : finding))
       .toSorted((left, right) => Number(left.tenant !== undefined) - Number(right.tenant !== undefined))
       .slice(0, warningsMax)
       .map((warning) => toRaised(warning, this.#foundAtMs.get(warning.subject) ?? nowMs));
     this.#foundAtMs = new Map(found.map(({ subject, sinceMs }) => [subject, sinceMs]));
     const all = [...this.list(), ...found];
     // Sort by kind: `stopped`, `lost`, `at-risk`.
-    return Object.keys(this.#open).flatMap((kind) => all.filter((warning) => warning.kind === kind));
+    return Object.keys(this.#raised).flatMap((kind) => all.filter((warning) => warning.kind === kind));
   }
 
   /** The first 200 notices of the checks. */
@@ -154,7 +154,7 @@ export class NodeHealth {
   }
 
   /** Sets the function that finds this node's single points of failure. It runs only on request. */
-  watch(find: () => readonly WeakPoint[]): void {
+  setWeakPointFinder(find: () => readonly WeakPoint[]): void {
     this.#findWeakPoints = find;
   }
 
@@ -166,13 +166,13 @@ export class NodeHealth {
     return [...all.slice(0, warningsMax), { subject: 'more data', message, remedy: 'mend the others first' }];
   }
 
-  #listRaised(): readonly OpenWarning[] {
-    return Object.values(this.#open).flatMap((open) => Array.from(open, ([, warning]) => warning));
+  #listRaised(): readonly ActiveWarning[] {
+    return Object.values(this.#raised).flatMap((open) => Array.from(open, ([, warning]) => warning));
   }
 
   #runChecks(): readonly CheckedFinding[] {
     return [...this.#checks].flatMap(([find, check]) =>
-      Array.from(runCheck(find, check), (one) => ({ ...one, check })),
+      Array.from(runCheck(find, check), (finding) => ({ ...finding, check })),
     );
   }
 }
@@ -202,7 +202,7 @@ function toRaised({ kind, subject, message, remedy, tenant }: Concern, sinceMs: 
 /** Merges the lists of several nodes and removes duplicates. */
 export function mergeWeakPoints(lists: readonly (readonly WeakPoint[] | undefined)[]): readonly WeakPoint[] {
   const all = lists.flatMap((list) => list ?? []);
-  return [...new Map(all.map((one) => [`${one.subject}\n${one.message}`, one])).values()];
+  return [...new Map(all.map((point) => [`${point.subject}\n${point.message}`, point])).values()];
 }
 
 /** Formats the first ten names in sorted order, followed by the number of the rest. */

@@ -33,9 +33,9 @@ export class NodeModules {
 
   /** Adds a module. The returned function removes it, for a module that stops before its node. */
   add(name: string, stop: () => Promise<void>): Unlisten {
-    const own = { name, stop };
-    this.#modules.add(own);
-    return () => void this.#modules.delete(own);
+    const module = { name, stop };
+    this.#modules.add(module);
+    return () => void this.#modules.delete(module);
   }
 
   get isEmpty(): boolean {
@@ -46,10 +46,10 @@ export class NodeModules {
    * Stops every module, newest first. A failure or timeout is reported, and the remaining modules are still stopped.
    */
   async stop(steps: StopSteps): Promise<void> {
-    for (const own of [...this.#modules].toReversed()) {
+    for (const module of [...this.#modules].toReversed()) {
       // A module may have stopped another one meanwhile.
-      if (!this.#modules.delete(own)) continue;
-      await steps.step(own.name, () => this.stopInTime(own));
+      if (!this.#modules.delete(module)) continue;
+      await steps.step(module.name, () => this.stopInTime(module));
     }
   }
 

@@ -26,24 +26,24 @@ export class NodeStartup implements Startup {
   add(name: string, ready: Promise<unknown>, timeoutMs = 60_000): void {
     if (!isThenable(ready)) throw optionError(`the part ${name}`, 'give a promise', ready);
     checkInteger('timeoutMs', timeoutMs, 1, 86_400_000);
-    const own: { part: StartupPart } = { part: { name, state: 'starting' } };
-    const set = (part: StartupPart): void => {
+    const entry: { part: StartupPart } = { part: { name, state: 'starting' } };
+    const update = (part: StartupPart): void => {
       // Ignore the result of a part that a later `add` with the same name has replaced.
-      if (this.#isStopped || this.#parts.get(name) !== own) return;
-      own.part = part;
+      if (this.#isStopped || this.#parts.get(name) !== entry) return;
+      entry.part = part;
       if (part.state === 'failed') {
         this.#logger.error('a part of the node did not start', { name, reason: part.reason });
       }
       this.#notify();
     };
-    const fail = (error: unknown): void => set({ name, state: 'failed', reason: withoutCode(errorText(error)) });
+    const fail = (error: unknown): void => update({ name, state: 'failed', reason: withoutCode(errorText(error)) });
     const cancel = this.#clock.setTimer(after(this.#clock.now(), timeoutMs), () =>
       fail(`not ready after ${timeoutMs} ms`),
     );
     Promise.resolve(ready)
       .finally(cancel)
-      .then(() => set({ name, state: 'ready' }), fail);
-    this.#parts.set(name, own);
+      .then(() => update({ name, state: 'ready' }), fail);
+    this.#parts.set(name, entry);
     this.#notify();
   }
 

@@ -21,7 +21,7 @@ export const usageOf = perNode('usage', (host): Usage => {
   const { clock, logger, metrics, readHeap, readMemory, watchHeap } = host.environment;
   const log = new LimitedLog(logger, clock);
   let hasWarning = false;
-  const raise = ({ owner, why }: UsageRefusal): void => {
+  const raiseHeapWarning = ({ owner, why }: UsageRefusal): void => {
     hasWarning = true;
     const clear = healthOf(host).raise({ check: 'memory', kind: 'stopped', subject: 'heap', message: why, remedy });
     const check = (): void => {
@@ -37,12 +37,12 @@ export const usageOf = perNode('usage', (host): Usage => {
     const { limit, why } = refusal;
     accessMetrics.quotaRefusals.in(metrics, { limit }).add();
     log.warn('a client has reached a limit', { reason: why });
-    if (limit === 'heap' && !hasWarning) raise(refusal);
+    if (limit === 'heap' && !hasWarning) raiseHeapWarning(refusal);
   };
   let lostCount = 0;
-  const onLoss = (why: string): void => {
+  const onLoss = (reason: string): void => {
     lostCount += 1;
-    const message = `acknowledged messages were dropped, ${lostCount} so far; the last one because ${why}`;
+    const message = `acknowledged messages were dropped, ${lostCount} so far; the last one because ${reason}`;
     healthOf(host).raise({
       check: 'broker',
       kind: 'lost',
@@ -57,7 +57,7 @@ export const usageOf = perNode('usage', (host): Usage => {
     accessMetrics.heapClosed.in(metrics).add();
     closedLog.warn(closedText, { login: nameOf(owner), remedy });
     const why = `the node is near its heap limit, and closes connections of ${nameOf(owner)}`;
-    if (!hasWarning) raise({ owner, limit: 'heap', why });
+    if (!hasWarning) raiseHeapWarning({ owner, limit: 'heap', why });
   };
   const readStore = (): StateStore['size'] => host.storage?.state.size;
   const usage = new Usage({ clock, readHeap, readMemory, readStore, watchHeap, onRefusal, onLoss, onClosed });

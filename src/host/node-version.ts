@@ -52,7 +52,7 @@ export function withVersions<Member extends Partial<NodeVersion> & { readonly na
   return members.map((member) => {
     const instance = byNode.get(member.name);
     // `epoch` changes with each start of a node. An instance of an earlier start may have another version.
-    const isSameRun = instance !== undefined && instance.epoch === member.epoch;
-    return { ...member, ...(isSameRun && readVersion(instance)) };
+    const isSameStart = instance !== undefined && instance.epoch === member.epoch;
+    return { ...member, ...(isSameStart && readVersion(instance)) };
   });
 }

@@ -35,8 +35,8 @@ export function reportHealth(parts: Parts, health: NodeHealth): Unlisten {
   };
   const update = (findings: readonly CheckedFinding[]): void => {
     for (const check of healthChecks) {
-      const own = findings.filter((one) => one.check === check);
-      const level = own.map(isUrgent).includes(true) ? 2 : Math.min(own.length, 1);
+      const checkFindings = findings.filter((finding) => finding.check === check);
+      const level = checkFindings.map(isUrgent).includes(true) ? 2 : Math.min(checkFindings.length, 1);
       healthMetrics.health.in(parts.metrics, { check }).set(level);
     }
   };
@@ -51,8 +51,8 @@ export function reportHealth(parts: Parts, health: NodeHealth): Unlisten {
 
 /** Logs each finding as info when it is new, and as a warning when it has lasted for `periodsToWarn` periods. */
 function logFindings({ clock, logger }: Parts, health: NodeHealth): Unlisten {
-  let earlier: readonly CheckedFinding[] = [];
-  let periods = new Map<string, number>();
+  let previousFindings: readonly CheckedFinding[] = [];
+  let ageInPeriods = new Map<string, number>();
   // Logs one line per check, so that a thousand rules failing for the same cause share a line.
   const log = (level: 'info' | 'warn', check: HealthCheck, findings: readonly CheckedFinding[]): void => {
     const first = findings.find(({ kind }) => kind !== 'notice') ?? findings[0];
@@ -63,15 +63,16 @@ function logFindings({ clock, logger }: Parts, health: NodeHealth): Unlisten {
   };
   return onGrid(clock, logPeriodMs, () => {
     const findings = health.findings();
-    periods = new Map(findings.map(keyOf).map((key) => [key, (periods.get(key) ?? -1) + 1]));
-    for (const check of new Set([...earlier, ...findings].map((one) => one.check))) {
-      const own = findings.filter((one) => one.check === check);
-      const aged = (count: number): readonly CheckedFinding[] => own.filter((one) => periods.get(keyOf(one)) === count);
-      if (own.length === 0) logger.info(`the health check ${check} passes again`);
-      log('info', check, aged(0));
-      log('warn', check, aged(periodsToWarn));
+    ageInPeriods = new Map(findings.map(keyOf).map((key) => [key, (ageInPeriods.get(key) ?? -1) + 1]));
+    for (const check of new Set([...previousFindings, ...findings].map((one) => one.check))) {
+      const checkFindings = findings.filter((one) => one.check === check);
+      const withAge = (count: number): readonly CheckedFinding[] =>
+        checkFindings.filter((one) => ageInPeriods.get(keyOf(one)) === count);
+      if (checkFindings.length === 0) logger.info(`the health check ${check} passes again`);
+      log('info', check, withAge(0));
+      log('warn', check, withAge(periodsToWarn));
     }
-    earlier = findings;
+    previousFindings = findings;
   });
 }
 

@@ -25,10 +25,10 @@ export function writeRestoreNote(state: StateStore, label: string, recordedMs = 
  * Throws `invalid-options` if a restored data directory has a different label. The label is not simply taken from the
  * directory, because nodes that join later need the option too.
  */
-export function checkRestoredLabel(state: StateStore | undefined, given: string): void {
+export function checkRestoredLabel(state: StateStore | undefined, configuredLabel: string): void {
   const stored = state?.table(table).get('label');
-  const label = stored === undefined ? given : bytesToText(stored);
-  if (label === given) return;
+  const label = stored === undefined ? configuredLabel : bytesToText(stored);
+  if (label === configuredLabel) return;
   const text = `this data directory is a restored copy, which must not join its original: give all its nodes the option label: ${label}`;
   throw new ClusterError('invalid-options', text);
 }

@@ -4,13 +4,13 @@ import type { HostNode } from './host-node.js';
 
 /** Throws unless the node runs: `invalid-options` for something that is not a node, otherwise `not-started` or `stopped`. */
 export function checkRunning(node: HostNode): void {
-  const given: unknown = node;
-  const isNode = typeof given === 'object' && given !== null && 'parts' in given && 'state' in given;
-  if (!isNode) throw optionError('the node', 'give what createNode returned', given);
+  const value: unknown = node;
+  const isNode = typeof value === 'object' && value !== null && 'parts' in value && 'state' in value;
+  if (!isNode) throw optionError('the node', 'give what createNode returned', value);
   const { name, state } = node;
   if (state === 'running') return;
-  const isOver = state === 'stopping' || state === 'stopped';
-  if (isOver) throw new ClusterError('stopped', `node ${name} is ${state}; make another`);
+  const hasBegunToStop = state === 'stopping' || state === 'stopped';
+  if (hasBegunToStop) throw new ClusterError('stopped', `node ${name} is ${state}; make another`);
   throw new ClusterError('not-started', `node ${name} is ${state}; await start() first`);
 }
 

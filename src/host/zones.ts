@@ -31,7 +31,7 @@ export function announceZone(table: SharedTable, { zone = '' }: Readonly<Record<
 export function createZoneOf(
   membership: Pick<Membership, 'self' | 'findMember'>,
   table: Pick<SharedTable, 'rowsOf' | 'nodes'>,
-  { zone: own = '' }: Readonly<Record<string, string>>,
+  { zone: localZone = '' }: Readonly<Record<string, string>>,
 ): ZoneOf {
   const read = (node: string): string => {
     const member = membership.findMember(node);
@@ -44,7 +44,7 @@ export function createZoneOf(
       return rows.size > 0 && !rows.has(zoneRow);
     });
   return (node) => {
-    const zone = node === membership.self.name ? own : read(node);
+    const zone = node === membership.self.name ? localZone : read(node);
     return zone === '' || hasOldNode() ? undefined : zone;
   };
 }

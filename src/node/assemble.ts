@@ -90,12 +90,12 @@ export async function startParts(
   const undo = new UndoStack();
   const { clock, random, logger, metrics } = environment;
   // Connections that arrive before the links exist are held, and handed over once the links have started.
-  const early = new EarlyConnections();
-  let accept = (connection: Connection): void => early.hold(connection);
+  const earlyConnections = new EarlyConnections();
+  let accept = (connection: Connection): void => earlyConnections.hold(connection);
   try {
     const ports = await openNodePorts(environment, options, (connection) => accept(connection));
     undo.push(() => ports.server.close());
-    undo.push(() => Promise.resolve(early.destroy()));
+    undo.push(() => Promise.resolve(earlyConnections.destroy()));
     undo.push(() => ports.datagrams.close());
     const address = options.advertise ?? (await findOwnAddress(environment, options, ports));
     const certified = certifyGossip(environment, options, { address, socket: ports.datagrams });
@@ -111,15 +111,15 @@ export async function startParts(
     const codec = createMsgpackCodec(options, environment.logger);
     const busCodec = chooseBusCodec(codec, options.bus);
     // Rate-limits failed logins.
-    const guesses = new GuessLimit(environment);
+    const guessLimit = new GuessLimit(environment);
     const accounts = new LinkAccounts(options.access, usage);
-    const linkParts = { membership, guesses, accounts, createEngine, codec: busCodec, ports };
+    const linkParts = { membership, guesses: guessLimit, accounts, createEngine, codec: busCodec, ports };
     const links = createLinks(environment, options, linkParts);
     accept = (connection) => links.accept(connection);
     if (certified !== undefined) links.listen((event) => certified.onLink(event));
     links.start();
     undo.push(() => links.stop(0));
-    early.release(accept);
+    earlyConnections.release(accept);
     membership.attachStreams(links);
     const shared = { links, membership, clock, logger, metrics };
     const tables = new SharedTables(shared);
@@ -146,8 +146,20 @@ export async function startParts(
     undo.push(() => bus.stop());
     await tables.start();
     undo.push(() => tables.stop());
-    const buses = createViews(bus, rpc);
-    return { ports, certified, address, membership, links, guesses, tables, ...opened, rpc, ...buses, stopTelemetry };
+    const buses = createBusViews(bus, rpc);
+    return {
+      ports,
+      certified,
+      address,
+      membership,
+      links,
+      guesses: guessLimit,
+      tables,
+      ...opened,
+      rpc,
+      ...buses,
+      stopTelemetry,
+    };
   } catch (error) {
     await undo.run();
     throw error;
@@ -208,7 +220,7 @@ const leaveMsMax = 1000;
  */
 const wanWatchMs = 1500;
 
-function createViews(
+function createBusViews(
   bus: ClusterBus,
   { contexts }: NodeRpc,
 ): Pick<RunningParts, 'bus' | 'builtInBus' | 'programBus' | 'contexts'> {
@@ -242,7 +254,7 @@ function chooseBusCodec(base: LaneCodec, { codec = 'msgpack' }: NodeBusOptions):
 function certifyGossip(
   environment: NodeEnvironment,
   { key, tls, insecure, host, nodes }: ResolvedCoreOptions,
-  own: ConstructorParameters<typeof CertifiedGossip>[1],
+  gossipEndpoint: ConstructorParameters<typeof CertifiedGossip>[1],
 ): CertifiedGossip | undefined {
   // Not needed with a key, with a static member list (`nodes`), which uses no gossip, or on loopback. Not possible
   // without mutual TLS.
@@ -251,7 +263,7 @@ function certifyGossip(
     'gossip has no key, so it can be read on the network, and forged with the address of a member: give key',
     {},
   );
-  return new CertifiedGossip(environment, own, {
+  return new CertifiedGossip(environment, gossipEndpoint, {
     ...versionsOf(environment),
     checkCertificate: certificateCheck(true),
   });
@@ -330,8 +342,8 @@ function certificateCheck(mutual: boolean): CertificateCheck {
 }
 
 /** Makes the links read their keys from the membership's key ring, so that a key rotation applies to both. */
-function withRing(ring: KeyRing | undefined, given: GivenLinkOptions): LinkOptions {
-  const options = resolveLinkOptions(given);
+function withRing(ring: KeyRing | undefined, linkOptions: GivenLinkOptions): LinkOptions {
+  const options = resolveLinkOptions(linkOptions);
   if (ring === undefined) return options;
   return {
     ...options,

@@ -12,10 +12,10 @@ export function raiseCertificateWarnings(
   { links, membership }: Pick<ClusterParts, 'links' | 'membership'>,
   health: Pick<NodeHealth, 'raise'>,
 ): void {
-  const open = new Map<string, () => void>();
+  const clearersByNode = new Map<string, () => void>();
   const clear = (name: string): void => {
-    open.get(name)?.();
-    open.delete(name);
+    clearersByNode.get(name)?.();
+    clearersByNode.delete(name);
   };
   // `links.faults` reports failed attempts to connect to other nodes.
   links.faults.reports.add(({ fault, node, fields }) => {
@@ -27,7 +27,7 @@ export function raiseCertificateWarnings(
         ? `its TLS handshake fails with ${String(fields['reason'])}`
         : 'its TLS certificate does not contain its name';
     const message = `${node} is a member but has no link, because ${cause}`;
-    open.set(
+    clearersByNode.set(
       node,
       health.raise({
         check: 'link',

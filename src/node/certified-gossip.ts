@@ -24,7 +24,7 @@ const heldMax = 4;
  * Maximum number of concurrent verifications, by the direction of the datagram that caused one. Unauthenticated senders
  * can trigger only the `in` kind.
  */
-const visitsMax = { in: 16, out: 256 };
+const verificationsMax = { in: 16, out: 256 };
 
 /**
  * The gossip socket of a node that has mutual TLS and no cluster key, and so cannot authenticate the UDP datagrams
@@ -40,17 +40,17 @@ export class CertifiedGossip implements DatagramSocket {
   readonly #socket: DatagramSocket;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #visitor: GuestLinks;
+  readonly #verifierLinks: GuestLinks;
   /** Addresses that nodes have declared as their own, and when the trust expires. `Infinity` while there is a link. */
   readonly #trustedUntil = new BoundedMap<string, number>(addressesMax);
   /**
    * Maps a dialed address to the one that its node declared, for a seed that is configured under a different address.
    */
-  readonly #ownAddresses = new BoundedMap<string, string>(addressesMax);
+  readonly #declaredByDialed = new BoundedMap<string, string>(addressesMax);
   /** For each address being verified, the callbacks that retry its queued datagrams. */
-  readonly #held = new Map<string, (() => void)[]>();
+  readonly #queuedByAddress = new Map<string, (() => void)[]>();
   /** Each address is verified at most once per second for incoming datagrams, and once per 200 ms for outgoing ones. */
-  readonly #visited = { in: new KeyLimit(1000, addressesMax), out: new KeyLimit(200, addressesMax) };
+  readonly #verificationLimits = { in: new KeyLimit(1000, addressesMax), out: new KeyLimit(200, addressesMax) };
 
   /** `own.address` is the address that other nodes use for this one. */
   constructor(
@@ -70,13 +70,13 @@ export class CertifiedGossip implements DatagramSocket {
         .toString(36)}`,
       epoch: clock.wallMs(),
     };
-    this.#visitor = new GuestLinks({ ...environment, self, address: own.address }, resolveLinkOptions(links));
+    this.#verifierLinks = new GuestLinks({ ...environment, self, address: own.address }, resolveLinkOptions(links));
   }
 
   send(to: string, bytes: Uint8Array): void {
     if (this.#trySend(to, bytes)) return;
     const copy = bytes.slice();
-    this.#hold(to, 'out', () => this.#trySend(to, copy));
+    this.#queueAndVerify(to, 'out', () => this.#trySend(to, copy));
   }
 
   leadsTo(address: string, origin: string): boolean {
@@ -89,14 +89,14 @@ export class CertifiedGossip implements DatagramSocket {
       const copy = bytes.slice();
       // A current node connects to declare its address before it sends. A node of an earlier release does not, so
       // verify its address from this side.
-      return this.#hold(from, 'in', () => (this.#isTrusted(from) ? handle(from, copy) : undefined));
+      return this.#queueAndVerify(from, 'in', () => (this.#isTrusted(from) ? handle(from, copy) : undefined));
     });
   }
 
   /** Cancels the verifications. The underlying socket stays open. */
   close(): Promise<void> {
-    this.#held.clear();
-    return this.#visitor.stop();
+    this.#queuedByAddress.clear();
+    return this.#verifierLinks.stop();
   }
 
   /**
@@ -122,7 +122,9 @@ export class CertifiedGossip implements DatagramSocket {
   #isTrusted(address: string): boolean {
     if (this.#isDeclared(address)) return true;
     const now = this.#clock.now();
-    for (const [named, untilMs] of this.#trustedUntil) if (now < untilMs && this.leadsTo(named, address)) return true;
+    for (const [declared, untilMs] of this.#trustedUntil) {
+      if (now < untilMs && this.leadsTo(declared, address)) return true;
+    }
     return false;
   }
 
@@ -132,36 +134,39 @@ export class CertifiedGossip implements DatagramSocket {
   }
 
   #trySend(to: string, bytes: Uint8Array): boolean {
-    const target = this.#isTrusted(to) ? to : this.#ownAddresses.get(to);
+    const target = this.#isTrusted(to) ? to : this.#declaredByDialed.get(to);
     if (target === undefined || !this.#isTrusted(target)) return false;
     this.#socket.send(target, bytes);
     return true;
   }
 
-  #hold(address: string, direction: 'in' | 'out', retry: () => void): void {
-    const held = this.#held.get(address);
+  #queueAndVerify(address: string, direction: 'in' | 'out', retry: () => void): void {
+    const held = this.#queuedByAddress.get(address);
     if (held !== undefined) {
       if (held.push(retry) > heldMax) held.shift();
-    } else if (this.#held.size < visitsMax[direction] && this.#visited[direction].take(address, this.#clock.now())) {
-      this.#held.set(address, [retry]);
-      void this.#visit(address, direction);
+    } else if (
+      this.#queuedByAddress.size < verificationsMax[direction] &&
+      this.#verificationLimits[direction].take(address, this.#clock.now())
+    ) {
+      this.#queuedByAddress.set(address, [retry]);
+      void this.#verify(address, direction);
     }
   }
 
-  async #visit(address: string, direction: 'in' | 'out'): Promise<void> {
+  async #verify(address: string, direction: 'in' | 'out'): Promise<void> {
     try {
-      const link = await this.#visitor.dial(address);
-      const own = link.peer.address;
+      const link = await this.#verifierLinks.dial(address);
+      const declared = link.peer.address;
       link.close('left');
-      if (direction === 'out') this.#ownAddresses.set(address, own);
-      if (!this.#isDeclared(own)) this.#trust(own, trustMs);
+      if (direction === 'out') this.#declaredByDialed.set(address, declared);
+      if (!this.#isDeclared(declared)) this.#trust(declared, trustMs);
     } catch (error) {
       // Debug level suffices: TLS warns about a wrong certificate, and membership warns about a seed that does not
       // respond.
       this.#logger.debug('gossip with an address is dropped, because it shows no certificate', { address, error });
     }
-    const held = this.#held.get(address) ?? [];
-    this.#held.delete(address);
+    const held = this.#queuedByAddress.get(address) ?? [];
+    this.#queuedByAddress.delete(address);
     for (const retry of held) retry();
   }
 

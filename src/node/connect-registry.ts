@@ -90,28 +90,28 @@ export async function connectRegistry({
   const { clock, callClock = clock, logger } = environment;
   const links = new VoterLinks(environment, options.key, options.acceptedKeys);
   // A timer on `callClock` keeps the process alive, even while it has no connection to any voter.
-  const releaseProcess = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
-  const first = await awaitStatus(links, address, timeoutMs);
-  if (first instanceof ClusterError || first.voters.length === 0) {
-    await links.stop().finally(releaseProcess);
-    throw first instanceof ClusterError ? first : noRegistryError();
+  const cancelKeepAlive = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
+  const status = await awaitStatus(links, address, timeoutMs);
+  if (status instanceof ClusterError || status.voters.length === 0) {
+    await links.stop().finally(cancelKeepAlive);
+    throw status instanceof ClusterError ? status : noRegistryError();
   }
-  const backend = links.createBackend(first.voters, timeoutMs);
+  const backend = links.createBackend(status.voters, timeoutMs);
   const registry = new RegistryClient(backend, { ...options.registry, ...describeGuest(), clock, logger, timeoutMs });
   return {
     registry,
-    voters: () => fetchVoterStatuses(links, first.voters),
+    voters: () => fetchVoterStatuses(links, status.voters),
     changeVoters: (change, voter) => backend.changeVoters(change, voter),
     stop: async () => {
       await registry.close();
-      await links.stop().finally(releaseProcess);
+      await links.stop().finally(cancelKeepAlive);
     },
   };
 }
 
 /** Connects to ZooKeeper, etcd or a database, without a node. Rejects with the reason if it gets no session. */
-export async function connectStore(given: RegistryOptions): Promise<RegistryGuest> {
-  const options = resolveNodeOptions({ registry: given }, createOptionSources());
+export async function connectStore(registryOptions: RegistryOptions): Promise<RegistryGuest> {
+  const options = resolveNodeOptions({ registry: registryOptions }, createOptionSources());
   const { backend } = options.registry;
   if (backend === undefined) {
     throw new ClusterError(
@@ -122,8 +122,8 @@ export async function connectStore(given: RegistryOptions): Promise<RegistryGues
   const { clock, callClock = clock, logger } = createNodeEnvironment({}, options);
   const context = { ...options.registry, ...describeGuest(), clock, logger };
   const registry = new RegistryClient(await backend.connect(context), context);
-  const releaseProcess = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
-  const stop = (): Promise<void> => registry.close().finally(releaseProcess);
+  const cancelKeepAlive = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
+  const stop = (): Promise<void> => registry.close().finally(cancelKeepAlive);
   await registry.session().catch(async (error: unknown) => {
     await stop();
     throw error;

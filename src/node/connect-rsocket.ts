@@ -166,13 +166,13 @@ class ConnectedServer implements RsocketServer {
     options: ClientOptions = {},
   ): ServiceClient<Methods> {
     for (const [method, { kind }] of Object.entries(contract.methods)) {
-      this.#checkTag(contract.name, method);
+      this.#checkRouteLength(contract.name, method);
       if (this.#parts.isScalecube && kind !== 'call' && kind !== 'stream') {
         throw optionError(`the method ${method}`, 'ScaleCube services are called with call() or stream()', kind);
       }
     }
     // A foreign server announces no services, so register the contract as served by it, under a fixed instance id.
-    this.#parts.context.serves(contract, 'stock');
+    this.#parts.context.addService(contract, 'stock');
     return this.#parts.rpc.client(contract, options);
   }
 
@@ -181,7 +181,7 @@ class ConnectedServer implements RsocketServer {
     return this.#stopping;
   }
 
-  #checkTag(service: string, method: string): void {
+  #checkRouteLength(service: string, method: string): void {
     const { length } = textToBytes(this.#parts.route(service, method));
     if (length > 0 && length <= tagBytesMax) return;
     throw new ClusterError(

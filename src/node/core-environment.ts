@@ -14,7 +14,7 @@ import { chooseLogger } from '../io/nodejs/choose-logger.js';
 import { readStoredNodeName } from '../io/nodejs/stored-node-name.js';
 import { listenExit } from '../io/nodejs/listen-exit.js';
 import { NodeCipher } from '../io/nodejs/node-cipher.js';
-import { holdProcess, NodeClock, wasDateFake } from '../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock, wasDateFake } from '../io/nodejs/node-clock.js';
 import { NodeResolver } from '../io/nodejs/node-resolver.js';
 import { createNodeRandom } from '../io/nodejs/node-random.js';
 import { NodeSecrets } from '../io/nodejs/node-secrets.js';
@@ -35,16 +35,16 @@ import { readHeap, readHeapLimit, readMemory, watchHeap } from '../io/nodejs/rea
 import { transportMetrics } from '../io/transport/transport-metrics.js';
 
 /** The environment of this process without storage: real sockets, time and random numbers. */
-export function createCoreEnvironment(given: CoreNodeOptions, options: ResolvedCoreOptions): NodeEnvironment {
+export function createCoreEnvironment(userOptions: CoreNodeOptions, options: ResolvedCoreOptions): NodeEnvironment {
   const clock = new NodeClock();
-  const logger = new NodeLogger(chooseLogger(given.logger, options.name, options), options.name, clock);
-  const metrics = chooseMetrics(given.metrics, logger);
+  const logger = new NodeLogger(chooseLogger(userOptions.logger, options.name, options), options.name, clock);
+  const metrics = chooseMetrics(userOptions.metrics, logger);
   const unread = createUnreadBytes(new LimitedLog(logger, clock), metrics);
   const resolver = new NodeResolver();
   return {
     clock,
     // Unlike those of `clock`, its timers keep the process alive.
-    callClock: holdProcess(clock),
+    callClock: withProcessKeptAlive(clock),
     isTimeFake: wasDateFake,
     random: createNodeRandom(),
     secrets: new NodeSecrets(),
@@ -117,10 +117,10 @@ function readHostTags(): Readonly<Record<string, string>> {
   return { ...Object.fromEntries(tags), [versionTag]: versionToText(ownVersion) };
 }
 
-function chooseMetrics(given: Metrics | undefined, logger: Logger): Metrics {
-  if (given === undefined) return new ProcessMetrics();
+function chooseMetrics(userMetrics: Metrics | undefined, logger: Logger): Metrics {
+  if (userMetrics === undefined) return new ProcessMetrics();
   // Metrics of the application cannot be read back, so `withFigures` keeps a copy of those that the console shows.
-  return given instanceof ProcessMetrics ? given : withFigures(protectMetrics(given, logger));
+  return userMetrics instanceof ProcessMetrics ? userMetrics : withFigures(protectMetrics(userMetrics, logger));
 }
 
 /** Creates the machine-dependent functions that option resolution needs. */

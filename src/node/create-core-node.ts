@@ -35,9 +35,9 @@ const featureOptions = {
  * No port is opened before `start()`.
  */
 export function createCoreNode(options: CoreNodeOptions = {}): CoreNode {
-  const given = read(coreFields, withoutFeatures(options), { of: 'createNode' });
-  if (given.engine !== 'scalebus') throw needsMainEntry('engine');
-  const resolved = resolveCoreOptions(given, createOptionSources());
+  const validated = read(coreFields, withoutFeatures(options), { of: 'createNode' });
+  if (validated.engine !== 'scalebus') throw needsMainEntry('engine');
+  const resolved = resolveCoreOptions(validated, createOptionSources());
   const environment = createCoreEnvironment(options, resolved);
   const hostTags = { ...environment.hostTags, [coreTag.name]: coreTag.value };
   // A core node stores no secrets, but it needs the `secrets` feature: other nodes encrypt their secrets only once

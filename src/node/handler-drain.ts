@@ -51,8 +51,8 @@ export class HandlerDrain {
   readonly #clock: Clock;
   /** Grace period for work that may never end: half of `drain`, and at most `graceMsMax`. */
   readonly #graceMs: number;
-  readonly #changed = new Listeners<void>();
-  readonly #listen = (check: () => void): Unlisten => this.#changed.add(check);
+  readonly #progressListeners = new Listeners<void>();
+  readonly #listen = (check: () => void): Unlisten => this.#progressListeners.add(check);
   readonly #logger: Logger;
   readonly #idleMs: number;
   readonly #drained = new AbortController();
@@ -64,7 +64,7 @@ export class HandlerDrain {
   #streams: StreamDrain | undefined;
   #isCheckScheduled = false;
   /** Number of calls to `hold` that have not been released. */
-  #locks = 0;
+  #heldLockCount = 0;
 
   constructor(clock: Clock, logger: Logger, { drainMs, drainIdleMs }: ResolvedCoreOptions) {
     this.#logger = logger;
@@ -91,10 +91,10 @@ export class HandlerDrain {
   hold(): Unlisten {
     const lock = { graceEndsAt: this.#clock.now() + this.#graceMs };
     if (this.#sources !== undefined) this.#lateLocks.add(lock);
-    this.#locks += 1;
+    this.#heldLockCount += 1;
     return () => {
       this.#lateLocks.delete(lock);
-      this.#locks -= 1;
+      this.#heldLockCount -= 1;
       this.#scheduleCheck();
     };
   }
@@ -105,7 +105,7 @@ export class HandlerDrain {
    */
   watchCaller(stopping: Promise<void>, parts: RunningParts | undefined): Promise<void> {
     const consumers = parts === undefined ? [] : [...consumersOf(parts.builtInBus).all];
-    // A handler that calls `stop()` before its first `await` is already counted in `openCount`.
+    // A handler that calls `stop()` before its first `waitForPromise` is already counted in `openCount`.
     if (consumers.every(({ openCount }) => openCount === 0)) return stopping;
     return findWaiters(stopping, (names) => {
       for (const consumer of consumers) consumer.awaitedBy?.(names);
@@ -124,7 +124,7 @@ export class HandlerDrain {
     consumers.onProgress = onProgress;
     this.#sources = { calls, events, consumers };
     for (const consumer of consumers.all) consumer.drain();
-    const drained = features.drain();
+    const featuresDrained = features.drain();
     const graceEndsAt = after(clock.now(), this.#graceMs);
     const limits = { drainMs: this.#leftMs, idleMs: this.#idleMs };
     const streams = new StreamDrain({ clock, logger: this.#logger }, limits, () => [
@@ -135,13 +135,18 @@ export class HandlerDrain {
     // End only remote streams, because a running handler may be reading a local one.
     const cancelTimer = every(clock, idleCheckMs, () => streams.endIdle(isRemote));
     try {
-      await this.#spend(withdrawMsMax, (ms) => Promise.all([calls.withdraw(ms), events.withdraw(ms)]));
+      await this.#chargeToBudget(withdrawMsMax, (ms) => Promise.all([calls.withdraw(ms), events.withdraw(ms)]));
       // Wait only for work that has already started, because the gateways and timers of this node may keep its handlers
       // busy indefinitely. Open-ended (streaming) calls may never finish, so they are handled separately below.
-      const early = calls.list().filter(({ isOpenEnded }) => !isOpenEnded);
-      await this.#wait(() => !early.some(({ isLive }) => isLive) && !events.hasEarlierWork && this.#areOthersDone());
-      await this.#await(drained);
-      await this.#wait(() => streams.list().length === 0, graceEndsAt - clock.now());
+      const alreadyRunning = calls.list().filter(({ isOpenEnded }) => !isOpenEnded);
+      await this.#waitUntil(
+        () =>
+          !alreadyRunning.some(({ isLive }) => isLive) &&
+          !events.hasEarlierWork &&
+          this.#areConsumersAndLateHandlersDone(),
+      );
+      await this.#waitForPromise(featuresDrained);
+      await this.#waitUntil(() => streams.list().length === 0, graceEndsAt - clock.now());
     } finally {
       cancelTimer();
     }
@@ -149,15 +154,15 @@ export class HandlerDrain {
     // First wait only for the sources of streams that have already ended. Active streams continue during the handover,
     // so that the two waits overlap.
     await this.#closeStreams(() => false);
-    await this.#await(features.handOver(this.#leftMs));
+    await this.#waitForPromise(features.handOver(this.#leftMs));
     await this.#awaitStreams(isRemote);
     await this.#closeStreams(isRemote);
-    await this.#wait(() => this.#locks === 0, graceEndsAt - clock.now());
+    await this.#waitUntil(() => this.#heldLockCount === 0, graceEndsAt - clock.now());
   }
 
   /** Waits briefly for the events and calls that the last handlers sent to their own node. */
   settle(): Promise<void> {
-    return this.#wait(() => this.#isIdle(), this.#graceMs);
+    return this.#waitUntil(() => this.#isIdle(), this.#graceMs);
   }
 
   /**
@@ -165,7 +170,7 @@ export class HandlerDrain {
    * still open. Returns false if a handler is still running.
    */
   async finish(): Promise<boolean> {
-    await this.#wait(() => this.#isIdle());
+    await this.#waitUntil(() => this.#isIdle());
     const isIdle = this.#isIdle();
     await this.#awaitStreams(isAny);
     this.#drained.abort();
@@ -185,11 +190,13 @@ export class HandlerDrain {
   #isIdle(): boolean {
     if (this.#sources === undefined) return true;
     const { calls, events } = this.#sources;
-    return calls.list().every(({ isOpenEnded }) => isOpenEnded) && !events.isBusy && this.#areOthersDone();
+    return (
+      calls.list().every(({ isOpenEnded }) => isOpenEnded) && !events.isBusy && this.#areConsumersAndLateHandlersDone()
+    );
   }
 
   /** True if no consumer handler is running, and no handler whose call has already ended. */
-  #areOthersDone(): boolean {
+  #areConsumersAndLateHandlersDone(): boolean {
     if (this.#sources === undefined) return true;
     const { calls, consumers } = this.#sources;
     return calls.countLate() === 0 && [...consumers.all].every(({ openCount }) => openCount === 0);
@@ -215,22 +222,24 @@ export class HandlerDrain {
    */
   async #closeStreams(isChosen: (stream: OpenStream) => boolean): Promise<void> {
     const closed = this.#streams?.close(isChosen);
-    if (closed !== undefined) await this.#spend(Infinity, () => endsInTime(this.#clock, this.#graceMs, closed));
+    if (closed !== undefined) {
+      await this.#chargeToBudget(Infinity, () => endsInTime(this.#clock, this.#graceMs, closed));
+    }
   }
 
-  #wait(isDone: () => boolean, limitMs = Infinity): Promise<void> {
-    return this.#spend(limitMs, async (ms) => ms > 0 && waitUntil(this.#clock, ms, isDone, this.#listen));
+  #waitUntil(isDone: () => boolean, limitMs = Infinity): Promise<void> {
+    return this.#chargeToBudget(limitMs, async (ms) => ms > 0 && waitUntil(this.#clock, ms, isDone, this.#listen));
   }
 
-  #await(work: Promise<unknown>): Promise<void> {
-    return this.#spend(Infinity, (ms) => endsInTime(this.#clock, ms, work));
+  #waitForPromise(work: Promise<unknown>): Promise<void> {
+    return this.#chargeToBudget(Infinity, (ms) => endsInTime(this.#clock, ms, work));
   }
 
   /**
    * Runs `wait` with a timeout of at most `limitMs` and the remaining budget, and charges the elapsed time to the
    * budget.
    */
-  async #spend(limitMs: number, wait: (timeoutMs: number) => Promise<unknown>): Promise<void> {
+  async #chargeToBudget(limitMs: number, wait: (timeoutMs: number) => Promise<unknown>): Promise<void> {
     const startMs = this.#clock.now();
     await wait(Math.min(limitMs, this.#leftMs));
     this.#leftMs = Math.max(0, this.#leftMs - (this.#clock.now() - startMs));
@@ -245,7 +254,7 @@ export class HandlerDrain {
     this.#isCheckScheduled = true;
     this.#clock.afterTurn(() => {
       this.#isCheckScheduled = false;
-      this.#changed.tell();
+      this.#progressListeners.tell();
     });
   }
 }

@@ -39,8 +39,8 @@ export class TaggedMembers {
     const unlistenTags = this.#rpc.listen(({ kind, instance }) => {
       if (kind !== 'added' || instance.service.name !== guestContract.name) return;
       const member = this.#membership.findMember(instance.node);
-      const hasOwnTags = Object.keys(instance.tags).some((name) => !name.startsWith(hostTagPrefix));
-      if (member?.epoch !== instance.epoch || !hasOwnTags) return;
+      const hasApplicationTags = Object.keys(instance.tags).some((name) => !name.startsWith(hostTagPrefix));
+      if (member?.epoch !== instance.epoch || !hasApplicationTags) return;
       listener({ kind: 'updated', member: withTags(member, instance.tags) });
     });
     return () => {

@@ -71,19 +71,19 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   readonly options: Options;
   readonly startup: NodeStartup;
   readonly stopRequested = new CancelSource();
-  readonly #handlers: HandlerDrain;
+  readonly #handlerDrain: HandlerDrain;
   readonly #stopSignal = new AbortController();
   readonly #steps: StopSteps;
-  readonly #declared: readonly Feature<RunningFeature, unknown, Options>[];
+  readonly #declaredFeatures: readonly Feature<RunningFeature, unknown, Options>[];
   readonly #features: NodeFeatures<Options>;
   readonly #modules: NodeModules;
-  readonly #ended = new Subject<void>();
+  readonly #stopped$ = new Subject<void>();
   #state: NodeState = 'idle';
   /** Set once `startParts` has succeeded, and cleared only if the start then fails. */
   #parts: RunningParts | undefined;
   /** Cache of `clusterParts`. */
   #featureParts: ClusterParts | undefined;
-  #meter: TopicMeter | undefined;
+  #topicMeter: TopicMeter | undefined;
   #storage: OpenStorage | undefined;
   #clockWatch: ClockWatch | undefined;
   #unwatchEnded: (() => void) | undefined;
@@ -102,9 +102,9 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   readonly find: FeatureHost['find'] = (feature) => this.#features.find(feature);
   readonly api: FeatureHost['api'] = (feature) => this.#featuresWith(feature).api(feature);
   readonly keep: FeatureHost['keep'] = (name, create) => this.#features.keep(name, create);
-  readonly holdStop: FeatureHost['holdStop'] = () => this.#handlers.hold();
+  readonly holdStop: FeatureHost['holdStop'] = () => this.#handlerDrain.hold();
   readonly createKinds: FeatureHost['createKinds'] = (context) => this.#features.createKinds(context);
-  readonly loadDocumentKinds: FeatureHost['loadDocumentKinds'] = () => documentKindsOf(this.#declared);
+  readonly loadDocumentKinds: FeatureHost['loadDocumentKinds'] = () => documentKindsOf(this.#declaredFeatures);
   readonly loadExtensions: FeatureHost['loadExtensions'] = (point) => this.#features.loadExtensions(point);
 
   constructor(
@@ -112,12 +112,12 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     options: Options,
     features: readonly Feature<RunningFeature, unknown, Options>[],
   ) {
-    this.#declared = features;
+    this.#declaredFeatures = features;
     this.#features = new NodeFeatures(this, features);
     this.environment = environment;
     this.options = options;
     this.#modules = new NodeModules(environment.clock);
-    this.#handlers = new HandlerDrain(environment.clock, environment.logger, options);
+    this.#handlerDrain = new HandlerDrain(environment.clock, environment.logger, options);
     this.#steps = new StopSteps(environment.logger);
     this.startup = new NodeStartup(environment);
   }
@@ -148,7 +148,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   }
 
   get drained(): AbortSignal {
-    return this.#handlers.drained;
+    return this.#handlerDrain.drained;
   }
 
   get drainMs(): number {
@@ -196,15 +196,15 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   }
 
   get members$(): Observable<MembersEvent> {
-    return defer(() => membersStream(this.#tagged()).pipe(takeUntil(this.#ended), inSubscriberContext));
+    return defer(() => membersStream(this.#taggedMembers()).pipe(takeUntil(this.#stopped$), inSubscriberContext));
   }
 
   get partition$(): Observable<PartitionState> {
-    return defer(() => partitionStream(this.cluster).pipe(takeUntil(this.#ended), inSubscriberContext));
+    return defer(() => partitionStream(this.cluster).pipe(takeUntil(this.#stopped$), inSubscriberContext));
   }
 
   members(): readonly Member[] {
-    return this.#tagged().members();
+    return this.#taggedMembers().members();
   }
 
   /** The parts of the node. Throws `not-started` until `start()` has resolved. */
@@ -221,15 +221,15 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
 
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
-    return this.#handlers.watchCaller(this.#stopping, this.#parts);
+    return this.#handlerDrain.watchCaller(this.#stopping, this.#parts);
   }
 
   /**
    * Runs only the drain of a stop: the running handlers finish, and the node then serves only its own calls and events.
    */
   async endHandlers(): Promise<void> {
-    await this.#handlers.watchCaller(this.#drain(), this.#parts);
-    await this.#handlers.settle();
+    await this.#handlerDrain.watchCaller(this.#drain(), this.#parts);
+    await this.#handlerDrain.settle();
   }
 
   /** Stops the node on its own initiative. Later calls fail with `reason`. */
@@ -244,7 +244,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
    * function of the main entry point.
    */
   #featuresWith({ name }: { readonly name: string }): NodeFeatures<Options> {
-    if (this.#declared.some((feature) => feature.name === name)) return this.#features;
+    if (this.#declaredFeatures.some((feature) => feature.name === name)) return this.#features;
     const text = `a node of 'scalebus/core' has no ${name}: import createNode from 'scalebus'`;
     throw new ClusterError('invalid-options', text);
   }
@@ -268,19 +268,19 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       this.#parts = parts;
       this.#unwatchEnded = watchEndedMembers(parts, this.environment);
       this.#clockWatch.start(parts.links, parts.address);
-      parts.membership.listenError((cause) => this.#stopReplaced(cause));
+      parts.membership.listenError((cause) => this.#stopBecauseReplaced(cause));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
       raiseCertificateWarnings(parts, healthOf(this));
       // Record refused logins in the audit log. `way` is the entry point, such as the console or RSocket.
       parts.guesses.listen(({ way, ...refused }) => {
         auditOf(this).record({ ...refused, action: 'login', subject: way === 'console' ? '' : way });
       });
-      this.#meter = serveGuests(parts, this.environment, auditOf(this));
-      for (const { onLinked } of this.#declared) onLinked?.(this);
+      this.#topicMeter = serveGuests(parts, this.environment, auditOf(this));
+      for (const { onLinked } of this.#declaredFeatures) onLinked?.(this);
       await whenSettled(parts, this.environment.clock, this.stopRequested);
-      for (const { onJoined } of this.#declared) await onJoined?.(this);
+      for (const { onJoined } of this.#declaredFeatures) await onJoined?.(this);
     } catch (error) {
-      await this.#abandon();
+      await this.#cleanUpFailedStart();
       this.#state = 'stopped';
       if (this.environment.hasSiblings?.() === true) throw withAdvice(error, workerAdvice);
       throw this.options.data === undefined ? error : withAdvice(error, dataDirectoryAdvice);
@@ -291,7 +291,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     }
     this.#state = 'running';
     watchHealth(this);
-    for (const { onRunning } of this.#declared) onRunning?.(this);
+    for (const { onRunning } of this.#declaredFeatures) onRunning?.(this);
   }
 
   #reportRelayed(name: string, via: string): () => void {
@@ -317,11 +317,11 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   /**
    * Closes what a failed start had opened. Errors here are only logged, because the caller gets the error of the start.
    */
-  async #abandon(): Promise<void> {
+  async #cleanUpFailedStart(): Promise<void> {
     const { logger } = this.environment;
     const steps = new StopSteps(logger);
-    this.#meter?.stop();
-    this.#meter = undefined;
+    this.#topicMeter?.stop();
+    this.#topicMeter = undefined;
     // Features stop in stages, in this order.
     await this.#features.stop(['first', 'work', 'storage', 'last'], this.#withTimeout(steps));
     const parts = this.#parts;
@@ -338,7 +338,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
    * Stops this node because another one has taken its name. Otherwise calls and events for that name could reach either
    * node.
    */
-  #stopReplaced(cause: ClusterError): void {
+  #stopBecauseReplaced(cause: ClusterError): void {
     const text = 'another node of the same name has started, so this node stops: give each node its own name';
     this.environment.logger.error(text, { node: this.name, fault: cause });
     this.stopFor(withoutCode(cause.message));
@@ -363,7 +363,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       await this.#features.stop(['first'], step);
       await this.#stopModules();
     }
-    if (parts !== undefined) await step('handlers', () => this.#handlers.begin(parts, features));
+    if (parts !== undefined) await step('handlers', () => this.#handlerDrain.begin(parts, features));
     // No module timeout here: jobs have `drainMs` as their own limit, which may be longer.
     await this.#features.stop(['first'], step);
   }
@@ -401,7 +401,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
 
   async #finishHandlers(): Promise<void> {
     const { drainMs } = this.options;
-    if ((await this.#handlers.finish()) || drainMs === 0) return;
+    if ((await this.#handlerDrain.finish()) || drainMs === 0) return;
     const text = 'handlers still run at the end of drain: raise drain, and let no handler await stop()';
     this.environment.logger.warn(text, { node: this.name, drainMs });
   }
@@ -418,12 +418,12 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     const { drainMs } = this.options;
     const steps = this.#steps;
     try {
-      this.#meter?.stop();
+      this.#topicMeter?.stop();
       await this.#drain();
       await this.#stopModules();
       await steps.step('handlers', () => this.#finishHandlers());
       await this.#features.stop(['work', 'storage', 'last'], this.#withTimeout(steps));
-      const end = { reason: this.#endReason, finishMs: this.#handlers.leftMs };
+      const end = { reason: this.#endReason, finishMs: this.#handlerDrain.leftMs };
       if (parts !== undefined) await stopParts(parts, drainMs, logger, end);
     } finally {
       this.#features.close();
@@ -431,8 +431,8 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       this.#unwatchEnded?.();
       await steps.step('storage', async () => this.#storage?.close());
       this.#state = 'stopped';
-      this.#ended.next();
-      this.#ended.complete();
+      this.#stopped$.next();
+      this.#stopped$.complete();
     }
     steps.assertAllEnded();
   }
@@ -441,7 +441,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     return (name, stop) => steps.step(name, () => this.#modules.stopInTime({ name, stop }));
   }
 
-  #tagged(): TaggedMembers {
+  #taggedMembers(): TaggedMembers {
     const { membership, rpc } = this.running();
     return new TaggedMembers(membership, rpc);
   }
@@ -491,7 +491,7 @@ async function whenSettled(parts: RunningParts, clock: Clock, cancel: CancelToke
  * its tables.
  */
 function isSettled({ membership, links, rpc }: RunningParts): boolean {
-  const known = new Set(rpc.instances(guestContract.name).map((instance) => instance.node));
+  const nodesWithTables = new Set(rpc.instances(guestContract.name).map((instance) => instance.node));
   const others = membership.members().filter((member) => membership.isAwaited(member));
-  return others.every((member) => links.findLink(member.name) !== undefined && known.has(member.name));
+  return others.every((member) => links.findLink(member.name) !== undefined && nodesWithTables.has(member.name));
 }

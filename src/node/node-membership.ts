@@ -46,10 +46,10 @@ const wanTimes = { failAfterMs: 10_000, refusedFailAfterMs: 5000 };
 export function createMembership(
   environment: NodeEnvironment,
   options: ResolvedCoreOptions,
-  own: { readonly address: string; readonly socket: DatagramSocket },
+  endpoint: { readonly address: string; readonly socket: DatagramSocket },
 ): NodeMembership {
   const { clock, random, logger } = environment;
-  const { address } = own;
+  const { address } = endpoint;
   const common = {
     name: options.name,
     address,
@@ -66,7 +66,7 @@ export function createMembership(
     {
       clock,
       random: ownRandom,
-      socket: own.socket,
+      socket: endpoint.socket,
       logger,
       metrics,
       cipher,

@@ -26,7 +26,7 @@ const anyPortTriesMax = 8;
 
 /** Opens UDP and TCP on the first port that is free for both. Rejects with `address-in-use` and the ports; then nothing stays open. */
 export async function openNodePorts(
-  nets: { readonly datagrams: Datagrams; readonly connections: Connections },
+  transports: { readonly datagrams: Datagrams; readonly connections: Connections },
   options: NodePortsOptions,
   accept: (connection: Connection) => void,
 ): Promise<NodePorts> {
@@ -34,7 +34,7 @@ export async function openNodePorts(
     port === 0 ? Array.from({ length: anyPortTriesMax }, () => 0) : [port],
   );
   for (const port of ports) {
-    const opened = await tryPort(nets, { host: options.host, port }, accept);
+    const opened = await tryPort(transports, { host: options.host, port }, accept);
     if (opened !== undefined) return opened;
   }
   const [first, last] = [options.ports[0], options.ports.at(-1)];
@@ -47,14 +47,14 @@ export async function openNodePorts(
 }
 
 async function tryPort(
-  nets: { readonly datagrams: Datagrams; readonly connections: Connections },
+  transports: { readonly datagrams: Datagrams; readonly connections: Connections },
   at: Address,
   accept: (connection: Connection) => void,
 ): Promise<NodePorts | undefined> {
   let server: ConnectionServer | undefined;
   try {
-    server = await nets.connections.listen(at, accept);
-    const datagrams = await nets.datagrams.bind({ host: at.host, port: server.local.port });
+    server = await transports.connections.listen(at, accept);
+    const datagrams = await transports.datagrams.bind({ host: at.host, port: server.local.port });
     return { local: server.local, datagrams: new EchoSocket(datagrams), server };
   } catch (cause) {
     await server?.close();

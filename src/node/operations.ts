@@ -62,7 +62,7 @@ export const nodeWires = {
   stats: defineWire(servedContract, 'stats', call<Partial<SummaryQuery>, SummaryStats>()),
 };
 
-const view = { right: ['view', 'cluster'] } as const;
+const needsViewCluster = { right: ['view', 'cluster'] } as const;
 const atNode = fields({ node: optional('the node that is asked; this one by default') });
 const topic = required('a topic without wildcards');
 const aboutTopic = fields({ topic, node: optional('the node that would publish it; this one by default') });
@@ -72,7 +72,12 @@ const request = fields({
   timeoutMs: optional('time until it fails; 10s by default', duration({ min: 0 })),
 });
 const countMax = flag('--count <N>', 'stop after N events', positiveInteger);
-const share = number({ min: Number.MIN_VALUE, max: 1, defaultValue: 1, expected: 'a number above 0, up to 1' });
+const sampleFraction = number({
+  min: Number.MIN_VALUE,
+  max: 1,
+  defaultValue: 1,
+  expected: 'a number above 0, up to 1',
+});
 
 /** The operations and commands for members, services and the bus. */
 export const operations = [
@@ -105,15 +110,15 @@ export const operations = [
     },
     relay: (interest, relayed) => {
       if (interest.group !== undefined) requireGroup(interest.patterns, relayed.caller);
-      return onlyReceived(() => relayed.items(interest), interest.patterns, relayed);
+      return filterPermitted(() => relayed.items(interest), interest.patterns, relayed);
     },
   }),
   defineOperation({
     summary: 'stream a sample of the events of a pattern to a command',
-    input: fields({ pattern: required('a pattern of topics'), sample: optional('the share', share) }),
+    input: fields({ pattern: required('a pattern of topics'), sample: optional('the share', sampleFraction) }),
     wire: nodeWires.tap,
     right: ({ pattern }, { principal }) => principal.requirePattern(pattern),
-    relay: (tap, relayed) => onlyReceived(() => relayed.items(tap), [tap.pattern], relayed),
+    relay: (tap, relayed) => filterPermitted(() => relayed.items(tap), [tap.pattern], relayed),
   }),
   defineCommand({
     usage: 'sub <pattern...>',
@@ -135,7 +140,7 @@ export const operations = [
     summary: 'print a sample of the events that are published anywhere in the cluster',
     flags: fields({
       countMax,
-      sample: flag('--sample <SHARE>', 'fraction of the events to print, above 0 and at most 1', share),
+      sample: flag('--sample <SHARE>', 'fraction of the events to print, above 0 and at most 1', sampleFraction),
     }),
     run: (work, { pattern, countMax: max, sample }) => {
       const { guest, terminal } = work;
@@ -154,13 +159,13 @@ export const operations = [
     }),
     wire: nodeWires.publish,
     tenants: publishOfTenant,
-    relay: (message, { call: send, caller }) => send(withRetainer(message, caller)),
+    relay: (message, { call: send, caller }) => send(prepareEvent(message, caller)),
     http: 'POST /api/publish',
     audit: ['topic'],
     recorded: { isFrequent: true },
     right: (input, caller) => caller.require('publish', normalizeTopic(input.topic)),
     answer: (message, { node, caller, trace }) => {
-      const { topic: name, value, ...options } = withRetainer(withTrace(message, trace), caller);
+      const { topic: name, value, ...options } = prepareEvent(withTrace(message, trace), caller);
       return node.bus.publish(name, value, options);
     },
     commands: ['pub'],
@@ -179,13 +184,13 @@ export const operations = [
     input: request,
     wire: nodeWires.request,
     tenants: requestOfTenant,
-    relay: (message, { call: send, caller }) => send(signed(message, caller)),
+    relay: (message, { call: send, caller }) => send(prepareRequest(message, caller)),
     http: 'POST /api/request',
     audit: ['topic'],
     recorded: { isFrequent: true },
-    right: mayRequest,
+    right: requireRequestPermission,
     answer: (input, { node, invoke, caller, trace }) =>
-      invoke(nodeWires.request, signed(withTrace(input, trace), caller), {
+      invoke(nodeWires.request, prepareRequest(withTrace(input, trace), caller), {
         node: node.name,
         timeoutMs: (input.timeoutMs ?? 10_000) + 1000,
       }),
@@ -196,15 +201,18 @@ export const operations = [
     input: request,
     wire: nodeWires.requestMany,
     tenants: requestOfTenant,
-    relay: (message, { items, caller }) => items(signed(message, caller)),
+    relay: (message, { items, caller }) => items(prepareRequest(message, caller)),
     http: 'POST /api/request-all',
     events: itemEvents,
     audit: ['topic'],
     recorded: { isFrequent: true },
-    right: mayRequest,
+    right: requireRequestPermission,
     answer: (input, { node, clock, caller, trace }) =>
       liveItems(clock, (cancel) =>
-        follow(node.rpc, nodeWires.requestMany, signed(withTrace(input, trace), caller), { node: node.name, cancel }),
+        follow(node.rpc, nodeWires.requestMany, prepareRequest(withTrace(input, trace), caller), {
+          node: node.name,
+          cancel,
+        }),
       ),
     commands: ['request'],
   }),
@@ -234,7 +242,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...view,
+    ...needsViewCluster,
     summary: 'list the members of the cluster, as one node sees them',
     input: atNode,
     wire: nodeWires.members,
@@ -255,7 +263,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...view,
+    ...needsViewCluster,
     summary: 'list the services of the cluster, with their nodes and methods',
     http: 'GET /api/services',
     answer: (_input, { node }) => node.rpc.instances(),
@@ -267,14 +275,20 @@ export const operations = [
     flags: fields({ all: flag('--all', 'include the built-in service of each node', toggle) }),
     run: async ({ guest, json, print, hint }, { all }) => {
       const instances = await guest.instances();
-      const own = instances.filter((instance) => !isBuiltIn(instance));
+      const applicationInstances = instances.filter((instance) => !isBuiltIn(instance));
       // JSON output includes the built-in services, as it always has, because programs may depend on that.
-      for (const one of json || all ? [...own, ...instances.filter(isBuiltIn)] : own) print(one, instanceToLine(one));
-      if (!all && own.length === 0) hint('no program serves anything yet; --all shows built-in services');
+      for (const one of json || all
+        ? [...applicationInstances, ...instances.filter(isBuiltIn)]
+        : applicationInstances) {
+        print(one, instanceToLine(one));
+      }
+      if (!all && applicationInstances.length === 0) {
+        hint('no program serves anything yet; --all shows built-in services');
+      }
     },
   }),
   defineOperation({
-    ...view,
+    ...needsViewCluster,
     summary: 'show where one node would send an event on a topic',
     input: aboutTopic,
     wire: nodeWires.explain,
@@ -283,7 +297,7 @@ export const operations = [
     commands: ['explain'],
   }),
   defineOperation({
-    ...view,
+    ...needsViewCluster,
     summary: 'list the subscriptions of all nodes that would get an event, and why similar ones would not',
     input: aboutTopic,
     http: 'GET /api/receivers',
@@ -298,7 +312,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...view,
+    ...needsViewCluster,
     summary: 'show the totals of one node, and its links, subscriptions and topics',
     input: atNode,
     wire: nodeWires.stats,
@@ -321,7 +335,7 @@ export const operations = [
   }),
   defineGroup('log', 'control the logs of running nodes'),
   defineOperation({
-    ...view,
+    ...needsViewCluster,
     summary: 'show the log level of each node',
     input: levelQueryFields,
     wire: nodeWires.logLevels,
@@ -381,7 +395,7 @@ function instanceToLine({ service, node, id }: ServiceInstance): string {
   return `${service.name}@${service.version} at ${node} (${id}): ${Object.keys(service.methods).join(' ')}`;
 }
 
-function mayRequest(input: { readonly topic: string }, caller: PermissionHolder): void {
+function requireRequestPermission(input: { readonly topic: string }, caller: PermissionHolder): void {
   caller.require('request', normalizeTopic(input.topic));
 }
 
@@ -392,18 +406,18 @@ function fromClient({ headers, ...message }: GuestMessage): GuestMessage {
 /**
  * Removes system headers. If a broker would retain the event and a quota limits that, adds the account to be charged.
  */
-function withRetainer(given: GuestMessage, { principal }: PermissionHolder): GuestMessage {
-  const message = fromClient(given);
+function prepareEvent(clientMessage: GuestMessage, { principal }: PermissionHolder): GuestMessage {
+  const message = fromClient(clientMessage);
   return message.headers === undefined ? message : { ...message, headers: signEvent(message.headers, principal) };
 }
 
 /** Removes system headers. If the request commands a device or changes an alarm, adds the caller for the history. */
-function signed(message: GuestMessage, { name, principal }: PermissionHolder): GuestMessage {
+function prepareRequest(message: GuestMessage, { name, principal }: PermissionHolder): GuestMessage {
   return { ...message, headers: signRequest(message.topic, fromClient(message).headers ?? {}, name, principal.scope) };
 }
 
 /** Yields only the events that the caller may receive. The patterns count toward the caller's usage while it reads. */
-async function* onlyReceived(
+async function* filterPermitted(
   open: () => AsyncIterable<BusEvent>,
   patterns: readonly string[],
   { caller, usage }: OperationRequest,
@@ -426,8 +440,8 @@ function requireGroup(patterns: readonly string[], caller: PermissionHolder): vo
     // Check the pattern by testing two sample topics, with its wildcards replaced by `%`. No permission names that
     // segment, so only a wildcard permission can allow it. `**` is tested as one and as eight segments, and only a `**`
     // permission allows both.
-    for (const deep of ['%', '%/%/%/%/%/%/%/%']) {
-      caller.require('subscribe', text.replaceAll('**', deep).replaceAll('*', '%'));
+    for (const anyDepth of ['%', '%/%/%/%/%/%/%/%']) {
+      caller.require('subscribe', text.replaceAll('**', anyDepth).replaceAll('*', '%'));
     }
   }
   if (caller.deviceScope === undefined) return;

@@ -81,8 +81,8 @@ export class StreamDrain {
       stream.refuse(new ClusterError('stopped', 'the serving node stops: call again'));
     }
     const seen = [...this.#seen.keys()];
-    const open = new Set(this.#listOpen().filter((stream) => !isChosen(stream)));
-    for (const stream of seen) if (!open.has(stream)) this.#seen.delete(stream);
+    const remainingOpen = new Set(this.#listOpen().filter((stream) => !isChosen(stream)));
+    for (const stream of seen) if (!remainingOpen.has(stream)) this.#seen.delete(stream);
     return Promise.allSettled(seen.map((stream) => Promise.resolve(stream.closing)));
   }
 }

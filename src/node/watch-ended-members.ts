@@ -23,12 +23,12 @@ export function advertisesOwnSocket(
   processInfo?: { readonly addresses: readonly string[] },
 ): boolean {
   if (advertise === undefined) return true;
-  const given = findAddress(advertise);
-  if (given === undefined || given.port !== local.port) return false;
+  const advertised = findAddress(advertise);
+  if (advertised === undefined || advertised.port !== local.port) return false;
   const isWildcard = local.host === '0.0.0.0' || local.host === '::';
   return isWildcard
-    ? (processInfo ?? readProcessInfo(given.host)).addresses.includes(given.host)
-    : given.host === local.host;
+    ? (processInfo ?? readProcessInfo(advertised.host)).addresses.includes(advertised.host)
+    : advertised.host === local.host;
 }
 
 /**
@@ -62,7 +62,7 @@ export function watchEndedMembers(
       if (member.name !== name && member.name !== links.self.name) gossip.send(member, endedTopic, bytes);
     }
   };
-  const noteAddress = (peer: LinkPeer): void => {
+  const checkAddressReuse = (peer: LinkPeer): void => {
     const last = lastPeers.get(peer.address);
     if (last !== undefined && last.name !== peer.name && canProveEnd(last)) membership.markEnded(last);
     lastPeers.set(peer.address, peer);
@@ -75,7 +75,7 @@ export function watchEndedMembers(
     links.listen((event) => {
       const { peer } = event.link;
       if (peer.role !== 'peer') return;
-      if (event.kind === 'up') noteAddress(peer);
+      if (event.kind === 'up') checkAddressReuse(peer);
       // With a fixed member list, this is the only sign of a graceful shutdown.
       else if (event.reason === 'left') membership.markEnded(peer);
     }),

@@ -20,7 +20,7 @@ export function watchHealth(host: FeatureHost): void {
   const { parts, stopRequested } = host;
   const health = healthOf(host);
   health.addCheck(
-    () => [...checkExpiry(parts), ...checkEarlyUse(parts), ...checkCertificateFiles(parts)],
+    () => [...checkExpiry(parts), ...checkNotYetValid(parts), ...checkCertificateFiles(parts)],
     'certificate',
   );
   health.addCheck(() => checkDisk(host), 'disk');
@@ -48,7 +48,7 @@ function checkExpiry({ clock }: HostParts): readonly HealthFinding[] {
     });
 }
 
-function checkEarlyUse({ clock }: HostParts): readonly HealthFinding[] {
+function checkNotYetValid({ clock }: HostParts): readonly HealthFinding[] {
   return listCertificates(clock).flatMap(({ name, usableMs = 0 }): readonly HealthFinding[] => {
     if (clock.wallMs() >= usableMs) return [];
     const message = `It is not valid before ${timeToText(usableMs)}, so new connections fail.`;
@@ -72,15 +72,15 @@ function checkCertificateFiles({ clock }: HostParts): readonly HealthFinding[] {
 function exportCertificateMetrics(parts: HostParts): Unlisten {
   const { clock, metrics } = parts;
   const gauge = healthMetrics.certificate;
-  let shown = new Set<string>();
+  let exportedNames = new Set<string>();
   return keepUpdated(parts, healthAgeMaxMs, () => {
     const all = listCertificates(clock);
     for (const { name, expiresMs } of all) {
-      shown.delete(name);
+      exportedNames.delete(name);
       gauge.in(metrics, { certificate: name }).set(Math.floor((expiresMs - clock.wallMs()) / 1000));
     }
-    for (const certificate of shown) metrics.forget?.(gauge.name, { certificate });
-    shown = new Set(all.map(({ name }) => name));
+    for (const certificate of exportedNames) metrics.forget?.(gauge.name, { certificate });
+    exportedNames = new Set(all.map(({ name }) => name));
   });
 }
 

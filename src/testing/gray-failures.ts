@@ -22,9 +22,9 @@ export function beginGrayFailure(cluster: SimCluster, name: string, kind: GrayFa
   }
   const { simulator, network } = cluster;
   let cancel: CancelTimer;
-  const flap = (isDark: boolean): void => {
-    network.faults.setDark(name, isDark);
-    cancel = simulator.setTimer(after(simulator.now(), 1000 + random.below(4000)), () => flap(!isDark));
+  const flap = (isOffline: boolean): void => {
+    network.faults.setDark(name, isOffline);
+    cancel = simulator.setTimer(after(simulator.now(), 1000 + random.below(4000)), () => flap(!isOffline));
   };
   flap(true);
   return () => {

@@ -33,21 +33,21 @@ export function checkLinearizable<Call>(
     const { open } = top;
     let { next } = top;
     // A call can be linearized next only if it starts before every open call has ended. Add all such calls to `open`.
-    let firstEnd = Math.min(...open.map(({ end }) => end));
-    for (let call = calls[next]; call !== undefined && call.start <= firstEnd; call = calls[next]) {
+    let earliestEnd = Math.min(...open.map(({ end }) => end));
+    for (let call = calls[next]; call !== undefined && call.start <= earliestEnd; call = calls[next]) {
       open.push(call);
-      firstEnd = Math.min(firstEnd, call.end);
+      earliestEnd = Math.min(earliestEnd, call.end);
       next += 1;
     }
     // Only calls with an unknown result are left, if any, and those need not take effect.
-    if (firstEnd === Infinity) return 'legal';
+    if (earliestEnd === Infinity) return 'legal';
     // Push the calls in descending order of their end, so that the one that ends first is popped and tried first.
     for (const chosen of open.toSorted((left, right) => (left.end > right.end ? -1 : 1))) {
       const state = model.step(top.state, chosen.call);
       if (state === undefined) continue;
-      const rest = open.filter((call) => call !== chosen);
-      const key = `${next} ${rest.map(({ id }) => id).join()} ${state}`;
-      if (!seen.has(key)) stack.push({ state, next, open: rest });
+      const remaining = open.filter((call) => call !== chosen);
+      const key = `${next} ${remaining.map(({ id }) => id).join()} ${state}`;
+      if (!seen.has(key)) stack.push({ state, next, open: remaining });
       seen.add(key);
     }
     if (seen.size > statesMax) return 'unknown';

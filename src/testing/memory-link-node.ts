@@ -20,7 +20,7 @@ import { MemoryMembership } from './memory-membership.js';
 export interface MemoryLinkHub {
   findByAddress(address: string): MemoryLinkNode | undefined;
   /** Creates a temporary link for a single `exchange`. The listeners are not notified of it. */
-  joinUntold(left: MemoryLinkNode, right: MemoryLinkNode): MemoryLink;
+  createTemporaryLink(left: MemoryLinkNode, right: MemoryLinkNode): MemoryLink;
 }
 
 /**
@@ -86,10 +86,10 @@ export class MemoryLinkNode implements Links, MemoryLinkOwner {
    * after a failure or timeout.
    */
   exchange(request: ExchangeRequest, done: (response: Uint8Array | undefined) => void): void {
-    let open = true;
+    let isPending = true;
     const finish = (response: Uint8Array | undefined): void => {
-      if (!open) return;
-      open = false;
+      if (!isPending) return;
+      isPending = false;
       done(response);
     };
     this.#clock.setTimer(after(this.#clock.now(), request.timeoutMs), () => finish(undefined));
@@ -99,7 +99,7 @@ export class MemoryLinkNode implements Links, MemoryLinkOwner {
       this.#clock.afterTurn(() => finish(undefined));
       return;
     }
-    const link = this.findMemoryLink(target.name) ?? this.#hub.joinUntold(this, target);
+    const link = this.findMemoryLink(target.name) ?? this.#hub.createTemporaryLink(this, target);
     const isTemporary = this.#links.get(target.name) !== link;
     const end = (response: Uint8Array | undefined): void => {
       if (isTemporary) link.close('closed');

@@ -74,7 +74,7 @@ export class MemoryLink implements Link {
   readonly peer: LinkPeer;
   readonly owner: MemoryLinkOwner;
   readonly payloadMaxBytes: number = payloadBytesMax;
-  readonly #rules: LinkConditions;
+  readonly #conditions: LinkConditions;
   readonly #streams = new Map<number, MemoryStream>();
   readonly #view = new PayloadView();
   #other: MemoryLink | undefined;
@@ -94,13 +94,13 @@ export class MemoryLink implements Link {
   /** Number of items that the peer sent without credit. Tests require 0. */
   violations = 0;
 
-  constructor(id: number, peer: LinkPeer, node: MemoryLinkOwner, rules: LinkConditions) {
+  constructor(id: number, peer: LinkPeer, node: MemoryLinkOwner, conditions: LinkConditions) {
     this.id = id;
     this.peer = peer;
     this.owner = node;
-    this.#rules = rules;
+    this.#conditions = conditions;
     this.#nextStreamId = 1;
-    this.#lastArrival = rules.clock.now();
+    this.#lastArrival = conditions.clock.now();
   }
 
   /** Connects two ends. The streams of the dialer have odd ids. */
@@ -124,18 +124,21 @@ export class MemoryLink implements Link {
   }
 
   get congested(): boolean {
-    return this.#bufferedBytes > this.#rules.highWaterBytes || this.#rules.isCongested(this.owner.name, this.peer.name);
+    return (
+      this.#bufferedBytes > this.#conditions.highWaterBytes ||
+      this.#conditions.isCongested(this.owner.name, this.peer.name)
+    );
   }
 
   open(request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full' {
     if (!this.#up) return 'down';
-    if (this.#streams.size >= this.#rules.streamsMax) return 'full';
+    if (this.#streams.size >= this.#conditions.streamsMax) return 'full';
     assert(request.interaction === 'fire-and-forget' || request.credit >= 1, 'a request to allow at least one item');
     const id = this.#nextStreamId;
     this.#nextStreamId += 2;
     const stream = new MemoryStream(this, id, request.interaction, 'requester');
     stream.sink = sink;
-    stream.allowed = request.interaction === 'response' ? 1 : request.credit;
+    stream.peerCredit = request.interaction === 'response' ? 1 : request.credit;
     if (request.interaction !== 'fire-and-forget') this.#streams.set(id, stream);
     this.send({ kind: 'open', id, request });
     return stream;
@@ -154,13 +157,13 @@ export class MemoryLink implements Link {
     for (const frame of this.#unflushed) if (frame.kind === 'open') unwritten.add(frame.id);
     this.#unflushed = [];
     this.#held = [];
-    this.#rules.clock.afterTurn(() => {
+    this.#conditions.clock.afterTurn(() => {
       const open = [...this.#streams.values()];
       this.#streams.clear();
       for (const stream of open) {
-        stream.lose({ kind: 'link', reason, written: !unwritten.has(stream.id) });
+        stream.endWithError({ kind: 'link', reason, written: !unwritten.has(stream.id) });
       }
-      this.#rules.ended(this, reason);
+      this.#conditions.ended(this, reason);
     });
   }
 
@@ -189,7 +192,7 @@ export class MemoryLink implements Link {
     if (this.congested) this.#wasCongested = true;
     if (this.#flushing) return;
     this.#flushing = true;
-    this.#rules.clock.afterTurn(() => this.#flush());
+    this.#conditions.clock.afterTurn(() => this.#flush());
   }
 
   remove(stream: MemoryStream): void {
@@ -201,7 +204,7 @@ export class MemoryLink implements Link {
     const frames = this.#unflushed;
     this.#unflushed = [];
     if (!this.#up || frames.length === 0) return;
-    if (this.#rules.isCut(this.owner.name, this.peer.name)) {
+    if (this.#conditions.isCut(this.owner.name, this.peer.name)) {
       for (const frame of frames) this.#held.push(frame);
     } else {
       this.#dispatch(frames);
@@ -209,8 +212,8 @@ export class MemoryLink implements Link {
   }
 
   #dispatch(frames: readonly Frame[]): void {
-    const clock = this.#rules.clock;
-    const due = after(clock.now(), this.#rules.delayMs(this.owner.name, this.peer.name));
+    const clock = this.#conditions.clock;
+    const due = after(clock.now(), this.#conditions.delayMs(this.owner.name, this.peer.name));
     // Frames arrive in order, even if the delay has decreased.
     this.#lastArrival = due > this.#lastArrival ? due : this.#lastArrival;
     clock.setTimer(this.#lastArrival, () => {
@@ -230,16 +233,16 @@ export class MemoryLink implements Link {
     if (stream === undefined) return;
     switch (frame.kind) {
       case 'next':
-        if (stream.allowed <= 0) this.violations += 1;
-        stream.allowed -= 1;
-        this.#lend(frame.metadata, frame.data, (view) => stream.receive(view, frame.last));
+        if (stream.peerCredit <= 0) this.violations += 1;
+        stream.peerCredit -= 1;
+        this.#withBorrowedPayload(frame.metadata, frame.data, (view) => stream.receive(view, frame.last));
         return;
       case 'complete':
         stream.receiveComplete();
         return;
       case 'fail':
         this.#streams.delete(frame.id);
-        stream.lose({ kind: 'remote', code: frame.code, data: frame.data });
+        stream.endWithError({ kind: 'remote', code: frame.code, data: frame.data });
         return;
       case 'request':
         stream.grant(frame.count);
@@ -251,7 +254,7 @@ export class MemoryLink implements Link {
 
   #accept(id: number, request: StreamRequest): void {
     const stream = new MemoryStream(this, id, request.interaction, 'responder');
-    stream.remaining = request.interaction === 'response' ? 1 : request.credit;
+    stream.sendCredit = request.interaction === 'response' ? 1 : request.credit;
     if (request.interaction !== 'fire-and-forget') this.#streams.set(id, stream);
     const accept = this.owner.findAcceptor(request.kind);
     if (accept === undefined) {
@@ -260,8 +263,8 @@ export class MemoryLink implements Link {
     }
     // A `stock` peer is a plain RSocket client, which uses the standard composite metadata.
     const metadataForm = this.peer.role === 'stock' ? 'composite' : 'scalebus';
-    this.#lend(request.metadata, request.data, (payload) => {
-      const credit = stream.remaining;
+    this.#withBorrowedPayload(request.metadata, request.data, (payload) => {
+      const credit = stream.sendCredit;
       const { interaction } = request;
       stream.sink = accept({ interaction, stream, metadataForm, payload, credit });
     });
@@ -270,7 +273,7 @@ export class MemoryLink implements Link {
   /**
    * Passes a copy of the payload to `use` and then overwrites it, so that code that retains the borrowed bytes fails.
    */
-  #lend(metadata: Uint8Array, data: Uint8Array, use: (view: PayloadView) => void): void {
+  #withBorrowedPayload(metadata: Uint8Array, data: Uint8Array, use: (view: PayloadView) => void): void {
     // Pad both ends by one byte, so that code that ignores the offsets of the view fails.
     const bytes = new Uint8Array(metadata.length + data.length + 2);
     bytes.set(metadata, 1);
@@ -293,9 +296,9 @@ export class MemoryStream implements Stream {
   readonly id: number;
   readonly interaction: Interaction;
   /** Items that this side may still send. */
-  remaining = 0;
+  sendCredit = 0;
   /** Items that the other side may still send. */
-  allowed = 0;
+  peerCredit = 0;
   sink: StreamSink | undefined;
   #sending: boolean;
   #receiving: boolean;
@@ -314,15 +317,15 @@ export class MemoryStream implements Stream {
 
   get credit(): number {
     if (!this.#sending || !this.link.up) return 0;
-    return this.interaction !== 'response' && this.link.congested ? 0 : this.remaining;
+    return this.interaction !== 'response' && this.link.congested ? 0 : this.sendCredit;
   }
 
   next(metadata: Uint8Array, data: Uint8Array): void {
-    this.#item(metadata, data, this.interaction === 'response');
+    this.#sendItem(metadata, data, this.interaction === 'response');
   }
 
   nextAndComplete(metadata: Uint8Array, data: Uint8Array): void {
-    this.#item(metadata, data, true);
+    this.#sendItem(metadata, data, true);
   }
 
   complete(): void {
@@ -342,7 +345,7 @@ export class MemoryStream implements Stream {
   request(count: number): void {
     assert(count > 0, 'a positive count of items');
     if (!this.#receiving || this.#muted) return;
-    this.allowed += count;
+    this.peerCredit += count;
     this.link.send({ kind: 'request', id: this.id, count });
   }
 
@@ -372,8 +375,8 @@ export class MemoryStream implements Stream {
   }
 
   grant(count: number): void {
-    const before = this.remaining;
-    this.remaining = Math.min(0x7fff_ffff, before + count);
+    const before = this.sendCredit;
+    this.sendCredit = Math.min(0x7fff_ffff, before + count);
     if (before === 0) this.offerCredit();
   }
 
@@ -381,16 +384,16 @@ export class MemoryStream implements Stream {
     if (this.credit > 0 && !this.#muted) this.sink?.onCredit();
   }
 
-  lose(fault: StreamFault): void {
+  endWithError(fault: StreamFault): void {
     this.#sending = false;
     this.#receiving = false;
     if (!this.#muted) this.sink?.onFail(fault);
   }
 
-  #item(metadata: Uint8Array, data: Uint8Array, last: boolean): void {
+  #sendItem(metadata: Uint8Array, data: Uint8Array, last: boolean): void {
     if (!this.#sending || !this.link.up) return;
     assert(this.credit > 0, 'credit before an item is sent');
-    this.remaining -= 1;
+    this.sendCredit -= 1;
     this.link.send({ kind: 'next', id: this.id, metadata, data, last });
     if (last) this.#stopSending();
   }

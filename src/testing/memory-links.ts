@@ -57,7 +57,7 @@ export class MemoryLinks {
   readonly #delays = new Map<string, number>();
   readonly #cuts = new Set<string>();
   readonly #congested = new Set<string>();
-  readonly #rules: LinkConditions;
+  readonly #conditions: LinkConditions;
   #nextLinkId = 1;
   #nextEpoch = 1;
   #stopped = false;
@@ -67,16 +67,16 @@ export class MemoryLinks {
   constructor(clock: Clock, options: MemoryLinksOptions = {}) {
     this.#clock = clock;
     this.#options = { ...defaultOptions, ...options };
-    this.#rules = {
+    this.#conditions = {
       clock,
       streamsMax: this.#options.streamsMax,
       highWaterBytes: this.#options.highWaterBytes,
       delayMs: (from, to) => this.#delays.get(pairKey(from, to)) ?? this.#options.delayMs,
       isCut: (from, to) => this.#cuts.has(pairKey(from, to)),
       isCongested: (from, to) => this.#congested.has(pairKey(from, to)),
-      ended: (link, reason) => this.#ended(link, reason),
+      ended: (link, reason) => this.#onLinkEnded(link, reason),
     };
-    if (this.#options.gossipPeriodMs > 0) this.#gossipLater();
+    if (this.#options.gossipPeriodMs > 0) this.#scheduleGossip();
   }
 
   /** Adds a node. The others learn that it joined, and it gets its links if `autoLink` is set. */
@@ -115,7 +115,7 @@ export class MemoryLinks {
 
   /** Links two nodes after their delay, unless they have a link. */
   connect(left: string, right: string): void {
-    const at = after(this.#clock.now(), this.#rules.delayMs(left, right));
+    const at = after(this.#clock.now(), this.#conditions.delayMs(left, right));
     this.#clock.setTimer(at, () => this.#connectNow(left, right));
   }
 
@@ -174,9 +174,9 @@ export class MemoryLinks {
   }
 
   /** Creates a temporary link for a single `exchange`, without notifying the listeners. Returns the end of `left`. */
-  joinUntold(left: MemoryLinkNode, right: MemoryLinkNode): MemoryLink {
-    const leftEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(right, left), left, this.#rules);
-    const rightEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(left, right), right, this.#rules);
+  createTemporaryLink(left: MemoryLinkNode, right: MemoryLinkNode): MemoryLink {
+    const leftEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(right, left), left, this.#conditions);
+    const rightEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(left, right), right, this.#conditions);
     MemoryLink.join(leftEnd, rightEnd);
     return leftEnd;
   }
@@ -187,14 +187,14 @@ export class MemoryLinks {
     if (this.#stopped || left === undefined || right === undefined) return;
     if (this.#cuts.has(pairKey(leftName, rightName))) return;
     if (left.findMemoryLink(rightName) !== undefined) return;
-    const leftEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(right, left), left, this.#rules);
-    const rightEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(left, right), right, this.#rules);
+    const leftEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(right, left), left, this.#conditions);
+    const rightEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(left, right), right, this.#conditions);
     MemoryLink.join(leftEnd, rightEnd);
     left.onLinkUp(leftEnd);
     right.onLinkUp(rightEnd);
   }
 
-  #ended(link: MemoryLink, reason: LinkEndReason): void {
+  #onLinkEnded(link: MemoryLink, reason: LinkEndReason): void {
     this.violations += link.violations;
     const node = this.#nodes.get(link.owner.name);
     link.owner.onLinkDown(link, reason);
@@ -214,7 +214,7 @@ export class MemoryLinks {
     return { ...id, role, address, wireVersion, capabilities: new Set(common) };
   }
 
-  #gossipLater(): void {
+  #scheduleGossip(): void {
     this.#clock.setTimer(after(this.#clock.now(), this.#options.gossipPeriodMs), () => {
       if (this.#stopped) return;
       const peers = [...this.#nodes.values()].filter((node) => node.role === 'peer');
@@ -224,7 +224,7 @@ export class MemoryLinks {
           if (from !== to && !cut) to.membership.receiveDigests(from.membership);
         }
       }
-      this.#gossipLater();
+      this.#scheduleGossip();
     });
   }
 }

@@ -141,10 +141,10 @@ export class Sandbox {
   #batch(): Promise<void> {
     return new Promise((resolve) => {
       let restore: (() => void) | undefined;
-      let left = batchEvents;
+      let eventsLeft = batchEvents;
       const step = (): void => {
-        left -= 1;
-        if (this.#run.isOver || (left < 0 && this.#immediates === 0)) return;
+        eventsLeft -= 1;
+        if (this.#run.isOver || (eventsLeft < 0 && this.#immediates === 0)) return;
         try {
           this.#run.step();
         } catch (error) {
@@ -167,8 +167,8 @@ export class Sandbox {
 
   #onResource(type: string, resource: object): void {
     if (type === 'PROMISE' || type === 'TickObject' || type === 'Microtask') (resource as Owned)[ownerKey] = this.owner;
-    else if (type === 'Timeout') this.#takeTimeout(resource as RealTimeout);
-    else if (type === 'Immediate') this.#takeImmediate(resource as RealImmediate);
+    else if (type === 'Timeout') this.#interceptTimeout(resource as RealTimeout);
+    else if (type === 'Immediate') this.#interceptImmediate(resource as RealImmediate);
     else if (type === 'ZLIB') this.#watchZlib(resource);
     else if (type.endsWith('REQUEST')) this.#watchCrypto(resource);
     else if (type in realIo) this.#run.onRealIo(this.owner, realIo[type] ?? type);
@@ -201,7 +201,7 @@ export class Sandbox {
    * Takes over a timer. The program keeps the real object with all its methods, but that never fires, and a simulated
    * timer calls the callback instead.
    */
-  #takeTimeout(timeout: RealTimeout): void {
+  #interceptTimeout(timeout: RealTimeout): void {
     const { _idleTimeout: delayMs, _onTimeout: callback, _repeat: repeatMs, _timerArgs: args = [] } = timeout;
     const [owner, context, place] = [this.owner, captureContext(), this.#run.findSourceLine()];
     const isPending = (): boolean => readField(timeout, '_onTimeout') === callback;
@@ -228,7 +228,7 @@ export class Sandbox {
    * Takes over an immediate. The real one only records that its turn has passed, and a simulated timer calls the
    * callback.
    */
-  #takeImmediate(immediate: RealImmediate): void {
+  #interceptImmediate(immediate: RealImmediate): void {
     const { _onImmediate: callback, _argv: args = [] } = immediate;
     const context = captureContext();
     let hadRealTurn = false;
@@ -311,10 +311,12 @@ function replace(
 }
 
 function setField(target: object, name: string, value: unknown): () => void {
-  const own = Object.getOwnPropertyDescriptor(target, name);
+  const originalDescriptor = Object.getOwnPropertyDescriptor(target, name);
   Object.defineProperty(target, name, { value, configurable: true, writable: true });
   return () =>
-    void (own === undefined ? Reflect.deleteProperty(target, name) : Object.defineProperty(target, name, own));
+    void (originalDescriptor === undefined
+      ? Reflect.deleteProperty(target, name)
+      : Object.defineProperty(target, name, originalDescriptor));
 }
 
 function simulateDate(real: DateConstructor): DateConstructor {

@@ -32,11 +32,11 @@ const argumentsConfig = {
   },
 } as const;
 const { flags, names } = readArguments();
-const named = names.length === 0 ? simScenarios : names.map(findScenario);
-const chosen = named.filter((_, index) => index % flags.parts === flags.part - 1);
+const requestedScenarios = names.length === 0 ? simScenarios : names.map(findScenario);
+const scenariosOfThisPart = requestedScenarios.filter((_, index) => index % flags.parts === flags.part - 1);
 let passed = 0;
 let failed = 0;
-for (const scenario of chosen) await runScenario(scenario);
+for (const scenario of scenariosOfThisPart) await runScenario(scenario);
 print(flags.json ? JSON.stringify({ passed, failed }) : `${passed} seeds passed, ${failed} seeds failed`);
 process.exitCode = failed === 0 ? 0 : 1;
 
@@ -76,8 +76,8 @@ interface SimFlags {
 function findScenario(name: string): SimScenario {
   const scenario = simScenarios.find((one) => one.name === name);
   if (scenario !== undefined) return scenario;
-  const known = simScenarios.map((one) => one.name);
-  return exitWith(2, `There is no scenario ${name}; there are ${known.join(', ')}\n`);
+  const availableNames = simScenarios.map((one) => one.name);
+  return exitWith(2, `There is no scenario ${name}; there are ${availableNames.join(', ')}\n`);
 }
 
 async function runScenario(scenario: SimScenario): Promise<void> {
@@ -85,9 +85,9 @@ async function runScenario(scenario: SimScenario): Promise<void> {
   const startedMs = performance.now();
   const { from } = flags;
   // `weight` is the relative cost of a seed. Costly scenarios get fewer seeds, unless the user named them.
-  const list = chooseSeeds(from, flags.seeds, names.length === 0 ? (scenario.weight ?? 1) : 1);
-  const seeds = list.length;
-  for (const seed of list) {
+  const seedNumbers = chooseSeeds(from, flags.seeds, names.length === 0 ? (scenario.weight ?? 1) : 1);
+  const seeds = seedNumbers.length;
+  for (const seed of seedNumbers) {
     const outcome = await runSeed(scenario, seed);
     // Disables the `AsyncLocalStorage` that the run may have enabled, which would slow down all later runs.
     endCallStorage();
@@ -97,9 +97,9 @@ async function runScenario(scenario: SimScenario): Promise<void> {
     if (!outcome.ok) reportFailure(scenario, seed, outcome);
   }
   const seconds = (performance.now() - startedMs) / 1000;
-  const counted = Object.entries(totals).map(([name, count]) => `${name} ${count}`);
+  const countSummaries = Object.entries(totals).map(([name, count]) => `${name} ${count}`);
   if (flags.json) print(JSON.stringify({ scenario: scenario.name, from, seeds, seconds, counts: totals }));
-  else print(`${scenario.name}: ${seeds} seeds from ${from} in ${seconds.toFixed(1)} s; ${counted.join(', ')}`);
+  else print(`${scenario.name}: ${seeds} seeds from ${from} in ${seconds.toFixed(1)} s; ${countSummaries.join(', ')}`);
 }
 
 async function runSeed(scenario: SimScenario, seed: number): Promise<SimOutcome> {

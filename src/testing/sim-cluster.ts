@@ -103,7 +103,7 @@ export class SimCluster {
     const generation = (this.#generations.get(name) ?? 0) + 1;
     this.#generations.set(name, generation);
     this.network.revive(name);
-    const given: NodeOptions = {
+    const nodeOptions: NodeOptions = {
       name,
       host: name,
       port: simPort,
@@ -113,8 +113,8 @@ export class SimCluster {
       ...options,
     };
     const versions = wireVersions === undefined ? {} : { wireVersions };
-    const resolved = resolveNodeOptions(given, createOptionSources());
-    const node = createNodeIn({ ...this.#environment(name, generation, given), ...versions }, resolved);
+    const resolved = resolveNodeOptions(nodeOptions, createOptionSources());
+    const node = createNodeIn({ ...this.#environment(name, generation, nodeOptions), ...versions }, resolved);
     this.#nodes.set(name, node);
     await node.start();
     return node;
@@ -160,10 +160,10 @@ export class SimCluster {
   /** Lets simulated time pass until the promise settles. Throws `deadline-exceeded` if that takes longer than `maxMs`. */
   async settle<T>(promise: Promise<T>, maxMs: number = defaultTimeoutMs): Promise<T> {
     let settled = false;
-    const mark = (): void => {
+    const markSettled = (): void => {
       settled = true;
     };
-    promise.then(mark, mark);
+    promise.then(markSettled, markSettled);
     await this.until(() => settled, maxMs);
     return promise;
   }
@@ -182,7 +182,7 @@ export class SimCluster {
     await this.simulator.runUntil(() => false, durationMs);
   }
 
-  #environment(name: string, generation: number, given: NodeOptions): NodeEnvironment {
+  #environment(name: string, generation: number, nodeOptions: NodeOptions): NodeEnvironment {
     const machine = this.network.machine(name);
     const random = this.simulator.random.fork(`${name} life ${generation}`);
     return {
@@ -196,8 +196,12 @@ export class SimCluster {
       connections: machine.connections,
       deviceConnections: machine.connections,
       // Simulated nodes are silent unless the test passes a logger.
-      logger: new NodeLogger(completeLogger(adaptLogger(given.logger || silentLogger), rethrow), name, machine.clock),
-      metrics: given.metrics ?? noMetrics,
+      logger: new NodeLogger(
+        completeLogger(adaptLogger(nodeOptions.logger || silentLogger), rethrow),
+        name,
+        machine.clock,
+      ),
+      metrics: nodeOptions.metrics ?? noMetrics,
       publicHost: () => name,
       processFacts: simulatedProcessInfo(name),
       deviceSlots: this.deviceSlots,
@@ -205,7 +209,7 @@ export class SimCluster {
       compressor: deflateSync,
       ...(this.readHeap && { readHeap: this.readHeap }),
       ...(this.readMemory && { readMemory: this.readMemory }),
-      ...(given.data === undefined ? {} : { openStorage: () => this.#openStorage(name, random, given) }),
+      ...(nodeOptions.data === undefined ? {} : { openStorage: () => this.#openStorage(name, random, nodeOptions) }),
     };
   }
 

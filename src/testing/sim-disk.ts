@@ -67,7 +67,7 @@ export class SimDisk {
   /** The generation that holds the lock, or -1. A kill therefore releases the lock. */
   #lockGeneration = -1;
   /** Callbacks that resume the stalled calls. Only defined while the disk hangs. */
-  #held: (() => void)[] | undefined;
+  #stalledCalls: (() => void)[] | undefined;
 
   constructor(clock: Pick<Clock, 'now' | 'setTimer'>, random: Random) {
     this.#clock = clock;
@@ -111,10 +111,10 @@ export class SimDisk {
 
   /** Stalls all calls, including those in flight, until the returned function is called. */
   hang(): () => void {
-    const held = (this.#held ??= []);
+    const stalledCalls = (this.#stalledCalls ??= []);
     return () => {
-      if (this.#held === held) this.#held = undefined;
-      for (const resume of held.splice(0)) resume();
+      if (this.#stalledCalls === stalledCalls) this.#stalledCalls = undefined;
+      for (const resume of stalledCalls.splice(0)) resume();
     };
   }
 
@@ -176,7 +176,7 @@ export class SimDisk {
       const begin = (): void => void this.#clock.setTimer(after(this.#clock.now(), delayMs), end);
       const end = (): void => {
         if (generation !== this.#generation) return;
-        if (this.#held !== undefined) return void this.#held.push(begin);
+        if (this.#stalledCalls !== undefined) return void this.#stalledCalls.push(begin);
         this.#calls.delete(call);
         try {
           resolve(work(1));

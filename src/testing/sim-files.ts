@@ -28,7 +28,7 @@ export class SimFiles implements Files {
   list(directory: string): Promise<readonly FileEntry[]> {
     // `names` is the disk's directory tree, and `names.in` lists the entries of one directory.
     const { names } = this.#disk;
-    return this.#withOpenFile(() =>
+    return this.#performWithDescriptor(() =>
       names.in(directory).map((name) => {
         const path = directory === '' ? name : `${directory}/${name}`;
         return { name, bytes: names.isFile(path) ? names.file(path).size : 0 };
@@ -38,7 +38,7 @@ export class SimFiles implements Files {
 
   open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile> {
     const { names } = this.#disk;
-    return this.#withOpenFile(() => {
+    return this.#performWithDescriptor(() => {
       if (mode === 'create') {
         if (names.has(path)) throw new ClusterError('disk-failed', `${path} exists`);
         const directory = path.slice(0, Math.max(0, path.lastIndexOf('/')));
@@ -76,7 +76,7 @@ export class SimFiles implements Files {
   }
 
   syncFolder(path: string): Promise<void> {
-    return this.#withOpenFile((share) => {
+    return this.#performWithDescriptor((share) => {
       if (share === 1) this.#disk.names.sync(path);
     });
   }
@@ -87,7 +87,7 @@ export class SimFiles implements Files {
   }
 
   /** Performs a call that needs a new file descriptor, and so fails while the process is at its limit of open files. */
-  #withOpenFile<T>(work: (share: number) => T): Promise<T> {
+  #performWithDescriptor<T>(work: (share: number) => T): Promise<T> {
     return this.#disk.perform((share) => {
       if (this.#disk.faults.lacksOpenFiles === true) throw new ClusterError('disk-failed', 'too many open files');
       return work(share);
@@ -115,12 +115,12 @@ class SimOpenFile implements OpenFile {
     const { counts, faults } = this.#disk;
     counts.writes += 1;
     return this.#disk.perform((share) => {
-      const bytes = joined(parts);
+      const bytes = concatBytes(parts);
       const isFull = at + bytes.length - this.#file.size > this.#disk.freeBytes;
       const isFaulty = this.#disk.happens(faults.writeFailPercent);
       // A write that fails still writes half of its bytes.
-      const done = isFull || isFaulty ? 0.5 : share;
-      this.#file.write(done === 1 ? bytes : bytes.subarray(0, Math.floor(bytes.length * done)), at);
+      const writtenShare = isFull || isFaulty ? 0.5 : share;
+      this.#file.write(writtenShare === 1 ? bytes : bytes.subarray(0, Math.floor(bytes.length * writtenShare)), at);
       if (isFull) counts.full += 1;
       else if (isFaulty) counts.writeFaults += 1;
       if (isFull) throw new ClusterError('disk-full', 'no space left on the simulated disk');
@@ -162,7 +162,7 @@ class SimOpenFile implements OpenFile {
   }
 }
 
-function joined(parts: readonly Uint8Array[]): Uint8Array {
+function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   const [only] = parts;
   if (only !== undefined && parts.length === 1) return only;
   const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));

@@ -86,30 +86,30 @@ export class SimFaults implements NetworkConditions {
     dialsSwallowed: 0,
   };
   readonly #simulator: Simulator;
-  readonly #draw: Readonly<Record<'loss' | 'delay' | 'duplicate' | 'reorder' | 'chunk' | 'stream', Random>>;
+  readonly #randomByFault: Readonly<Record<'loss' | 'delay' | 'duplicate' | 'reorder' | 'chunk' | 'stream', Random>>;
   readonly #hosts = new Map<string, SimHost>();
   readonly #edges = new Map<string, Map<string, EdgeFaults>>();
   readonly #cuts = new Map<string, Set<string>>();
   readonly #isolated = new Set<string>();
-  readonly #withoutStreams = new Set<string>();
+  readonly #hostsWithoutConnections = new Set<string>();
   /** The machines whose network is switched off. */
-  readonly #dark = new Set<string>();
-  readonly #fates = new Map<string, DialFate>();
+  readonly #offlineHosts = new Set<string>();
+  readonly #dialOutcomes = new Map<string, DialFate>();
   /** The index of each machine's group in the current partition. */
   #groups: ReadonlyMap<string, number> = new Map();
   /** The faults of all pairs of machines that are not in `#edges`. */
-  #everywhere: EdgeFaults = quietEdge;
+  #defaultEdgeFaults: EdgeFaults = quietEdge;
 
   constructor(simulator: Simulator) {
     this.#simulator = simulator;
-    const chance = simulator.random.fork('network');
-    this.#draw = {
-      loss: chance.fork('loss'),
-      delay: chance.fork('delay'),
-      duplicate: chance.fork('duplicate'),
-      reorder: chance.fork('reorder'),
-      chunk: chance.fork('chunk'),
-      stream: chance.fork('stream'),
+    const networkRandom = simulator.random.fork('network');
+    this.#randomByFault = {
+      loss: networkRandom.fork('loss'),
+      delay: networkRandom.fork('delay'),
+      duplicate: networkRandom.fork('duplicate'),
+      reorder: networkRandom.fork('reorder'),
+      chunk: networkRandom.fork('chunk'),
+      stream: networkRandom.fork('stream'),
     };
   }
 
@@ -120,13 +120,13 @@ export class SimFaults implements NetworkConditions {
 
   /** Changes the faults between all machines that have no faults of their own. */
   setEverywhere(faults: Partial<EdgeFaults>): void {
-    this.#everywhere = { ...this.#everywhere, ...faults };
+    this.#defaultEdgeFaults = { ...this.#defaultEdgeFaults, ...faults };
   }
 
   /** Sets the faults from one machine to another. Omitted fields keep their current values. */
   setEdge(from: string, to: string, faults: Partial<EdgeFaults>): void {
     const edges = this.#edges.get(from) ?? new Map<string, EdgeFaults>();
-    edges.set(to, { ...(edges.get(to) ?? this.#everywhere), ...faults });
+    edges.set(to, { ...(edges.get(to) ?? this.#defaultEdgeFaults), ...faults });
     this.#edges.set(from, edges);
   }
 
@@ -156,26 +156,26 @@ export class SimFaults implements NetworkConditions {
 
   /** Blocks the connections of a machine, in both directions. Its datagrams still pass. */
   cutStreams(host: string): void {
-    this.#withoutStreams.add(host);
+    this.#hostsWithoutConnections.add(host);
   }
 
   /** Ends all cuts, partitions and isolations. */
   heal(): void {
     this.#cuts.clear();
     this.#isolated.clear();
-    this.#withoutStreams.clear();
+    this.#hostsWithoutConnections.clear();
     this.#groups = new Map();
   }
 
   /** Sets what happens to new connections to a machine. */
   setDialFate(host: string, fate: DialFate): void {
-    this.#fates.set(host, fate);
+    this.#dialOutcomes.set(host, fate);
   }
 
   /** Switches a machine's network off or on. `heal` does not change it. */
   setDark(host: string, dark: boolean): void {
-    if (dark) this.#dark.add(host);
-    else this.#dark.delete(host);
+    if (dark) this.#offlineHosts.add(host);
+    else this.#offlineHosts.delete(host);
   }
 
   /** Returns the delay of a datagram, or `undefined` if it is lost. */
@@ -185,25 +185,25 @@ export class SimFaults implements NetworkConditions {
     counts.datagramBytes += lengthBytes;
     // Mixes the length into the run's fingerprint, the hash that detects nondeterminism.
     this.#simulator.mark(lengthBytes);
-    const faults = this.#edge(from, to);
+    const faults = this.#faultsBetween(from, to);
     if (lengthBytes > faults.mtuBytes) counts.tooLong += 1;
     else if (this.#isCut(from, to)) counts.cut += 1;
-    else if (happens(this.#draw.loss, faults.lossPercent)) counts.lost += 1;
-    else return this.#delay(from, faults) + this.#reorder(faults);
+    else if (happens(this.#randomByFault.loss, faults.lossPercent)) counts.lost += 1;
+    else return this.#drawDelayMs(from, faults) + this.#drawReorderDelayMs(faults);
     return undefined;
   }
 
   /** Returns the delay of a second copy of a datagram, or `undefined` if it is not duplicated. */
   duplicateDelayMs(from: string, to: string): number | undefined {
-    const faults = this.#edge(from, to);
-    if (!happens(this.#draw.duplicate, faults.duplicatePercent) || this.#isCut(from, to)) return undefined;
+    const faults = this.#faultsBetween(from, to);
+    if (!happens(this.#randomByFault.duplicate, faults.duplicatePercent) || this.#isCut(from, to)) return undefined;
     this.counts.duplicated += 1;
-    return this.#delay(from, faults);
+    return this.#drawDelayMs(from, faults);
   }
 
   /** Decides what happens to a dial. `open` means that no fault is injected. */
   dialFate(from: string, to: string): DialFate {
-    const fate = this.#fates.get(to) ?? 'open';
+    const fate = this.#dialOutcomes.get(to) ?? 'open';
     if (from === to || fate === 'open') return 'open';
     if (fate === 'refuse') this.counts.dialsRefused += 1;
     else if (fate === 'silence') this.counts.dialsSilenced += 1;
@@ -213,9 +213,9 @@ export class SimFaults implements NetworkConditions {
 
   /** Returns how many of the bytes that wait on a connection form the next chunk. */
   chunkBytes(from: string, to: string, waitingBytes: number): number {
-    const { chunkBytesMax } = this.#edge(from, to);
+    const { chunkBytesMax } = this.#faultsBetween(from, to);
     const sizeBytes =
-      chunkBytesMax === 0 ? waitingBytes : 1 + this.#draw.chunk.below(Math.min(chunkBytesMax, waitingBytes));
+      chunkBytesMax === 0 ? waitingBytes : 1 + this.#randomByFault.chunk.below(Math.min(chunkBytesMax, waitingBytes));
     this.counts.streamBytes += sizeBytes;
     return sizeBytes;
   }
@@ -223,17 +223,17 @@ export class SimFaults implements NetworkConditions {
   /** Returns the delay of a chunk including retransmissions, or `undefined` while the connection is blocked. */
   streamDelayMs(from: string, to: string): number | undefined {
     this.counts.pieces += 1;
-    const faults = this.#edge(from, to);
-    const back = this.#edge(to, from);
+    const faults = this.#faultsBetween(from, to);
+    const reverseFaults = this.#faultsBetween(to, from);
     // Data counts as delivered when its acknowledgement is back, so a fault in either direction delays a connection.
-    const throughPercent = ((100 - faults.lossPercent) * (100 - back.lossPercent)) / 100;
-    const isBlocked = from !== to && (this.#withoutStreams.has(from) || this.#withoutStreams.has(to));
-    if (isBlocked || this.#isCut(from, to) || this.#isCut(to, from) || throughPercent === 0) {
+    const deliveredPercent = ((100 - faults.lossPercent) * (100 - reverseFaults.lossPercent)) / 100;
+    const isBlocked = from !== to && (this.#hostsWithoutConnections.has(from) || this.#hostsWithoutConnections.has(to));
+    if (isBlocked || this.#isCut(from, to) || this.#isCut(to, from) || deliveredPercent === 0) {
       this.counts.piecesHeld += 1;
       return undefined;
     }
-    let delayMs = this.#delay(from, faults);
-    for (let resendMs = resendMinMs; happens(this.#draw.stream, 100 - throughPercent); resendMs *= 2) {
+    let delayMs = this.#drawDelayMs(from, faults);
+    for (let resendMs = resendMinMs; happens(this.#randomByFault.stream, 100 - deliveredPercent); resendMs *= 2) {
       delayMs += resendMs;
       if (resendMs >= resendMaxMs) break;
     }
@@ -248,13 +248,13 @@ export class SimFaults implements NetworkConditions {
     else loop.arrive(kind, run);
   }
 
-  #edge(from: string, to: string): EdgeFaults {
-    if (this.#edges.size === 0) return this.#everywhere;
-    return this.#edges.get(from)?.get(to) ?? this.#everywhere;
+  #faultsBetween(from: string, to: string): EdgeFaults {
+    if (this.#edges.size === 0) return this.#defaultEdgeFaults;
+    return this.#edges.get(from)?.get(to) ?? this.#defaultEdgeFaults;
   }
 
   #isCut(from: string, to: string): boolean {
-    if (this.#dark.size > 0 && (this.#dark.has(from) || this.#dark.has(to))) return true;
+    if (this.#offlineHosts.size > 0 && (this.#offlineHosts.has(from) || this.#offlineHosts.has(to))) return true;
     if (from === to) return false;
     if (this.#isolated.size > 0 && (this.#isolated.has(from) || this.#isolated.has(to))) return true;
     if (this.#cuts.size > 0 && this.#cuts.get(from)?.has(to) === true) return true;
@@ -264,14 +264,14 @@ export class SimFaults implements NetworkConditions {
     return fromGroup !== undefined && toGroup !== undefined && fromGroup !== toGroup;
   }
 
-  #delay(from: string, faults: EdgeFaults): number {
-    const heldMs = this.#hosts.get(from)?.ioDelayMs ?? 0;
+  #drawDelayMs(from: string, faults: EdgeFaults): number {
+    const senderDelayMs = this.#hosts.get(from)?.ioDelayMs ?? 0;
     const spreadMs = faults.delayMaxMs - faults.delayMinMs;
-    return heldMs + faults.delayMinMs + (spreadMs > 0 ? drawUnit(this.#draw.delay) * spreadMs : 0);
+    return senderDelayMs + faults.delayMinMs + (spreadMs > 0 ? drawUnit(this.#randomByFault.delay) * spreadMs : 0);
   }
 
-  #reorder(faults: EdgeFaults): number {
-    if (!happens(this.#draw.reorder, faults.reorderPercent)) return 0;
+  #drawReorderDelayMs(faults: EdgeFaults): number {
+    if (!happens(this.#randomByFault.reorder, faults.reorderPercent)) return 0;
     this.counts.reordered += 1;
     return faults.reorderMs;
   }

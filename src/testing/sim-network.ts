@@ -40,8 +40,8 @@ export class SimNetwork {
    * defaults.
    */
   machine(name: string, options: SimHostOptions = {}): SimMachine {
-    const known = this.#machines.get(name);
-    if (known !== undefined) return known;
+    const existing = this.#machines.get(name);
+    if (existing !== undefined) return existing;
     const loop = new SimHost(name, this.simulator, { ...this.#defaults, ...options });
     const { datagrams, connections } = this.#network.host(name);
     const machine: SimMachine = {

@@ -68,8 +68,8 @@ const blockSeeds = 25;
 export function chooseSeeds(from: number, count: number, weight: number): number[] {
   const seeds: number[] = [];
   for (let start = 0; start < count; start += blockSeeds) {
-    const taken = Math.ceil(Math.min(blockSeeds, count - start) / weight);
-    for (let index = 0; index < taken; index += 1) seeds.push(from + start + index);
+    const seedsInBlock = Math.ceil(Math.min(blockSeeds, count - start) / weight);
+    for (let index = 0; index < seedsInBlock; index += 1) seeds.push(from + start + index);
   }
   return seeds;
 }

@@ -70,15 +70,15 @@ export class SimHost {
   readonly #hooks: Pick<SimHostOptions, 'onProcess' | 'onEvent'>;
   readonly #timers = new Fifo();
   readonly #arrivals = new Fifo();
-  readonly #turnEnds = new Fifo();
+  readonly #afterTurnCallbacks = new Fifo();
   #clock: Clock;
   /** Arrivals that `blockIo` is holding back, in order. */
-  #blocked: HostEvent[] = [];
-  /** Number of datagrams in `#arrivals` and `#blocked`. Never above `#datagramQueueMax`. */
+  #blockedArrivals: HostEvent[] = [];
+  /** Number of datagrams in `#arrivals` and `#blockedArrivals`. Never above `#datagramQueueMax`. */
   #datagramsWaiting = 0;
   #phase: 'timers' | 'arrivals' | 'turn-ends' = 'timers';
   /** Number of events that the current phase may still run. The timers phase has no limit. */
-  #phaseLeft = 0;
+  #phaseEventsLeft = 0;
   /** Simulated time until which the process is blocked. */
   #busyUntil = 0;
   /** Simulated time until which `blockIo` holds back all traffic. */
@@ -173,8 +173,8 @@ export class SimHost {
   kill(): void {
     this.#up = false;
     this.#generation += 1;
-    for (const queue of [this.#timers, this.#arrivals, this.#turnEnds]) queue.clear();
-    this.#blocked = [];
+    for (const queue of [this.#timers, this.#arrivals, this.#afterTurnCallbacks]) queue.clear();
+    this.#blockedArrivals = [];
     this.#datagramsWaiting = 0;
     this.#busyUntil = 0;
     this.#ioBlockedUntil = 0;
@@ -194,26 +194,26 @@ export class SimHost {
    */
   arrive(kind: ArrivalKind, run: () => void): void {
     const event: HostEvent = { run, isDatagram: kind === 'datagram' };
-    const isBlocked = this.#up && (this.ioDelayMs > 0 || this.#blocked.length > 0);
-    if (!isBlocked) this.#take(event);
-    else if (this.#hasCapacity(event)) this.#blocked.push(event);
+    const isBlocked = this.#up && (this.ioDelayMs > 0 || this.#blockedArrivals.length > 0);
+    if (!isBlocked) this.#runOrQueueArrival(event);
+    else if (this.#reserveQueueSpace(event)) this.#blockedArrivals.push(event);
   }
 
   /** Delivers the completion of a system call, such as disk I/O, to the process. */
   complete(run: () => void): void {
-    this.#take({ run, isDatagram: false });
+    this.#runOrQueueArrival({ run, isDatagram: false });
   }
 
-  #take(event: HostEvent): void {
+  #runOrQueueArrival(event: HostEvent): void {
     const { run } = event;
     if (run === undefined) return;
     if (!this.#up) {
       run();
     } else if (this.#isIdle()) {
       this.#enterArrivals();
-      this.#phaseLeft -= 1;
+      this.#phaseEventsLeft -= 1;
       this.#runNow(run);
-    } else if (this.#hasCapacity(event)) {
+    } else if (this.#reserveQueueSpace(event)) {
       this.#arrivals.push(event);
       this.#scheduleStep();
     }
@@ -232,7 +232,7 @@ export class SimHost {
       setTimer: (at, fire) => (isLive() ? this.#setTimer(at, fire) : () => undefined),
       afterTurn: (run) => {
         if (!isLive()) return;
-        this.#turnEnds.push({ run, isDatagram: false });
+        this.#afterTurnCallbacks.push({ run, isDatagram: false });
         this.#scheduleStep();
       },
     };
@@ -243,7 +243,7 @@ export class SimHost {
     const generation = this.#generation;
     const event: HostEvent = { run: fire, isDatagram: false };
     const cancel = this.#simulator.setTimer(this.#time.simulatedAt(at), () => {
-      if (generation === this.#generation) this.#takeTimer(event);
+      if (generation === this.#generation) this.#runOrQueueTimer(event);
     });
     return () => {
       cancel();
@@ -251,7 +251,7 @@ export class SimHost {
     };
   }
 
-  #takeTimer(event: HostEvent): void {
+  #runOrQueueTimer(event: HostEvent): void {
     const { run } = event;
     if (run === undefined) return;
     if (!this.#isIdle()) {
@@ -280,7 +280,7 @@ export class SimHost {
   }
 
   #hasWork(): boolean {
-    return this.#timers.size + this.#arrivals.size + this.#turnEnds.size > 0;
+    return this.#timers.size + this.#arrivals.size + this.#afterTurnCallbacks.size > 0;
   }
 
   #scheduleStep(): void {
@@ -318,11 +318,11 @@ export class SimHost {
       if (this.#timers.size > 0) return this.#timers.shift()?.run;
       this.#enterArrivals();
     } else if (this.#phase === 'arrivals') {
-      if (this.#phaseLeft > 0 && this.#arrivals.size > 0) return this.#nextArrival();
+      if (this.#phaseEventsLeft > 0 && this.#arrivals.size > 0) return this.#nextArrival();
       this.#enterTurnEnds();
-    } else if (this.#phaseLeft > 0) {
-      this.#phaseLeft -= 1;
-      return this.#turnEnds.shift()?.run;
+    } else if (this.#phaseEventsLeft > 0) {
+      this.#phaseEventsLeft -= 1;
+      return this.#afterTurnCallbacks.shift()?.run;
     } else {
       this.#phase = 'timers';
     }
@@ -330,7 +330,7 @@ export class SimHost {
   }
 
   #nextArrival(): (() => void) | undefined {
-    this.#phaseLeft -= 1;
+    this.#phaseEventsLeft -= 1;
     const event = this.#arrivals.shift();
     if (event?.isDatagram === true) this.#datagramsWaiting -= 1;
     return event?.run;
@@ -338,18 +338,18 @@ export class SimHost {
 
   #enterArrivals(): void {
     this.#phase = 'arrivals';
-    this.#phaseLeft = this.#arrivalsPerTurn;
+    this.#phaseEventsLeft = this.#arrivalsPerTurn;
   }
 
   #enterTurnEnds(): void {
     this.#phase = 'turn-ends';
-    this.#phaseLeft = this.#turnEnds.size;
+    this.#phaseEventsLeft = this.#afterTurnCallbacks.size;
   }
 
   /**
    * Counts a datagram as queued. Returns false, and counts an overflow, if the queue is full. Other events always fit.
    */
-  #hasCapacity(event: HostEvent): boolean {
+  #reserveQueueSpace(event: HostEvent): boolean {
     if (!event.isDatagram) return true;
     if (this.#datagramsWaiting >= this.#datagramQueueMax) {
       this.#overflowCount += 1;
@@ -362,8 +362,8 @@ export class SimHost {
   #releaseBlocked(): void {
     // A later call of `blockIo` may have extended the block.
     if (this.ioDelayMs > 0) return;
-    const released = this.#blocked;
-    this.#blocked = [];
+    const released = this.#blockedArrivals;
+    this.#blockedArrivals = [];
     for (const event of released) this.#arrivals.push(event);
     if (this.#hasWork()) this.#scheduleStep();
   }

@@ -29,17 +29,17 @@ export class Simulator implements Clock {
   readonly random: Random;
   readonly #wallStartMs: number;
   readonly #heap = new EventHeap();
-  readonly #instant = new EventRing();
+  readonly #currentInstantEvents = new EventRing();
   /** Receives the first failed assertion of the simulated code, through `watchInvariants`. */
   readonly #invariants: InvariantWatch = { broken: undefined };
   #now = 0;
-  #ran = 0;
+  #eventCount = 0;
   /** Number of events that have run at the current instant, to detect livelocks. */
-  #instantRan = 0;
+  #instantEventCount = 0;
   #fingerprint = 0;
   #running = false;
   /** Real work that the next asynchronous run waits for. See `pauseUntil`. */
-  #pause: Promise<unknown> | undefined;
+  #pendingRealWork: Promise<unknown> | undefined;
 
   constructor(options: SimulatorOptions) {
     this.seed = options.seed;
@@ -50,12 +50,12 @@ export class Simulator implements Clock {
 
   /** Number of events that have run. */
   get eventCount(): number {
-    return this.#ran;
+    return this.#eventCount;
   }
 
   /** Number of scheduled events, including some cancelled ones. */
   get pendingCount(): number {
-    return this.#heap.size + this.#instant.size;
+    return this.#heap.size + this.#currentInstantEvents.size;
   }
 
   /**
@@ -91,27 +91,27 @@ export class Simulator implements Clock {
     }
     // Times in the past and NaN also get here, and run at the current instant.
     event.at = this.#now;
-    this.#instant.push(event);
+    this.#currentInstantEvents.push(event);
     return () => {
       event.run = undefined;
     };
   }
 
   afterTurn(run: () => void): void {
-    this.#instant.push({ at: this.#now, run });
+    this.#currentInstantEvents.push({ at: this.#now, run });
   }
 
   /** Runs all events of the next `durationMs` and returns their number. Only for code without promises. */
   run(durationMs: number): number {
-    const end = this.#begin(durationMs);
-    const before = this.#ran;
+    const end = this.#beginRun(durationMs);
+    const before = this.#eventCount;
     try {
       while (this.#runNext(end));
     } finally {
       this.#running = false;
     }
     this.#now = end;
-    return this.#ran - before;
+    return this.#eventCount - before;
   }
 
   /** @internal Runs the next event, for a caller with its own loop. An event must be pending. */
@@ -121,9 +121,9 @@ export class Simulator implements Clock {
 
   /** Like `run`, but runs promise callbacks after each event. */
   async runAsync(durationMs: number): Promise<number> {
-    const before = this.#ran;
-    await this.#drive(durationMs, () => false);
-    return this.#ran - before;
+    const before = this.#eventCount;
+    await this.#runUntilCondition(durationMs, () => false);
+    return this.#eventCount - before;
   }
 
   /**
@@ -131,16 +131,16 @@ export class Simulator implements Clock {
    * takes longer than `maxMs`. The clock stops at the moment when the condition became true.
    */
   runUntil(condition: () => boolean, maxMs: number): Promise<boolean> {
-    return this.#drive(maxMs, condition);
+    return this.#runUntilCondition(maxMs, condition);
   }
 
   /** Runs until the promise settles, and returns its result. Throws if that takes longer than `maxMs`. */
   async settle<T>(promise: Promise<T>, maxMs: number): Promise<T> {
     let settled = false;
-    const mark = (): void => {
+    const markSettled = (): void => {
       settled = true;
     };
-    promise.then(mark, mark);
+    promise.then(markSettled, markSettled);
     const inTime = await this.runUntil(() => settled, maxMs);
     assert(inTime, `the promise to settle within ${maxMs} simulated ms`);
     return promise;
@@ -151,7 +151,7 @@ export class Simulator implements Clock {
    * work does.
    */
   pauseUntil(work: Promise<unknown>): void {
-    this.#pause = Promise.all([this.#pause, work]);
+    this.#pendingRealWork = Promise.all([this.#pendingRealWork, work]);
   }
 
   /** Mixes a number into the fingerprint, such as the result of a choice. */
@@ -161,7 +161,7 @@ export class Simulator implements Clock {
   }
 
   /** Marks the simulator as running, and returns the time at which the run ends. */
-  #begin(durationMs: number): number {
+  #beginRun(durationMs: number): number {
     assert(!this.#running, 'a simulator that is not running already');
     assert(durationMs >= 0, `a duration of 0 ms or more, not ${durationMs}`);
     watchInvariants(this.#invariants);
@@ -173,8 +173,8 @@ export class Simulator implements Clock {
    * Runs one event at a time, with promise callbacks in between, until `condition` holds or the duration has passed.
    * Resolves to whether the condition holds.
    */
-  #drive(durationMs: number, condition: () => boolean): Promise<boolean> {
-    const end = this.#begin(durationMs);
+  #runUntilCondition(durationMs: number, condition: () => boolean): Promise<boolean> {
+    const end = this.#beginRun(durationMs);
     return new Promise<boolean>((resolve, reject) => {
       const stop = (): void => {
         this.#running = false;
@@ -182,14 +182,14 @@ export class Simulator implements Clock {
       const step = (): void => {
         try {
           this.#checkInvariants();
-          const instantOver = this.#nextAt() !== this.#now;
-          if (instantOver && condition()) {
+          const isInstantDrained = this.#nextAt() !== this.#now;
+          if (isInstantDrained && condition()) {
             stop();
             resolve(true);
           } else if (this.#runNext(end)) {
             // Yielding to the real event loop lets the process handle signals. It happens after a fixed number of
             // events, so runs stay deterministic.
-            (this.#ran % realTurnEvery === 0 ? afterRealTurn : afterPromises)(step);
+            (this.#eventCount % realTurnEvery === 0 ? afterRealTurn : afterPromises)(step);
           } else {
             this.#now = end;
             stop();
@@ -200,10 +200,10 @@ export class Simulator implements Clock {
           reject(error);
         }
       };
-      const pause = this.#pause;
-      this.#pause = undefined;
-      if (pause === undefined) afterRealTurn(step);
-      else pause.then(() => afterRealTurn(step), reject);
+      const realWork = this.#pendingRealWork;
+      this.#pendingRealWork = undefined;
+      if (realWork === undefined) afterRealTurn(step);
+      else realWork.then(() => afterRealTurn(step), reject);
     });
   }
 
@@ -212,15 +212,15 @@ export class Simulator implements Clock {
   }
 
   #nextAt(): number {
-    return this.#instant.size > 0 ? this.#now : this.#heap.nextAt();
+    return this.#currentInstantEvents.size > 0 ? this.#now : this.#heap.nextAt();
   }
 
   /** Runs the next event if it is due by `end`. */
   #runNext(end: number): boolean {
     this.#checkInvariants();
     const at = this.#heap.nextAt();
-    if (at > this.#now && this.#instant.size > 0) {
-      this.#execute(this.#instant.shift());
+    if (at > this.#now && this.#currentInstantEvents.size > 0) {
+      this.#execute(this.#currentInstantEvents.shift());
       return true;
     }
     if (at > end) return false;
@@ -232,10 +232,10 @@ export class Simulator implements Clock {
     const { run } = event;
     if (run === undefined) return;
     event.run = undefined;
-    this.#instantRan = event.at === this.#now ? this.#instantRan + 1 : 1;
-    assert(this.#instantRan <= instantEventsMax, `time to move on from ${this.#now} ms`);
+    this.#instantEventCount = event.at === this.#now ? this.#instantEventCount + 1 : 1;
+    assert(this.#instantEventCount <= instantEventsMax, `time to move on from ${this.#now} ms`);
     this.#now = event.at;
-    this.#ran += 1;
+    this.#eventCount += 1;
     // Microseconds are precise enough to distinguish runs, and are integers.
     this.mark((event.at * 1000) | 0);
     run();

@@ -49,18 +49,18 @@ export class SinglePlacement implements Placement {
     }
     const { timeoutMs = 10_000, cancel } = request;
     return new Promise((resolve, reject) => {
-      const stops = [
+      const cleanups = [
         this.#clock.setTimer(after(this.#clock.now(), timeoutMs), () => {
           reject(new ClusterError('deadline-exceeded', `no answer for ${request.key} within ${timeoutMs} ms`));
         }),
         cancel?.listen(() => reject(new ClusterError('cancelled', 'the caller cancelled the call'))),
       ];
       const run = async (): Promise<Uint8Array> => role.run(request, this.#node, timeoutMs);
-      const end = (): void => {
-        for (const stop of stops) stop?.();
+      const cleanUp = (): void => {
+        for (const stop of cleanups) stop?.();
       };
       // Wait for the end of the turn, when the slots of a role that was just joined are loaded.
-      this.#clock.afterTurn(() => void run().finally(end).then(resolve, reject));
+      this.#clock.afterTurn(() => void run().finally(cleanUp).then(resolve, reject));
     });
   }
 
@@ -94,14 +94,14 @@ class SingleRole implements PlacedRole {
   readonly format: number;
   readonly #definition: PlacementRole;
   readonly #records = new Map<number, Map<string, Uint8Array>>();
-  readonly #forget: () => void;
+  readonly #unregister: () => void;
 
-  constructor(definition: PlacementRole, forget: () => void) {
+  constructor(definition: PlacementRole, unregister: () => void) {
     this.name = definition.name;
     this.slots = definition.slots ?? 4096;
     this.format = definition.format ?? 1;
     this.#definition = definition;
-    this.#forget = forget;
+    this.#unregister = unregister;
   }
 
   load(): void {
@@ -178,7 +178,7 @@ class SingleRole implements PlacedRole {
 
   records(slot: number, test?: RecordTest): Iterable<readonly [key: string, value: Uint8Array]> {
     const all = this.#recordsOf(slot).entries();
-    return test === undefined ? all : listPassing(all, test);
+    return test === undefined ? all : filterRecords(all, test);
   }
 
   erase(): Promise<void> {
@@ -186,7 +186,7 @@ class SingleRole implements PlacedRole {
   }
 
   leave(): Promise<void> {
-    this.#forget();
+    this.#unregister();
     for (const slot of this.#records.keys()) {
       this.#records.delete(slot);
       this.#definition.released?.(slot, 'handed-over');
@@ -210,6 +210,6 @@ class SingleRole implements PlacedRole {
   }
 }
 
-function* listPassing(all: Iterable<[string, Uint8Array]>, test: RecordTest): Iterable<[string, Uint8Array]> {
+function* filterRecords(all: Iterable<[string, Uint8Array]>, test: RecordTest): Iterable<[string, Uint8Array]> {
   for (const [key, block] of all) if (test(key, { block, start: 0, length: block.length })) yield [key, block];
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type HeapRow, heapTable, nearShare, shareOfHeap, urgentShare } from '../../src/base/heap-table.js';
+import { type HeapRow, heapTable, nearlyFullShare, shareOfHeap, urgentShare } from '../../src/base/heap-table.js';
 
 const rows: Readonly<Record<string, HeapRow>> = heapTable;
 const sharesOf = (group: string): number[] =>
@@ -8,7 +8,7 @@ const sumOf = (group: string): number => sharesOf(group).reduce((sum, share) => 
 
 describe('the heap budget table', () => {
   it('keeps the resident shares below the first threshold of the guard, with room for any one burst', () => {
-    assert.ok(sumOf('resident') < nearShare);
+    assert.ok(sumOf('resident') < nearlyFullShare);
     assert.ok(sumOf('resident') + Math.max(...sharesOf('burst')) < urgentShare);
   });
 

@@ -194,7 +194,7 @@ describe('large items for the readers of a login @slow', () => {
   it('of many readers of small records are decoded in several turns', async () => {
     const { cluster } = await start();
     const capacity = new ReadingCapacity(cluster.node('a').parts.clock, 2 ** 32);
-    const turns = Array.from({ length: 4 }, () => capacity.findTurn(32_768));
+    const turns = Array.from({ length: 4 }, () => capacity.waitForBudget(32_768));
     assert.deepEqual(
       turns.map((turn) => turn !== undefined),
       [false, false, true, true],

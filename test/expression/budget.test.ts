@@ -32,7 +32,7 @@ describe('the quota of a tenant', () => {
     const budget = Budget.of(clock, 'acme');
     let count = 0;
     for (; count < 100 && !budget.isLowFor('event'); count += 1) {
-      budget.take(10_000);
+      budget.spendOutsideEvaluation(10_000);
       nowMs += 20;
     }
     for (const end of ends) end();
@@ -142,7 +142,7 @@ describe('an expression with a budget', () => {
     const long = 'a'.repeat(600_000);
     assert.throws(() => template?.(ruleMessage(long)), { code: 'overloaded', message: /rules of the tenant/ });
     assert.throws(() => run('value', long), { code: 'overloaded' });
-    Budget.of(clock, 'other').take(200_000);
+    Budget.of(clock, 'other').spendOutsideEvaluation(200_000);
     clock.nowMs += 200;
     assert.equal(run('value', long), long);
   });
@@ -150,7 +150,7 @@ describe('an expression with a budget', () => {
   it('refuses events for a moment after the quota was low, so that none overtakes a refused one', () => {
     const { clock } = createSite();
     const budget = Budget.of(clock, 'acme');
-    budget.take(63_000);
+    budget.spendOutsideEvaluation(63_000);
     budget.checkCapacity('work');
     for (; clock.nowMs < 50; clock.nowMs += 10) {
       assert.throws(() => budget.checkCapacity('event'), { code: 'overloaded' });

@@ -138,7 +138,7 @@ describe('the registry in real processes', function registry() {
     const { writes } = load.counts;
     await eventually('more writes', () => load.counts.writes > writes + 50, patienceMs);
     await load.stop(node.registry);
-    assert.deepEqual(load.judge(), []);
+    assert.deepEqual(load.findViolations(), []);
     const [, down = ''] = /(\S+) +down/.exec((await run(['voters', 'status'])).join('\n')) ?? [];
     assert.deepEqual(await run(['voters', 'remove', node.address]), [5]);
     assert.equal((await run(['voters', 'remove', down])).length, 3);

@@ -10,7 +10,7 @@ import { SocketFrame } from '../../src/console/clients/socket-frame.js';
 import { isLoopbackHost } from '../../src/base/address.js';
 import { readField } from '../../src/base/errors.js';
 import { isNodeName } from '../../src/base/ids.js';
-import { hasHeavierParts } from '../../src/base/json-size.js';
+import { exceedsStructureBytes } from '../../src/base/json-size.js';
 import { bytesToText, textToBytes } from '../../src/base/text.js';
 import { finishNow } from '../../src/base/time/slices.js';
 import { blockBytesMax, findBlock } from '../../src/features/devices/network/coap/coap-options.js';
@@ -149,7 +149,7 @@ describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
         ? Object.values(value).reduce<number>((sum, part) => sum + count(part), 1)
         : 0;
     const property = fc.property(fc.json(), (text) => {
-      assert.ok(hasHeavierParts(text, 64 * count(JSON.parse(text)) - 1));
+      assert.ok(exceedsStructureBytes(text, 64 * count(JSON.parse(text)) - 1));
     });
     fc.assert(property, runs);
   });

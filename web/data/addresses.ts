@@ -6,34 +6,34 @@
 import type { SessionInfo } from '../../src/console/access/session-handlers.js';
 import type { KnownOperation } from './known-operations.js';
 
-interface Types {
+interface OperationTypes {
   readonly input: unknown;
   readonly answer: unknown;
 }
 
 /** Maps the path of each operation with this HTTP method to its input and response types. */
-type Declared<Method extends string> = {
+type OperationsByPath<Method extends string> = {
   [One in KnownOperation as One extends { readonly http: `${Method} /api/${infer Path}` } ? Path : never]: One extends {
-    readonly types?: infer Found extends Types;
+    readonly types?: infer Found extends OperationTypes;
   }
     ? Found
     : never;
 };
 
 /** The GET addresses under `api/`, with their types. `session` and `oidc` need no login, and so are not operations. */
-export type Reads = Declared<'GET'> & {
+export type Reads = OperationsByPath<'GET'> & {
   session: { input: unknown; answer: SessionInfo | null };
   oidc: { input: unknown; answer: boolean };
 };
 
 /** The POST addresses under `api/`, with their types. */
-export type Changes = Declared<'POST'> & {
+export type Changes = OperationsByPath<'POST'> & {
   login: { input: { name: string; password: string }; answer: null };
   logout: { input: object; answer: null };
 };
 
 /** The response type of each operation. `npm run operations` generates the OpenAPI schemas from it. */
-export type Answers = { [Path in keyof Declared<string>]: Declared<string>[Path]['answer'] };
+export type Answers = { [Path in keyof OperationsByPath<string>]: OperationsByPath<string>[Path]['answer'] };
 
 /** The type of a value after it was sent as JSON. */
 type AsJson<Value> = Value extends Uint8Array
@@ -52,8 +52,8 @@ export type Query = Readonly<Record<string, string | number | boolean | readonly
 
 /** Appends query parameters to a path. */
 export function withQuery(path: string, query: Query = {}): string {
-  const given = Object.entries(query).flatMap(([name, value = '']) => [value].flat().map((one) => [name, String(one)]));
-  const text = new URLSearchParams(given.filter(([, value]) => value !== '')).toString();
+  const pairs = Object.entries(query).flatMap(([name, value = '']) => [value].flat().map((one) => [name, String(one)]));
+  const text = new URLSearchParams(pairs.filter(([, value]) => value !== '')).toString();
   return text === '' ? path : `${path}?${text.replaceAll('%2F', '/')}`;
 }
 

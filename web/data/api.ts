@@ -71,10 +71,10 @@ export async function follow(
 ): Promise<void> {
   const reader = (await send(path, { signal })).body?.pipeThrough(new TextDecoderStream()).getReader();
   onEvent('open', '');
-  let rest = '';
+  let incompleteMessage = '';
   for (let part = await reader?.read(); part?.done === false; part = await reader?.read()) {
-    const messages = (rest + part.value).split('\n\n');
-    rest = messages.pop() ?? '';
+    const messages = (incompleteMessage + part.value).split('\n\n');
+    incompleteMessage = messages.pop() ?? '';
     for (const message of messages) {
       const [, name = '', json = ''] = /^event: ([\w-]+)\ndata: (.*)$/s.exec(message) ?? [];
       if (name === 'failed') throw new Error(JSON.parse(json).message);
@@ -84,11 +84,11 @@ export async function follow(
 }
 
 /** The refetch function of each active `useApi` hook, mapped to its address. */
-const readers = new Map<() => void, string>();
+const refetchers = new Map<() => void, string>();
 
 /** Refetches one address now, or all addresses that are in use. */
 export function refresh(only?: Address<unknown>): void {
-  for (const [read, path] of readers) if (only === undefined || only === path) read();
+  for (const [read, path] of refetchers) if (only === undefined || only === path) read();
 }
 
 /** Returns false while the tab is hidden, so that the page can stop making requests. */
@@ -128,16 +128,16 @@ export function useApi<T>(path: Address<T> | undefined, everyMs = 3000): Loaded<
       );
       if (requestId !== latestRequest.current || readController.signal.aborted) return;
       setState((before) => ({ path, data: before.path === path ? before.data : undefined, ...result }));
-      if ('error' in result) timer = window.setTimeout(read, everyMs || 10_000);
-      else if (everyMs > 0) timer = window.setTimeout(read, pauseAfter(performance.now() - startMs, everyMs));
+      if ('error' in result) timer = window.setTimeout(refetch, everyMs || 10_000);
+      else if (everyMs > 0) timer = window.setTimeout(refetch, nextPollDelayMs(performance.now() - startMs, everyMs));
     };
-    const read = (): void => void load();
-    readers.set(read, path);
-    read();
+    const refetch = (): void => void load();
+    refetchers.set(refetch, path);
+    refetch();
     return () => {
       latestRequest.current += 1;
       clearTimeout(timer);
-      readers.delete(read);
+      refetchers.delete(refetch);
     };
   }, [path, everyMs, isVisible]);
   return state.path === path ? state : {};
@@ -147,6 +147,6 @@ export function useApi<T>(path: Address<T> | undefined, everyMs = 3000): Loaded<
  * Returns the delay before the next poll. Rarely polled addresses may be expensive, such as the count of all devices.
  * Waiting 30 times as long as the request took keeps the server busy with them only about 3% of the time.
  */
-function pauseAfter(tookMs: number, everyMs: number): number {
+function nextPollDelayMs(tookMs: number, everyMs: number): number {
   return everyMs < 5000 ? everyMs : Math.max(everyMs, 30 * tookMs);
 }

@@ -73,23 +73,27 @@ export function useCluster(session: SessionInfo): Loaded<Cluster> {
   return { ...loaded, data };
 }
 
-function toCluster(sample: ClusterSampleData, earlier: readonly SampledNode[], last: Cluster | undefined): Cluster {
+function toCluster(
+  sample: ClusterSampleData,
+  baselineNodes: readonly SampledNode[],
+  last: Cluster | undefined,
+): Cluster {
   const { nodes, atMs } = sample;
-  const rate = createRate(earlier);
+  const rate = createRate(baselineNodes);
   // A rate needs two samples, so the first response of a node adds no point.
   const hasRates = nodes.every((node) => node.stats?.totals === undefined || rate(node, lostOf) !== undefined);
-  const add = (points: readonly Point[] | undefined, value: number): readonly Point[] =>
+  const appendPoint = (points: readonly Point[] | undefined, value: number): readonly Point[] =>
     points === undefined || !hasRates
       ? (points ?? [])
       : [...points.filter(([ms]) => atMs - ms < historyMs), [atMs, Math.round(10 * value) / 10]];
   return {
     ...sample,
     rate,
-    published: add(
+    published: appendPoint(
       last?.published,
       sumOf(nodes, ({ stats }) => stats?.totals?.publishedPerSecond),
     ),
-    sent: add(
+    sent: appendPoint(
       last?.sent,
       sumOf(nodes, (node) => rate(node, (stats) => metricOf(stats, 'bus_events_sent_total'))),
     ),
@@ -109,17 +113,17 @@ function toCluster(sample: ClusterSampleData, earlier: readonly SampledNode[], l
 
 function findRegistryProblems(nodes: readonly SampledNode[]): readonly Problem[] {
   // Only voters of the registry report this metric: 1 on the Raft leader, and 0 on the others.
-  const voters = nodes.flatMap(({ stats }) => metricOf(stats, 'registry_leader') ?? []);
+  const leaderFlags = nodes.flatMap(({ stats }) => metricOf(stats, 'registry_leader') ?? []);
   // A node that has not responded yet may be the leader.
-  const isKnown = nodes.every(({ stats, error }) => (stats ?? error) !== undefined);
-  return isKnown && voters.length > 0 && !voters.includes(1)
+  const haveAllResponded = nodes.every(({ stats, error }) => (stats ?? error) !== undefined);
+  return haveAllResponded && leaderFlags.length > 0 && !leaderFlags.includes(1)
     ? [{ tone: 'bad', text: 'No voter of the registry leads.', view: 'registry' }]
     : [];
 }
 
-function createRate(earlier: readonly SampledNode[]): Cluster['rate'] {
+function createRate(baselineNodes: readonly SampledNode[]): Cluster['rate'] {
   return ({ name, stats }, read) => {
-    const before = earlier.find((one) => one.name === name)?.stats;
+    const before = baselineNodes.find((one) => one.name === name)?.stats;
     if (before?.totals === undefined || stats?.totals === undefined) return undefined;
     const value =
       (1000 * ((read(stats) ?? Number.NaN) - (read(before) ?? Number.NaN))) /
@@ -131,8 +135,8 @@ function createRate(earlier: readonly SampledNode[]): Cluster['rate'] {
 
 function findProblems(
   { name, status, error, stats, differences = [] }: SampledNode,
-  by: string,
-  lost: number,
+  collectingNode: string,
+  lostPerSecond: number,
 ): readonly Problem[] {
   if (error !== undefined) return [{ tone: 'bad', text: `${name} does not respond: ${error}`, view: 'nodes' }];
   const problems: Problem[] = [];
@@ -140,11 +144,11 @@ function findProblems(
   if (differences.length > 0) {
     problems.push({
       tone: 'warn',
-      text: `${name} and ${by} disagree about ${differences.map((one) => one.name).join(', ')}.`,
+      text: `${name} and ${collectingNode} disagree about ${differences.map((one) => one.name).join(', ')}.`,
       view: 'nodes',
     });
   }
-  if (lost > 0) problems.push({ tone: 'bad', text: `${name} is losing events.`, view: 'topics' });
+  if (lostPerSecond > 0) problems.push({ tone: 'bad', text: `${name} is losing events.`, view: 'topics' });
   // A lane is a node's outgoing queue of events for one peer, and `heldBytes` is its size.
   for (const { node, linked, heldBytes } of stats?.lanes ?? []) {
     if (!linked) problems.push({ tone: 'warn', text: `${name} has no link to ${node}.`, view: 'topology' });

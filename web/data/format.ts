@@ -1,11 +1,11 @@
-const plain = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
-const exact = new Intl.NumberFormat('en', { maximumSignificantDigits: 7 });
-const small = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 });
+const oneDecimalFormat = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
+const sevenDigitFormat = new Intl.NumberFormat('en', { maximumSignificantDigits: 7 });
+const threeDigitFormat = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 });
 
 /** Formats a number for display. */
 export function numberToText(value: number | undefined): string {
   if (value === undefined) return '–';
-  return (Math.abs(value) < 1 ? small : plain).format(value);
+  return (Math.abs(value) < 1 ? threeDigitFormat : oneDecimalFormat).format(value);
 }
 
 /**
@@ -13,19 +13,19 @@ export function numberToText(value: number | undefined): string {
  * position.
  */
 export function readingToText(value: number | undefined): string {
-  return value === undefined ? '–' : (Math.abs(value) < 1e6 ? exact : plain).format(value);
+  return value === undefined ? '–' : (Math.abs(value) < 1e6 ? sevenDigitFormat : oneDecimalFormat).format(value);
 }
 
 /** Formats a rate per second. */
 export function rateToText(value: number | undefined): string {
-  return value === undefined ? '–' : `${plain.format(value < 100 ? value : Math.round(value))}/s`;
+  return value === undefined ? '–' : `${oneDecimalFormat.format(value < 100 ? value : Math.round(value))}/s`;
 }
 
 /** Formats a size with a binary unit. */
 export function bytesToText(bytes: number | undefined): string {
   if (bytes === undefined) return '–';
   const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${plain.format(bytes / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
+  return `${oneDecimalFormat.format(bytes / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
 }
 
 const units = [
@@ -51,8 +51,9 @@ export function timeToText(ms: number | undefined): string {
 
 /** Truncates an untrusted string, and escapes invisible and bidirectional control characters. */
 export function toVisible(text: string, lengthMax = 200): string {
-  const cut = text.length > lengthMax ? `${text.slice(0, lengthMax)}… (${numberToText(text.length)} characters)` : text;
-  return cut.replaceAll(
+  const truncated =
+    text.length > lengthMax ? `${text.slice(0, lengthMax)}… (${numberToText(text.length)} characters)` : text;
+  return truncated.replaceAll(
     /(?![\n\t])[\p{Cc}\p{Bidi_Control}\u200b\ufeff]/gu,
     (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );

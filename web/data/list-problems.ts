@@ -80,7 +80,7 @@ export function listProblems(
       ]),
   ];
   return found
-    .filter(([, bridge], at) => bridge === undefined || found.findIndex(([, other]) => other === bridge) === at)
+    .filter(([, bridge], index) => bridge === undefined || found.findIndex(([, other]) => other === bridge) === index)
     .map(([problem]) => problem);
 }
 

@@ -39,9 +39,9 @@ export function useLiveEvents(patterns: readonly string[], isEnabled: boolean, s
     const abort = new AbortController();
     // Events are collected here and rendered four times per second, so that a busy topic does not cause a render per
     // event.
-    const fresh: LiveEvent[] = [];
+    const pendingEvents: LiveEvent[] = [];
     const timer = setInterval(() => {
-      const added = fresh.splice(0).toReversed();
+      const added = pendingEvents.splice(0).toReversed();
       if (added.length > 0) setFeed((old) => ({ ...old, events: [...added, ...old.events].slice(0, eventsMax) }));
     }, 250);
     const fail = (error: unknown): void => {
@@ -51,7 +51,7 @@ export function useLiveEvents(patterns: readonly string[], isEnabled: boolean, s
     };
     follow(path, abort.signal, (name, json) => {
       if (name === 'open') setFeed(({ events, leftOut }) => ({ events, leftOut, state: 'connected' }));
-      if (name === 'event') fresh.push({ ...JSON.parse(json), id: (lastId += 1) });
+      if (name === 'event') pendingEvents.push({ ...JSON.parse(json), id: (lastId += 1) });
       if (name === 'left-out') setFeed((old) => ({ ...old, leftOut: old.leftOut + Number(JSON.parse(json).count) }));
     }).then(() => fail('The node has ended the connection.'), fail);
     return () => {

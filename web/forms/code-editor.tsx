@@ -53,9 +53,9 @@ const theme = EditorView.theme({
 /** Marks a change that came from the props, so that it is not reported back through `onInput`. */
 const externalChange = Annotation.define<true>();
 /** Holds the read-only state and the label, so that they can change without recreating the editor. */
-const access = new Compartment();
+const accessibilityCompartment = new Compartment();
 
-function toAccess({ label, onInput }: EditorProps): Extension {
+function createAccessibilityExtension({ label, onInput }: EditorProps): Extension {
   return [
     EditorState.readOnly.of(onInput === undefined),
     EditorView.contentAttributes.of({ 'aria-label': label, tabindex: '0' }),
@@ -66,10 +66,10 @@ function complete(
   { schema, onInput }: EditorProps,
   { state, pos, explicit }: CompletionContext,
 ): CompletionResult | null {
-  const found = schema && onInput && completeYaml(schema, state.sliceDoc(0, pos));
+  const completion = schema && onInput && completeYaml(schema, state.sliceDoc(0, pos));
   // Unless the user requests completions (`explicit`), they only appear once a word has been started.
-  if (found === undefined || (found.typedLength === 0 && !explicit)) return null;
-  return { from: pos - found.typedLength, options: found.options };
+  if (completion === undefined || (completion.typedLength === 0 && !explicit)) return null;
+  return { from: pos - completion.typedLength, options: completion.options };
 }
 
 /**
@@ -91,23 +91,23 @@ function createView(root: ShadowRoot, latestProps: () => EditorProps): EditorVie
     parent: root,
     doc: latestProps().text,
     extensions: [
-      access.of(toAccess(latestProps())),
+      accessibilityCompartment.of(createAccessibilityExtension(latestProps())),
       [lineNumbers(), lintGutter(), highlightSpecialChars(), history(), yaml(), syntaxHighlighting(colours), theme],
       EditorView.lineWrapping,
       EditorView.domEventHandlers({ beforeinput: replaceSelection }),
       autocompletion({ override: [(context) => complete(latestProps(), context)], icons: false }),
       keymap.of([...defaultKeymap, ...historyKeymap, ...lintKeymap]),
       EditorView.updateListener.of(({ docChanged, state, transactions }) => {
-        const isOwn = transactions.every((one) => one.annotation(externalChange) === undefined);
-        if (docChanged && isOwn) latestProps().onInput?.(state.doc.toString());
+        const isUserEdit = transactions.every((one) => one.annotation(externalChange) === undefined);
+        if (docChanged && isUserEdit) latestProps().onInput?.(state.doc.toString());
       }),
     ],
   });
 }
 
 /** Sets the editor's text. Replaces only the part that differs, to preserve the cursor and the scroll position. */
-function showText(view: EditorView, given: string): void {
-  const [old, text] = [view.state.doc.toString(), given.replaceAll('\r\n', '\n')];
+function showText(view: EditorView, newText: string): void {
+  const [old, text] = [view.state.doc.toString(), newText.replaceAll('\r\n', '\n')];
   if (old === text) return;
   const shorter = Math.min(old.length, text.length);
   let [from, suffixLength] = [0, 0];
@@ -138,27 +138,28 @@ export function CodeEditor(props: EditorProps): VNode {
   latestProps.current = props;
   useLayoutEffect(() => {
     if (host.current === null) return undefined;
-    const own = createView(host.current.attachShadow({ mode: 'open' }), () => latestProps.current);
-    view.current = own;
+    const editorView = createView(host.current.attachShadow({ mode: 'open' }), () => latestProps.current);
+    view.current = editorView;
     // Other components dispatch this event on the editor's element, with a line number as its `detail`.
     host.current.addEventListener('go-to-line', (event) => {
-      const { to } = lineAt(own.state.doc, event instanceof CustomEvent ? Number(event.detail) : 1);
-      own.dispatch({ selection: { anchor: to }, scrollIntoView: true });
-      own.focus();
+      const { to } = lineAt(editorView.state.doc, event instanceof CustomEvent ? Number(event.detail) : 1);
+      editorView.dispatch({ selection: { anchor: to }, scrollIntoView: true });
+      editorView.focus();
     });
-    return () => own.destroy();
+    return () => editorView.destroy();
   }, []);
   useLayoutEffect(() => view.current && showText(view.current, text), [text]);
   useLayoutEffect(
-    () => view.current?.dispatch({ effects: access.reconfigure(toAccess(props)) }),
+    () =>
+      view.current?.dispatch({ effects: accessibilityCompartment.reconfigure(createAccessibilityExtension(props)) }),
     [label, onInput === undefined],
   );
-  const bare = wrongLines.filter((line) => !faults.some((error) => error.line === line));
-  const all = [...faults, ...bare.map((line) => ({ line, message: 'This line has a mistake.' }))];
+  const linesWithoutMessage = wrongLines.filter((line) => !faults.some((error) => error.line === line));
+  const errors = [...faults, ...linesWithoutMessage.map((line) => ({ line, message: 'This line has a mistake.' }))];
   useLayoutEffect(() => {
     const { current } = view;
-    const toOwn = (error: TextError): Diagnostic[] => (current ? [toDiagnostic(current.state.doc, error)] : []);
-    current?.dispatch(setDiagnostics(current.state, all.flatMap(toOwn)));
-  }, [JSON.stringify(all)]);
+    const toDiagnostics = (error: TextError): Diagnostic[] => (current ? [toDiagnostic(current.state.doc, error)] : []);
+    current?.dispatch(setDiagnostics(current.state, errors.flatMap(toDiagnostics)));
+  }, [JSON.stringify(errors)]);
   return <div id="editor" class="editor" ref={host} />;
 }

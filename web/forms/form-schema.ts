@@ -93,8 +93,8 @@ export function itemOf({ items, additionalProperties }: FormSchema): FormSchema 
  * Replaces each `$ref` with the part that it names, so that the schema of any field is self-contained. The result has
  * cycles.
  */
-export function linkParts(given: DeclaredKinds['parts']): DeclaredKinds['parts'] {
-  const parts = structuredClone(given);
+export function linkParts(unlinkedParts: DeclaredKinds['parts']): DeclaredKinds['parts'] {
+  const parts = structuredClone(unlinkedParts);
   const link = (schema: FormSchema): void => {
     const part = parts[schema.$ref ?? ''];
     if (part === undefined) return;
@@ -107,9 +107,9 @@ export function linkParts(given: DeclaredKinds['parts']): DeclaredKinds['parts']
 
 function listWithNested(schema: FormSchema): readonly FormSchema[] {
   const { properties = {}, anyOf = [], variants = [] } = schema;
-  const inner = [...Object.values(properties), ...anyOf, ...variants.map((variant) => variant.schema)];
-  if (['map', 'list'].includes(findInputKind(schema) ?? '')) inner.push(itemOf(schema));
-  return [schema, ...inner.flatMap(listWithNested)];
+  const children = [...Object.values(properties), ...anyOf, ...variants.map((variant) => variant.schema)];
+  if (['map', 'list'].includes(findInputKind(schema) ?? '')) children.push(itemOf(schema));
+  return [schema, ...children.flatMap(listWithNested)];
 }
 
 const acronyms = /\b(?:tls|url|id|mqtt|qos|acl|sasl|rtu|crl|ca|http|ttl|jwks|sha256|p2p)\b/g;

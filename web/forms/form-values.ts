@@ -43,15 +43,15 @@ export function toItems(value: unknown): readonly unknown[] {
 }
 
 /** Returns a copy of `whole` with the value at a path replaced. `undefined` removes it. */
-export function withValue(whole: unknown, [step, ...rest]: Path, value: unknown): unknown {
+export function withValue(whole: unknown, [step, ...restOfPath]: Path, value: unknown): unknown {
   if (step === undefined) return value;
   if (typeof step === 'number') {
     const items = [...toItems(whole)];
-    items[step] = withValue(items[step], rest, value);
+    items[step] = withValue(items[step], restOfPath, value);
     return items.filter((item) => item !== undefined);
   }
   const fields = new Map(isFields(whole) ? Object.entries(whole) : []);
-  const inner = withValue(fields.get(step), rest, value);
+  const inner = withValue(fields.get(step), restOfPath, value);
   if (inner === undefined) fields.delete(step);
   else fields.set(step, inner);
   return Object.fromEntries(fields);
@@ -130,28 +130,28 @@ export function chooseForm(schema: FormSchema, value: unknown, preferred?: FormS
   const fallback = preferred ?? listCommonChoices(schema)[0] ?? {};
   if (isBlank(value)) return fallback;
   const fitting = (schema.anyOf ?? []).filter((choice) => fits(choice, value));
-  const needsFields = fitting.find(({ required = [] }) => required.length > 0);
+  const choiceWithRequiredFields = fitting.find(({ required = [] }) => required.length > 0);
   if (preferred !== undefined && fitting.includes(preferred) && findInputKind(preferred) !== 'map') return preferred;
-  return needsFields ?? (fitting.includes(fallback) ? fallback : (fitting[0] ?? fallback));
+  return choiceWithRequiredFields ?? (fitting.includes(fallback) ? fallback : (fitting[0] ?? fallback));
 }
 
 /**
- * Returns `value` with its string fields taken from `typed`, which has the scalars as they were written. A node reads
+ * Returns `value` with its string fields taken from `asWritten`, which has the scalars as they were written. A node reads
  * `version: 2.10` as the string `2.10`, and not as the number 2.1.
  */
-export function withStringsAsWritten(schema: FormSchema, value: unknown, typed: unknown): unknown {
+export function withStringsAsWritten(schema: FormSchema, value: unknown, asWritten: unknown): unknown {
   const { anyOf, items, properties = {} } = schema;
-  if (anyOf !== undefined) return withStringsAsWritten(chooseForm(schema, value), value, typed);
+  if (anyOf !== undefined) return withStringsAsWritten(chooseForm(schema, value), value, asWritten);
   if (items !== undefined) {
-    if (!Array.isArray(value)) return withStringsAsWritten(items, value, typed);
-    return value.map((item, index) => withStringsAsWritten(items, item, valueAt(typed, [index])));
+    if (!Array.isArray(value)) return withStringsAsWritten(items, value, asWritten);
+    return value.map((item, index) => withStringsAsWritten(items, item, valueAt(asWritten, [index])));
   }
-  if (!isFields(value)) return (properties[schema.short ?? ''] ?? schema).type === 'string' ? typed : value;
-  const known = new Map(Object.entries(properties).map(([name, field]) => [findKey(value, name, field), field]));
+  if (!isFields(value)) return (properties[schema.short ?? ''] ?? schema).type === 'string' ? asWritten : value;
+  const schemasByKey = new Map(Object.entries(properties).map(([name, field]) => [findKey(value, name, field), field]));
   return Object.fromEntries(
     Object.entries(value).map(([key, inner]) => [
       key,
-      withStringsAsWritten(known.get(key) ?? itemOf(schema), inner, valueAt(typed, [key])),
+      withStringsAsWritten(schemasByKey.get(key) ?? itemOf(schema), inner, valueAt(asWritten, [key])),
     ]),
   );
 }
@@ -177,9 +177,9 @@ export function chooseVariant(schema: FormSchema, value: unknown): FormSchema {
   const address = fieldOf(first, 'server') ?? first;
   const scheme =
     typeof address === 'string' ? /^(?:jdbc:)?([\w+.-]+):\/\//.exec(address.toLowerCase())?.[1] : undefined;
-  const given = fieldOf(value, 'type');
+  const explicitType = fieldOf(value, 'type');
   const variant = schema.variants?.find(({ type, schemes }) =>
-    isBlank(given) ? schemes.includes(scheme ?? '') : isSameWord(type, given),
+    isBlank(explicitType) ? schemes.includes(scheme ?? '') : isSameWord(type, explicitType),
   );
   return variant?.schema ?? schema;
 }
@@ -193,8 +193,9 @@ export function listFields(schema: FormSchema, value: unknown): readonly (readon
     if (field === undefined || name === tag) return [];
     // `onlyIf` offers a field only while another field has one of certain values. A field that is already set is always
     // listed.
-    const [other = '', words] = field.onlyIf ?? [];
-    const isOffered = words?.some((word) => isSameWord(word, fieldOf(value, other))) ?? field.deprecated !== true;
+    const [controllingField = '', allowedValues] = field.onlyIf ?? [];
+    const isOffered =
+      allowedValues?.some((word) => isSameWord(word, fieldOf(value, controllingField))) ?? field.deprecated !== true;
     return isOffered || findKey(value, name, field) !== undefined ? [[name, field] as const] : [];
   });
 }

@@ -62,12 +62,12 @@ export function TextInput(slot: Slot): VNode {
   const [typed, setTyped] = useState('');
   // Describes where the value comes from if the document only refers to it, such as a file. The input then stays empty.
   const source = findSource(schema, value);
-  const given = source === undefined ? valueToText(value) : '';
+  const valueText = source === undefined ? valueToText(value) : '';
   // Show the text as typed while it still means the same value, so that `1.0` does not turn into `1` while the user
   // types `1.05`.
-  const text = valueToText(textToValue(schema, typed)) === given ? typed : given;
+  const text = valueToText(textToValue(schema, typed)) === valueText ? typed : valueText;
   const suggestions = [...(suggest?.(path) ?? []), ...(schema.offers ?? [])].slice(0, 500);
-  const shared = {
+  const commonProps = {
     value: text,
     placeholder: source === undefined ? toPlaceholder(schema) : `${source}. Type to replace it.`,
     spellcheck: false,
@@ -78,13 +78,21 @@ export function TextInput(slot: Slot): VNode {
     },
   };
   const control = (props: ControlProps): VNode => {
-    if (schema.format === 'pem' || text.includes('\n')) return <textarea {...props} {...shared} rows={3} />;
-    if (schema.format === 'secret') return <input {...props} {...shared} type="password" autocomplete="new-password" />;
-    const isCount = findInputKind(schema) === 'number' && (schema.minimum ?? -1) >= 0;
+    if (schema.format === 'pem' || text.includes('\n')) return <textarea {...props} {...commonProps} rows={3} />;
+    if (schema.format === 'secret') {
+      return <input {...props} {...commonProps} type="password" autocomplete="new-password" />;
+    }
+    const isNonNegativeNumber = findInputKind(schema) === 'number' && (schema.minimum ?? -1) >= 0;
     const list = suggestions.length === 0 ? undefined : `${props.id}-offers`;
     return (
       <>
-        <input {...props} {...shared} autocomplete="off" inputMode={isCount ? 'decimal' : undefined} list={list} />
+        <input
+          {...props}
+          {...commonProps}
+          autocomplete="off"
+          inputMode={isNonNegativeNumber ? 'decimal' : undefined}
+          list={list}
+        />
         {list !== undefined && (
           <datalist id={list}>
             {suggestions.map((word) => (
@@ -110,10 +118,10 @@ function wordToTitle({ titles }: FormSchema, word: unknown): string {
  */
 export function ChoiceInput(slot: Slot): VNode {
   const { schema, value, isRequired, change } = slot;
-  const known = schema.enum ?? [true, false];
-  const chosen = known.find((word) => isSameWord(word, value)) ?? value;
-  const words = [...new Set([...known, ...(isBlank(chosen) ? [] : [chosen])])];
-  const none = isRequired === true ? 'Choose…' : 'Not set';
+  const allowedValues = schema.enum ?? [true, false];
+  const chosen = allowedValues.find((word) => isSameWord(word, value)) ?? value;
+  const options = [...new Set([...allowedValues, ...(isBlank(chosen) ? [] : [chosen])])];
+  const emptyLabel = isRequired === true ? 'Choose…' : 'Not set';
   return (
     <Labelled slot={slot}>
       {(props) => (
@@ -123,16 +131,16 @@ export function ChoiceInput(slot: Slot): VNode {
           onChange={({ currentTarget }) =>
             change(
               [],
-              words.find((word) => valueToText(word) === currentTarget.value),
+              options.find((word) => valueToText(word) === currentTarget.value),
             )
           }
         >
           {(isRequired !== true || isBlank(chosen)) && (
             <option value="">
-              {schema.default === undefined ? none : `Default: ${wordToTitle(schema, schema.default)}`}
+              {schema.default === undefined ? emptyLabel : `Default: ${wordToTitle(schema, schema.default)}`}
             </option>
           )}
-          {words.map((word) => (
+          {options.map((word) => (
             <option key={valueToText(word)} value={valueToText(word)}>
               {wordToTitle(schema, word)}
             </option>
@@ -146,17 +154,19 @@ export function ChoiceInput(slot: Slot): VNode {
 /** Checkboxes for a list of enum values. */
 export function ChoicesInput(slot: Slot): VNode {
   const item = itemOf(slot.schema);
-  const given = toItems(slot.value);
+  const selectedValues = toItems(slot.value);
   const toggle = (word: unknown): void => {
-    const next = given.includes(word) ? given.filter((other) => other !== word) : [...given, word];
+    const next = selectedValues.includes(word)
+      ? selectedValues.filter((other) => other !== word)
+      : [...selectedValues, word];
     slot.change([], next.length === 0 ? undefined : next);
   };
   return (
     <Section slot={slot}>
       <div class="form-choices">
-        {[...new Set([...(item.enum ?? []), ...given])].map((word) => (
+        {[...new Set([...(item.enum ?? []), ...selectedValues])].map((word) => (
           <label key={valueToText(word)}>
-            <input type="checkbox" checked={given.includes(word)} onChange={() => toggle(word)} />
+            <input type="checkbox" checked={selectedValues.includes(word)} onChange={() => toggle(word)} />
             {wordToTitle(item, word)}
           </label>
         ))}

@@ -41,8 +41,8 @@ interface SchemaFormProps extends FormTools {
  * It reports edits with a path relative to its own value, where `[]` means the whole value, so that `onChange` receives
  * a narrow change wherever possible.
  */
-export function SchemaForm({ schema: given, value, onChange, label, ...tools }: SchemaFormProps): VNode {
-  const schema = toFormSchema(given);
+export function SchemaForm({ schema: jsonSchema, value, onChange, label, ...tools }: SchemaFormProps): VNode {
+  const schema = toFormSchema(jsonSchema);
   const slot = { schema, value, path: [], label: label ?? schema.title ?? 'Value', change: onChange };
   return (
     <formTools.Provider value={tools}>
@@ -67,13 +67,13 @@ function Input(slot: Slot): VNode {
   return <TextInput {...slot} />;
 }
 
-const formTitles = { either: 'Value', choice: 'Choice', group: 'Fields', map: 'Named values', list: 'List' };
+const titlesByInputKind = { either: 'Value', choice: 'Choice', group: 'Fields', map: 'Named values', list: 'List' };
 
-function formToTitle(schema: FormSchema): string {
+function choiceToTitle(schema: FormSchema): string {
   const kind = findInputKind(schema) ?? 'text';
   if (schema.title !== undefined) return schema.title;
   if (schema.type === 'boolean') return 'Yes or no';
-  return kind === 'text' || kind === 'number' ? nameToLabel(schema.format ?? kind) : formTitles[kind];
+  return kind === 'text' || kind === 'number' ? nameToLabel(schema.format ?? kind) : titlesByInputKind[kind];
 }
 
 /** Input for `anyOf`: the input of the current choice, with a drop-down to switch to another. */
@@ -88,9 +88,9 @@ function Either(slot: Slot): VNode {
   useLayoutEffect(() => setPreferred(index), [index]);
   const offered = new Set([...listCommonChoices(schema), chosen]);
   const choose = (next: number): void => {
-    const form = anyOf[next] ?? {};
+    const choice = anyOf[next] ?? {};
     setPreferred(next);
-    change([], hasParts(form) ? blankOf(form) : undefined);
+    change([], hasParts(choice) ? blankOf(choice) : undefined);
   };
   const tools = offered.size > 1 && (
     <select
@@ -99,17 +99,17 @@ function Either(slot: Slot): VNode {
       onChange={({ currentTarget }) => choose(Number(currentTarget.value))}
     >
       {anyOf.map(
-        (form, at) =>
-          offered.has(form) && (
+        (choice, at) =>
+          offered.has(choice) && (
             <option key={at} value={at}>
-              {formToTitle(form)}
+              {choiceToTitle(choice)}
             </option>
           ),
       )}
     </select>
   );
-  const own = { default: schema.default, ...(description && { description }), ...(examples && { examples }) };
-  return <Input {...slot} schema={{ ...chosen, ...own }} tools={tools || slot.tools} />;
+  const outerKeywords = { default: schema.default, ...(description && { description }), ...(examples && { examples }) };
+  return <Input {...slot} schema={{ ...chosen, ...outerKeywords }} tools={tools || slot.tools} />;
 }
 
 /** A nested group of fields. An optional group starts collapsed unless it has a value. */
@@ -125,16 +125,16 @@ function Group(slot: Slot): VNode {
   }
   return (
     <div class="form-section" role="group" aria-label={label}>
-      <Fold title={label} isOpen={isOpen} setOpen={setOpen}>
+      <Collapsible title={label} isOpen={isOpen} setOpen={setOpen}>
         <Help text={schema.description} />
         <Fields {...slot} />
-      </Fold>
+      </Collapsible>
       <FieldError path={path} />
     </div>
   );
 }
 
-function Fold(props: {
+function Collapsible(props: {
   title: string;
   isOpen: boolean;
   setOpen: (isOpen: boolean) => void;
@@ -155,14 +155,14 @@ const unfoldedMax = 6;
  * Reports a change of one field of a group. Preserves the scalar shorthand where possible, and removes a nested group
  * when its last field is removed.
  */
-function changeField({ schema, value, path, change }: Slot, key: string, below: Path, next: unknown): void {
-  const isWhole = below.length === 0;
+function changeField({ schema, value, path, change }: Slot, key: string, subPath: Path, next: unknown): void {
+  const isWhole = subPath.length === 0;
   if (isFields(value)) {
     const isLast = isWhole && next === undefined && Object.keys(value).every((other) => other === key);
     if (isLast && path.length > 0) change([], undefined);
-    else change([key, ...below], next);
+    else change([key, ...subPath], next);
   } else if (isWhole && key === schema.short) change([], next);
-  else change([], withValue(toFields(schema, value), [key, ...below], next));
+  else change([], withValue(toFields(schema, value), [key, ...subPath], next));
 }
 
 /**
@@ -195,16 +195,16 @@ function Fields(slot: Slot): VNode {
       />
     );
   };
-  const hasFold = main !== undefined || required.length > 0;
-  const folded = hasFold ? fields.filter((field) => !isShown(field)) : [];
+  const canCollapse = main !== undefined || required.length > 0;
+  const collapsedFields = canCollapse ? fields.filter((field) => !isShown(field)) : [];
   return (
     <>
-      <div class="form-fields">{fields.filter((field) => !folded.includes(field)).map(toInput)}</div>
+      <div class="form-fields">{fields.filter((field) => !collapsedFields.includes(field)).map(toInput)}</div>
       <UnknownFields {...slot} />
-      {folded.length > 0 && (
-        <Fold title={`More fields (${folded.length})`} isOpen={isOpen} setOpen={setOpen}>
-          <div class="form-fields">{folded.map(toInput)}</div>
-        </Fold>
+      {collapsedFields.length > 0 && (
+        <Collapsible title={`More fields (${collapsedFields.length})`} isOpen={isOpen} setOpen={setOpen}>
+          <div class="form-fields">{collapsedFields.map(toInput)}</div>
+        </Collapsible>
       )}
     </>
   );
@@ -212,11 +212,11 @@ function Fields(slot: Slot): VNode {
 
 function UnknownFields({ schema: { properties = {} }, value, change }: Slot): VNode | null {
   if (useContext(formTools).showsUnknown !== true || !isFields(value)) return null;
-  const known = new Set(Object.entries(properties).map(([name, field]) => findKey(value, name, field)));
+  const knownKeys = new Set(Object.entries(properties).map(([name, field]) => findKey(value, name, field)));
   return (
     <>
       {Object.keys(value)
-        .filter((key) => !known.has(key))
+        .filter((key) => !knownKeys.has(key))
         .slice(0, 20)
         .map((key) => (
           <p key={key} class="row muted">
@@ -249,26 +249,27 @@ interface Row {
  * before the change.
  */
 function useRowFocus(count: number): readonly [RefObject<HTMLDivElement | null>, () => void] {
-  const box = useRef<HTMLDivElement>(null);
-  const before = useRef<number | undefined>(undefined);
+  const container = useRef<HTMLDivElement>(null);
+  const countBeforeChange = useRef<number | undefined>(undefined);
   useLayoutEffect(() => {
-    if (before.current === undefined) return;
-    const rows = count > before.current ? [...(box.current?.querySelectorAll(':scope > .form-item') ?? [])] : [];
+    if (countBeforeChange.current === undefined) return;
+    const rows =
+      count > countBeforeChange.current ? [...(container.current?.querySelectorAll(':scope > .form-item') ?? [])] : [];
     const target =
       rows.at(-1)?.querySelector<HTMLElement>('input, textarea, select') ??
-      box.current?.querySelector<HTMLElement>(':scope > .row > button');
+      container.current?.querySelector<HTMLElement>(':scope > .row > button');
     target?.focus();
     if (target instanceof HTMLInputElement) target.select();
-    before.current = undefined;
+    countBeforeChange.current = undefined;
   }, [count]);
-  return [box, () => void (before.current = count)];
+  return [container, () => void (countBeforeChange.current = count)];
 }
 
 /** The rows of a list or map, with the buttons to add and remove them. */
 function Rows(props: { slot: Slot; count: number; toRow: (index: number) => Row; add: () => void }): VNode {
   const { slot, count, toRow, add } = props;
   const [visibleMax, setVisibleMax] = useState(itemsStep);
-  const [box, moveFocus] = useRowFocus(count);
+  const [container, moveFocus] = useRowFocus(count);
   const noun = nounOf(slot);
   const isLarge = hasLargeItems(slot.schema);
   const toItem = (index: number): VNode => {
@@ -287,7 +288,7 @@ function Rows(props: { slot: Slot; count: number; toRow: (index: number) => Row;
   };
   return (
     <Section slot={slot} hasNoFault={count > 0 && slot.schema.items !== undefined}>
-      <div ref={box} class="form-items">
+      <div ref={container} class="form-items">
         {Array.from({ length: Math.min(count, visibleMax) }, (_, index) => toItem(index))}
         <div class="row">
           {count > visibleMax ? (
@@ -319,17 +320,17 @@ function nounOf({ schema }: Slot): string {
 function List(slot: Slot): VNode {
   const { schema, value, path, label, change } = slot;
   const item = { ...itemOf(schema), ...(schema.examples && { examples: schema.examples }) };
-  const hasLines = !hasLargeItems(schema);
+  const hasScalarItems = !hasLargeItems(schema);
   const items = toItems(value);
-  const count = Math.max(items.length, hasLines ? 1 : 0);
+  const count = Math.max(items.length, hasScalarItems ? 1 : 0);
   // Reports a change of one item. An emptied item stays as a blank row, except that emptying the only scalar removes
   // the list. With `isSingle`, a list that is written as a single item keeps that form.
-  const changeItem = (index: number, below: Path, given: unknown): void => {
-    const isEmptied = below.length === 0 && given === undefined;
-    const next = isEmptied ? blankOf(item) : given;
-    if (isEmptied && hasLines && count === 1) change([], undefined);
+  const changeItem = (index: number, below: Path, newValue: unknown): void => {
+    const isEmptied = below.length === 0 && newValue === undefined;
+    const next = isEmptied ? blankOf(item) : newValue;
+    if (isEmptied && hasScalarItems && count === 1) change([], undefined);
     else if (Array.isArray(value)) change([index, ...below], next);
-    else if (schema.isSingle === true && (hasLines || !isBlank(next))) change(below, next);
+    else if (schema.isSingle === true && (hasScalarItems || !isBlank(next))) change(below, next);
     else change([], withValue(items, [index, ...below], next));
   };
   const add = (): void => {
@@ -343,11 +344,13 @@ function List(slot: Slot): VNode {
         schema={item}
         value={items[index]}
         path={[...path, index]}
-        label={hasLines && index === 0 ? label : `${hasLines ? label : nameToLabel(nounOf(slot))} ${index + 1}`}
+        label={
+          hasScalarItems && index === 0 ? label : `${hasScalarItems ? label : nameToLabel(nounOf(slot))} ${index + 1}`
+        }
         change={(below, next) => changeItem(index, below, next)}
       />
     ),
-    remove: hasLines && count === 1 ? undefined : () => change(count === 1 ? [] : [index], undefined),
+    remove: hasScalarItems && count === 1 ? undefined : () => change(count === 1 ? [] : [index], undefined),
   });
   return <Rows slot={slot} count={count} toRow={toRow} add={add} />;
 }

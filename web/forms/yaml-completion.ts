@@ -19,10 +19,10 @@ export function completeYaml(schema: FormSchema, textBefore: string): Completion
   // partly typed word.
   const [, indent = '', key, typed] = /^([ -]*?(?:- +)?)(?:([\w-]+): +)?(?!-)([\w.*-]*)$/.exec(lines.pop() ?? '') ?? [];
   if (typed === undefined) return undefined;
-  const { names, siblings } = findContext(lines, indent);
-  const forms = [...names, ...(key === undefined ? [] : [key])].reduce(stepInto, listForms(schema));
-  const options = key === undefined ? listNames(forms, siblings) : [];
-  if (key !== undefined || indent.includes('-')) options.push(...listWords(forms));
+  const { names: enclosingKeys, siblings } = findContext(lines, indent);
+  const forms = [...enclosingKeys, ...(key === undefined ? [] : [key])].reduce(stepInto, listForms(schema));
+  const options = key === undefined ? listFieldNames(forms, siblings) : [];
+  if (key !== undefined || indent.includes('-')) options.push(...listValues(forms));
   const unique = new Map(options.map((option) => [option.label, option]));
   return { typedLength: typed.length, options: [...unique.values()] };
 }
@@ -57,19 +57,21 @@ function listForms(schema: FormSchema, seen = new Set<object>()): readonly FormS
 
 /** Returns the schemas that the value of the field `key` can have. */
 function stepInto(forms: readonly FormSchema[], key: string): readonly FormSchema[] {
-  const isMeant = ([name, { aliases = [] }]: [string, FormSchema]): boolean =>
+  const matchesKey = ([name, { aliases = [] }]: [string, FormSchema]): boolean =>
     [name, ...aliases].map(simplify).includes(simplify(key));
-  return forms.flatMap((form) => listForms(Object.entries(form.properties ?? {}).find(isMeant)?.[1] ?? itemOf(form)));
+  return forms.flatMap((form) =>
+    listForms(Object.entries(form.properties ?? {}).find(matchesKey)?.[1] ?? itemOf(form)),
+  );
 }
 
-function listNames(forms: readonly FormSchema[], siblings: ReadonlySet<string>): Completion['options'][number][] {
+function listFieldNames(forms: readonly FormSchema[], siblings: ReadonlySet<string>): Completion['options'][number][] {
   return forms
     .flatMap(({ properties = {} }) => Object.entries(properties))
     .filter(([name, { deprecated }]) => deprecated !== true && !siblings.has(simplify(name)))
     .map(([name, { description = '' }]) => ({ label: name, apply: `${name}: `, info: description }));
 }
 
-function listWords(forms: readonly FormSchema[]): Completion['options'] {
+function listValues(forms: readonly FormSchema[]): Completion['options'] {
   return (
     forms
       .flatMap((form) => form.enum ?? (form.type === 'boolean' ? [true, false] : (form.offers ?? [])))

@@ -40,14 +40,16 @@ export function readTypedYaml(text: string): ReturnType<typeof readYaml> {
   });
 }
 
-function readWith(text: string, changes: visitor): ReturnType<typeof readYaml> {
+function readWith(text: string, transform: visitor): ReturnType<typeof readYaml> {
   try {
     const document = parse(text);
-    visit(document, changes);
+    visit(document, transform);
     visit(document, {
-      Alias(_key, alias, outer) {
+      Alias(_key, alias, ancestors) {
         const target = alias.resolve(document);
-        if (target !== undefined && outer.includes(target)) throw new Error('An alias stands inside its own anchor.');
+        if (target !== undefined && ancestors.includes(target)) {
+          throw new Error('An alias stands inside its own anchor.');
+        }
       },
     });
     return { value: document.toJS() ?? {} };
@@ -67,21 +69,23 @@ export function valueAt(value: unknown, path: Path): unknown {
  * text is invalid, or if an alias would lose its anchor.
  */
 export function setInYaml(text: string, path: Path, value: unknown, before: readonly string[] = []): string {
-  return edit(text, (plain) => set(plain, path, value, before));
+  return edit(text, (source) => set(source, path, value, before));
 }
 
 /** Moves an item of a list, with the comments directly above it. Throws as `setInYaml` does. */
 export function moveInYaml(text: string, listPath: Path, from: number, to: number): string {
-  return edit(text, (plain) => {
-    const document = parse(plain);
+  return edit(text, (source) => {
+    const document = parse(source);
     const list = valueAt(document.toJS(), listPath);
-    if (!Array.isArray(list) || from === to || !(from in list) || !(to in list)) return plain;
-    const { node, rest } = walk(plain, document.contents, listPath);
-    if (rest.length > 0 || !isSeq(node)) return set(plain, listPath, moved(list, from, to));
-    const spans = entriesOf(plain, node).map((entry) => (node.flow === true ? entry : withComments(plain, entry)));
-    const sources = spans.map(({ start, end }) => plain.slice(start, end));
-    const sorted = moved(sources, from, to);
-    return spans.reduceRight((all, { start, end }, at) => splice(all, start, end, sorted[at] ?? ''), plain);
+    if (!Array.isArray(list) || from === to || !(from in list) || !(to in list)) return source;
+    const { node, rest } = walk(source, document.contents, listPath);
+    if (rest.length > 0 || !isSeq(node)) return set(source, listPath, withItemMoved(list, from, to));
+    const spans = entriesOf(source, node).map((entry) =>
+      node.flow === true ? entry : extendSpanToComments(source, entry),
+    );
+    const sources = spans.map(({ start, end }) => source.slice(start, end));
+    const sorted = withItemMoved(sources, from, to);
+    return spans.reduceRight((all, { start, end }, at) => splice(all, start, end, sorted[at] ?? ''), source);
   });
 }
 
@@ -139,38 +143,39 @@ function parse(text: string): Document.Parsed {
 
 /** Applies a change to the text with LF line endings, checks that the result is valid, and restores CRLF endings. */
 function edit(text: string, change: (text: string) => string): string {
-  const hasReturns = text.includes('\r\n');
-  const changed = change(hasReturns ? text.replaceAll('\r\n', '\n') : text);
-  const read = readYaml(changed);
-  if ('error' in read) throw new Error(`Make this change in the text. ${read.error}`);
-  return hasReturns ? changed.replaceAll('\n', '\r\n') : changed;
+  const usesCrlf = text.includes('\r\n');
+  const changed = change(usesCrlf ? text.replaceAll('\r\n', '\n') : text);
+  const parsed = readYaml(changed);
+  if ('error' in parsed) throw new Error(`Make this change in the text. ${parsed.error}`);
+  return usesCrlf ? changed.replaceAll('\n', '\r\n') : changed;
 }
 
-function set(text: string, path: Path, value: unknown, before: readonly string[] = []): string {
+function set(text: string, path: Path, value: unknown, insertBeforeKeys: readonly string[] = []): string {
   const document = parse(text);
-  const all: unknown = document.toJS();
-  const old = valueAt(all, path);
+  const rootValue: unknown = document.toJS();
+  const old = valueAt(rootValue, path);
   if (JSON.stringify(old) === JSON.stringify(value)) return text;
   const target = walk(text, document.contents, path);
   const { node, rest } = target;
-  const reached = path.slice(0, path.length - rest.length);
-  const isFilled = isCollection(node) && node.items.length > 0;
+  const existingPath = path.slice(0, path.length - rest.length);
+  const isNonEmptyCollection = isCollection(node) && node.items.length > 0;
   // The path does not exist yet. Add an entry if the deepest node is a collection of the right kind, and otherwise
   // replace that node.
   if (rest.length > 0) {
-    return isFilled && isSeq(node) === (typeof rest[0] === 'number')
-      ? add(text, target, withValue(undefined, rest, value), before)
-      : replace(text, target, withValue(valueAt(all, reached), rest, value));
+    return isNonEmptyCollection && isSeq(node) === (typeof rest[0] === 'number')
+      ? add(text, target, withValue(undefined, rest, value), insertBeforeKeys)
+      : replace(text, target, withValue(valueAt(rootValue, existingPath), rest, value));
   }
   if (value === undefined) return remove(text, target, path);
-  const canMerge = isFilled && isObject(old) && isObject(value) && Array.isArray(old) === Array.isArray(value);
+  const canMerge =
+    isNonEmptyCollection && isObject(old) && isObject(value) && Array.isArray(old) === Array.isArray(value);
   return canMerge ? merge(text, path, old, value) : replace(text, target, value);
 }
 
 /** Changes only the parts that differ. Removals come last and in reverse order, so that list indexes stay valid. */
 function merge(text: string, path: Path, old: Values, value: Values): string {
-  const gone = Object.keys(old).filter((name) => valueAt(value, [name]) === undefined);
-  return [...Object.keys(value).filter((name) => value[name] !== undefined), ...gone.toReversed()].reduce(
+  const removedKeys = Object.keys(old).filter((name) => valueAt(value, [name]) === undefined);
+  return [...Object.keys(value).filter((name) => value[name] !== undefined), ...removedKeys.toReversed()].reduce(
     (all, name) => set(all, [...path, Array.isArray(old) ? Number(name) : name], valueAt(value, [name])),
     text,
   );
@@ -228,34 +233,35 @@ function endOf(text: string, node: ParsedNode | null): number {
 function replace(text: string, { node, entry, isInFlow, blockStart }: PathTarget, value: unknown): string {
   if (entry === undefined) {
     const [start, end] = [node?.range[0] ?? 0, endOf(text, node)];
-    if (start < end) return replaceSpan(text, { start, end }, write(value, false), start);
-    return `${text}${text === '' || text.endsWith('\n') ? '' : '\n'}${write(value, false)}\n`;
+    if (start < end) return replaceSpan(text, { start, end }, serialize(value, false), start);
+    return `${text}${text === '' || text.endsWith('\n') ? '' : '\n'}${serialize(value, false)}\n`;
   }
   const span = { start: entry.head, end: entry.end };
   const anchor = node?.anchor === undefined ? '' : `&${node.anchor} `;
   if (isInFlow || anchor !== '') {
     // An item of a flow list needs no separator, and a flow key that has no colon yet, as in `{a}`, needs one.
     const gap = entry.head === entry.start ? '' : text[entry.head - 1] === ':' || !isInFlow ? ' ' : ': ';
-    return replaceSpan(text, span, `${gap}${anchor}${write([value], true)}`, blockStart);
+    return replaceSpan(text, span, `${gap}${anchor}${serialize([value], true)}`, blockStart);
   }
   // Serializes the value in a dummy list or map, and cuts off the `-` or `k:`, so that its spacing and indentation fit
   // an entry.
-  const written = typeof entry.name === 'number' ? write([value], false).slice(1) : write({ k: value }, false).slice(2);
+  const written =
+    typeof entry.name === 'number' ? serialize([value], false).slice(1) : serialize({ k: value }, false).slice(2);
   return replaceSpan(text, span, indent(written, columnOf(text, entry.start)), blockStart);
 }
 
 /** Adds an entry to a map or a list. `added` is a map or a list that contains only the new entry. */
-function add(text: string, { node }: PathTarget, added: unknown, before: readonly string[]): string {
+function add(text: string, { node }: PathTarget, added: unknown, insertBeforeKeys: readonly string[]): string {
   const entries = entriesOf(text, node);
-  const next = entries.findIndex(({ name }) => before.includes(String(name)));
+  const next = entries.findIndex(({ name }) => insertBeforeKeys.includes(String(name)));
   // The entry next to which the new one goes. If `next` is -1, that is the last entry.
   const { start = 0, end = 0 } = entries.at(next > 0 ? next - 1 : next) ?? {};
   const isFirst = next === 0;
   if (isFlow(node)) {
-    const written = write(added, true);
+    const written = serialize(added, true);
     return isFirst ? splice(text, start, start, `${written}, `) : splice(text, end, end, `, ${written}`);
   }
-  const [written, column] = [write(added, false), columnOf(text, start)];
+  const [written, column] = [serialize(added, false), columnOf(text, start)];
   if (isFirst) return splice(text, start, start, indent(`${written}\n`, column));
   return splice(text, lineEnd(text, end), lineEnd(text, end), indent(`\n${written}`, column));
 }
@@ -296,18 +302,18 @@ function commentsOf(token: unknown): { offset: number; source: string }[] {
 }
 
 /** Extends a span to the comment lines directly above it, and to the end of its last line. */
-function withComments(text: string, { start, end }: Span): Span {
+function extendSpanToComments(text: string, { start, end }: Span): Span {
   const column = columnOf(text, start);
   const above = new RegExp(`(?<=^|\\n)(?: {${column}}#.*\\n)+ {${column}}$`).exec(text.slice(0, start));
   return { start: above === null ? start : above.index + column, end: lineEnd(text, end) };
 }
 
 /**
- * Serializes a value. With `isInside`, returns flow style without the outer brackets. A string always takes one line,
+ * Serializes a value. With `isFlowContent`, returns flow style without the outer brackets. A string always takes one line,
  * because a block scalar would swallow the comments after it.
  */
-function write(value: unknown, isInside: boolean): string {
-  const document = new Document(value, { flow: isInside, aliasDuplicateObjects: false });
+function serialize(value: unknown, isFlowContent: boolean): string {
+  const document = new Document(value, { flow: isFlowContent, aliasDuplicateObjects: false });
   visit(document, {
     Scalar(key, node) {
       if (typeof node.value !== 'string') return;
@@ -318,7 +324,7 @@ function write(value: unknown, isInside: boolean): string {
   });
   const options = { lineWidth: 0, blockQuote: false, doubleQuotedMinMultiLineLength: Infinity };
   const text = document.toString(options).trimEnd();
-  return isInside ? text.slice(1, -1).trim() : text;
+  return isFlowContent ? text.slice(1, -1).trim() : text;
 }
 
 type Values = Readonly<Record<string | number, unknown>>;
@@ -330,7 +336,7 @@ function withValue(outer: unknown, [name, ...rest]: Path, value: unknown): unkno
   return (Array.isArray(outer) ? outer : []).toSpliced(name, 1, ...(inner === undefined ? [] : [inner]));
 }
 
-function moved<T>(list: readonly T[], from: number, to: number): T[] {
+function withItemMoved<T>(list: readonly T[], from: number, to: number): T[] {
   return list.toSpliced(from, 1).toSpliced(to, 0, ...list.slice(from, from + 1));
 }
 

@@ -26,8 +26,8 @@ export function renameInYaml(text: string, path: Path, name: string): string {
   }
   const [start, end] = (isScalar(key) && key.range) || [];
   if (start === undefined) throw new Error('Change this name in the text.');
-  const isBare = /^[\p{L}\w.-]+$/u.test(name) && stringify(name) === `${name}\n`;
-  return text.slice(0, start) + (isBare ? name : JSON.stringify(name)) + text.slice(end);
+  const needsNoQuotes = /^[\p{L}\w.-]+$/u.test(name) && stringify(name) === `${name}\n`;
+  return text.slice(0, start) + (needsNoQuotes ? name : JSON.stringify(name)) + text.slice(end);
 }
 
 /**
@@ -42,19 +42,22 @@ export function pathToKey(path: Path): string {
 export function mapErrorsToFields(text: string, errors: readonly PositionedError[]): ReadonlyMap<string, string> {
   const { contents } = parseDocument(text, { logLevel: 'error' });
   const lines = text.split('\n');
-  const placed = errors.map(({ line, column, message }) => {
+  const keyedMessages = errors.map(({ line, column, message }) => {
     const offset = lines.slice(0, line - 1).reduce((sum, { length }) => sum + length + 1, column - 1);
-    const found = findPath(contents, offset);
+    const pathAtPosition = findPath(contents, offset);
     // A message may begin with the path of its field, as in `actions[0].to: ...`.
-    const [, start, rest = message] = /^([\w.[\]-]+): (.*)$/s.exec(message) ?? [];
-    const named = start?.split(/[.[\]]+/).flatMap((step) => (/^\d+$/.test(step) ? Number(step) : step || []));
+    const [, pathPrefix, messageText = message] = /^([\w.[\]-]+): (.*)$/s.exec(message) ?? [];
+    const pathInMessage = pathPrefix
+      ?.split(/[.[\]]+/)
+      .flatMap((step) => (/^\d+$/.test(step) ? Number(step) : step || []));
     // A missing field has no position, so the server reports the position of the enclosing object. In that case, use
     // the path from the message.
-    const isAtField = named === undefined || pathToKey(named.slice(-1)) === pathToKey(found.slice(-1));
-    return [pathToKey(isAtField ? found : named), rest] as const;
+    const isAtField =
+      pathInMessage === undefined || pathToKey(pathInMessage.slice(-1)) === pathToKey(pathAtPosition.slice(-1));
+    return [pathToKey(isAtField ? pathAtPosition : pathInMessage), messageText] as const;
   });
   // Reversed, so that the first error of a field wins.
-  return new Map(placed.toReversed());
+  return new Map(keyedMessages.toReversed());
 }
 
 /** Returns the path of the innermost entry that starts at or before `offset`. */

@@ -35,7 +35,7 @@ export interface Lines {
 }
 
 /** A series in uPlot's format: the line continues across `undefined`, and breaks at `null`. */
-export type Drawn = (number | null | undefined)[];
+export type PlotValues = (number | null | undefined)[];
 
 /**
  * An interval counts as a gap if it is this many times the median interval. A device's reports are not aligned with the
@@ -47,43 +47,47 @@ const gapFactor = 2.5;
  * Converts series to uPlot's format. A line breaks where its next value is unusually far away, because drawing across
  * such a gap would invent values.
  */
-export function toDrawn({ timesMs, lines }: Lines): { readonly timesMs: number[]; readonly drawn: Drawn[] } {
+export function toPlotValues({ timesMs, lines }: Lines): { readonly timesMs: number[]; readonly drawn: PlotValues[] } {
   const gaps = lines.map(({ values }) => findGaps(timesMs, values));
   // A gap needs a timestamp of its own for its `null`. It is offset by half a millisecond, which no real value has.
-  const all = [...new Set([...timesMs, ...gaps.flatMap((own) => [...own])])].toSorted((left, right) => left - right);
+  const allTimesMs = [...new Set([...timesMs, ...gaps.flatMap((gapTimesMs) => [...gapTimesMs])])].toSorted(
+    (left, right) => left - right,
+  );
   const indexByTime = new Map(timesMs.map((ms, index) => [ms, index]));
   const drawn = lines.map(({ values }, line) => {
     let isInGap = false;
     // uPlot only leaves out the space around each `null`, so every timestamp in a gap needs one.
-    return all.map((ms) => {
+    return allTimesMs.map((ms) => {
       const value = values[indexByTime.get(ms) ?? -1] ?? undefined;
       isInGap = value === undefined && (isInGap || gaps[line]?.has(ms) === true);
       return isInGap ? null : value;
     });
   });
-  return { timesMs: all, drawn };
+  return { timesMs: allTimesMs, drawn };
 }
 
 /** Returns a timestamp for each gap in a series, half a millisecond after the last value before the gap. */
 function findGaps(timesMs: readonly number[], values: Line['values']): ReadonlySet<number> {
-  const own = timesMs.filter((_ms, index) => typeof values[index] === 'number');
-  const steps = own.slice(1).map((ms, index) => ms - (own[index] ?? ms));
-  const medianMs = steps.toSorted((left, right) => left - right)[(steps.length - 1) >> 1] ?? 0;
-  return new Set(own.filter((_ms, index) => (steps[index] ?? 0) > gapFactor * medianMs).map((ms) => ms + 0.5));
+  const valueTimesMs = timesMs.filter((_ms, index) => typeof values[index] === 'number');
+  const intervalsMs = valueTimesMs.slice(1).map((ms, index) => ms - (valueTimesMs[index] ?? ms));
+  const medianMs = intervalsMs.toSorted((left, right) => left - right)[(intervalsMs.length - 1) >> 1] ?? 0;
+  return new Set(
+    valueTimesMs.filter((_ms, index) => (intervalsMs[index] ?? 0) > gapFactor * medianMs).map((ms) => ms + 0.5),
+  );
 }
 
 /** Returns the indexes that get a dot: all values if there are few, or else those that no line touches. */
-export function findDots(drawn: Drawn): number[] {
-  const marked = drawn.flatMap((value, index) => (value === undefined ? [] : index));
+export function findDots(drawn: PlotValues): number[] {
+  const definedIndexes = drawn.flatMap((value, index) => (value === undefined ? [] : index));
   const isValue = (index: number | undefined): boolean => typeof drawn[index ?? -1] === 'number';
-  const isFew = marked.filter(isValue).length <= 40;
-  return marked.filter(
-    (index, at) => isValue(index) && (isFew || !(isValue(marked[at - 1]) || isValue(marked[at + 1]))),
+  const isFew = definedIndexes.filter(isValue).length <= 40;
+  return definedIndexes.filter(
+    (index, at) => isValue(index) && (isFew || !(isValue(definedIndexes[at - 1]) || isValue(definedIndexes[at + 1]))),
   );
 }
 
 /** Returns the value nearest to an index, or `undefined` in a gap and beyond the ends of the line. */
-export function findValueAt(drawn: Drawn, index: number): number | undefined {
+export function findValueAt(drawn: PlotValues, index: number): number | undefined {
   const before = drawn.findLastIndex((value, at) => at <= index && value !== undefined);
   const after = drawn.findIndex((value, at) => at >= index && value !== undefined);
   const [left, right] = [drawn[before], drawn[after]];
@@ -93,11 +97,11 @@ export function findValueAt(drawn: Drawn, index: number): number | undefined {
 
 /** Merges series with their own timestamps onto one time axis. */
 export function joinLines(
-  given: readonly (Omit<Line, 'values'> & { readonly points: readonly (readonly [number, number])[] })[],
+  series: readonly (Omit<Line, 'values'> & { readonly points: readonly (readonly [number, number])[] })[],
 ): Lines {
-  const times = new Set(given.flatMap(({ points }) => points.map(([ms]) => ms)));
+  const times = new Set(series.flatMap(({ points }) => points.map(([ms]) => ms)));
   const timesMs = [...times].toSorted((left, right) => left - right);
-  const lines = given.map(({ points, ...line }) => {
+  const lines = series.map(({ points, ...line }) => {
     const byTime = new Map(points);
     return { ...line, values: timesMs.map((ms) => byTime.get(ms) ?? null) };
   });

@@ -41,12 +41,12 @@ export function LinesChart({ note, ...props }: PlotProps & { readonly note?: str
         </button>
       }
     >
-      <div class="chart-body">{isTable ? <Values title={title} data={data} /> : plot}</div>
+      <div class="chart-body">{isTable ? <ValuesTable title={title} data={data} /> : plot}</div>
     </Card>
   );
 }
 
-function Values({ title, data: { timesMs, lines } }: { title: string; data: Lines }): VNode {
+function ValuesTable({ title, data: { timesMs, lines } }: { title: string; data: Lines }): VNode {
   const [requestedPage, setPage] = useState(0);
   const rows = [...timesMs.keys()].filter((at) => lines.some(({ values }) => values[at] !== null)).toReversed();
   const pages = Math.ceil(rows.length / pageRows);

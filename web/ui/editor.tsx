@@ -110,7 +110,7 @@ export function Apply({ area, text, onDone, began, findWarning, children }: Appl
   };
   const { changes = [], losses = [] } = reviewed ?? {};
   // The user has changed the resource's name. Applying then creates a second resource and leaves the original.
-  const isCopy = began !== undefined && began.id !== '' && changes.every(({ id }) => id !== began.id);
+  const isRenamed = began !== undefined && began.id !== '' && changes.every(({ id }) => id !== began.id);
   const apply = async (): Promise<void> => {
     // The text of each resource at the time of the review, with which the cluster detects a concurrent change.
     const before = Object.fromEntries(changes.map((change) => [change.id, change.before]));
@@ -144,7 +144,7 @@ export function Apply({ area, text, onDone, began, findWarning, children }: Appl
           <Notice tone="warn" text={losses.join('\n')} />
           <Notice
             tone="info"
-            text={isCopy ? `${began.id} stays as it is. Delete it if you want only the new name.` : ''}
+            text={isRenamed ? `${began.id} stays as it is. Delete it if you want only the new name.` : ''}
           />
           {changes.map(({ id, action, before, after }) => (
             <div key={id} class="stack">

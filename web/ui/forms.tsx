@@ -24,7 +24,7 @@ export function Field({ name, label, hint, initial = '', choices, isRequired }: 
   const id = useId();
   const [value, setValue] = useState(initial);
   useLayoutEffect(() => setValue(initial), [initial]);
-  const shared = {
+  const commonProps = {
     id,
     name,
     value,
@@ -34,9 +34,9 @@ export function Field({ name, label, hint, initial = '', choices, isRequired }: 
     <div class="field">
       <label for={id}>{label}</label>
       {choices === undefined ? (
-        <input {...shared} placeholder={hint} required={isRequired} autocomplete="off" spellcheck={false} />
+        <input {...commonProps} placeholder={hint} required={isRequired} autocomplete="off" spellcheck={false} />
       ) : (
-        <select {...shared} value={value || choices[0]}>
+        <select {...commonProps} value={value || choices[0]}>
           {choices.map((one) => (
             <option key={one} value={one}>
               {one || hint}
@@ -73,12 +73,12 @@ function applyFilter(values: FormValues): void {
 /** A form whose values are stored as URL parameters. On a phone, a search with many fields is collapsed. */
 export function Filter({ fields, button = 'Search' }: { fields: readonly FieldProps[]; button?: string }): VNode {
   const [isOpen, setOpen] = useState(false);
-  const used = fields.filter(({ name }) => parameter(name) !== '').length;
+  const activeFilterCount = fields.filter(({ name }) => parameter(name) !== '').length;
   return (
     <form class="filter" onSubmit={onSubmit(applyFilter)}>
       {button === 'Search' && fields.length > 2 && (
         <button type="button" class="fold" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-          {used === 0 ? 'Filters' : `Filters: ${used} in use`}
+          {activeFilterCount === 0 ? 'Filters' : `Filters: ${activeFilterCount} in use`}
         </button>
       )}
       {fields.map((field) => (
@@ -170,10 +170,12 @@ export function Action(props: ActionProps): VNode {
   const [dialogProps, setDialogProps] = useState<ActionProps>();
   const button = useRef<HTMLButtonElement>(null);
   useLayoutEffect(() => {
-    const own = button.current;
+    const buttonElement = button.current;
     // A change often removes its own button. Keep the focus in the same card then.
     return () => {
-      if (own === document.activeElement) own?.closest('section')?.querySelector('h2')?.focus({ preventScroll: true });
+      if (buttonElement === document.activeElement) {
+        buttonElement?.closest('section')?.querySelector('h2')?.focus({ preventScroll: true });
+      }
     };
   }, []);
   return (

@@ -7,7 +7,7 @@ export function lazy<Props extends object>(load: () => Promise<ComponentType<Pro
   let Loaded: ComponentType<Props> | undefined;
   return function Lazy(props) {
     const [state, setState] = useState<'loading' | 'loaded' | 'failed'>('loading');
-    const begin = async (): Promise<void> => {
+    const loadComponent = async (): Promise<void> => {
       try {
         Loaded ??= await load();
         setState('loaded');
@@ -16,7 +16,7 @@ export function lazy<Props extends object>(load: () => Promise<ComponentType<Pro
         setState('failed');
       }
     };
-    useEffect(() => void begin(), []);
+    useEffect(() => void loadComponent(), []);
     if (Loaded !== undefined) return <Loaded {...props} />;
     // Only a reload helps: browsers do not retry a failed module, and an upgrade of the node renames the files.
     if (state === 'failed') return <Notice text="This part of the page did not load. Load the page again." />;

@@ -3,7 +3,7 @@ import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/ho
 import uPlot from 'uplot';
 import { readingToText, timeToText, toVisible } from '../data/format.js';
 import { Text } from './basics.js';
-import { type AlarmMark, findDots, findValueAt, type Lines, type Span, toDrawn } from './chart-lines.js';
+import { type AlarmMark, findDots, findValueAt, type Lines, type Span, toPlotValues } from './chart-lines.js';
 
 /** The data and options of a `Plot`. */
 export interface PlotProps {
@@ -28,35 +28,36 @@ export interface PlotProps {
 }
 
 /** The props of the latest render, with the series in uPlot's format (`drawn`). */
-type Latest = PlotProps & ReturnType<typeof toDrawn> & { readonly onCursor: (index: number | undefined) => void };
+type PlotState = PlotProps &
+  ReturnType<typeof toPlotValues> & { readonly onCursor: (index: number | undefined) => void };
 
-const colours = 8;
+const colourCount = 8;
 
 /**
  * A line chart, drawn on a canvas by uPlot. The legend is rendered here instead of by uPlot, so that names stay plain
  * text and the keyboard can reach it.
  *
  * The uPlot instance is recreated only when the theme, or the number or colours of the lines, change. Other updates
- * only set its data, and its callbacks read the current props through a ref (`Latest`).
+ * only set its data, and its callbacks read the current props through a ref (`PlotState`).
  */
 export function Plot(props: PlotProps): VNode {
   const { title, data, unit, keyboard, showsSums = false, gaps = [], alarms = [] } = props;
   const [cursor, onCursor] = useState<number>();
-  const [hidden, setHidden] = useState<readonly string[]>([]);
-  const { timesMs, drawn } = useMemo(() => toDrawn(data), [data]);
-  const box = usePlot({ ...props, timesMs, drawn, onCursor }, hidden);
+  const [hiddenLineNames, setHidden] = useState<readonly string[]>([]);
+  const { timesMs, drawn } = useMemo(() => toPlotValues(data), [data]);
+  const container = usePlot({ ...props, timesMs, drawn, onCursor }, hiddenLineNames);
   const withUnit = (value: number | undefined): string =>
     value === undefined || unit === undefined ? readingToText(value) : `${readingToText(value)} ${toVisible(unit, 20)}`;
-  const lasts = drawn.map((values) => {
+  const legendValues = drawn.map((values) => {
     const numbers = values.filter((value) => typeof value === 'number');
     return withUnit(showsSums ? numbers.reduce((sum, value) => sum + value, 0) : numbers.at(-1));
   });
-  const what = showsSums ? 'in all' : 'last value';
-  const label = `${toVisible(title)}: ${what} ${lasts.join(', ')}`;
+  const legendCaption = showsSums ? 'in all' : 'last value';
+  const label = `${toVisible(title)}: ${legendCaption} ${legendValues.join(', ')}`;
   return (
     <>
       <div
-        ref={box}
+        ref={container}
         class="plot"
         role={keyboard === undefined ? 'img' : 'application'}
         aria-label={keyboard === undefined ? label : `${label}. ${keyboard.keys}`}
@@ -65,11 +66,12 @@ export function Plot(props: PlotProps): VNode {
       />
       <div class="legend">
         {data.lines.map(({ name, colour }, index) => {
-          const isShown = !hidden.includes(name);
-          const toggle = (): void => setHidden(isShown ? [...hidden, name] : hidden.filter((one) => one !== name));
-          const mark = <i class={`line-${(colour ?? index) % colours}`} />;
+          const isShown = !hiddenLineNames.includes(name);
+          const toggle = (): void =>
+            setHidden(isShown ? [...hiddenLineNames, name] : hiddenLineNames.filter((one) => one !== name));
+          const mark = <i class={`line-${(colour ?? index) % colourCount}`} />;
           const value = (
-            <b>{cursor === undefined ? lasts[index] : withUnit(findValueAt(drawn[index] ?? [], cursor))}</b>
+            <b>{cursor === undefined ? legendValues[index] : withUnit(findValueAt(drawn[index] ?? [], cursor))}</b>
           );
           return data.lines.length === 1 && isShown ? (
             <span key={name}>
@@ -92,46 +94,48 @@ export function Plot(props: PlotProps): VNode {
             <i class="gap-mark" /> gap
           </span>
         )}
-        <span class="muted">{cursor === undefined ? what : timeToText(timesMs[cursor])}</span>
+        <span class="muted">{cursor === undefined ? legendCaption : timeToText(timesMs[cursor])}</span>
       </div>
     </>
   );
 }
 
 /** Manages a uPlot instance. Returns the ref to attach to its container. */
-function usePlot(now: Latest, hidden: readonly string[]): RefObject<HTMLDivElement | null> {
-  const { data, span, timesMs, drawn } = now;
-  const box = useRef<HTMLDivElement>(null);
+function usePlot(state: PlotState, hidden: readonly string[]): RefObject<HTMLDivElement | null> {
+  const { data, span, timesMs, drawn } = state;
+  const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
-  const latest = useRef(now);
-  latest.current = now;
+  const latest = useRef(state);
+  latest.current = state;
   const theme = useTheme();
-  const shape = data.lines.map(({ colour }) => colour).join() + data.lines.length;
+  const seriesSignature = data.lines.map(({ colour }) => colour).join() + data.lines.length;
   useLayoutEffect(() => {
-    if (box.current === null) return undefined;
-    const own = (plot.current = createPlot(box.current, latest));
-    const sizes = new ResizeObserver(() => box.current && own.setSize(sizeOf(box.current)));
-    sizes.observe(box.current);
+    if (container.current === null) return undefined;
+    const instance = (plot.current = createPlot(container.current, latest));
+    const resizeObserver = new ResizeObserver(() => container.current && instance.setSize(sizeOf(container.current)));
+    resizeObserver.observe(container.current);
     return () => {
-      sizes.disconnect();
-      own.destroy();
+      resizeObserver.disconnect();
+      instance.destroy();
     };
-  }, [theme, shape]);
+  }, [theme, seriesSignature]);
   useLayoutEffect(() => {
     plot.current?.setData([timesMs, ...drawn]);
     for (const [at, { name }] of data.lines.entries()) {
       // Series 0 of uPlot is the time axis.
       plot.current?.setSeries(at + 1, { show: !hidden.includes(name) });
     }
-  }, [theme, drawn, hidden, span?.fromMs, span?.toMs, JSON.stringify([now.gaps, now.alarms])]);
+  }, [theme, drawn, hidden, span?.fromMs, span?.toMs, JSON.stringify([state.gaps, state.alarms])]);
   useLayoutEffect(() => {
-    const own = box.current;
+    const element = container.current;
     // A key press can move to a range without values, which unmounts the plot. Keep the focus nearby then.
     return () => {
-      if (own === document.activeElement) own?.closest<HTMLElement>('[tabindex="-1"]')?.focus({ preventScroll: true });
+      if (element === document.activeElement) {
+        element?.closest<HTMLElement>('[tabindex="-1"]')?.focus({ preventScroll: true });
+      }
     };
   }, []);
-  return box;
+  return container;
 }
 
 /** Returns a string that changes with the page's colour scheme, which a canvas does not follow by itself. */
@@ -141,11 +145,11 @@ function useTheme(): string {
   const [theme, setTheme] = useState(read);
   useEffect(() => {
     const update = (): void => setTheme(read());
-    const styles = new MutationObserver(update);
-    styles.observe(document.documentElement, { attributeFilter: ['style'] });
+    const styleObserver = new MutationObserver(update);
+    styleObserver.observe(document.documentElement, { attributeFilter: ['style'] });
     isDark.addEventListener('change', update);
     return () => {
-      styles.disconnect();
+      styleObserver.disconnect();
       isDark.removeEventListener('change', update);
     };
   }, []);
@@ -160,21 +164,21 @@ function sizeOf({ clientWidth, clientHeight }: HTMLElement): { width: number; he
  * Resolves a CSS colour variable. The variable holds the colours of both themes, so the browser must compute the
  * current one.
  */
-function colourOf(box: HTMLElement, variable: string): string {
-  box.style.color = `var(--${variable})`;
-  return getComputedStyle(box).color;
+function colourOf(container: HTMLElement, variable: string): string {
+  container.style.color = `var(--${variable})`;
+  return getComputedStyle(container).color;
 }
 
-function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPlot {
+function createPlot(container: HTMLElement, latest: { readonly current: PlotState }): uPlot {
   const { data, timesMs, drawn, isFromZero = false, onZoom } = latest.current;
   const axis = {
-    stroke: colourOf(box, 'muted'),
+    stroke: colourOf(container, 'muted'),
     font: '11px Inter, system-ui, sans-serif',
     ticks: { show: false },
-    grid: { stroke: colourOf(box, 'line'), width: 1 },
+    grid: { stroke: colourOf(container, 'line'), width: 1 },
   };
   const series = data.lines.map(({ colour }, index): uPlot.Series => {
-    const stroke = colourOf(box, `line-${(colour ?? index) % colours}`);
+    const stroke = colourOf(container, `line-${(colour ?? index) % colourCount}`);
     const filter = (): number[] => findDots(latest.current.drawn[index] ?? []);
     // Fills the area under a single line with its colour at 10% opacity, by adding an alpha value to `rgb(...)`.
     const fill = isFromZero && data.lines.length === 1 ? stroke.replace(')', ', 0.1)') : 'transparent';
@@ -187,9 +191,9 @@ function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPl
     if (width <= 4) return;
     latest.current.onZoom?.({ fromMs: plot.posToVal(left, 'x'), toMs: plot.posToVal(left + width, 'x') });
   };
-  const tones = { gap: axis.stroke, alarm: colourOf(box, 'bad') };
+  const tones = { gap: axis.stroke, alarm: colourOf(container, 'bad') };
   const options: uPlot.Options = {
-    ...sizeOf(box),
+    ...sizeOf(container),
     ms: 1,
     pxAlign: false,
     padding: [10, 24, 0, 4],
@@ -210,13 +214,13 @@ function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPl
       setCursor: [({ cursor }) => latest.current.onCursor(cursor.idx ?? undefined)],
     },
   };
-  return new uPlot(options, [timesMs, ...drawn], box);
+  return new uPlot(options, [timesMs, ...drawn], container);
 }
 
 /**
  * Draws gaps and alarms behind the lines. Each has a minimum width, so that a gap of a second stays visible in a month.
  */
-function drawMarks(plot: uPlot, { gaps = [], alarms = [] }: Latest, tones: Record<'gap' | 'alarm', string>): void {
+function drawMarks(plot: uPlot, { gaps = [], alarms = [] }: PlotState, tones: Record<'gap' | 'alarm', string>): void {
   const { ctx } = plot;
   const { left, top, width, height } = plot.bbox;
   const toX = (ms: number): number => plot.valToPos(ms, 'x', true);
@@ -243,7 +247,7 @@ function drawMarks(plot: uPlot, { gaps = [], alarms = [] }: Latest, tones: Recor
   ctx.restore();
 }
 
-function findTimeRange({ span, timesMs }: Latest): [number, number] {
+function findTimeRange({ span, timesMs }: PlotState): [number, number] {
   const [first = span?.fromMs ?? 0, last = span?.toMs ?? 1] = [timesMs[0], timesMs.at(-1)];
   return [Math.min(first, span?.fromMs ?? first), Math.max(last, span?.toMs ?? last)];
 }
@@ -252,7 +256,7 @@ function findTimeRange({ span, timesMs }: Latest): [number, number] {
 function findValueRange(
   low: number | null,
   high: number | null,
-  { isFromZero = false, alarms = [] }: Latest,
+  { isFromZero = false, alarms = [] }: PlotState,
 ): uPlot.Range.MinMax {
   const limits = alarms.flatMap(({ limit }) => limit ?? []);
   if (low === null || high === null || [low, high, ...limits].every((one) => one === 0)) return [0, 1];
@@ -287,6 +291,6 @@ function ticksToLabels(ticks: readonly number[]): string[] {
  * label.
  */
 function toValueLabels({ data }: uPlot, ticks: number[]): string[] {
-  const isWhole = data.slice(1).every((values) => Array.from(values).every((one) => Number.isInteger(one ?? 0)));
-  return ticksToLabels(ticks).map((text, at) => (isWhole && !Number.isInteger(ticks[at]) ? '' : text));
+  const areAllIntegers = data.slice(1).every((values) => Array.from(values).every((one) => Number.isInteger(one ?? 0)));
+  return ticksToLabels(ticks).map((text, at) => (areAllIntegers && !Number.isInteger(ticks[at]) ? '' : text));
 }

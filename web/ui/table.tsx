@@ -35,7 +35,7 @@ interface Selection {
 /** A table with a header. Strings in its cells are treated as untrusted. */
 export function Table<T>({
   name,
-  rows: given,
+  rows: inputRows,
   columns,
   keyOf,
   keepsOrder = false,
@@ -46,18 +46,18 @@ export function Table<T>({
   // The position of each row in the last render, by key. New rows go last while the order is frozen.
   const positions = useRef(new Map<unknown, number>());
   const positionOf = (row: T): number => positions.current.get(keyOf?.(row)) ?? positions.current.size;
-  const isHeld = keepsOrder && box.current?.matches(':hover, :focus-within') === true;
-  const rows = isHeld ? given.toSorted((left, right) => positionOf(left) - positionOf(right)) : given;
+  const isOrderFrozen = keepsOrder && box.current?.matches(':hover, :focus-within') === true;
+  const rows = isOrderFrozen ? inputRows.toSorted((left, right) => positionOf(left) - positionOf(right)) : inputRows;
   if (keepsOrder) positions.current = new Map(rows.map((row, index) => [keyOf?.(row), index]));
   if (rows.length === 0) return <p class="empty">{empty}</p>;
-  const keyed = withKeys(columns.filter((column) => column !== false));
+  const keyedColumns = withKeys(columns.filter((column) => column !== false));
   const keys = selection === undefined ? [] : rows.map((row) => String(keyOf?.(row)));
   // On a phone, rows with controls wrap. Some browsers then drop the table's implicit ARIA roles, so they are set
   // explicitly.
-  const stacks = selection !== undefined || keyed.some(([, [title]]) => title === 'Actions');
-  const role = <Role,>(own: Role): Role | undefined => (stacks ? own : undefined);
+  const wrapsRows = selection !== undefined || keyedColumns.some(([, [title]]) => title === 'Actions');
+  const role = <Role,>(roleName: Role): Role | undefined => (wrapsRows ? roleName : undefined);
   return (
-    <div ref={box} class={stacks ? 'table stacks' : 'table'} tabIndex={0} role="group" aria-label={name}>
+    <div ref={box} class={wrapsRows ? 'table stacks' : 'table'} tabIndex={0} role="group" aria-label={name}>
       <table aria-label={name} role={role('table')}>
         <thead>
           <tr role={role('row')}>
@@ -66,7 +66,7 @@ export function Table<T>({
                 <Checkbox label="Select all on this page" keys={keys} selection={selection} />
               </td>
             )}
-            {keyed.map(([key, [title, , kind]]) => (
+            {keyedColumns.map(([key, [title, , kind]]) => (
               <th key={key} scope="col" class={kind} role={role('columnheader')}>
                 {toVisible(title, 60)}
               </th>
@@ -81,7 +81,7 @@ export function Table<T>({
                   <Checkbox label={`Select ${keys[index]}`} keys={keys.slice(index, index + 1)} selection={selection} />
                 </td>
               )}
-              {keyed.map(([key, [title, read, kind]]) => (
+              {keyedColumns.map(([key, [title, read, kind]]) => (
                 <td key={key} class={kind} role={role('cell')} data-title={toVisible(title, 60)}>
                   <div>{toCell(read(row))}</div>
                 </td>

@@ -41,9 +41,9 @@ export function Explain({ cluster }: ViewProps): VNode {
 function Result({ from, receivers, groups, responders }: Receivers): VNode {
   // `gets` says whether a subscription would receive the event: `yes`, `no` or `maybe`.
   const reached = receivers.filter(({ gets }) => gets !== 'no');
-  const sure = new Set(reached.filter(({ gets }) => gets === 'yes').map(({ node }) => node));
-  const others = [...new Set(reached.map(({ node }) => node))].filter((node) => !sure.has(node));
-  const nodes = [[...sure].join(', '), others.length > 0 ? `perhaps ${others.join(', ')}` : '']
+  const certainNodes = new Set(reached.filter(({ gets }) => gets === 'yes').map(({ node }) => node));
+  const possibleNodes = [...new Set(reached.map(({ node }) => node))].filter((node) => !certainNodes.has(node));
+  const nodes = [[...certainNodes].join(', '), possibleNodes.length > 0 ? `perhaps ${possibleNodes.join(', ')}` : '']
     .filter(Boolean)
     .join(', and ');
   const respondersText =

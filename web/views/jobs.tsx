@@ -130,8 +130,8 @@ function Runs({ name, mayChange }: { name: string; mayChange: boolean }): VNode 
 
 function Start({ name }: { name: string }): VNode {
   const start = async ({ id = '', input = '', at = '' }: FormValues): Promise<void> => {
-    const given = { ...(input !== '' && { input: readValue(input) }), ...(at !== '' && { at }) };
-    const { isNew } = await post('jobs/start', { name, id, ...given });
+    const optionalFields = { ...(input !== '' && { input: readValue(input) }), ...(at !== '' && { at }) };
+    const { isNew } = await post('jobs/start', { name, id, ...optionalFields });
     if (!isNew) throw new Error('The job knows this id already, so nothing has started.');
   };
   return (

@@ -13,7 +13,7 @@ import type { SessionInfo } from '../../src/console/access/session-handlers.js';
 export function NodeChecks({ node, session }: { node: string; session: SessionInfo }): VNode {
   const path = address('doctor', { node });
   const loaded = useApi(path, 0);
-  const own = node === session.node ? ' This console runs on it, and stops too.' : '';
+  const consoleWarning = node === session.node ? ' This console runs on it, and stops too.' : '';
   const drain = async (): Promise<void> => {
     await post('drain', { node });
     location.hash = linkTo('nodes');
@@ -25,7 +25,7 @@ export function NodeChecks({ node, session }: { node: string; session: SessionIn
         <Action
           label="Drain"
           isDangerous
-          question={`${node} waits up to 30 s for in-sync replicas, hands over its work, and stops. The console cannot start it again.${own}`}
+          question={`${node} waits up to 30 s for in-sync replicas, hands over its work, and stops. The console cannot start it again.${consoleWarning}`}
           run={drain}
         />
       )}

@@ -89,21 +89,21 @@ const columnsMax = 10;
  * console.
  */
 function MembershipMatrix({ cluster: { nodes, by } }: { cluster: Cluster }): VNode {
-  const own = new Map(nodes.map(({ name, status }) => [name, status]));
+  const localStatuses = new Map(nodes.map(({ name, status }) => [name, status]));
   const disputed = new Set(nodes.flatMap(({ differences = [] }) => differences.map(({ name }) => name)));
   const isSmall = nodes.length <= columnsMax;
-  const names = [...new Set([...(isSmall ? own.keys() : []), ...disputed])].slice(0, 3 * columnsMax);
+  const names = [...new Set([...(isSmall ? localStatuses.keys() : []), ...disputed])].slice(0, 3 * columnsMax);
   const toColumn = (name: string): Column<SampledNode> => [
     name,
     ({ differences }) => {
       // `differences` lists the members about which this row's node disagrees with `by`. It is undefined if the node
       // did not respond.
-      const other = differences?.find((one) => one.name === name);
-      return other === undefined ? (
-        differences && <Badge of={own.get(name) ?? 'missing'} />
+      const difference = differences?.find((one) => one.name === name);
+      return difference === undefined ? (
+        differences && <Badge of={localStatuses.get(name) ?? 'missing'} />
       ) : (
         <mark>
-          <Badge of={other.status} /> differs
+          <Badge of={difference.status} /> differs
         </mark>
       );
     },

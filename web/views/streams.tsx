@@ -25,9 +25,11 @@ export function Streams({ session }: ViewProps): VNode {
   return (
     <Show of={loaded}>
       {(all) => {
-        const named = all.flatMap((one) => [one, ...(one.partitions ?? [])]).filter((one) => one.name === name);
-        const streams = name === '' ? all : named;
-        const partitions = named.flatMap((one) => one.partitions ?? []);
+        const selectedStreams = all
+          .flatMap((one) => [one, ...(one.partitions ?? [])])
+          .filter((one) => one.name === name);
+        const streams = name === '' ? all : selectedStreams;
+        const partitions = selectedStreams.flatMap((one) => one.partitions ?? []);
         if (all.length === 0 && name === '') return <NoStream session={session} />;
         return (
           <>
@@ -62,7 +64,7 @@ export function Streams({ session }: ViewProps): VNode {
             {partitions.length > 0 && <p class="muted">Choose a partition to see its records.</p>}
             {partitions.length === 0 &&
               session.mayFollow &&
-              named.map((one) => <Records key={name} info={one} all={all} />)}
+              selectedStreams.map((one) => <Records key={name} info={one} all={all} />)}
             {name !== '' && !session.mayFollow && (
               <p class="muted">To see the records, an account needs the follow permission.</p>
             )}
@@ -75,7 +77,7 @@ export function Streams({ session }: ViewProps): VNode {
 
 function Consumers({ streams, mayChange }: { streams: readonly StreamInfo[]; mayChange: boolean }): VNode {
   const rows = streams.flatMap(({ name: stream, consumers = [] }) => consumers.map((one) => ({ stream, ...one })));
-  const highest = Math.max(100, ...rows.map(({ pending }) => pending));
+  const fullBarLag = Math.max(100, ...rows.map(({ pending }) => pending));
   return (
     <Card title="Consumers" note="The lag is the number of events that are not acknowledged.">
       <Table
@@ -86,7 +88,7 @@ function Consumers({ streams, mayChange }: { streams: readonly StreamInfo[]; may
           ['Consumer', ({ name }) => name],
           ['Stream', ({ stream }) => stream],
           ['Members', ({ members }) => members, 'right'],
-          ['Lag', ({ pending }) => <Bar share={pending / highest} text={numberToText(pending)} />, 'right'],
+          ['Lag', ({ pending }) => <Bar share={pending / fullBarLag} text={numberToText(pending)} />, 'right'],
           ['Oldest', ({ oldestMs }) => durationToText(oldestMs), 'right'],
           ['In flight', ({ inFlight }) => inFlight, 'right'],
           ['Redelivered', ({ redelivered }) => redelivered, 'right'],
@@ -119,24 +121,24 @@ function Consumers({ streams, mayChange }: { streams: readonly StreamInfo[]; may
 function Records({ info, all }: { info: StreamInfo; all: readonly StreamInfo[] }): VNode {
   const { name, first = 1, next = 1 } = info;
   // The `follow` permission names the whole stream, so a partition is requested by stream name and index.
-  const whole = all.find(({ partitions }) => partitions?.includes(info));
-  const source = { stream: whole?.name ?? name, partition: whole?.partitions?.indexOf(info) ?? '' };
+  const parentStream = all.find(({ partitions }) => partitions?.includes(info));
+  const source = { stream: parentStream?.name ?? name, partition: parentStream?.partitions?.indexOf(info) ?? '' };
   const from = parameter('from');
   const loaded: Loaded<Rows<{ readonly event?: StreamEvent; readonly gap?: StreamGap }>> = useApi(
     address('streams/{stream}/events', { ...source, from, last: from === '', limit: 50 }),
     0,
   );
-  const shown = loaded.data?.rows.flatMap(({ event }) => event?.sequence ?? []) ?? [];
-  const [low = first, high = next] = [shown[0], shown.at(-1)];
+  const shownSequences = loaded.data?.rows.flatMap(({ event }) => event?.sequence ?? []) ?? [];
+  const [firstShown = first, lastShown = next] = [shownSequences[0], shownSequences.at(-1)];
   const tools = (
     <>
-      {low > first && (
-        <a class="button" href={linkWith({ from: Math.max(first, low - 50) })}>
+      {firstShown > first && (
+        <a class="button" href={linkWith({ from: Math.max(first, firstShown - 50) })}>
           Older
         </a>
       )}
-      {high + 1 < next && (
-        <a class="button" href={linkWith({ from: high + 1 })}>
+      {lastShown + 1 < next && (
+        <a class="button" href={linkWith({ from: lastShown + 1 })}>
           Newer
         </a>
       )}

@@ -167,25 +167,25 @@ function Arrow({
 }): VNode {
   const { state, perSecond = 0 } = lane;
   const angle = Math.atan2(y2 - y1, x2 - x1);
-  const beside = (distance: number): string =>
+  const offsetFromMidpoint = (distance: number): string =>
     `${(x1 + x2) / 2 - distance * Math.sin(angle)} ${(y1 + y2) / 2 + distance * Math.cos(angle)}`;
   const isIdle = state === 'up' && perSecond === 0;
   return (
     <g class={isIdle ? '' : tones[state]}>
       <path
         class="link"
-        d={`M${x1} ${y1}Q${beside(30)} ${x2} ${y2}`}
+        d={`M${x1} ${y1}Q${offsetFromMidpoint(30)} ${x2} ${y2}`}
         stroke-width={isIdle ? 0.6 : 1.2 + Math.log10(1 + perSecond)}
       />
       {!isIdle && (
         <path
           class="arrow"
           d="M7 0l-13 6v-12z"
-          transform={`translate(${beside(15)}) rotate(${(angle * 180) / Math.PI})`}
+          transform={`translate(${offsetFromMidpoint(15)}) rotate(${(angle * 180) / Math.PI})`}
         />
       )}
       {hasText && !isIdle && (
-        <text class="rate" dy="4" transform={`translate(${beside(38)})`}>
+        <text class="rate" dy="4" transform={`translate(${offsetFromMidpoint(38)})`}>
           {state === 'up' ? rateToText(perSecond) : state}
         </text>
       )}

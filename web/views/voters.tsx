@@ -20,8 +20,10 @@ export function Voters({ session, cluster }: ViewProps): VNode | null {
   if (loaded.data?.length === 0) return null;
   const mayChange = session.manage.includes('registry');
   // The metric `registry_leader` is 1 on the Raft leader.
-  const stats = cluster.data?.nodes.find((one) => metricOf(one.stats, 'registry_leader') === 1)?.stats;
-  const [keys, bytes, sessions] = ['keys', 'bytes', 'sessions'].map((name) => metricOf(stats, `registry_${name}`));
+  const leaderStats = cluster.data?.nodes.find((one) => metricOf(one.stats, 'registry_leader') === 1)?.stats;
+  const [keys, bytes, sessions] = ['keys', 'bytes', 'sessions'].map((name) =>
+    metricOf(leaderStats, `registry_${name}`),
+  );
   const add = (
     <Action
       label="Add a voter"
@@ -33,7 +35,9 @@ export function Voters({ session, cluster }: ViewProps): VNode | null {
   return (
     <Card
       title="Voters"
-      note={stats && `Keys: ${numberToText(keys)}. Size: ${bytesToText(bytes)}. Sessions: ${numberToText(sessions)}.`}
+      note={
+        leaderStats && `Keys: ${numberToText(keys)}. Size: ${bytesToText(bytes)}. Sessions: ${numberToText(sessions)}.`
+      }
       tools={mayChange && add}
     >
       <Show of={loaded}>

@@ -7,7 +7,7 @@
 /** Minimum length of a number list. For a shorter array, the extra pass is not worth its cost. */
 export const numberListMin = 64;
 
-const mark = Symbol('numbers');
+const numberListTag = Symbol('numbers');
 
 /**
  * Creates an array in which V8 stores unboxed doubles. In a generic array each non-integer is a heap object, which
@@ -20,7 +20,7 @@ export function createNumberList(count: number): number[] {
   // Use a copy: if user code stores a string in an array from a literal, V8 makes all later arrays of that literal
   // generic.
   const list = [0.5].slice();
-  Object.defineProperty(list, mark, { value: true });
+  Object.defineProperty(list, numberListTag, { value: true });
   list.length = count;
   return list;
 }
@@ -31,7 +31,7 @@ export function createNumberList(count: number): number[] {
  * boxes each number.
  */
 export function isNumberList(list: readonly unknown[]): boolean {
-  return list.length >= numberListMin && mark in list && areFinite(list);
+  return list.length >= numberListMin && numberListTag in list && areFinite(list);
 }
 
 function areFinite(list: readonly unknown[]): boolean {

@@ -1,7 +1,7 @@
 import type { ClusterError } from '../errors.js';
 
 /** A reader that waits for the next item. */
-interface Waiting<T> {
+interface PendingRead<T> {
   readonly resolve: (result: IteratorResult<T, undefined>) => void;
   readonly reject: (error: ClusterError) => void;
 }
@@ -14,7 +14,7 @@ export class PushQueue<T extends {}> implements AsyncIterable<T>, AsyncIterator<
   readonly #items: T[] = [];
   /** Called when the reader ends the iteration, for example by `break`, so that the producer can stop. */
   readonly #onReturn: () => void;
-  #waiting: Waiting<T> | undefined;
+  #pendingRead: PendingRead<T> | undefined;
   #isEnded = false;
   /** An error from `fail` that the reader has not received yet. `next` throws it once. */
   #failure: ClusterError | undefined;
@@ -30,10 +30,10 @@ export class PushQueue<T extends {}> implements AsyncIterable<T>, AsyncIterator<
 
   push(item: T): void {
     if (this.#isEnded) return;
-    const waiting = this.#waiting;
-    this.#waiting = undefined;
-    if (waiting === undefined) this.#items.push(item);
-    else waiting.resolve({ done: false, value: item });
+    const pendingRead = this.#pendingRead;
+    this.#pendingRead = undefined;
+    if (pendingRead === undefined) this.#items.push(item);
+    else pendingRead.resolve({ done: false, value: item });
   }
 
   /** Discards the queued items. */
@@ -44,17 +44,17 @@ export class PushQueue<T extends {}> implements AsyncIterable<T>, AsyncIterator<
   /** Ends the iterator after the queued items. */
   end(): void {
     this.#isEnded = true;
-    this.#waiting?.resolve({ done: true, value: undefined });
-    this.#waiting = undefined;
+    this.#pendingRead?.resolve({ done: true, value: undefined });
+    this.#pendingRead = undefined;
   }
 
   /** Ends the iterator with an error, after the queued items. */
   fail(error: ClusterError): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
-    if (this.#waiting === undefined) this.#failure = error;
-    else this.#waiting.reject(error);
-    this.#waiting = undefined;
+    if (this.#pendingRead === undefined) this.#failure = error;
+    else this.#pendingRead.reject(error);
+    this.#pendingRead = undefined;
   }
 
   next(): Promise<IteratorResult<T, undefined>> {
@@ -65,7 +65,7 @@ export class PushQueue<T extends {}> implements AsyncIterable<T>, AsyncIterator<
     if (failure !== undefined) return Promise.reject(failure);
     if (this.#isEnded) return Promise.resolve({ done: true, value: undefined });
     return new Promise((resolve, reject) => {
-      this.#waiting = { resolve, reject };
+      this.#pendingRead = { resolve, reject };
     });
   }
 

@@ -5,8 +5,8 @@
  */
 export class SplitMap<Key, Value extends object | true> {
   readonly #hashOf: (key: Key) => number;
-  readonly #first = new Map<Key, Value>();
-  /** The shards, selected by the hash of the key. Empty until `#first` is full. */
+  readonly #unsharded = new Map<Key, Value>();
+  /** The shards, selected by the hash of the key. Empty until `#unsharded` is full. */
   readonly #shards: Map<Key, Value>[] = [];
   #size = 0;
 
@@ -20,7 +20,7 @@ export class SplitMap<Key, Value extends object | true> {
   }
 
   get(key: Key): Value | undefined {
-    return this.#first.get(key) ?? this.#findShard(key)?.get(key);
+    return this.#unsharded.get(key) ?? this.#findShard(key)?.get(key);
   }
 
   has(key: Key): boolean {
@@ -28,7 +28,7 @@ export class SplitMap<Key, Value extends object | true> {
   }
 
   set(key: Key, value: Value): void {
-    if (this.#first.size >= firstMax) while (this.#shards.length < shardCount) this.#shards.push(new Map());
+    if (this.#unsharded.size >= unshardedSizeMax) while (this.#shards.length < shardCount) this.#shards.push(new Map());
     const map = this.#mapOf(key);
     const before = map.size;
     this.#size += map.set(key, value).size - before;
@@ -41,15 +41,15 @@ export class SplitMap<Key, Value extends object | true> {
   }
 
   *keys(): Generator<Key, void> {
-    for (const map of [this.#first, ...this.#shards]) yield* map.keys();
+    for (const map of [this.#unsharded, ...this.#shards]) yield* map.keys();
   }
 
   *values(): Generator<Value, void> {
-    for (const map of [this.#first, ...this.#shards]) yield* map.values();
+    for (const map of [this.#unsharded, ...this.#shards]) yield* map.values();
   }
 
   #mapOf(key: Key): Map<Key, Value> {
-    return this.#first.has(key) ? this.#first : (this.#findShard(key) ?? this.#first);
+    return this.#unsharded.has(key) ? this.#unsharded : (this.#findShard(key) ?? this.#unsharded);
   }
 
   #findShard(key: Key): Map<Key, Value> | undefined {
@@ -57,5 +57,5 @@ export class SplitMap<Key, Value extends object | true> {
   }
 }
 
-const firstMax = 4096;
+const unshardedSizeMax = 4096;
 const shardCount = 64;

@@ -1,11 +1,11 @@
 import type { Clock } from '../clock.js';
 
 /** The timeout is this multiple of the slowest recent response time. */
-const margin = 4;
+const responseTimeFactor = 4;
 /** Upper limit, as a multiple of the default timeout. All slow responses may have come from one unhealthy peer. */
 const growthMax = 3;
 /** How long an increased timeout stays in effect. */
-const memoryMs = 10_000;
+const increaseDurationMs = 10_000;
 
 /**
  * A timeout that grows while responses are slow. It is for calls whose fallback costs more than the call, so that
@@ -14,8 +14,8 @@ const memoryMs = 10_000;
 export class AdaptiveTimeout {
   readonly #clock: Clock;
   readonly #defaultMs: number;
-  #grownMs = 0;
-  #grownUntil = -Infinity;
+  #increasedTimeoutMs = 0;
+  #increasedUntil = -Infinity;
 
   constructor(clock: Clock, defaultMs: number) {
     this.#clock = clock;
@@ -24,15 +24,15 @@ export class AdaptiveTimeout {
 
   /** Returns the timeout for a call that begins at `nowMs`. */
   at(nowMs: number): number {
-    return nowMs < this.#grownUntil ? this.#grownMs : this.#defaultMs;
+    return nowMs < this.#increasedUntil ? this.#increasedTimeoutMs : this.#defaultMs;
   }
 
   /** Records that the call sent at `sentMs` has just received its response. */
   recordResponse(sentMs: number): void {
     const nowMs = this.#clock.now();
-    const neededMs = Math.min(Math.ceil(margin * (nowMs - sentMs)), growthMax * this.#defaultMs);
+    const neededMs = Math.min(Math.ceil(responseTimeFactor * (nowMs - sentMs)), growthMax * this.#defaultMs);
     if (neededMs <= this.#defaultMs || neededMs < this.at(nowMs)) return;
-    this.#grownMs = neededMs;
-    this.#grownUntil = nowMs + memoryMs;
+    this.#increasedTimeoutMs = neededMs;
+    this.#increasedUntil = nowMs + increaseDurationMs;
   }
 }

@@ -31,7 +31,7 @@ export const lagMsMax = 86_400_000;
 /** A jump larger than this is unlikely to be a suspend or a downtime. */
 export const farJumpMs: number = 90 * 86_400_000;
 /** The start of 2025. A clock before this date was never set, so it has no vote, and setting it is not a jump. */
-const unsetMs = 1_735_689_600_000;
+const earliestValidTimeMs = 1_735_689_600_000;
 
 /** Why the local clock is not trusted. */
 export interface ClockError {
@@ -87,7 +87,7 @@ export class ClockCheck {
   readonly #onJump: () => void;
   readonly #votes = new Map<string, Vote>();
   /** The bases of all votes, in ascending order. */
-  #bases: readonly number[] = [];
+  #voteBases: readonly number[] = [];
   /** Monotonic time at which the oldest vote expires. */
   #voteExpiresAt = Infinity;
   /** Base of the system clock at the last check. */
@@ -102,7 +102,7 @@ export class ClockCheck {
   /** This process has observed a jump that is not trusted yet, as opposed to one while the node was off. */
   #hasJumped = false;
   /** The clock has jumped away from a trusted time that another machine also had. */
-  #hasLeftShared = false;
+  #hasJumpedFromSharedTime = false;
   /**
    * The last wall time that a majority has confirmed, or else the end of the last run. A majority that is far before
    * this time has itself gone backwards.
@@ -111,7 +111,7 @@ export class ClockCheck {
   /** Monotonic time of the last check. */
   #checkedAt: number;
   /** The base used for timestamps. It is `#systemBaseMs`, unless that is far from the reference time. */
-  #stampBaseMs: number;
+  #timestampBaseMs: number;
   /** How far timestamps are ahead of the majority's time. It is 0 while the system clock is overridden. */
   #leadMs = 0;
   /**
@@ -129,20 +129,25 @@ export class ClockCheck {
     this.#isTimeFake = isTimeFake;
     this.#onJump = onJump;
     this.#checkedAt = clock.now();
-    this.#systemBaseMs = this.#trustedBaseMs = this.#stampBaseMs = clock.wallMs() - this.#checkedAt;
+    this.#systemBaseMs = this.#trustedBaseMs = this.#timestampBaseMs = clock.wallMs() - this.#checkedAt;
   }
 
   /** Why the local clock is not trusted, or `undefined` if it is. */
   get fault(): ClockError | undefined {
-    this.#check();
-    const own = this.#systemBaseMs;
+    this.#update();
+    const systemBaseMs = this.#systemBaseMs;
     const [low, high] = [this.#findMedian('low'), this.#findMedian('high')];
-    const toError = (kind: ClockError['kind'], baseMs: number): ClockError => ({ kind, aheadMs: own - baseMs });
-    if (isLater(own, high)) return toError('outvoted', high);
-    if (isLater(low, own)) return toError('outvoted', low);
-    if (differ(own, this.#trustedBaseMs) && this.#hasJumped) return toError('jumped', this.#trustedBaseMs);
-    if (differ(own, low) || differ(own, high)) return toError('disputed', differ(own, low) ? low : high);
-    return differ(own, this.#trustedBaseMs) ? toError('downtime', this.#trustedBaseMs) : undefined;
+    const toError = (kind: ClockError['kind'], baseMs: number): ClockError => ({
+      kind,
+      aheadMs: systemBaseMs - baseMs,
+    });
+    if (isLater(systemBaseMs, high)) return toError('outvoted', high);
+    if (isLater(low, systemBaseMs)) return toError('outvoted', low);
+    if (differ(systemBaseMs, this.#trustedBaseMs) && this.#hasJumped) return toError('jumped', this.#trustedBaseMs);
+    if (differ(systemBaseMs, low) || differ(systemBaseMs, high)) {
+      return toError('disputed', differ(systemBaseMs, low) ? low : high);
+    }
+    return differ(systemBaseMs, this.#trustedBaseMs) ? toError('downtime', this.#trustedBaseMs) : undefined;
   }
 
   get savedState(): SavedClockState {
@@ -150,27 +155,29 @@ export class ClockCheck {
     const now = this.#checkedAt;
     const { baseMs, since } = this.#probation ?? { baseMs: this.#systemBaseMs, since: now };
     const wallMs = this.#systemBaseMs + now;
-    const believedMs = aheadMs > 0 ? wallMs - aheadMs : Math.max(this.#trustedBaseMs, this.#stampBaseMs) + now;
+    const believedMs = aheadMs > 0 ? wallMs - aheadMs : Math.max(this.#trustedBaseMs, this.#timestampBaseMs) + now;
     return { wallMs, believedMs, nextMs: baseMs + now, servedMs: now - since };
   }
 
   /** How far the clock may be ahead of the true time; never negative. */
   aheadMs(): number {
-    this.#check();
+    this.#update();
     const earliestMs = Math.min(this.#trustedBaseMs, this.#findMedian('high'));
     return isLater(this.#systemBaseMs, earliestMs) ? this.#systemBaseMs - earliestMs : 0;
   }
 
   /** True while timestamps may be more than `farJumpMs` ahead of the true time. */
   isFarAhead(): boolean {
-    return this.aheadMs() - Math.max(0, this.#systemBaseMs - this.#stampBaseMs) > farJumpMs;
+    return this.aheadMs() - Math.max(0, this.#systemBaseMs - this.#timestampBaseMs) > farJumpMs;
   }
 
   /** Returns the timestamp to use while the system clock shows `machineMs`. */
   stampMs(machineMs: number): number {
     if (this.#isFastPath(machineMs)) return machineMs;
-    this.#check();
-    return this.#stampBaseMs === this.#systemBaseMs ? machineMs : Math.round(this.#stampBaseMs + this.#checkedAt);
+    this.#update();
+    return this.#timestampBaseMs === this.#systemBaseMs
+      ? machineMs
+      : Math.round(this.#timestampBaseMs + this.#checkedAt);
   }
 
   /**
@@ -178,7 +185,7 @@ export class ClockCheck {
    * negative.
    */
   leadMs(wallMs: number): number {
-    if (!this.#isFastPath(wallMs)) this.#check();
+    if (!this.#isFastPath(wallMs)) this.#update();
     return this.#leadMs;
   }
 
@@ -186,9 +193,9 @@ export class ClockCheck {
    * How much older than it really is data with the timestamp `sinceMs` may appear, compared with the current timestamp.
    */
   doubtMs(sinceMs: number): number {
-    const uncertaintyMs = Math.max(0, this.aheadMs() + (this.#stampBaseMs - this.#systemBaseMs));
+    const uncertaintyMs = Math.max(0, this.aheadMs() + (this.#timestampBaseMs - this.#systemBaseMs));
     // Data that was timestamped after the jump ages by the same clock, so its age is correct.
-    return isLater(sinceMs, this.#stampBaseMs + this.#checkedAt - uncertaintyMs) ? 0 : uncertaintyMs;
+    return isLater(sinceMs, this.#timestampBaseMs + this.#checkedAt - uncertaintyMs) ? 0 : uncertaintyMs;
   }
 
   /** Resumes from the `savedState` of the last run. */
@@ -209,9 +216,9 @@ export class ClockCheck {
 
   /** Records the current wall time of another machine as its vote. */
   recordVote(machine: string, wallMs: number): void {
-    this.#check();
+    this.#update();
     const at = this.#checkedAt;
-    if (wallMs < unsetMs) this.#votes.delete(machine);
+    if (wallMs < earliestValidTimeMs) this.#votes.delete(machine);
     else this.#votes.set(machine, { baseMs: wallMs - at, at });
     this.#refreshVotes();
     this.#fastPathFromMs = Infinity;
@@ -226,62 +233,65 @@ export class ClockCheck {
   }
 
   /** Reads the system clock, detects a jump, and recomputes the trusted base and the base for timestamps. */
-  #check(): void {
+  #update(): void {
     const now = this.#clock.now();
-    const ownMs = this.#clock.wallMs() - now;
-    const hasJumped = differ(ownMs, this.#systemBaseMs);
+    const systemBaseMs = this.#clock.wallMs() - now;
+    const hasJumped = differ(systemBaseMs, this.#systemBaseMs);
     this.#hasJumped ||= hasJumped;
-    this.#hasLeftShared ||= hasJumped && this.#isShared();
-    this.#systemBaseMs = ownMs;
+    this.#hasJumpedFromSharedTime ||= hasJumped && this.#isTrustedAndSharedTime();
+    this.#systemBaseMs = systemBaseMs;
     this.#checkedAt = now;
     if (now >= this.#voteExpiresAt) this.#refreshVotes();
     if (hasJumped) for (const vote of this.#votes.values()) vote.isBeforeJump = true;
-    const agreedMs = this.#findAgreed();
-    const leadMs = this.#findLeadMs(agreedMs);
-    if (agreedMs !== undefined && !differ(ownMs, agreedMs)) {
-      this.#confirmedWallMs = ownMs + now;
+    const majorityBaseMs = this.#findMajorityBase();
+    const leadMs = this.#findLeadMs(majorityBaseMs);
+    if (majorityBaseMs !== undefined && !differ(systemBaseMs, majorityBaseMs)) {
+      this.#confirmedWallMs = systemBaseMs + now;
       // A clock that was ahead has been corrected.
-      this.#trustedBaseMs = Math.min(this.#trustedBaseMs, ownMs);
+      this.#trustedBaseMs = Math.min(this.#trustedBaseMs, systemBaseMs);
     }
     this.#updateTrustedBase(now);
-    this.#stampBaseMs = this.#chooseStampMs(agreedMs, leadMs);
-    const isOwn = this.#stampBaseMs === ownMs;
-    this.#leadMs = isOwn ? leadMs : 0;
-    this.#fastPathFromMs = isOwn ? ownMs + now : Infinity;
+    this.#timestampBaseMs = this.#chooseTimestampBase(majorityBaseMs, leadMs);
+    const usesSystemClock = this.#timestampBaseMs === systemBaseMs;
+    this.#leadMs = usesSystemClock ? leadMs : 0;
+    this.#fastPathFromMs = usesSystemClock ? systemBaseMs + now : Infinity;
     if (hasJumped) this.#onJump();
   }
 
   /**
    * Whether the system clock, as of the last check, agreed with both the trusted time and at least one other machine.
    */
-  #isShared(): boolean {
-    const own = this.#systemBaseMs;
-    return !differ(own, this.#trustedBaseMs) && this.#bases.some((baseMs) => !differ(baseMs, own));
+  #isTrustedAndSharedTime(): boolean {
+    const systemBaseMs = this.#systemBaseMs;
+    return (
+      !differ(systemBaseMs, this.#trustedBaseMs) && this.#voteBases.some((baseMs) => !differ(baseMs, systemBaseMs))
+    );
   }
 
   /**
    * Returns the system clock's base, or the reference base if the system clock is provably far ahead of it or more than
    * a day behind.
    */
-  #chooseStampMs(agreedMs: number | undefined, leadMs: number): number {
-    const own = this.#systemBaseMs;
-    const isTrusted = agreedMs === undefined || !differ(agreedMs, this.#trustedBaseMs);
+  #chooseTimestampBase(majorityBaseMs: number | undefined, leadMs: number): number {
+    const systemBaseMs = this.#systemBaseMs;
+    const isTrusted = majorityBaseMs === undefined || !differ(majorityBaseMs, this.#trustedBaseMs);
     // Prefer the trusted time: it advances smoothly, while each vote has a different latency. But after a restart it
     // may be missing the downtime.
-    const isClose = agreedMs === undefined || Math.abs(agreedMs - this.#trustedBaseMs) <= voteDelayMs;
-    const referenceMs = isClose ? this.#trustedBaseMs : agreedMs;
+    const isClose = majorityBaseMs === undefined || Math.abs(majorityBaseMs - this.#trustedBaseMs) <= voteDelayMs;
+    const referenceMs = isClose ? this.#trustedBaseMs : majorityBaseMs;
     // A timestamp that is too early loses data. So moving timestamps back needs other machines to agree, and those must
     // not have lost their time in a reboot.
     const isOutvoted = leadMs > lagMsMax && this.#confirmedWallMs - (referenceMs + this.#checkedAt) <= lagMsMax;
     // Even without a majority, a jump of months away from a time that another machine shared counts as an error.
-    const isAhead = isOutvoted || (isTrusted && this.#hasLeftShared && own - referenceMs > farJumpMs);
-    return (isAhead || referenceMs - own > lagMsMax) && !this.#isTimeFake() ? referenceMs : own;
+    const isAhead =
+      isOutvoted || (isTrusted && this.#hasJumpedFromSharedTime && systemBaseMs - referenceMs > farJumpMs);
+    return (isAhead || referenceMs - systemBaseMs > lagMsMax) && !this.#isTimeFake() ? referenceMs : systemBaseMs;
   }
 
   #refreshVotes(): void {
     for (const [machine, { at }] of this.#votes) if (this.#checkedAt >= at + probationMs) this.#votes.delete(machine);
     const votes = [...this.#votes.values()];
-    this.#bases = votes.map(({ baseMs }) => baseMs).toSorted((left, right) => left - right);
+    this.#voteBases = votes.map(({ baseMs }) => baseMs).toSorted((left, right) => left - right);
     this.#voteExpiresAt = Math.min(...votes.map(({ at }) => at)) + probationMs;
   }
 
@@ -290,45 +300,58 @@ export class ClockCheck {
    * median.
    */
   #findMedian(which: 'low' | 'high'): number {
-    const index = (this.#bases.length + (which === 'low' ? 0 : 1)) >> 1;
+    const index = (this.#voteBases.length + (which === 'low' ? 0 : 1)) >> 1;
     // Clamping the local base between the two neighbouring votes gives the median without inserting it into the list.
-    return Math.min(Math.max(this.#systemBaseMs, this.#bases[index - 1] ?? -Infinity), this.#bases[index] ?? Infinity);
+    return Math.min(
+      Math.max(this.#systemBaseMs, this.#voteBases[index - 1] ?? -Infinity),
+      this.#voteBases[index] ?? Infinity,
+    );
   }
 
   /** Returns the base on which a strict majority of clocks agrees, if there is one and there is at least one vote. */
-  #findAgreed(): number | undefined {
-    if (this.#bases.length === 0) return undefined;
+  #findMajorityBase(): number | undefined {
+    if (this.#voteBases.length === 0) return undefined;
     const medianMs = this.#findMedian('low');
     let count = differ(this.#systemBaseMs, medianMs) ? 0 : 1;
-    for (const baseMs of this.#bases) if (!differ(baseMs, medianMs)) count += 1;
-    return 2 * count > this.#bases.length + 1 ? medianMs : undefined;
+    for (const baseMs of this.#voteBases) if (!differ(baseMs, medianMs)) count += 1;
+    return 2 * count > this.#voteBases.length + 1 ? medianMs : undefined;
   }
 
   /** Returns how far the local clock is ahead of the majority. Only votes received since its last jump count. */
-  #findLeadMs(agreedMs: number | undefined): number {
-    if (agreedMs === undefined || !isLater(this.#systemBaseMs, agreedMs)) return 0;
-    const votes = [...this.#votes.values()].filter((vote) => !vote.isBeforeJump && !differ(vote.baseMs, agreedMs));
-    return 2 * votes.length > this.#votes.size + 1 ? Math.round(this.#systemBaseMs - agreedMs) : 0;
+  #findLeadMs(majorityBaseMs: number | undefined): number {
+    if (majorityBaseMs === undefined || !isLater(this.#systemBaseMs, majorityBaseMs)) return 0;
+    const votes = [...this.#votes.values()].filter(
+      (vote) => !vote.isBeforeJump && !differ(vote.baseMs, majorityBaseMs),
+    );
+    return 2 * votes.length > this.#votes.size + 1 ? Math.round(this.#systemBaseMs - majorityBaseMs) : 0;
   }
 
   #updateTrustedBase(now: number): void {
-    const own = this.#systemBaseMs;
-    const { baseMs = own } = this.#probation ?? {};
+    const systemBaseMs = this.#systemBaseMs;
+    const { baseMs = systemBaseMs } = this.#probation ?? {};
     // Restart the probation if the clock has gone backwards, or has moved forwards again after a backward jump.
-    if (isLater(baseMs, own) || (isLater(own, baseMs) && baseMs < this.#trustedBaseMs)) this.#probation = undefined;
-    const next = this.#probation;
-    const isBack = own < this.#trustedBaseMs;
-    const isDisputed = isBack ? isLater(this.#findMedian('high'), own) : isLater(own, this.#findMedian('low'));
-    if (next !== undefined && now - next.since >= (isDisputed ? disputedProbationMs : probationMs)) {
-      this.#trustedBaseMs = next.baseMs;
+    if (isLater(baseMs, systemBaseMs) || (isLater(systemBaseMs, baseMs) && baseMs < this.#trustedBaseMs)) {
+      this.#probation = undefined;
+    }
+    const probation = this.#probation;
+    const isBackwardJump = systemBaseMs < this.#trustedBaseMs;
+    const isDisputed = isBackwardJump
+      ? isLater(this.#findMedian('high'), systemBaseMs)
+      : isLater(systemBaseMs, this.#findMedian('low'));
+    if (probation !== undefined && now - probation.since >= (isDisputed ? disputedProbationMs : probationMs)) {
+      this.#trustedBaseMs = probation.baseMs;
       this.#probation = undefined;
     }
     // Trust the system clock immediately if it agrees with the trusted time, was not set before, or is faked by a test.
-    if (!differ(own, this.#trustedBaseMs) || this.#trustedBaseMs + now < unsetMs || this.#isTimeFake()) {
-      this.#trustedBaseMs = own;
+    if (
+      !differ(systemBaseMs, this.#trustedBaseMs) ||
+      this.#trustedBaseMs + now < earliestValidTimeMs ||
+      this.#isTimeFake()
+    ) {
+      this.#trustedBaseMs = systemBaseMs;
       this.#probation = undefined;
-      this.#hasJumped = this.#hasLeftShared = false;
-    } else this.#probation ??= { baseMs: own, since: now };
+      this.#hasJumped = this.#hasJumpedFromSharedTime = false;
+    } else this.#probation ??= { baseMs: systemBaseMs, since: now };
   }
 }
 

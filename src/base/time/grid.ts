@@ -65,7 +65,7 @@ function gridOf(clock: Clock): Grid {
 }
 
 interface GridPoint {
-  readonly works: Set<{ readonly run: () => void }>;
+  readonly callbacks: Set<{ readonly run: () => void }>;
   cancel: CancelTimer;
 }
 
@@ -77,7 +77,7 @@ class Grid {
    * Offset of the wall clock from the monotonic clock, or `Infinity` before the first measurement. It is updated only
    * when it changes by more than `jitterMs`.
    */
-  #aheadMs = Infinity;
+  #wallOffsetMs = Infinity;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -86,42 +86,42 @@ class Grid {
   /** Returns the monotonic time of the first grid point that is more than `delayMinMs` from now. */
   next(periodMs: number, delayMinMs: number): MonotonicMs {
     const now = this.#clock.now();
-    const aheadMs = Math.ceil(this.#clock.wallMs() - now);
-    if (Math.abs(aheadMs - this.#aheadMs) > jitterMs) this.#aheadMs = aheadMs;
+    const wallOffsetMs = Math.ceil(this.#clock.wallMs() - now);
+    if (Math.abs(wallOffsetMs - this.#wallOffsetMs) > jitterMs) this.#wallOffsetMs = wallOffsetMs;
     // Use integers: with fractions, a rounding error could return the current grid point again and again.
-    const wholeMs = Math.max(1, Math.floor(periodMs));
-    const periods = Math.floor((Math.floor(now + delayMinMs) + this.#aheadMs) / wholeMs);
-    return toMonotonicMs((periods + 1) * wholeMs - this.#aheadMs);
+    const wholePeriodMs = Math.max(1, Math.floor(periodMs));
+    const periods = Math.floor((Math.floor(now + delayMinMs) + this.#wallOffsetMs) / wholePeriodMs);
+    return toMonotonicMs((periods + 1) * wholePeriodMs - this.#wallOffsetMs);
   }
 
   add(at: MonotonicMs, run: () => void): CancelTimer {
-    const point = this.#points.get(at) ?? this.#open(at);
-    const work = { run };
-    point.works.add(work);
+    const point = this.#points.get(at) ?? this.#createPoint(at);
+    const callback = { run };
+    point.callbacks.add(callback);
     return () => {
-      if (!point.works.delete(work) || point.works.size > 0) return;
+      if (!point.callbacks.delete(callback) || point.callbacks.size > 0) return;
       point.cancel();
       if (this.#points.get(at) === point) this.#points.delete(at);
     };
   }
 
-  #open(at: MonotonicMs): GridPoint {
-    const point: GridPoint = { works: new Set(), cancel: this.#setTimer(at, () => this.#run(at, point)) };
+  #createPoint(at: MonotonicMs): GridPoint {
+    const point: GridPoint = { callbacks: new Set(), cancel: this.#setTimer(at, () => this.#run(at, point)) };
     this.#points.set(at, point);
     return point;
   }
 
   #run(at: MonotonicMs, point: GridPoint): void {
-    const { works } = point;
+    const { callbacks } = point;
     this.#points.delete(at);
     try {
-      for (const work of works) {
-        works.delete(work);
-        work.run();
+      for (const callback of callbacks) {
+        callbacks.delete(callback);
+        callback.run();
       }
     } finally {
       // If a callback threw, schedule the remaining ones again.
-      if (works.size > 0) point.cancel = this.#setTimer(at, () => this.#run(at, point));
+      if (callbacks.size > 0) point.cancel = this.#setTimer(at, () => this.#run(at, point));
     }
   }
 

@@ -41,7 +41,7 @@ export class OrderedTaskQueue {
     this.#pending.add({ work, bytes });
     this.#bytes += bytes;
     if (wasEmpty && this.#runSlice()) this.#enqueue();
-    else if (this.#bytes > payloadBytesMax) this.#makeSpace();
+    else if (this.#bytes > payloadBytesMax) this.#drainToByteLimit();
   }
 
   /** Finishes all pending tasks synchronously. Does nothing when called from inside one of them. */
@@ -54,7 +54,7 @@ export class OrderedTaskQueue {
     }
   }
 
-  #makeSpace(): void {
+  #drainToByteLimit(): void {
     if (this.#isRunning) return;
     // If that empties the queue, `finish` only removes this sender from the shared queue.
     while (this.#bytes > payloadBytesMax) if (!this.#runSlice()) this.finish();
@@ -84,10 +84,10 @@ export class OrderedTaskQueue {
   #runSlice(): boolean {
     this.#isRunning = true;
     try {
-      for (const held of this.#pending) {
-        if (held.work.next().done !== true) return true;
-        this.#pending.delete(held);
-        this.#bytes -= held.bytes;
+      for (const task of this.#pending) {
+        if (task.work.next().done !== true) return true;
+        this.#pending.delete(task);
+        this.#bytes -= task.bytes;
       }
       return false;
     } finally {

@@ -44,13 +44,13 @@ export interface RetryPlan extends RetryPace {
  */
 const [retriesPerSecond, retriesBurst] = [100, 1000];
 /** Extra delay of a retry while its budget is empty. */
-const overBudget: Backoff = { backoffMs: 1000, backoffMaxMs: 1000 };
+const emptyBudgetBackoff: Backoff = { backoffMs: 1000, backoffMaxMs: 1000 };
 
 /**
  * A separate generator for jitter, so that retries do not shift other random sequences. Its seed is the microsecond of
  * the first retry, which differs between processes but is reproducible in a simulation.
  */
-const randomOf = perClock((clock) => new SeededRandom(clock.now() * 1000));
+const jitterRandomOf = perClock((clock) => new SeededRandom(clock.now() * 1000));
 const budgetsOf = perClock(() => new Map<string, RateLimit>());
 
 /** Runs `work` until it succeeds. Rejects with the last error if that is not retryable, or if `untilMs` has passed. */
@@ -73,11 +73,13 @@ export async function retry<T>(clock: Clock, plan: RetryPlan, work: (attempt: nu
  */
 export function retryWhile<T>(
   clock: Clock,
-  { isWanted, ...pace }: RetryPace & { readonly isWanted: () => boolean },
+  { isWanted: shouldContinue, ...pace }: RetryPace & { readonly isWanted: () => boolean },
   work: (attempt: number) => Promise<T>,
 ): Promise<T | undefined> {
   const plan: RetryPlan = { ...pace, isIdempotent: true, untilMs: Infinity, classify: () => 'unknown' };
-  return retry<T | undefined>(clock, plan, (attempt) => (isWanted() ? work(attempt) : Promise.resolve(undefined)));
+  return retry<T | undefined>(clock, plan, (attempt) =>
+    shouldContinue() ? work(attempt) : Promise.resolve(undefined),
+  );
 }
 
 /** Whether `retry` would make another attempt after this error. */
@@ -91,11 +93,11 @@ export function mayRetry(clock: Clock, plan: RetryPlan, error: unknown): boolean
  * and an empty budget only lengthens the delay.
  */
 export function retryPauseMs(clock: Clock, { budget, pause }: RetryPace, error: unknown, attempt = 1): number {
-  const [random, budgets] = [randomOf(clock), budgetsOf(clock)];
+  const [random, budgets] = [jitterRandomOf(clock), budgetsOf(clock)];
   const limit = budgets.get(budget) ?? new RateLimit(retriesPerSecond, retriesBurst);
   budgets.set(budget, limit);
   const backoff = typeof pause === 'number' ? { backoffMs: pause, backoffMaxMs: pause } : pause;
-  const extraMs = isOverload(error) && !limit.take(clock.now()) ? retryDelayMs(overBudget, 0, random) : 0;
+  const extraMs = isOverload(error) && !limit.take(clock.now()) ? retryDelayMs(emptyBudgetBackoff, 0, random) : 0;
   return Math.ceil(retryDelayMs(backoff, attempt - 1, random) + extraMs);
 }
 

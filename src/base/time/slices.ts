@@ -33,11 +33,11 @@ export type IsFull = (steps?: number) => boolean;
 
 /** Creates a step counter. It returns true when a slice is full, and then starts counting the next slice. */
 export function countSteps(stepsPerSlice: number): IsFull {
-  let left = stepsPerSlice;
+  let stepsLeft = stepsPerSlice;
   return (steps = 1) => {
-    left -= steps;
-    if (left > 0) return false;
-    left = stepsPerSlice;
+    stepsLeft -= steps;
+    if (stepsLeft > 0) return false;
+    stepsLeft = stepsPerSlice;
     return true;
   };
 }
@@ -85,15 +85,15 @@ export class SliceQueue {
    * the task.
    */
   add(work: Sliced<void>): () => void {
-    const proceed = (): boolean => work.next().done === true;
-    this.#waiting.add(proceed);
+    const runNextSlice = (): boolean => work.next().done === true;
+    this.#waiting.add(runNextSlice);
     this.#schedule();
-    return () => void this.#waiting.delete(proceed);
+    return () => void this.#waiting.delete(runNextSlice);
   }
 
   /** Queues a task, and returns a promise of its result or error. */
   run<Result>(work: Sliced<Result>): Promise<Result> {
-    return new Promise((resolve, reject) => void this.add(settle(work, resolve, reject)));
+    return new Promise((resolve, reject) => void this.add(forwardOutcome(work, resolve, reject)));
   }
 
   /** Waits in the queue like a task of one slice, and resolves when that slice would run. */
@@ -122,7 +122,7 @@ export class SliceQueue {
   }
 }
 
-function* settle<Result>(
+function* forwardOutcome<Result>(
   work: Sliced<Result>,
   resolve: (result: Result) => void,
   reject: (error: unknown) => void,

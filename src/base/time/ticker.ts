@@ -9,7 +9,7 @@ export interface TickerTask {
    * Called after a tick, once there has been no activity for two seconds. Returns a longer period, or `undefined` if
    * work may be due.
    */
-  rest(): number | undefined;
+  idlePeriodMs(): number | undefined;
 }
 
 /**
@@ -25,9 +25,9 @@ export class Ticker {
   /** Time of the next scheduled tick. */
   #dueAt = Infinity;
   /** Whether `wake` was called since the last tick. */
-  #isWoken = true;
+  #hasActivity = true;
   /** Time of the last tick that saw activity. */
-  #wokenAt = 0;
+  #lastActivityAt = 0;
   #isIdle = false;
   #isStopped = false;
 
@@ -42,7 +42,7 @@ export class Ticker {
 
   /** Signals activity, so that the next tick comes within `tickMs`. Cheap enough to call for every message. */
   wake(): void {
-    this.#isWoken = true;
+    this.#hasActivity = true;
     if (!this.#isIdle) return;
     this.#isIdle = false;
     // Do not reschedule an overdue tick, because its lateness shows that the process was blocked.
@@ -65,18 +65,18 @@ export class Ticker {
 
   readonly #tick = (): void => {
     const now = this.#clock.now();
-    let restMs: number | undefined;
+    let idlePeriodMs: number | undefined;
     this.#isIdle = false;
     try {
       this.#task.tick();
-      if (this.#isWoken || now - this.#dueAt > lateMs) this.#wokenAt = now;
-      this.#isWoken = false;
-      if (now - this.#wokenAt >= idleAfterMs) restMs = this.#task.rest();
+      if (this.#hasActivity || now - this.#dueAt > lateMs) this.#lastActivityAt = now;
+      this.#hasActivity = false;
+      if (now - this.#lastActivityAt >= idleAfterMs) idlePeriodMs = this.#task.idlePeriodMs();
     } finally {
       // If the task called `wake` while it computed its idle period, keep ticking fast.
-      if (this.#isWoken) restMs = undefined;
-      this.#isIdle = restMs !== undefined;
-      this.#schedule(restMs ?? this.#task.tickMs);
+      if (this.#hasActivity) idlePeriodMs = undefined;
+      this.#isIdle = idlePeriodMs !== undefined;
+      this.#schedule(idlePeriodMs ?? this.#task.tickMs);
     }
   };
 }

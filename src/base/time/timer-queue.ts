@@ -4,7 +4,7 @@
  */
 export class TimerQueue<Item> {
   #entries: Entry<Item>[] = [];
-  #added = 0;
+  #nextOrder = 0;
 
   get size(): number {
     return this.#entries.length;
@@ -21,8 +21,8 @@ export class TimerQueue<Item> {
   }
 
   add(atMs: number, item: Item): void {
-    this.#siftUp(this.#entries.length, { atMs, order: this.#added, item });
-    this.#added += 1;
+    this.#siftUp(this.#entries.length, { atMs, order: this.#nextOrder, item });
+    this.#nextOrder += 1;
   }
 
   /** Removes and returns the earliest item, unless its time is after `untilMs`. */
@@ -55,11 +55,11 @@ export class TimerQueue<Item> {
     const entries = this.#entries;
     let hole = start;
     while (hole > 0) {
-      const above = (hole - 1) >> 1;
-      const parent = entries[above];
+      const parentIndex = (hole - 1) >> 1;
+      const parent = entries[parentIndex];
       if (parent === undefined || isBefore(parent, entry)) break;
       entries[hole] = parent;
-      hole = above;
+      hole = parentIndex;
     }
     entries[hole] = entry;
   }

@@ -53,11 +53,11 @@ export class TimerWheel {
   #armedTick = Number.POSITIVE_INFINITY;
   #cancelTimer: CancelTimer | undefined;
   /** True while due entries are being called. The timer is armed again only afterwards. */
-  #isCalling = false;
+  #isFiring = false;
   /** True while a call of `#disarmEmpty` is scheduled. */
-  #isDisarmDue = false;
+  #isDisarmScheduled = false;
   /** The wheel is empty, but has left its timer armed. */
-  #isTimerLeft = false;
+  #isArmedWhileEmpty = false;
   /**
    * The value of `#tick` when the last deadline was placed, or -1. While `#tick` is unchanged, `#cachedTick` and
    * `#cachedSlot` are a valid cache, which helps because many calls have their deadline in the same tick.
@@ -88,18 +88,18 @@ export class TimerWheel {
     if (entry.wheelSlot >= 0) this.#unlink(entry);
     // A timer that was left armed is a real one. If a test has installed fake timers since, it could not advance that
     // timer, so replace it.
-    if (this.#isTimerLeft && this.#clock.mayLeaveTimer?.() !== true) this.#disarm();
-    this.#isTimerLeft = false;
+    if (this.#isArmedWhileEmpty && this.#clock.mayLeaveTimer?.() !== true) this.#disarm();
+    this.#isArmedWhileEmpty = false;
     if (this.#isInCachedSlot(at)) {
       entry.wheelTick = this.#cachedTick;
       this.#append(entry, this.#cachedSlot);
       return;
     }
     // An empty wheel does not advance, so move it to the present first.
-    if (this.#size === 0 && !this.#isCalling) this.#tick = this.#nowTick();
+    if (this.#size === 0 && !this.#isFiring) this.#tick = this.#nowTick();
     entry.wheelTick = Math.max(this.#tick + 1, this.#tickAt(at));
     this.#link(entry);
-    if (!this.#isCalling && this.#slotTick(entry.wheelSlot) < this.#armedTick) this.#catchUpAndArm(entry);
+    if (!this.#isFiring && this.#slotTick(entry.wheelSlot) < this.#armedTick) this.#catchUpAndArm(entry);
     this.#cachedAtTick = this.#tick;
     this.#cachedTick = entry.wheelTick;
     this.#cachedSlot = entry.wheelSlot;
@@ -110,8 +110,8 @@ export class TimerWheel {
     if (entry.wheelSlot < 0) return;
     this.#unlink(entry);
     if (this.#size > 0) return;
-    this.#isTimerLeft = this.#clock.mayLeaveTimer?.() === true;
-    if (!this.#isTimerLeft) this.#disarmSoon();
+    this.#isArmedWhileEmpty = this.#clock.mayLeaveTimer?.() === true;
+    if (!this.#isArmedWhileEmpty) this.#disarmSoon();
   }
 
   /** Removes all deadlines. */
@@ -171,13 +171,13 @@ export class TimerWheel {
    * refill it immediately.
    */
   #disarmSoon(): void {
-    if (this.#isDisarmDue || this.#cancelTimer === undefined) return;
-    this.#isDisarmDue = true;
+    if (this.#isDisarmScheduled || this.#cancelTimer === undefined) return;
+    this.#isDisarmScheduled = true;
     this.#clock.afterTurn(this.#disarmEmpty);
   }
 
   readonly #disarmEmpty = (): void => {
-    this.#isDisarmDue = false;
+    this.#isDisarmScheduled = false;
     if (this.#size === 0) this.#disarm();
   };
 
@@ -191,18 +191,18 @@ export class TimerWheel {
   /** Calls all entries that are due, slot by slot, and sets the timer for the next slot. */
   readonly #onTimer = (): void => {
     this.#disarm();
-    this.#isCalling = true;
+    this.#isFiring = true;
     try {
       const nowTick = this.#nowTick();
       for (let tick = this.#nextTick(); tick <= nowTick; tick = this.#nextTick()) {
         this.#tick = tick;
         this.#cascade();
-        this.#callDue();
+        this.#fireDueEntries();
       }
       // No entry lies between this tick and the present, so skipping ahead does not change the level of any entry.
       this.#tick = Math.max(this.#tick, nowTick);
     } finally {
-      this.#isCalling = false;
+      this.#isFiring = false;
       this.#arm();
     }
   };
@@ -242,7 +242,7 @@ export class TimerWheel {
     }
   }
 
-  #callDue(): void {
+  #fireDueEntries(): void {
     const slot = this.#tick % slotsPerLevel;
     for (let entry = this.#heads[slot]; entry !== undefined; entry = this.#heads[slot]) {
       this.#unlink(entry);
@@ -255,11 +255,11 @@ export class TimerWheel {
     for (let level = 0; level < spans.length; level += 1) {
       if (this.#levelSizes[level] === 0) continue;
       const span = spans[level] ?? 1;
-      const turn = Math.floor(this.#tick / span);
+      const currentSpanIndex = Math.floor(this.#tick / span);
       // Level 0 includes the current tick: entries that have just moved down may be due.
       for (let step = level === 0 ? 0 : 1; step < slotsPerLevel; step += 1) {
-        const slot = level * slotsPerLevel + ((turn + step) % slotsPerLevel);
-        if (this.#heads[slot] !== undefined) return (turn + step) * span;
+        const slot = level * slotsPerLevel + ((currentSpanIndex + step) % slotsPerLevel);
+        if (this.#heads[slot] !== undefined) return (currentSpanIndex + step) * span;
       }
     }
     return Number.POSITIVE_INFINITY;
@@ -269,9 +269,9 @@ export class TimerWheel {
   #slotTick(slot: number): number {
     const level = Math.floor(slot / slotsPerLevel);
     const span = spans[level] ?? 1;
-    const turn = Math.floor(this.#tick / span);
-    const ahead = (((slot - turn) % slotsPerLevel) + slotsPerLevel) % slotsPerLevel;
-    return (turn + ahead) * span;
+    const currentSpanIndex = Math.floor(this.#tick / span);
+    const slotsAhead = (((slot - currentSpanIndex) % slotsPerLevel) + slotsPerLevel) % slotsPerLevel;
+    return (currentSpanIndex + slotsAhead) * span;
   }
 
   #link(entry: WheelEntry): void {
@@ -286,7 +286,7 @@ export class TimerWheel {
     if (tail === undefined) this.#heads[slot] = entry;
     else tail.wheelNext = entry;
     this.#tails[slot] = entry;
-    this.#count(slot, 1);
+    this.#adjustSizes(slot, 1);
   }
 
   #unlink(entry: WheelEntry): void {
@@ -298,10 +298,10 @@ export class TimerWheel {
     entry.wheelNext = undefined;
     entry.wheelPrevious = undefined;
     entry.wheelSlot = -1;
-    this.#count(wheelSlot, -1);
+    this.#adjustSizes(wheelSlot, -1);
   }
 
-  #count(slot: number, change: number): void {
+  #adjustSizes(slot: number, change: number): void {
     const level = (slot / slotsPerLevel) | 0;
     this.#levelSizes[level] = (this.#levelSizes[level] ?? 0) + change;
     this.#size += change;

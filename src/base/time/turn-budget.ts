@@ -2,7 +2,7 @@ import { after, type Clock } from '../clock.js';
 import { BoundedQueue } from '../collections/bounded-queue.js';
 import { endTurnWith } from './slices.js';
 
-interface Waiting {
+interface QueuedTask {
   readonly cost: number;
   readonly begin: () => void;
 }
@@ -29,16 +29,16 @@ export class TurnBudget {
   readonly #clock: Clock;
   readonly #costPerTurn: number;
   readonly #options: TurnBudgetOptions;
-  readonly #waiting = new BoundedQueue<Waiting>(Infinity);
+  readonly #waiting = new BoundedQueue<QueuedTask>(Infinity);
   #waitingCost = 0;
-  #left: number;
+  #remainingBudget: number;
   #isRenewalScheduled = false;
 
   constructor(clock: Clock, costPerTurn: number, options: TurnBudgetOptions = {}) {
     this.#clock = clock;
     this.#costPerTurn = costPerTurn;
     this.#options = options;
-    this.#left = costPerTurn;
+    this.#remainingBudget = costPerTurn;
   }
 
   get waitingCost(): number {
@@ -47,19 +47,19 @@ export class TurnBudget {
 
   /** The budget remaining in this turn. Negative if it is overdrawn, but the next turn does not inherit the debt. */
   get left(): number {
-    return this.#left;
+    return this.#remainingBudget;
   }
 
   /** Returns true if work may run now, and counts its cost. Otherwise call `runLater`. */
   take(cost: number): boolean {
-    if (this.#waiting.size > 0 || this.#left <= 0) return false;
+    if (this.#waiting.size > 0 || this.#remainingBudget <= 0) return false;
     this.spend(cost);
     return true;
   }
 
   /** Charges for work that is already done, or cannot wait. A negative cost is a refund. */
   spend(cost: number): void {
-    this.#left -= cost;
+    this.#remainingBudget -= cost;
     if (this.#options.background === undefined) this.#scheduleRenewal();
   }
 
@@ -92,17 +92,17 @@ export class TurnBudget {
   #renewAfterPause({ pauseMs, costPerMs, costMax }: NonNullable<TurnBudgetOptions['background']>): void {
     const since = this.#clock.now();
     this.#clock.setTimer(after(since, pauseMs), () => {
-      const earned = (this.#clock.now() - since) * costPerMs;
-      this.#renew(Math.min(Math.max(earned, this.#costPerTurn), costMax));
+      const accruedBudget = (this.#clock.now() - since) * costPerMs;
+      this.#renew(Math.min(Math.max(accruedBudget, this.#costPerTurn), costMax));
     });
   }
 
   readonly #onTurnEnd = (): void => this.#renew(this.#costPerTurn);
 
-  #renew(left: number): void {
+  #renew(budget: number): void {
     this.#isRenewalScheduled = false;
-    this.#left = left;
-    while (this.#left > 0) {
+    this.#remainingBudget = budget;
+    while (this.#remainingBudget > 0) {
       const next = this.#waiting.shift();
       if (next === undefined) break;
       this.#waitingCost -= next.cost;

@@ -9,7 +9,7 @@ import { after, type Clock } from '../clock.js';
 /** How long items are visited before the loop yields. */
 const turnMs = 0.5;
 /** Number of items between two reads of the clock. */
-const stepSize = 16;
+const itemsPerClockRead = 16;
 
 /** Calls `visit` for each item, over several turns of the event loop if that takes long. */
 export type VisitInTurns = <T>(items: Iterable<T>, visit: (item: T) => void) => Promise<void>;
@@ -28,7 +28,7 @@ export function shareTurns(clock: Clock): VisitInTurns {
   let count = 0;
   return async (items, visit) => {
     for (const item of items) {
-      if (count % stepSize === 0 && clock.now() >= pauseAt) {
+      if (count % itemsPerClockRead === 0 && clock.now() >= pauseAt) {
         await nextTurn(clock);
         pauseAt = after(clock.now(), turnMs);
       }

@@ -56,18 +56,18 @@ export function endsInTime(clock: Clock, timeoutMs: number, work: Promise<unknow
 export function waitFor(clock: Clock, timeoutMs: number, ...sources: readonly Listen[]): Promise<boolean> {
   return new Promise((resolve) => {
     const cleanups: Unlisten[] = [];
-    let isOver = false;
-    const end = (hasHappened: boolean): void => {
-      isOver = true;
-      for (const one of cleanups.splice(0)) one();
+    let isSettled = false;
+    const finish = (hasHappened: boolean): void => {
+      isSettled = true;
+      for (const cleanup of cleanups.splice(0)) cleanup();
       resolve(hasHappened);
     };
     const addCleanup = (unlisten: Unlisten | void): void => {
-      if (isOver) unlisten?.();
+      if (isSettled) unlisten?.();
       else if (unlisten !== undefined) cleanups.push(unlisten);
     };
-    addCleanup(clock.setTimer(after(clock.now(), timeoutMs), () => end(false)));
-    for (const listen of sources) addCleanup(listen(() => end(true)));
+    addCleanup(clock.setTimer(after(clock.now(), timeoutMs), () => finish(false)));
+    for (const listen of sources) addCleanup(listen(() => finish(true)));
   });
 }
 
@@ -78,12 +78,12 @@ export function waitFor(clock: Clock, timeoutMs: number, ...sources: readonly Li
 export function waitUntil(
   clock: Clock,
   timeoutMs: number,
-  holds: () => boolean,
+  condition: () => boolean,
   ...sources: readonly Listen[]
 ): Promise<boolean> {
-  if (holds()) return Promise.resolve(true);
+  if (condition()) return Promise.resolve(true);
   const filter = (listen: Listen): Listen => {
-    return (done) => listen(() => (holds() ? done() : undefined));
+    return (done) => listen(() => (condition() ? done() : undefined));
   };
   return waitFor(clock, timeoutMs, ...sources.map(filter));
 }

@@ -14,7 +14,7 @@ export function whenOverdue(clock: Clock, at: MonotonicMs, onOverdue: () => void
   let cancel = clock.setTimer(at, () => {
     const now = clock.now();
     if (now - at < blockedMs) afterTurn();
-    else cancel = clock.setTimer(after(now, Math.min(now - at, additionalMaxMs)), afterTurn);
+    else cancel = clock.setTimer(after(now, Math.min(now - at, extraTimeMaxMs)), afterTurn);
   });
   return () => {
     isCancelled = true;
@@ -24,4 +24,4 @@ export function whenOverdue(clock: Clock, at: MonotonicMs, onOverdue: () => void
 
 /** A timer that is later than this shows that the process was blocked. */
 const blockedMs = 100;
-const additionalMaxMs = 10_000;
+const extraTimeMaxMs = 10_000;

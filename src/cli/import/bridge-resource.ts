@@ -7,8 +7,8 @@ import { withoutUndefined } from '../../base/option-checks.js';
 export type Note = (text: string) => void;
 
 /** Derives a valid name that is not in `names` yet, and adds it to `names`. */
-export function allocateName(given: string, names: Set<string>): string {
-  const stem = given.replaceAll(/[^\w-]|^-/g, '_').slice(0, 56);
+export function allocateName(preferredName: string, names: Set<string>): string {
+  const stem = preferredName.replaceAll(/[^\w-]|^-/g, '_').slice(0, 56);
   let name = stem;
   for (let count = 2; names.has(name); count += 1) name = `${stem}-${count}`;
   names.add(name);
@@ -37,13 +37,13 @@ export function toVariable(name: string, secret: 'password' | 'passphrase', note
 export function toTlsFiles(name: string, [ca, cert, key]: readonly (string | undefined)[], note: Note): object {
   if (key !== undefined) note(`bridge ${name}: copy ${key} into /run/secrets/bridges on the node`);
   return withoutUndefined({
-    ca: ca === undefined ? undefined : attach(ca),
-    cert: cert === undefined ? undefined : attach(cert),
+    ca: ca === undefined ? undefined : toFileInclude(ca),
+    cert: cert === undefined ? undefined : toFileInclude(cert),
     key: key === undefined ? undefined : { file: basename(key) },
   });
 }
 
 /** A YAML `!file` tag, which `scalebus apply` replaces with the content of the file. */
-function attach(path: string): Scalar {
+function toFileInclude(path: string): Scalar {
   return Object.assign(new Scalar(path), { tag: '!file' });
 }

@@ -7,7 +7,7 @@ import type { CommandRuntime } from '../../host/commands/command.js';
 import { CommandFailure, exitCodes } from '../../host/commands/exit-code.js';
 import type { ClientMessage } from '../../io/mqtt/machine/client/client-packets.js';
 import { parseFilter, widestFilters } from '../../io/mqtt/machine/topic-filter.js';
-import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
 import { readCertificates } from '../../io/tls/certificates.js';
 import { TcpConnections } from '../../io/transport/tcp-connections.js';
 import { createTlsDialer } from '../../io/transport/tls-connections.js';
@@ -40,39 +40,52 @@ type Messages = ReadonlyMap<string, ClientMessage>;
  * `scalebus retained copy`: copies the retained messages of one running MQTT broker to another, for a migration. It
  * connects to both as an ordinary client, and fails if a message was not copied.
  */
-export async function copyRetained(work: CommandRuntime, input: CopyInput): Promise<void> {
-  const { filters: given = ['#'], replaces, quietMs } = input;
-  const wrong = given.find((filter) => parseFilter(filter)?.filter !== filter || filter.startsWith('$SYS'));
-  if (wrong !== undefined) {
-    throw new ClusterError('invalid-topic', `--filter is ${wrong}; give a filter such as room/#`);
+export async function copyRetained(runtime: CommandRuntime, input: CopyInput): Promise<void> {
+  const { filters: requestedFilters = ['#'], replaces, quietMs } = input;
+  const invalidFilter = requestedFilters.find(
+    (filter) => parseFilter(filter)?.filter !== filter || filter.startsWith('$SYS'),
+  );
+  if (invalidFilter !== undefined) {
+    throw new ClusterError('invalid-topic', `--filter is ${invalidFilter}; give a filter such as room/#`);
   }
-  const filters = widestFilters(given);
-  const from = readEndpoint(input.from, work.variable('SCALEBUS_FROM_PASSWORD'));
-  const to = readEndpoint(input.to, work.variable('SCALEBUS_TO_PASSWORD'));
-  const visit = <Result>(endpoint: BrokerEndpoint, use: (broker: RetainedClient) => Promise<Result>): Promise<Result> =>
-    withBroker(endpoint, { work, input }, use);
-  const [found, unread] = await visit(from, async (one) => [await one.read(filters, quietMs), one.failed] as const);
-  const counted = filters.includes('#') ? await visit(from, (one) => findCount(one, quietMs)) : undefined;
+  const filters = widestFilters(requestedFilters);
+  const from = readEndpoint(input.from, runtime.variable('SCALEBUS_FROM_PASSWORD'));
+  const to = readEndpoint(input.to, runtime.variable('SCALEBUS_TO_PASSWORD'));
+  const withEndpoint = <Result>(
+    endpoint: BrokerEndpoint,
+    use: (broker: RetainedClient) => Promise<Result>,
+  ): Promise<Result> => withBroker(endpoint, { work: runtime, input }, use);
+  const [sourceMessages, readFailures] = await withEndpoint(
+    from,
+    async (broker) => [await broker.read(filters, quietMs), broker.failed] as const,
+  );
+  const reportedCount = filters.includes('#')
+    ? await withEndpoint(from, (broker) => findCount(broker, quietMs))
+    : undefined;
   // Read the target as late as possible, because devices that have already migrated keep writing to it.
-  const known: Messages = replaces ? new Map() : await visit(to, (one) => one.read(filters, quietMs));
-  const missing = [...found.values()].filter(({ topic }) => !known.has(topic));
-  const refused = await visit(to, async (one) => {
-    if (!one.mayRetain) throw new ClusterError('rejected', 'the target offers no retained messages at QoS 1');
-    await one.write(missing);
-    return one.failed;
+  const targetMessages: Messages = replaces
+    ? new Map()
+    : await withEndpoint(to, (broker) => broker.read(filters, quietMs));
+  const missing = [...sourceMessages.values()].filter(({ topic }) => !targetMessages.has(topic));
+  const writeFailures = await withEndpoint(to, async (broker) => {
+    if (!broker.mayRetain) throw new ClusterError('rejected', 'the target offers no retained messages at QoS 1');
+    await broker.write(missing);
+    return broker.failed;
   });
   const [copied, skipped, failed] = [
-    missing.length - refused.length,
-    found.size - missing.length,
-    [...unread, ...refused],
+    missing.length - writeFailures.length,
+    sourceMessages.size - missing.length,
+    [...readFailures, ...writeFailures],
   ];
-  work.print({ copied, kept: skipped, failed }, [
+  runtime.print({ copied, kept: skipped, failed }, [
     ...failed.map(({ topic, why }) => `not copied: ${topic}: ${why}`),
     `retained messages copied: ${copied}${skipped === 0 ? '' : `; kept as the target has them: ${skipped}`}`,
   ]);
-  if (counted !== undefined && counted > found.size + unread.length) {
-    const todo = 'the others begin with $, are hidden from this user, or were dropped; copy them with --filter';
-    work.terminal.note(`warning: the source counts ${counted} retained messages and has sent ${found.size}; ${todo}`);
+  if (reportedCount !== undefined && reportedCount > sourceMessages.size + readFailures.length) {
+    const advice = 'the others begin with $, are hidden from this user, or were dropped; copy them with --filter';
+    runtime.terminal.note(
+      `warning: the source counts ${reportedCount} retained messages and has sent ${sourceMessages.size}; ${advice}`,
+    );
   }
   if (failed.length > 0) throw new CommandFailure(exitCodes.failed);
 }
@@ -83,12 +96,14 @@ export async function copyRetained(work: CommandRuntime, input: CopyInput): Prom
  */
 async function findCount(broker: RetainedClient, quietMs: number): Promise<number | undefined> {
   try {
-    const own = await broker.read(['$SYS/#'], quietMs);
+    const sysMessages = await broker.read(['$SYS/#'], quietMs);
     const [version, count] = ['version', 'retained messages/count'].map((name) => {
-      const payload = own.get(`$SYS/broker/${name}`)?.payload;
+      const payload = sysMessages.get(`$SYS/broker/${name}`)?.payload;
       return payload && bytesToText(payload);
     });
-    return version?.startsWith('mosquitto') === true && count !== undefined ? Number(count) - own.size : undefined;
+    return version?.startsWith('mosquitto') === true && count !== undefined
+      ? Number(count) - sysMessages.size
+      : undefined;
   } catch (error) {
     // Many users may not read `$SYS`, and the copy does not need it.
     if (error instanceof ClusterError && (error.code === 'unauthorized' || error.code === 'link-lost')) {
@@ -98,7 +113,7 @@ async function findCount(broker: RetainedClient, quietMs: number): Promise<numbe
   }
 }
 
-function readEndpoint(url: string, variable: string | undefined): BrokerEndpoint {
+function readEndpoint(url: string, passwordFromEnv: string | undefined): BrokerEndpoint {
   const [, scheme, user, password, host = ''] =
     /^(?:(mqtts?):\/\/)?(?:([^:/]*)(?::(.*))?@)?([^@/]+)\/?$/.exec(url) ?? [];
   const address = findAddress(host, scheme === 'mqtts' ? 8883 : 1883);
@@ -113,7 +128,7 @@ function readEndpoint(url: string, variable: string | undefined): BrokerEndpoint
   if (password !== undefined) {
     throw new ClusterError('invalid-options', 'give the passwords in SCALEBUS_FROM_PASSWORD and SCALEBUS_TO_PASSWORD');
   }
-  return { address, isSecure: scheme === 'mqtts', user, password: user === undefined ? undefined : variable };
+  return { address, isSecure: scheme === 'mqtts', user, password: user === undefined ? undefined : passwordFromEnv };
 }
 
 /**
@@ -125,7 +140,7 @@ async function withBroker<Result>(
   { work, input: { ca, cert, certKey: key } }: { readonly work: CommandRuntime; readonly input: CopyInput },
   use: (broker: RetainedClient) => Promise<Result>,
 ): Promise<Result> {
-  const clock = holdProcess(new NodeClock());
+  const clock = withProcessKeptAlive(new NodeClock());
   const dialer = isSecure
     ? createTlsDialer(clock, await readCertificates(withoutUndefined({ ca, cert, key })))
     : new TcpConnections({ clock });
@@ -159,9 +174,9 @@ async function withBroker<Result>(
     }
   };
   const broker = await open(5).catch((error: unknown) => {
-    const isOld =
+    const lacksMqtt5 =
       error instanceof ClusterError && /does not speak this version|has closed the connection/.test(error.message);
-    if (isOld) return open(4);
+    if (lacksMqtt5) return open(4);
     throw error;
   });
   try {

@@ -10,8 +10,8 @@ export class HoconBlock {
   readonly #file: string;
   readonly #path: string;
   readonly #fields: HoconObject;
-  readonly #read = new Set<string>();
-  readonly #inner: HoconBlock[] = [];
+  readonly #readNames = new Set<string>();
+  readonly #childBlocks: HoconBlock[] = [];
   readonly #skipped: SkippedSetting[] = [];
 
   constructor(file: string, path: string, fields: HoconObject) {
@@ -26,7 +26,7 @@ export class HoconBlock {
 
   /** Reads a string. An empty string counts as missing. */
   text(name: string): string | undefined {
-    const content = this.#take(name)?.content;
+    const content = this.#getAndMarkRead(name)?.content;
     if (typeof content === 'object') throw this.createError(name, 'a string');
     return content === '' ? undefined : content;
   }
@@ -62,31 +62,31 @@ export class HoconBlock {
   }
 
   block(name: string): HoconBlock | undefined {
-    const content = this.#take(name)?.content;
+    const content = this.#getAndMarkRead(name)?.content;
     if (content === undefined) return undefined;
     if (!(content instanceof Map)) throw this.createError(name, 'a block in braces');
-    return this.#open(name, content);
+    return this.#createChildBlock(name, content);
   }
 
-  /** Reads a list of blocks. A string in the list is shorthand for a block with the single field `short`. */
-  blocks(name: string, short: string): readonly HoconBlock[] {
+  /** Reads a list of blocks. A string in the list is shorthand for a block with the single field `shorthandField`. */
+  blocks(name: string, shorthandField: string): readonly HoconBlock[] {
     return this.#items(name).map((item) => {
-      if (typeof item.content === 'string') return this.#open(name, new Map([[short, item]]));
+      if (typeof item.content === 'string') return this.#createChildBlock(name, new Map([[shorthandField, item]]));
       if (!(item.content instanceof Map)) throw this.createError(name, 'a list of blocks in braces');
-      return this.#open(name, item.content);
+      return this.#createChildBlock(name, item.content);
     });
   }
 
   /** Reports a field as skipped, if the block has it. */
   skip(name: string, why: string): void {
-    const line = this.#take(name)?.line;
+    const line = this.#getAndMarkRead(name)?.line;
     if (line !== undefined) this.#skipped.push({ file: this.#file, line, option: this.#path + name, why });
   }
 
   /** Skips the whole block, and reports only the field `name`, which is the cause. */
   skipAll(name: string, why: string): void {
     this.skip(name, why);
-    for (const other of this.names()) this.#read.add(other);
+    for (const other of this.names()) this.#readNames.add(other);
   }
 
   /**
@@ -94,8 +94,8 @@ export class HoconBlock {
    * read.
    */
   listSkipped(findReason: (name: string) => string): readonly SkippedSetting[] {
-    for (const name of this.names()) if (!this.#read.has(name)) this.skip(name, findReason(this.#path + name));
-    return [...this.#skipped, ...this.#inner.flatMap((block) => block.listSkipped(findReason))];
+    for (const name of this.names()) if (!this.#readNames.has(name)) this.skip(name, findReason(this.#path + name));
+    return [...this.#skipped, ...this.#childBlocks.flatMap((block) => block.listSkipped(findReason))];
   }
 
   createError(name: string, expected: string): ClusterError {
@@ -104,19 +104,19 @@ export class HoconBlock {
   }
 
   #items(name: string): readonly HoconValue[] {
-    const value = this.#take(name);
+    const value = this.#getAndMarkRead(name);
     if (value === undefined) return [];
     return typeof value.content === 'string' || value.content instanceof Map ? [value] : value.content;
   }
 
-  #take(name: string): HoconValue | undefined {
-    this.#read.add(name);
+  #getAndMarkRead(name: string): HoconValue | undefined {
+    this.#readNames.add(name);
     return this.#fields.get(name);
   }
 
-  #open(name: string, fields: HoconObject): HoconBlock {
+  #createChildBlock(name: string, fields: HoconObject): HoconBlock {
     const block = new HoconBlock(this.#file, `${this.#path}${name}.`, fields);
-    this.#inner.push(block);
+    this.#childBlocks.push(block);
     return block;
   }
 }

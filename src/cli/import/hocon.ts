@@ -42,24 +42,24 @@ class HoconReader {
   }
 
   readFile(): HoconObject {
-    const object = this.#readFields(0, this.#skip('{') ? '}' : undefined);
+    const object = this.#readFields(0, this.#consumeChar('{') ? '}' : undefined);
     if (this.#peek() !== undefined) throw this.#syntaxError('the end of the file');
     return object;
   }
 
   #readFields(depth: number, end: '}' | undefined): HoconObject {
     const object: HoconObject = new Map();
-    while (end === undefined ? this.#peek() !== undefined : !this.#skip(end)) {
-      if (this.#skip(',')) continue;
+    while (end === undefined ? this.#peek() !== undefined : !this.#consumeChar(end)) {
+      if (this.#consumeChar(',')) continue;
       const line = this.#line;
-      const [first, ...inner] = this.#readPath(depth);
-      const hasSign = this.#skip('=') || this.#skip(':');
-      if (!hasSign && first !== 'include' && !['{', '['].includes(this.#peek() ?? '')) {
+      const [first, ...nestedKeys] = this.#readPath(depth);
+      const hasSeparator = this.#consumeChar('=') || this.#consumeChar(':');
+      if (!hasSeparator && first !== 'include' && !['{', '['].includes(this.#peek() ?? '')) {
         throw this.#syntaxError('= or {');
       }
-      let value = { line, content: this.#readValue(depth + 1 + inner.length).content };
+      let value = { line, content: this.#readValue(depth + 1 + nestedKeys.length).content };
       // `a.b.c = 1` is short for `a { b { c = 1 } }`.
-      for (const name of inner.toReversed()) value = { line, content: new Map([[name, value]]) };
+      for (const name of nestedKeys.toReversed()) value = { line, content: new Map([[name, value]]) };
       merge(object, first, value);
     }
     return object;
@@ -67,12 +67,12 @@ class HoconReader {
 
   #readPath(depth: number): readonly [string, ...string[]] {
     const path: [string, ...string[]] = [this.#readKey()];
-    while (this.#take(/\./y) !== undefined && depth + path.length <= depthMax) path.push(this.#readKey());
+    while (this.#consumeMatch(/\./y) !== undefined && depth + path.length <= depthMax) path.push(this.#readKey());
     return path;
   }
 
   #readKey(): string {
-    const key = this.#readQuoted() ?? this.#take(bareKey);
+    const key = this.#readQuoted() ?? this.#consumeMatch(bareKey);
     if (key === undefined) {
       throw this.#syntaxError(this.#peek() === undefined ? 'a closing }' : 'the name of a setting');
     }
@@ -81,11 +81,11 @@ class HoconReader {
 
   #readValue(depth: number): HoconValue {
     if (depth > depthMax) throw this.#syntaxError(`at most ${depthMax} levels`);
-    if (this.#skip('{')) return { line: this.#line, content: this.#readFields(depth, '}') };
+    if (this.#consumeChar('{')) return { line: this.#line, content: this.#readFields(depth, '}') };
     const line = this.#line;
-    if (this.#skip('[')) {
+    if (this.#consumeChar('[')) {
       const items: HoconValue[] = [];
-      while (!this.#skip(']')) if (!this.#skip(',')) items.push(this.#readValue(depth + 1));
+      while (!this.#consumeChar(']')) if (!this.#consumeChar(',')) items.push(this.#readValue(depth + 1));
       return { line, content: items };
     }
     return { line, content: this.#readQuoted() ?? this.#readBare() };
@@ -93,7 +93,7 @@ class HoconReader {
 
   #readBare(): string {
     const start = this.#at;
-    const [text] = this.#take(bareValue)?.split(/\s\/\//, 1) ?? [];
+    const [text] = this.#consumeMatch(bareValue)?.split(/\s\/\//, 1) ?? [];
     if (text === undefined) throw this.#syntaxError('a value');
     this.#at = start + text.length;
     // The `#` of an unquoted topic such as `a/#` would silently start a comment.
@@ -105,7 +105,7 @@ class HoconReader {
   }
 
   #readQuoted(): string | undefined {
-    const text = this.#take(quoted);
+    const text = this.#consumeMatch(quoted);
     if (text === undefined) return undefined;
     if (text.startsWith('"""')) return text.slice(3, -3);
     // Other backslashes are preserved, as in a Windows path.
@@ -114,17 +114,17 @@ class HoconReader {
 
   /** Skips whitespace and comments, and returns the next character. */
   #peek(): string | undefined {
-    while (this.#take(blanks) !== undefined);
+    while (this.#consumeMatch(blanks) !== undefined);
     return this.#source.text[this.#at];
   }
 
-  #skip(character: string): boolean {
+  #consumeChar(character: string): boolean {
     if (this.#peek() !== character) return false;
     this.#at += 1;
     return true;
   }
 
-  #take(pattern: RegExp): string | undefined {
+  #consumeMatch(pattern: RegExp): string | undefined {
     pattern.lastIndex = this.#at;
     const found = pattern.exec(this.#source.text)?.[0];
     if (found === undefined) return undefined;
@@ -142,6 +142,6 @@ class HoconReader {
 function merge(object: HoconObject, name: string, value: HoconValue): void {
   const earlier = object.get(name)?.content;
   if (earlier instanceof Map && value.content instanceof Map) {
-    for (const [inner, each] of value.content) merge(earlier, inner, each);
+    for (const [inner, field] of value.content) merge(earlier, inner, field);
   } else object.set(name, value);
 }

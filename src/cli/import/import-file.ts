@@ -32,9 +32,9 @@ export async function importFile({ print }: CommandRuntime, { file, as, out, for
   if (format === undefined) throw formatError(`${source.path} has no known format`);
   const { files, leftOut, notes } = await format.convert(source, diskFiles);
   const written = Array.from(files.keys(), (name) => join(out, name));
-  const taken = force ? undefined : written.find((path) => existsSync(path));
-  if (taken !== undefined) {
-    throw new ClusterError('invalid-options', `${taken} exists; give another directory with --out, or --force`);
+  const existingPath = force ? undefined : written.find((path) => existsSync(path));
+  if (existingPath !== undefined) {
+    throw new ClusterError('invalid-options', `${existingPath} exists; give another directory with --out, or --force`);
   }
   try {
     await mkdir(out, { recursive: true });

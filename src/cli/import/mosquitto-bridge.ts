@@ -13,9 +13,9 @@ import type { ConfLine, ConfSection } from './mosquitto-lines.js';
 export function convertBridge(section: ConfSection, names: Set<string>, note: Note): object | undefined {
   const routes = section.takeAll('topic').flatMap(readRoute);
   const addresses = section.take('address', 'addresses');
-  const usesKeys = section.take('bridge_psk', 'bridge_identity') !== undefined;
-  if (addresses === undefined || routes.length === 0 || usesKeys) {
-    section.skip(`its bridge ${usesKeys ? 'needs pre-shared keys' : 'has no address or no topic'}`);
+  const usesPreSharedKeys = section.take('bridge_psk', 'bridge_identity') !== undefined;
+  if (addresses === undefined || routes.length === 0 || usesPreSharedKeys) {
+    section.skip(`its bridge ${usesPreSharedKeys ? 'needs pre-shared keys' : 'has no address or no topic'}`);
     return undefined;
   }
   const name = allocateName(section.take('connection')?.value() ?? '', names);
@@ -51,11 +51,11 @@ function readServers(line: ConfLine, scheme: string): readonly string[] {
 /** `topic PATTERN [[[out | in | both] QOS] LOCAL-PREFIX REMOTE-PREFIX]` */
 function readRoute(line: ConfLine): readonly { readonly direction: string; readonly item: object }[] {
   const words = line.words.map((word) => (word === '""' ? '' : word));
-  const [pattern = '', given = 'out', level, localPrefix = '', remotePrefix = ''] = words;
-  const direction = given.toLowerCase();
+  const [pattern = '', directionWord = 'out', qosWord, localPrefix = '', remotePrefix = ''] = words;
+  const direction = directionWord.toLowerCase();
   if (!['out', 'in', 'both'].includes(direction)) throw line.createError('out, in or both after the topic');
   // The arguments of `number` are the minimum, the maximum and the index of the word.
-  const qos = level === undefined ? 0 : line.number(0, 2, 2);
+  const qos = qosWord === undefined ? 0 : line.number(0, 2, 2);
   const [localTopic = '', remoteTopic = ''] = [localPrefix, remotePrefix].map((prefix) => prefix + pattern);
   if (/[+#]/.test(localPrefix + remotePrefix) || localTopic === '' || remoteTopic === '') {
     throw line.createError('a topic filter, and prefixes without wildcards');
@@ -104,13 +104,14 @@ function readConnection(section: ConfSection): object {
   const version = section.take('bridge_protocol_version')?.choice('mqttv31', 'mqttv311', 'mqttv50') ?? 'mqttv311';
   // `restart_timeout` has either one fixed delay, or the first and the longest delay of a backoff.
   const restart = section.take('restart_timeout');
-  const first = restart?.number(1, 86_400);
-  const longest = restart?.words[1] === undefined ? first : restart.number(first ?? 1, 86_400, 1);
+  const backoffSeconds = restart?.number(1, 86_400);
+  const backoffMaxSeconds =
+    restart?.words[1] === undefined ? backoffSeconds : restart.number(backoffSeconds ?? 1, 86_400, 1);
   return {
     protoVer: { mqttv31: 3, mqttv311: 4, mqttv50: 5 }[version],
     cleanStart: section.take('cleansession')?.flag(),
     keepalive: `${section.take('keepalive_interval')?.number(0, 65_535) ?? 60}s`,
     noLocalV4: section.take('try_private')?.flag(),
-    ...(first !== undefined && { backoff: `${first}s`, backoffMax: `${longest}s` }),
+    ...(backoffSeconds !== undefined && { backoff: `${backoffSeconds}s`, backoffMax: `${backoffMaxSeconds}s` }),
   };
 }

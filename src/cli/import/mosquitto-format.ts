@@ -86,22 +86,30 @@ function toSections(lines: readonly ConfLine[]): Sections {
   const all = new ConfSection();
   const isPerListener = lines.findLast(({ option }) => option === 'per_listener_settings')?.flag() === true;
   // Options before the first `listener` belong to the default listener of `port` and `bind_address`.
-  const first = new ConfSection();
+  const defaultListener = new ConfSection();
   const listeners: ConfSection[] = [];
   const bridges: ConfSection[] = [];
   for (const line of lines) {
     const { option } = line;
     if (option === 'listener') listeners.push(new ConfSection());
     if (option === 'connection') bridges.push(new ConfSection());
-    const owners = { first, all, listener: listeners.at(-1) ?? first, bridge: bridges.at(-1) };
+    const owners = {
+      first: defaultListener,
+      all,
+      listener: listeners.at(-1) ?? defaultListener,
+      bridge: bridges.at(-1),
+    };
     const owner = owners[findOwner(option, isPerListener)];
     if (owner === undefined) line.skip('it stands before the first connection');
     else owner.lines.push(line);
   }
   all.take('per_listener_settings');
-  if (listeners.length === 0 || first.take('port', 'bind_address') !== undefined) listeners.unshift(first);
-  else {
-    first.skip('it stands before the first listener; mosquitto may open port 1883 for it, and this file does not');
+  if (listeners.length === 0 || defaultListener.take('port', 'bind_address') !== undefined) {
+    listeners.unshift(defaultListener);
+  } else {
+    defaultListener.skip(
+      'it stands before the first listener; mosquitto may open port 1883 for it, and this file does not',
+    );
   }
   return { all, listeners, bridges, isPerListener };
 }
@@ -142,8 +150,15 @@ function toListen(listeners: readonly ImportedListener[], note: (text: string) =
  * Reads the limits that mosquitto sets per listener. In scalebus they apply to all listeners, so each is converted only
  * if all listeners agree.
  */
-function readListenerLimits(listeners: readonly ImportedListener[], shared: ConfSection | undefined): object {
-  const agree = <Value>(option: string, read: (line: ConfLine) => Value, owner?: ConfSection): Value | undefined => {
+function readListenerLimits(
+  listeners: readonly ImportedListener[],
+  sharedAccessSection: ConfSection | undefined,
+): object {
+  const readIfUnanimous = <Value>(
+    option: string,
+    read: (line: ConfLine) => Value,
+    owner?: ConfSection,
+  ): Value | undefined => {
     const lines = listeners.map(({ section }) => (owner ?? section).take(option));
     const values = lines.map((line) => line && read(line));
     if (new Set(values).size <= 1) return values[0];
@@ -151,10 +166,10 @@ function readListenerLimits(listeners: readonly ImportedListener[], shared: Conf
     return undefined;
   };
   return {
-    clientsMax: agree('max_connections', (line) => line.number(-1)),
-    qosMax: agree('max_qos', (line) => line.number(0, 2)),
-    topicAliasMax: agree('max_topic_alias', (line) => line.number(0, 65_535)),
-    assignClientIds: agree('allow_zero_length_clientid', (line) => line.flag(), shared),
+    clientsMax: readIfUnanimous('max_connections', (line) => line.number(-1)),
+    qosMax: readIfUnanimous('max_qos', (line) => line.number(0, 2)),
+    topicAliasMax: readIfUnanimous('max_topic_alias', (line) => line.number(0, 65_535)),
+    assignClientIds: readIfUnanimous('allow_zero_length_clientid', (line) => line.flag(), sharedAccessSection),
   };
 }
 

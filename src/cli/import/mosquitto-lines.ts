@@ -9,7 +9,7 @@ export class ConfLine {
   /** The rest of the line after the option's name. */
   readonly text: string;
   readonly #file: string;
-  readonly #number: number;
+  readonly #lineNumber: number;
   /** Base directory of relative paths. */
   readonly #directory: string;
   /** Whether the line was converted or skipped. Undefined until a converter has decided. */
@@ -19,7 +19,7 @@ export class ConfLine {
     this.option = /^\S*/.exec(content)?.[0] ?? '';
     this.text = content.slice(this.option.length).trim();
     this.#file = place.file;
-    this.#number = place.number;
+    this.#lineNumber = place.number;
     this.#directory = place.folder;
   }
 
@@ -66,11 +66,14 @@ export class ConfLine {
   toSkipped(why: string): SkippedSetting {
     // Do not print a line that does not start like an option: it may be the second half of a password.
     const option = /^[a-z][a-z\d_.]{0,63}$/.test(this.option) ? this.option : 'this line';
-    return { file: this.#file, line: this.#number, option, why };
+    return { file: this.#file, line: this.#lineNumber, option, why };
   }
 
   createError(expected: string): ClusterError {
-    return new ClusterError('invalid-options', `${this.#file}:${this.#number}: ${this.option}: expected ${expected}`);
+    return new ClusterError(
+      'invalid-options',
+      `${this.#file}:${this.#lineNumber}: ${this.option}: expected ${expected}`,
+    );
   }
 }
 
@@ -120,9 +123,9 @@ export async function readConfLines(source: SourceFile, files: SourceFiles): Pro
 
 /** Compares file names in mosquitto's order: alphabetically, with each capital before its lowercase letter. */
 function compareNames(left: string, right: string): number {
-  return toKey(left) < toKey(right) ? -1 : 1;
+  return toSortKey(left) < toSortKey(right) ? -1 : 1;
 }
 
-function toKey(name: string): string {
+function toSortKey(name: string): string {
   return name.replaceAll(/./gs, (letter) => letter.toLowerCase() + letter);
 }

@@ -30,7 +30,7 @@ export function convertListener(
     section.skip(tls);
     return undefined;
   }
-  const byCertificate = usesIdentity(section) && tls !== undefined;
+  const authenticatesByCertificate = usesCertificateIdentity(section) && tls !== undefined;
   const isWebSocket = section.take('protocol')?.choice('mqtt', 'websockets') === 'websockets';
   const url = readUrl(section, `${isWebSocket ? 'ws' : 'mqtt'}${tls === undefined ? '' : 's'}`);
   if (url.startsWith('unix:') && (isWebSocket || tls !== undefined)) {
@@ -40,19 +40,22 @@ export function convertListener(
   const mountPoint = readMountPoint(section.take('mount_point'), note);
   const isLocalOnly = section.take('listener', 'port', 'bind_address') === undefined;
   if (isLocalOnly) note('the file has no listener, so only clients on this machine can connect');
-  noteIpv4(url, note);
-  const hasPlugin = notePlugin([...shared.lines, ...all.lines], note);
+  warnIfDualStack(url, note);
+  const hasPlugin = warnIfPlugin([...shared.lines, ...all.lines], note);
   const aclFile = shared.take('acl_file')?.path();
   // With certificate logins, the password options are only marked as read, so their advice is suppressed.
-  const logins = readLogins(shared, { isLocalOnly, hasPlugin }, byCertificate ? () => undefined : note);
+  const logins = readLogins(shared, { isLocalOnly, hasPlugin }, authenticatesByCertificate ? () => undefined : note);
   return {
     section,
     place: { url, ...withoutUndefined({ tls, mountPoint }) },
-    access: { ...(byCertificate ? { logins: [{ kind: 'certificate' }] } : logins), ...withoutUndefined({ aclFile }) },
+    access: {
+      ...(authenticatesByCertificate ? { logins: [{ kind: 'certificate' }] } : logins),
+      ...withoutUndefined({ aclFile }),
+    },
   };
 }
 
-function noteIpv4(url: string, note: (text: string) => void): void {
+function warnIfDualStack(url: string, note: (text: string) => void): void {
   if (!url.includes('//[::]:')) return;
   note('A LISTENER ON :: NOW ALSO TAKES IPV4; give it one address, or close that in a firewall');
 }
@@ -61,7 +64,7 @@ function noteIpv4(url: string, note: (text: string) => void): void {
  * Returns true, and adds a warning, if a plugin is configured. The plugin may have refused clients and topics that are
  * now allowed.
  */
-function notePlugin(lines: readonly ConfLine[], note: (text: string) => void): boolean {
+function warnIfPlugin(lines: readonly ConfLine[], note: (text: string) => void): boolean {
   const hasPlugin = lines.some(({ option }) => /^(?:auth_|global_)?plugin$/.test(option));
   if (hasPlugin) note('WHAT A PLUGIN HAS REFUSED IS NOW ALLOWED to users who can log in; give its rules as aclFile');
   return hasPlugin;
@@ -78,39 +81,41 @@ function readTls(section: ConfSection, needsCertificate: boolean): object | stri
     for (const line of [ca, crl]) line?.skip('its listener has no certfile');
     return isPlain ? undefined : 'its listener is missing certfile or keyfile';
   }
-  const own = { cert: cert.path(), key: key.path() };
+  const serverCertificate = { cert: cert.path(), key: key.path() };
   if (!needsCertificate) {
-    if (usesIdentity(section)) return 'its listener takes users from certificates, but has no require_certificate';
+    if (usesCertificateIdentity(section)) {
+      return 'its listener takes users from certificates, but has no require_certificate';
+    }
     for (const line of [ca, crl]) line?.skip('without require_certificate no client is asked for a certificate');
-    return own;
+    return serverCertificate;
   }
   if (ca === undefined) return 'its listener needs the authorities of its clients in one file, as cafile';
-  return { ...own, ca: ca.path(), ...withoutUndefined({ crl: crl?.path() }) };
+  return { ...serverCertificate, ca: ca.path(), ...withoutUndefined({ crl: crl?.path() }) };
 }
 
 function readUrl(section: ConfSection, scheme: string): string {
   const listener = section.take('listener');
-  if (listener === undefined) return `${scheme}://${readFirstAddress(section)}`;
-  const [port, given] = [listener.number(0, 65_535), listener.words[1]];
-  if (port > 0) return `${scheme}://${toAddress(listener, chooseHost(section, given), port)}`;
-  if (given === undefined) throw listener.createError('the path of a socket after the port 0');
-  return `unix:${listener.path(given)}`;
+  if (listener === undefined) return `${scheme}://${readDefaultListenerAddress(section)}`;
+  const [port, hostOrPath] = [listener.number(0, 65_535), listener.words[1]];
+  if (port > 0) return `${scheme}://${toAddress(listener, chooseHost(section, hostOrPath), port)}`;
+  if (hostOrPath === undefined) throw listener.createError('the path of a socket after the port 0');
+  return `unix:${listener.path(hostOrPath)}`;
 }
 
 /** Reads the address of the default listener. Without `port` and `bind_address`, mosquitto listens only on loopback. */
-function readFirstAddress(section: ConfSection): string {
+function readDefaultListenerAddress(section: ConfSection): string {
   const [portLine, hostLine] = [section.take('port'), section.take('bind_address')];
   const line = hostLine ?? portLine;
   const host = chooseHost(section, hostLine?.words[0]);
   return line === undefined ? '127.0.0.1:1883' : toAddress(line, host, portLine?.number(1, 65_535) ?? 1883);
 }
 
-function chooseHost(section: ConfSection, given: string | undefined): string {
+function chooseHost(section: ConfSection, configuredHost: string | undefined): string {
   const isIpv6 = section.take('socket_domain')?.choice('ipv4', 'ipv6') === 'ipv6';
-  const device = section.take('bind_interface');
+  const bindInterface = section.take('bind_interface');
   // scalebus cannot bind to an interface by name, so fall back to loopback instead of exposing the listener.
-  device?.skip('ITS LISTENER IS ON LOOPBACK NOW; put the address of this interface into its url');
-  return device === undefined ? (given ?? (isIpv6 ? '::' : '0.0.0.0')) : '127.0.0.1';
+  bindInterface?.skip('ITS LISTENER IS ON LOOPBACK NOW; put the address of this interface into its url');
+  return bindInterface === undefined ? (configuredHost ?? (isIpv6 ? '::' : '0.0.0.0')) : '127.0.0.1';
 }
 
 function toAddress(line: ConfLine, host: string, port: number): string {
@@ -129,7 +134,7 @@ function readMountPoint(line: ConfLine | undefined, note: (text: string) => void
 }
 
 /** Whether the listener takes the user name from the client's certificate. */
-function usesIdentity(section: ConfSection): boolean {
+function usesCertificateIdentity(section: ConfSection): boolean {
   if (section.take('use_identity_as_username')?.flag() === true) return true;
   const subject = section.take('use_subject_as_username');
   if (subject?.flag() !== true) return false;
@@ -146,9 +151,9 @@ function readLogins(
   const anonymous = shared.take('allow_anonymous');
   const allowsAnonymous = anonymous?.flag() ?? isLocalOnly;
   if (hasPlugin && allowsAnonymous) anonymous?.skip('the plugin that limited such clients is missing');
-  const open = allowsAnonymous && !hasPlugin ? { allowAnonymous: true } : undefined;
-  if (file !== undefined) return { logins: [{ kind: 'password-file', file }], ...open };
-  if (open !== undefined) return open;
+  const anonymousAccess = allowsAnonymous && !hasPlugin ? { allowAnonymous: true } : undefined;
+  if (file !== undefined) return { logins: [{ kind: 'password-file', file }], ...anonymousAccess };
+  if (anonymousAccess !== undefined) return anonymousAccess;
   note('a listener has neither passwords nor anonymous clients, so it admits only accounts; see scalebus account add');
   return { logins: [{ kind: 'accounts' }] };
 }

@@ -33,15 +33,15 @@ const reasons: readonly (readonly [RegExp, string])[] = [
 function convert(source: SourceFile): ImportResult {
   const notes = new Set<string>();
   const top = new HoconBlock(source.path, '', readHocon(source));
-  const all = top.block('bridges')?.block('mqtt');
-  if (all === undefined) {
-    const todo = 'other forms are not read';
+  const mqttBridges = top.block('bridges')?.block('mqtt');
+  if (mqttBridges === undefined) {
+    const advice = 'other forms are not read';
     const forms = 'no block bridges.mqtt.NAME and no list bridges.mqtt.nodes';
-    throw new ClusterError('invalid-options', `${source.path} has ${forms}; ${todo}`);
+    throw new ClusterError('invalid-options', `${source.path} has ${forms}; ${advice}`);
   }
   const names = new Set<string>();
-  const bridges = listBridges(all).flatMap(([given, block]) => {
-    const name = allocateName(given || 'bridge', names);
+  const bridges = listBridges(mqttBridges).flatMap(([sourceName, block]) => {
+    const name = allocateName(sourceName || 'bridge', names);
     return convertBridge(block, { name, folder: dirname(source.path), note: (text) => void notes.add(text) }) ?? [];
   });
   if (bridges.length > 0) {
@@ -58,55 +58,57 @@ function convert(source: SourceFile): ImportResult {
 }
 
 /** Lists the bridges with their names. A bridge is either a block of that name, or an item of the list `nodes`. */
-function listBridges(all: HoconBlock): readonly (readonly [string, HoconBlock])[] {
-  return all.names().flatMap((name) => {
-    if (name === 'nodes') return all.blocks(name, 'server').map((item) => [item.text('name') ?? '', item] as const);
-    const block = name === 'cache' || name === 'include' ? undefined : all.block(name);
+function listBridges(mqttBridges: HoconBlock): readonly (readonly [string, HoconBlock])[] {
+  return mqttBridges.names().flatMap((name) => {
+    if (name === 'nodes') {
+      return mqttBridges.blocks(name, 'server').map((item) => [item.text('name') ?? '', item] as const);
+    }
+    const block = name === 'cache' || name === 'include' ? undefined : mqttBridges.block(name);
     return block === undefined ? [] : [[name, block] as const];
   });
 }
 
-interface Target {
+interface BridgeContext {
   readonly name: string;
   /** Base directory of relative paths. */
   readonly folder: string;
   readonly note: Note;
 }
 
-function convertBridge(block: HoconBlock, target: Target): object | undefined {
+function convertBridge(block: HoconBlock, target: BridgeContext): object | undefined {
   const { name, note } = target;
   if (block.flag('enable') === false) {
     block.skipAll('enable', 'its bridge is disabled');
     return undefined;
   }
   // Older files have the connection settings in a separate block.
-  const link = block.block('connector') ?? block;
-  const [server, ...others] = readServers(link);
+  const connection = block.block('connector') ?? block;
+  const [server, ...others] = readServers(connection);
   const forwards = block.blocks('forwards', 'local_topic').flatMap(readForward);
   const subscription = block.blocks('subscription', 'remote_topic').flatMap(readSubscription);
   if (server === undefined || forwards.length + subscription.length === 0) {
     block.skipAll('server', 'its bridge has no address or no topic that can be used');
     return undefined;
   }
-  const clientId = link.text('clientid');
+  const clientId = connection.text('clientid');
   if (clientId === undefined) note(`bridge ${name}: it gets a new client id; set clientId if the server checks it`);
   return withoutUndefined({
     kind: 'bridge',
     name,
     server,
     backupServer: unlessEmpty(others),
-    tls: readTls(link, [server, ...others], target),
+    tls: readTls(connection, [server, ...others], target),
     clientId,
-    username: link.text('username'),
-    password: link.text('password') === undefined ? undefined : toVariable(name, 'password', note),
+    username: connection.text('username'),
+    password: connection.text('password') === undefined ? undefined : toVariable(name, 'password', note),
     // Write NanoMQ's defaults explicitly where ours differ.
-    protoVer: link.number('proto_ver', 3, 5) ?? 4,
-    cleanStart: link.flag('clean_start') ?? true,
-    keepalive: link.time('keepalive') ?? '60s',
-    backoffMax: link.time('backoff_max'),
+    protoVer: connection.number('proto_ver', 3, 5) ?? 4,
+    cleanStart: connection.flag('clean_start') ?? true,
+    keepalive: connection.time('keepalive') ?? '60s',
+    backoffMax: connection.time('backoff_max'),
     noLocalV4: block.flag('no_local_v4'),
-    connProperties: readProperties(link.block('conn_properties')),
-    will: readWill(link.block('will')),
+    connProperties: readProperties(connection.block('conn_properties')),
+    will: readWill(connection.block('will')),
     forwards: unlessEmpty(forwards),
     subscription: unlessEmpty(subscription),
   });
@@ -134,7 +136,11 @@ function readServers(block: HoconBlock): readonly string[] {
  * Reads the TLS options. In scalebus the field `tls` enables TLS for every server, whereas in NanoMQ the scheme of each
  * address does.
  */
-function readTls(block: HoconBlock, servers: readonly string[], { name, folder, note }: Target): object | undefined {
+function readTls(
+  block: HoconBlock,
+  servers: readonly string[],
+  { name, folder, note }: BridgeContext,
+): object | undefined {
   const secure = servers.filter((address) => /^(?:tls|ssl|mqtts)/.test(address));
   if (secure.length === 0) block.skip('ssl', 'no address of its bridge has TLS');
   const ssl = secure.length === 0 ? undefined : block.block('ssl');
@@ -193,12 +199,16 @@ function readSubscription(block: HoconBlock): readonly object[] {
   });
 }
 
-function readRoute(block: HoconBlock, filterField: string, own: Readonly<Record<string, unknown>>): readonly object[] {
+function readRoute(
+  block: HoconBlock,
+  filterField: string,
+  extraFields: Readonly<Record<string, unknown>>,
+): readonly object[] {
   const filter = block.text(filterField) ?? '';
   if (parseFilter(filter) === undefined) throw block.createError(filterField, 'an MQTT topic filter');
   const route = withoutUndefined({
     [filterField === 'local_topic' ? 'localTopic' : 'remoteTopic']: filter,
-    ...own,
+    ...extraFields,
     prefix: block.text('prefix'),
     suffix: block.text('suffix'),
     qos: block.number('qos', 0, 2),

@@ -28,15 +28,15 @@ export class RetainedClient {
   readonly failed: { readonly topic: string; readonly why: string }[] = [];
   readonly #deps: RetainedClientDeps;
   readonly #client: ClientConnection<string>;
-  /** Notifies `#until` after each batch of received packets, and when the connection fails. */
+  /** Notifies `#waitUntil` after each batch of received packets, and when the connection fails. */
   readonly #changes = new Listeners<void>();
   readonly #retained = new Map<string, ClientMessage>();
   readonly #onAbort = (): void => this.#fail(new ClusterError('cancelled', 'the command was interrupted'));
   #bytes = 0;
   /** Time of the last retained message, or of the subscription if none has arrived. */
-  #retainedAt = 0;
+  #lastRetainedAt = 0;
   /** Reason codes of the last SUBACK, one per filter. */
-  #granted: readonly number[] = [];
+  #subackCodes: readonly number[] = [];
   #error: ClusterError | undefined;
   /** False if the broker has announced that it supports no retained messages, or only QoS 0. */
   mayRetain = true;
@@ -56,11 +56,11 @@ export class RetainedClient {
         if (code >= 0x80) this.failed.push({ topic, why: describeServerCode(code) });
       },
       subscribed: (_packetId, codes) => {
-        this.#granted = codes;
+        this.#subackCodes = codes;
       },
       failed: (kind, reason) =>
         this.#fail(new ClusterError(kind === 'refused' ? 'rejected' : 'link-lost', `${name}: ${reason}`)),
-      proceed: () => {
+      onActivity: () => {
         this.#client.flush();
         this.#changes.tell();
       },
@@ -73,7 +73,7 @@ export class RetainedClient {
   open(): Promise<void> {
     this.#client.start();
     // `isWaiting` is true while the broker owes a response, here the CONNACK.
-    return this.#until(() => !this.#client.machine.isWaiting);
+    return this.#waitUntil(() => !this.#client.machine.isWaiting);
   }
 
   /**
@@ -89,19 +89,19 @@ export class RetainedClient {
       clock.now(),
       filters.map((filter) => ({ filter, ...flags })),
     );
-    await this.#until(() => !machine.isWaiting);
-    const refused = filters.find((_filter, at) => (this.#granted[at] ?? 0x80) >= 0x80);
+    await this.#waitUntil(() => !machine.isWaiting);
+    const refused = filters.find((_filter, at) => (this.#subackCodes[at] ?? 0x80) >= 0x80);
     if (refused !== undefined) {
       throw new ClusterError('unauthorized', `${name} refuses the filter ${refused}; give another user, or --filter`);
     }
-    this.#retainedAt = clock.now();
+    this.#lastRetainedAt = clock.now();
     // Repeat until one quiet period and one ping have passed without a new retained message.
-    for (let seenAt = -1; seenAt !== this.#retainedAt;) {
-      seenAt = this.#retainedAt;
-      await this.#until(() => clock.now() >= seenAt + quietMs, quietMs);
+    for (let seenAt = -1; seenAt !== this.#lastRetainedAt;) {
+      seenAt = this.#lastRetainedAt;
+      await this.#waitUntil(() => clock.now() >= seenAt + quietMs, quietMs);
       // The response to a ping arrives after any large message that is still in transit.
       machine.ping(clock.now());
-      await this.#until(() => !machine.isWaiting);
+      await this.#waitUntil(() => !machine.isWaiting);
     }
     return this.#retained;
   }
@@ -111,10 +111,10 @@ export class RetainedClient {
     const { machine } = this.#client;
     for (const message of messages) {
       // `capacity` is the number of further messages that may be in flight.
-      if (machine.capacity <= 0) await this.#until(() => machine.capacity > 0);
+      if (machine.capacity <= 0) await this.#waitUntil(() => machine.capacity > 0);
       machine.publish(this.#deps.clock.now(), message, message.topic);
     }
-    await this.#until(() => machine.inFlight === 0);
+    await this.#waitUntil(() => machine.inFlight === 0);
   }
 
   close(): void {
@@ -134,7 +134,7 @@ export class RetainedClient {
       ...packet.properties,
       ...(correlationData && { correlationData: new Uint8Array(correlationData) }),
     };
-    this.#retainedAt = this.#deps.clock.now();
+    this.#lastRetainedAt = this.#deps.clock.now();
     // 256 bytes is the estimated overhead of a stored message.
     this.#bytes += topic.length + payload.length + 256;
     this.#retained.set(topic, { topic, payload: new Uint8Array(payload), qos: 1, retain, properties });
@@ -145,11 +145,11 @@ export class RetainedClient {
   }
 
   /**
-   * Waits until `holds` returns true or the connection fails. The client's state machine enforces the response timeout.
+   * Waits until `condition` returns true or the connection fails. The client's state machine enforces the response timeout.
    */
-  async #until(holds: () => boolean, checkMs = responseTimeoutMs): Promise<void> {
+  async #waitUntil(condition: () => boolean, checkMs = responseTimeoutMs): Promise<void> {
     this.#client.flush();
-    while (this.#error === undefined && !holds()) {
+    while (this.#error === undefined && !condition()) {
       await waitFor(this.#deps.clock, checkMs, (wake) => this.#changes.add(wake));
     }
     if (this.#error !== undefined) throw this.#error;

@@ -18,16 +18,16 @@ export const accountCommands: readonly Entry[] = [
       devices: flag('--device <SELECTOR>', 'limit it to these devices, such as boiler/*', list(anyText)),
     }),
     run: async ({ terminal, call, print }, input) => {
-      const typed = await terminal.readSecret(`Password of ${input.name}`, 'new');
+      const password = await terminal.readSecret(`Password of ${input.name}`, 'new');
       // Escape `${`, which starts a variable in a document.
-      const document = { kind: 'account', ...input, password: typed.replaceAll('${', () => '$${') };
+      const document = { kind: 'account', ...input, password: password.replaceAll('${', () => '$${') };
       const sources = [{ file: `account ${input.name}`, text: JSON.stringify(document) }];
       // `apply` would overwrite an existing account, so first check with `diff` that this one would be created.
       if ((await call(diff, sources))[0]?.action !== 'created') {
         throw new ClusterError('conflict', `the account ${input.name} exists: change it with scalebus get and apply`);
       }
-      const done = await call(apply, sources);
-      print(done, `account/${input.name} created`);
+      const result = await call(apply, sources);
+      print(result, `account/${input.name} created`);
     },
   }),
   defineNodeCommand({

@@ -22,14 +22,14 @@ const graceMs = 1000;
 export class ConsoleClient {
   readonly #url: string;
   readonly #headers: Readonly<Record<string, string>>;
-  readonly #end = new AbortController();
-  readonly #interrupt: AbortSignal;
+  readonly #stopController = new AbortController();
+  readonly #interruptSignal: AbortSignal;
 
   /** `authorization` is the value of that header. Throws `insecure-address` if it would cross a network unencrypted. */
   constructor(url: string, authorization: string | undefined, { env, signal }: Pick<Terminal, 'env' | 'signal'>) {
     checkEncrypted(url, env);
     this.#url = url;
-    this.#interrupt = signal;
+    this.#interruptSignal = signal;
     this.#headers = { 'content-type': 'application/json', ...(authorization !== undefined && { authorization }) };
   }
 
@@ -55,13 +55,13 @@ export class ConsoleClient {
     try {
       response = await this.#send(path, body, signal);
       if (response.statusCode !== 200) await this.#readJson(response);
-      let name = '';
+      let eventName = '';
       for await (const line of createInterface({ input: response })) {
-        if (line.startsWith('event: ')) name = line.slice('event: '.length);
+        if (line.startsWith('event: ')) eventName = line.slice('event: '.length);
         if (!line.startsWith('data: ')) continue;
         const data: unknown = JSON.parse(line.slice('data: '.length));
-        if (name === 'end') return;
-        if (name === 'failed') throw toError(data);
+        if (eventName === 'end') return;
+        if (eventName === 'failed') throw toError(data);
         yield data;
       }
       throw new ClusterError('link-lost', `${this.#url} has ended the answer`);
@@ -74,12 +74,16 @@ export class ConsoleClient {
 
   /** Aborts all pending requests. */
   stop(): void {
-    this.#end.abort();
+    this.#stopController.abort();
   }
 
-  #send(path: string, body: object | undefined, own: AbortSignal | undefined): Promise<IncomingMessage> {
+  #send(path: string, body: object | undefined, requestSignal: AbortSignal | undefined): Promise<IncomingMessage> {
     const send = this.#url.startsWith('https:') ? httpsRequest : httpRequest;
-    const signal = AbortSignal.any([this.#end.signal, this.#interrupt, ...(own === undefined ? [] : [own])]);
+    const signal = AbortSignal.any([
+      this.#stopController.signal,
+      this.#interruptSignal,
+      ...(requestSignal === undefined ? [] : [requestSignal]),
+    ]);
     const options = { method: body === undefined ? 'GET' : 'POST', headers: this.#headers, signal };
     return new Promise((resolve, reject) => {
       send(`${this.#url}api/${path}`, options, resolve)
@@ -100,8 +104,8 @@ export class ConsoleClient {
     }
     const value: unknown = JSON.parse(body);
     if (status === 200) return value;
-    const isLogin = this.#headers['authorization']?.startsWith('Basic') === true;
-    throw toError(readField(value, 'error'), status === 401 && !isLogin ? '; use scalebus login' : '');
+    const isPasswordLogin = this.#headers['authorization']?.startsWith('Basic') === true;
+    throw toError(readField(value, 'error'), status === 401 && !isPasswordLogin ? '; use scalebus login' : '');
   }
 }
 
@@ -117,8 +121,10 @@ export function checkEncrypted(url: string, env: Terminal['env']): void {
 /** Converts an error body. A body without a code reports that the login has ended, and becomes `unauthorized`. */
 function toError(body: unknown, advice = ''): ClusterError {
   const code = readField(body, 'code') ?? 'unauthorized';
-  const known = typeof code === 'string' && isErrorCode(code) ? code : 'remote';
-  return new ClusterError(known, String(readField(body, 'message')) + advice, { details: readField(body, 'details') });
+  const errorCode = typeof code === 'string' && isErrorCode(code) ? code : 'remote';
+  return new ClusterError(errorCode, String(readField(body, 'message')) + advice, {
+    details: readField(body, 'details'),
+  });
 }
 
 /** Creates a client that sends the token of a login. */

@@ -42,18 +42,18 @@ export async function connectConsole(
     const { node, timeoutMs = defaultTimeoutMs } = options;
     return decode(await client.request('relay', { ...toCall(service, method, input), node, timeoutMs }, timeoutMs));
   };
-  async function* follow(call: object, signal?: AbortSignal): AsyncIterable<unknown> {
+  async function* relayStream(call: object, signal?: AbortSignal): AsyncIterable<unknown> {
     for await (const item of client.items('relay', { ...call, isStream: true }, signal)) yield decode(item);
   }
-  const own = guestContract.name;
+  const guestServiceName = guestContract.name;
   // Behind a load balancer the next request may reach another node, so later calls name this node explicitly.
   const { node } =
     (await client.request<{ readonly node: string } | null>('session', undefined, defaultTimeoutMs)) ?? {};
   // Calls the built-in service that serves guests, on the node behind the console (the guest's host).
   const callHost = (method: string, input?: unknown, waitMs = defaultTimeoutMs): Promise<unknown> =>
-    invoke(own, method, input, { ...(node !== undefined && { node }), timeoutMs: waitMs });
+    invoke(guestServiceName, method, input, { ...(node !== undefined && { node }), timeoutMs: waitMs });
   const followHost = (method: string, input: unknown, signal?: AbortSignal): AsyncIterable<unknown> =>
-    follow({ ...toCall(own, method, input), node }, signal);
+    relayStream({ ...toCall(guestServiceName, method, input), node }, signal);
   return {
     host: await callHost('host'),
     members: () => callHost('members'),
@@ -68,7 +68,7 @@ export async function connectConsole(
     subscribe: (patterns, { group, signal } = {}) => followHost('subscribe', { patterns, group }, signal),
     tap: (pattern, { sample = 1, signal } = {}) => followHost('tap', { pattern, sample }, signal),
     invoke,
-    invokeStream: (service, method, input, options) => follow({ ...toCall(service, method, input), ...options }),
+    invokeStream: (service, method, input, options) => relayStream({ ...toCall(service, method, input), ...options }),
     stop: async () => client.stop(),
   } satisfies Untyped<GuestNode>;
 }

@@ -19,23 +19,27 @@ import { loginPath, readLogin, saveLogin, toConsoleUrl, defaultConsoleUrl } from
 type NewToken = TokenInfo & { readonly token: string; readonly missingRights?: readonly string[] };
 
 const requestTimeoutMs = 15_000;
-const many = list(anyText);
+const repeatable = list(anyText);
 
 /** The flags that grant permissions. */
 export const permissionFlags = {
-  view: flag('--view <AREA>', 'area that it may view, or *; can be repeated, like the other permissions', many),
-  manage: flag('--manage <AREA>', 'area that it may change, or *', many),
-  publish: flag('--publish <PATTERN>', 'topics that it may publish on', many),
-  subscribe: flag('--subscribe <PATTERN>', 'topics that it may read', many),
-  request: flag('--request <PATTERN>', 'topics that it may send requests to', many),
-  call: flag('--call <SERVICE>', 'service that it may call, or *', many),
-  follow: flag('--follow <STREAM>', 'stream that it may read, or *', many),
-  append: flag('--append <STREAM>', 'stream that it may append to, or *', many),
-  start: flag('--start <JOB>', 'job that it may start, or *', many),
-  work: flag('--work <JOB>', 'job that it may run as a worker, or *', many),
-  consume: flag('--consume <STREAM>', 'stream that it may consume, one consumer such as orders/billing, or *', many),
-  provide: flag('--provide <SERVICE>', 'service that it may serve as a worker, or *', many),
-  join: flag('--join <GROUP>', 'group that it may join, or *', many),
+  view: flag('--view <AREA>', 'area that it may view, or *; can be repeated, like the other permissions', repeatable),
+  manage: flag('--manage <AREA>', 'area that it may change, or *', repeatable),
+  publish: flag('--publish <PATTERN>', 'topics that it may publish on', repeatable),
+  subscribe: flag('--subscribe <PATTERN>', 'topics that it may read', repeatable),
+  request: flag('--request <PATTERN>', 'topics that it may send requests to', repeatable),
+  call: flag('--call <SERVICE>', 'service that it may call, or *', repeatable),
+  follow: flag('--follow <STREAM>', 'stream that it may read, or *', repeatable),
+  append: flag('--append <STREAM>', 'stream that it may append to, or *', repeatable),
+  start: flag('--start <JOB>', 'job that it may start, or *', repeatable),
+  work: flag('--work <JOB>', 'job that it may run as a worker, or *', repeatable),
+  consume: flag(
+    '--consume <STREAM>',
+    'stream that it may consume, one consumer such as orders/billing, or *',
+    repeatable,
+  ),
+  provide: flag('--provide <SERVICE>', 'service that it may serve as a worker, or *', repeatable),
+  join: flag('--join <GROUP>', 'group that it may join, or *', repeatable),
 };
 
 /** The commands for logins and API tokens, with which people and scripts work without the cluster key. */
@@ -62,8 +66,9 @@ export const loginCommands: readonly Entry[] = [
     run: async (work, { label, lifeMs, ...permissions }) => {
       const request = { label, lifeMs, ...(Object.keys(permissions).length > 0 && { rights: permissions }) };
       // A script has no password. The token that it creates expires with the script's own token.
-      const isPerson = work.variable('SCALEBUS_TOKEN') === undefined && readLogin(work.terminal.env) !== undefined;
-      const password = isPerson ? await work.terminal.readSecret('Your password') : undefined;
+      const isInteractiveLogin =
+        work.variable('SCALEBUS_TOKEN') === undefined && readLogin(work.terminal.env) !== undefined;
+      const password = isInteractiveLogin ? await work.terminal.readSecret('Your password') : undefined;
       if (password === '') {
         const remedy = 'type it at the prompt, or pipe it to standard input';
         throw new ClusterError('invalid-options', `token create needs the password of your account: ${remedy}`);
@@ -73,8 +78,10 @@ export const loginCommands: readonly Entry[] = [
       for (const permission of created.missingRights ?? []) {
         work.terminal.note(`warning: --${permission} has no effect until ${created.user} has that permission too`);
       }
-      const early = created.parent === undefined ? '' : `, or with token ${created.parent}`;
-      work.hint(`token ${created.id} ends at ${timeToText(created.expiresMs)}${early}; it is not shown again`);
+      const parentExpiryNote = created.parent === undefined ? '' : `, or with token ${created.parent}`;
+      work.hint(
+        `token ${created.id} ends at ${timeToText(created.expiresMs)}${parentExpiryNote}; it is not shown again`,
+      );
     },
   }),
   defineNodeCommand({
@@ -137,6 +144,7 @@ function idOf(tokenOrId: string): string {
 }
 
 function tokenToLine({ id, user, label, expiresMs, rights }: TokenInfo): string {
-  const own = rights && Object.entries(rights).map(([permission, names]) => `${permission} ${String(names)}`);
-  return `${id}  ${user}  ${label}  until ${timeToText(expiresMs)}  ${own?.join('; ') ?? 'all permissions of the user'}`;
+  const permissionTexts =
+    rights && Object.entries(rights).map(([permission, names]) => `${permission} ${String(names)}`);
+  return `${id}  ${user}  ${label}  until ${timeToText(expiresMs)}  ${permissionTexts?.join('; ') ?? 'all permissions of the user'}`;
 }

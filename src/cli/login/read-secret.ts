@@ -3,7 +3,7 @@ import { text } from 'node:stream/consumers';
 import { ClusterError } from '../../base/errors.js';
 
 /** The unread lines of standard input, if it is not a terminal. Each secret takes one line. */
-let piped: Promise<string[]> | undefined;
+let pipedLines: Promise<string[]> | undefined;
 
 /**
  * Prompts for a password without echoing it, or takes the next line of piped input. With `isNew` it prompts twice. The
@@ -11,8 +11,8 @@ let piped: Promise<string[]> | undefined;
  */
 export async function readSecret(prompt: string, isNew: boolean, interrupt: () => void): Promise<string> {
   if (!process.stdin.isTTY) {
-    piped ??= text(process.stdin).then((all) => all.split(/\r?\n/));
-    return (await piped).shift() ?? '';
+    pipedLines ??= text(process.stdin).then((all) => all.split(/\r?\n/));
+    return (await pipedLines).shift() ?? '';
   }
   const secret = await promptHidden(prompt, interrupt);
   if (!isNew || secret === (await promptHidden('The same again', interrupt))) return secret;

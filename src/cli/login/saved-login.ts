@@ -32,8 +32,8 @@ export function findLogin(env: Variables, node: string | undefined, key: string 
   }
   if (key !== undefined) return undefined;
   // A certificate, like the key, is a credential for the cluster port.
-  const isForPort = node !== undefined || readVariable(env, 'SCALEBUS_TLS_CERT') !== undefined;
-  if (token === undefined) return isForPort ? undefined : readLogin(env);
+  const targetsClusterPort = node !== undefined || readVariable(env, 'SCALEBUS_TLS_CERT') !== undefined;
+  if (token === undefined) return targetsClusterPort ? undefined : readLogin(env);
   if (node === undefined) return { url: defaultConsoleUrl, token };
   throw new ClusterError(
     'invalid-options',

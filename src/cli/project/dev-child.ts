@@ -12,7 +12,7 @@ export function isDevChild(): boolean {
 }
 
 /** Calls `stop` when `scalebus dev` closes its channel to this process. The system also closes it when that command is killed. */
-export function followDev(stop: () => void): void {
+export function onDevDisconnect(stop: () => void): void {
   if (process.connected) process.once('disconnect', stop);
   else stop();
 }
@@ -21,17 +21,17 @@ export function followDev(stop: () => void): void {
  * Kills this process `graceMs` after `scalebus dev` has exited. A worker thread does it, because an endless loop in a
  * project's code blocks all timers of the main thread.
  */
-export function endAfterDev(graceMs: number): void {
+export function killAfterDevExits(graceMs: number): void {
   const { Worker } = process.getBuiltinModule('node:worker_threads');
   const workerData = { devPid: Number(process.env[devChildVariable]), graceMs };
-  new Worker(watchDev, { eval: true, execArgv: [], workerData }).unref();
+  new Worker(watchdogSource, { eval: true, execArgv: [], workerData }).unref();
 }
 
 /**
  * Source of the watchdog thread. It detects the exit of the parent by a change of `ppid`. On Windows `ppid` does not
  * change, but the system ends the child itself.
  */
-const watchDev = `
+const watchdogSource = `
 const { devPid, graceMs } = process.getBuiltinModule('node:worker_threads').workerData;
 const watch = setInterval(() => {
   if (process.ppid === devPid) return;

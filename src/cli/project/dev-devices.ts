@@ -10,7 +10,7 @@ import { simulationFields } from '../../features/devices/simulated/options.js';
 import { simulateDevices } from '../../features/devices/simulated/simulate-devices.js';
 import type { GuestCommandRuntime } from '../../host/commands/command.js';
 import { importModule, moduleError } from '../../host/commands/import-module.js';
-import { stampOf } from './file-stamps.js';
+import { fingerprintOf } from './file-stamps.js';
 import { layout } from './project-layout.js';
 
 const { everyMs, eventEveryMs, behavior } = simulationFields.shape;
@@ -43,8 +43,8 @@ export class DevDevices {
    * error, the old devices keep running.
    */
   async update({ call, terminal }: GuestCommandRuntime, brokers: readonly string[]): Promise<void> {
-    const stamp = stampOf([layout.simulation]);
-    const fleets = existsSync(layout.simulation) ? await readFleets(stamp) : [];
+    const fileFingerprint = fingerprintOf([layout.simulation]);
+    const fleets = existsSync(layout.simulation) ? await readFleets(fileFingerprint) : [];
     // `productsWire` and `putWire` describe methods of built-in services, which list the products and register a
     // device.
     const models = fleets.length === 0 ? [] : await call(productsWire, undefined);
@@ -53,8 +53,8 @@ export class DevDevices {
       if (product !== undefined) return { fleet, product };
       throw new ClusterError('not-found', `${layout.simulation}: the cluster has no product ${fleet.product}`);
     });
-    const source = toJson([stamp, brokers, plans.map(({ product }) => product)]);
-    if (source === this.#fingerprint) return;
+    const fingerprint = toJson([fileFingerprint, brokers, plans.map(({ product }) => product)]);
+    if (fingerprint === this.#fingerprint) return;
     if (plans.length > 0 && brokers.length === 0) {
       throw new ClusterError('invalid-options', 'simulated devices need a node with mqtt and without TLS');
     }
@@ -77,7 +77,7 @@ export class DevDevices {
       await simulation.online({ timeoutMs: 20_000 });
       terminal.line(`${devices.length} simulated devices of ${name} are online`);
     }
-    this.#fingerprint = source;
+    this.#fingerprint = fingerprint;
   }
 
   async stop(): Promise<void> {

@@ -7,10 +7,10 @@ import type { Terminal } from '../../host/commands/terminal.js';
 import { connectGuest } from '../../node/guests/connect-guest.js';
 import { createWork } from '../command-work.js';
 import { checkPorts, type NodePlan, readNodePlan } from './node-plan.js';
-import { checkInProcess, NodeProcess } from './node-process.js';
+import { checkInChildProcess, NodeProcess } from './node-process.js';
 
 /** Delay before a node that has exited is restarted. It is long enough to see what the other nodes do without it. */
-const restartMs = 15_000;
+const restartDelayMs = 15_000;
 const requestTimeoutMs = 30_000;
 
 /** The node processes of `scalebus dev`. */
@@ -42,7 +42,7 @@ export class DevNodes {
   async start(files: readonly string[]): Promise<void> {
     const plans = files.map((file) => readNodePlan(file, this.#terminal.env));
     await checkPorts(plans);
-    await Promise.all(plans.map((plan) => this.#run(plan)));
+    await Promise.all(plans.map((plan) => this.#startNode(plan)));
   }
 
   /**
@@ -54,14 +54,14 @@ export class DevNodes {
     for (const plan of plans) {
       await checkPorts([plan], this.#nodes.get(plan.file)?.plan.ports);
       // Validates the config and its modules in a new child process.
-      await checkInProcess(plan, this.#terminal);
+      await checkInChildProcess(plan, this.#terminal);
     }
     // A node that is down restarts first, so that the others keep their majority.
     const rank = ({ file }: NodePlan): number => Number(this.#nodes.get(file)?.isReady);
     for (const plan of plans.toSorted((left, right) => rank(left) - rank(right))) {
       this.#terminal.line(`restarting node ${plan.name}`);
       await this.#nodes.get(plan.file)?.stop();
-      await this.#run(plan);
+      await this.#startNode(plan);
     }
   }
 
@@ -85,25 +85,25 @@ export class DevNodes {
     await Promise.all(this.all.map((node) => node.stop()));
   }
 
-  async #run(plan: NodePlan): Promise<void> {
+  async #startNode(plan: NodePlan): Promise<void> {
     if (this.#isStopped) throw new ClusterError('cancelled', 'the command has ended');
     const node = new NodeProcess(plan, this.#terminal);
     this.#nodes.set(plan.file, node);
     await node.ready();
     this.#startingUntilMs = this.#terminal.clock.now() + startGraceMs;
     this.#terminal.line(`node ${plan.name} runs as process ${node.pid}`);
-    void node.ended.then((how) => this.#onEnd(node, how));
+    void node.ended.then((signalOrExitCode) => this.#restartAfterExit(node, signalOrExitCode));
   }
 
-  #onEnd(node: NodeProcess, how: string | number): void {
+  #restartAfterExit(node: NodeProcess, signalOrExitCode: string | number): void {
     const { clock, signal } = this.#terminal;
     if (node.wasStopped || signal.aborted) return;
     const { name } = node.plan;
-    const why = typeof how === 'string' ? how : `exit code ${how}`;
-    this.#terminal.line(`node ${name} has ended with ${why}; it starts again in ${restartMs / 1000} s`);
-    clock.setTimer(after(clock.now(), restartMs), () => {
+    const why = typeof signalOrExitCode === 'string' ? signalOrExitCode : `exit code ${signalOrExitCode}`;
+    this.#terminal.line(`node ${name} has ended with ${why}; it starts again in ${restartDelayMs / 1000} s`);
+    clock.setTimer(after(clock.now(), restartDelayMs), () => {
       if (node.wasStopped) return;
-      this.#run(node.plan).catch((error: unknown) => {
+      this.#startNode(node.plan).catch((error: unknown) => {
         if (!this.#isStopped) this.#terminal.note(`${errorText(error)}. Save ${node.plan.file} to try again.`);
       });
     });

@@ -15,13 +15,13 @@ const readyMaxMs = 20_000;
  * Applies the resource files of the project for `scalebus dev`, as one commit. It then waits for the nodes, prints
  * their problems, and lists the resources that are running but are in no file.
  *
- * `codeKey` is the secret that resources with code need. `pauseInStart` waits briefly and resolves with true while the
+ * `codeKey` is the secret that resources with code need. `waitWhileStarting` waits briefly and resolves with true while the
  * nodes are still starting, and otherwise resolves with false.
  */
 export async function applyResources(
   { call, terminal }: GuestCommandRuntime,
   codeKey: string | undefined,
-  pauseInStart: () => Promise<boolean>,
+  waitWhileStarting: () => Promise<boolean>,
 ): Promise<void> {
   const sources = await readResourceFiles(listYamlFiles('.', layout.resources), codeKey);
   for (const warning of sources.flatMap(findYamlWarnings)) terminal.note(warning);
@@ -29,7 +29,7 @@ export async function applyResources(
     const commit = await call(apply, sources);
     for (const line of commitToLines(commit)) terminal.line(line);
     const fetchStatus = () => call(resourceWires.status, { revision: commit.revision, waitMs: readyMaxMs });
-    for (const line of await findProblems(fetchStatus, pauseInStart)) terminal.note(line);
+    for (const line of await findProblems(fetchStatus, waitWhileStarting)) terminal.note(line);
   }
   // `drafts` has the resources of the files by id. Their digests are not needed, so the hash function is a stub.
   const { drafts } = await readSources(sources, () => '');
@@ -48,17 +48,17 @@ export function mayBeOfProject({ id, text }: Pick<ResourceInfo, 'id' | 'text'>):
 
 /**
  * Returns lines about the nodes that have problems. While all nodes are ready and something is merely waiting, it polls
- * again. `pauseInStart` waits between two polls, and resolves with false once the nodes have had enough time to start.
+ * again. `waitWhileStarting` waits between two polls, and resolves with false once the nodes have had enough time to start.
  */
 export async function findProblems(
   fetchStatus: () => Promise<readonly NodeReport[]>,
-  pauseInStart: () => Promise<boolean>,
+  waitWhileStarting: () => Promise<boolean>,
 ): Promise<readonly string[]> {
   for (;;) {
     const reports = await fetchStatus();
     const lines = reports.flatMap(reportToProblems);
     const hasFailed = reports.some(({ state }) => state !== 'ready');
-    if (lines.length === 0 || hasFailed || !(await pauseInStart())) return lines;
+    if (lines.length === 0 || hasFailed || !(await waitWhileStarting())) return lines;
   }
 }
 

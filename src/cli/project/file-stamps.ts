@@ -11,16 +11,16 @@ const depthMax = 8;
  * Returns a fingerprint that changes when one of these files, or a file in these directories, is written, replaced,
  * added or deleted.
  */
-export function stampOf(paths: readonly string[], depth = 0): string {
-  return paths.map((path) => stampOfOne(path, depth)).join('');
+export function fingerprintOf(paths: readonly string[], depth = 0): string {
+  return paths.map((path) => fingerprintOfPath(path, depth)).join('');
 }
 
-function stampOfOne(path: string, depth: number): string {
+function fingerprintOfPath(path: string, depth: number): string {
   try {
-    const found = statSync(path);
-    if (!found.isDirectory()) return `${path} ${found.ino} ${found.size} ${found.ctimeMs}\n`;
+    const stats = statSync(path);
+    if (!stats.isDirectory()) return `${path} ${stats.ino} ${stats.size} ${stats.ctimeMs}\n`;
     const names = depth < depthMax ? readdirSync(path).filter((name) => !ignored.test(name)) : [];
-    return stampOf(
+    return fingerprintOf(
       names.toSorted().map((name) => join(path, name)),
       depth + 1,
     );
@@ -36,17 +36,17 @@ function stampOfOne(path: string, depth: number): string {
  */
 export class SavedParts {
   /** For each part, the fingerprint of its last reported change (`taken`) and of the last poll (`seen`). */
-  readonly #stamps = new Map<string, { readonly taken: string; readonly seen: string }>();
+  readonly #fingerprints = new Map<string, { readonly taken: string; readonly seen: string }>();
 
   /**
    * Returns true once for each change, as soon as two consecutive calls see the same files. A file that an editor has
    * briefly moved away therefore does not count as deleted.
    */
-  take(part: string, paths: readonly string[]): boolean {
-    const stamp = stampOf(paths);
-    const { taken, seen } = this.#stamps.get(part) ?? { taken: stamp, seen: stamp };
-    const isSaved = stamp !== taken && stamp === seen;
-    this.#stamps.set(part, { taken: isSaved ? stamp : taken, seen: stamp });
+  consumeChange(part: string, paths: readonly string[]): boolean {
+    const fingerprint = fingerprintOf(paths);
+    const { taken, seen } = this.#fingerprints.get(part) ?? { taken: fingerprint, seen: fingerprint };
+    const isSaved = fingerprint !== taken && fingerprint === seen;
+    this.#fingerprints.set(part, { taken: isSaved ? fingerprint : taken, seen: fingerprint });
     return isSaved;
   }
 }

@@ -18,9 +18,9 @@ const scripts = { dev: 'scalebus dev', test: 'node --test' };
  * `invalid-options`.
  */
 export function initProject(directory: string, nodes: 1 | 3): readonly string[] {
-  const earlier = findNodeFiles(directory);
+  const existingNodeFiles = findNodeFiles(directory);
   // A sample that somebody has deleted from a project must not come back.
-  const isProject = earlier.length > 0 && existsSync(join(directory, layout.resources));
+  const isProject = existingNodeFiles.length > 0 && existsSync(join(directory, layout.resources));
   const manifest = planManifest(directory);
   checkIgnored(directory);
   const advice = [...adviseOnDataKey(directory), ...adviseOnGit(directory)];
@@ -44,13 +44,15 @@ export function initProject(directory: string, nodes: 1 | 3): readonly string[] 
     ...Object.entries(privateFiles).map(([path, text]) => writeNew(directory, path, text, true)),
   ];
   if (manifest.text !== undefined) writeFileSync(join(directory, 'package.json'), manifest.text);
-  const isReplaced = earlier.includes(layout.node) && nodes === 3;
+  const supersedesSingleNode = existingNodeFiles.includes(layout.node) && nodes === 3;
   return [
     ...lines,
     ...manifest.lines,
     '',
     ...advice,
-    ...(isReplaced ? [`dev now runs the nodes in ${layout.nodes}/, and not ${layout.node}. They start empty.`] : []),
+    ...(supersedesSingleNode
+      ? [`dev now runs the nodes in ${layout.nodes}/, and not ${layout.node}. They start empty.`]
+      : []),
     ...(isInstalled(directory)
       ? []
       : ['The service imports scalebus, so first install it in this directory with npm.']),
@@ -105,21 +107,21 @@ function planManifest(directory: string): { readonly text?: string; readonly lin
   }
   const text = readFileSync(file, 'utf8').replace(/^\uFEFF/, '');
   const manifest = parseManifest(text);
-  const own = isRecord(manifest['scripts']) ? manifest['scripts'] : {};
-  const added = Object.entries(scripts).filter(([name]) => isFree(own[name]));
-  const hasOtherTest = !isFree(own['test']) && own['test'] !== scripts.test;
+  const existingScripts = isRecord(manifest['scripts']) ? manifest['scripts'] : {};
+  const added = Object.entries(scripts).filter(([name]) => isScriptUnset(existingScripts[name]));
+  const hasOtherTest = !isScriptUnset(existingScripts['test']) && existingScripts['test'] !== scripts.test;
   const lines = hasOtherTest ? [`kept     your script test; test the service with: ${scripts.test}`] : [];
   if (added.length === 0) return { lines };
   const indent = /^[ \t]+(?=")/m.exec(text)?.[0] ?? 2;
-  const next = `${JSON.stringify({ ...manifest, scripts: { ...own, ...Object.fromEntries(added) } }, undefined, indent)}\n`;
+  const updatedText = `${JSON.stringify({ ...manifest, scripts: { ...existingScripts, ...Object.fromEntries(added) } }, undefined, indent)}\n`;
   return {
-    text: text.includes('\r\n') ? next.replaceAll('\n', '\r\n') : next,
+    text: text.includes('\r\n') ? updatedText.replaceAll('\n', '\r\n') : updatedText,
     lines: [...added.map(([name]) => `added    the script ${name} to package.json`), ...lines],
   };
 }
 
 /** True if a script is unset, or is the failing placeholder that `npm init` writes. */
-function isFree(script: unknown): boolean {
+function isScriptUnset(script: unknown): boolean {
   return script === undefined || script === 'echo "Error: no test specified" && exit 1';
 }
 
@@ -135,6 +137,6 @@ function parseManifest(text: string): Readonly<Record<string, unknown>> {
 }
 
 function isInstalled(directory: string): boolean {
-  const places = createRequire(resolve(directory, 'package.json')).resolve.paths('scalebus') ?? [];
-  return places.some((place) => existsSync(join(place, 'scalebus')));
+  const searchPaths = createRequire(resolve(directory, 'package.json')).resolve.paths('scalebus') ?? [];
+  return searchPaths.some((place) => existsSync(join(place, 'scalebus')));
 }

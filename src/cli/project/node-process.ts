@@ -13,7 +13,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const startMaxMs = 120_000;
 /** The kinds of lines that `scalebus node --json` prints itself. All other lines come from the project's code. */
-const ownKinds = /^(node|http|mqtt|rules|members|audit|joined|updated|suspect|alive|left|failed|stopped|reloaded)$/;
+const statusKinds = /^(node|http|mqtt|rules|members|audit|joined|updated|suspect|alive|left|failed|stopped|reloaded)$/;
 
 /**
  * One node of `scalebus dev`: a run of `scalebus node` as a child process that ends with this process. The node's
@@ -46,7 +46,7 @@ export class NodeProcess {
     const lastKind = mqtt === undefined ? (http === undefined ? 'node' : 'http') : 'mqtt';
     this.#listening = new Promise((resolve) => {
       readLines(this.#child, 'stdout', (line) => {
-        if (this.#takeLine(line) !== lastKind) return;
+        if (this.#handleOutputLine(line) !== lastKind) return;
         if (this.#state === 'starting') this.#state = 'ready';
         resolve(true);
       });
@@ -91,9 +91,9 @@ export class NodeProcess {
    * Handles a line of standard output. Returns its kind if the node itself printed it, and otherwise passes it to the
    * terminal.
    */
-  #takeLine(line: string): string | undefined {
-    const { kind, address, url } = findFields(line) ?? {};
-    if (typeof kind !== 'string' || !ownKinds.test(kind)) {
+  #handleOutputLine(line: string): string | undefined {
+    const { kind, address, url } = parseJsonObject(line) ?? {};
+    if (typeof kind !== 'string' || !statusKinds.test(kind)) {
       this.#terminal.line(`[${this.plan.name}] ${line}`);
       return undefined;
     }
@@ -106,7 +106,7 @@ export class NodeProcess {
 }
 
 /** Checks a config file and loads its modules in a new process, because a process loads each module only once. Throws `invalid-options`. */
-export async function checkInProcess({ file, config }: NodePlan, terminal: Terminal): Promise<void> {
+export async function checkInChildProcess({ file, config }: NodePlan, terminal: Terminal): Promise<void> {
   const child = startCommand(
     ['check', file, '--as', 'config', ...config.load.flatMap((one) => ['--load', one])],
     terminal,
@@ -133,7 +133,7 @@ function startCommand(words: readonly string[], { env }: Terminal): ChildProcess
 async function whenEnded(child: ChildProcess, terminal: Terminal): Promise<string | number> {
   const outputs = [child.stdout, child.stderr].flatMap((output) => output ?? []);
   const closed = Promise.all(outputs.map((output) => new Promise((resolve) => void output.once('close', resolve))));
-  const how = await new Promise<string | number>((resolve) => {
+  const signalOrExitCode = await new Promise<string | number>((resolve) => {
     child.once('exit', (code, signal) => resolve(signal ?? code ?? 1));
     child.on('error', (error) => {
       terminal.note(error.message);
@@ -142,19 +142,19 @@ async function whenEnded(child: ChildProcess, terminal: Terminal): Promise<strin
   });
   // A program that the project's code has started may hold the pipes open.
   if (!(await endsInTime(terminal.clock, 2000, closed))) for (const output of outputs) output.destroy();
-  return how;
+  return signalOrExitCode;
 }
 
-function readLines(child: ChildProcess, name: 'stdout' | 'stderr', take: (line: string) => unknown): void {
+function readLines(child: ChildProcess, name: 'stdout' | 'stderr', onLine: (line: string) => unknown): void {
   const input = child[name];
-  if (input !== null) createInterface({ input }).on('line', take);
+  if (input !== null) createInterface({ input }).on('line', onLine);
 }
 
 function isPlainMqtt(address: string): boolean {
   return !/^(\w+:\/\/|unix:)/.test(address);
 }
 
-function findFields(line: string): Fields | undefined {
+function parseJsonObject(line: string): Fields | undefined {
   try {
     const value: unknown = JSON.parse(line);
     return isRecord(value) ? value : undefined;
@@ -169,11 +169,13 @@ function findFields(line: string): Fields | undefined {
  * unchanged.
  */
 function logToText(line: string): string {
-  const { kind, text, time: _time, level: _level, ...rest } = findFields(line) ?? {};
+  const { kind, text, time: _time, level: _level, ...otherFields } = parseJsonObject(line) ?? {};
   if (typeof kind !== 'string' || typeof text !== 'string') {
-    return typeof rest['message'] === 'string' && 'error' in rest ? rest['message'] : line;
+    return typeof otherFields['message'] === 'string' && 'error' in otherFields ? otherFields['message'] : line;
   }
   // Omit `nodeName`, because the caller prefixes the line with it.
-  const fields = Object.entries(rest).map(([name, value]) => (name === 'nodeName' ? '' : ` ${name}=${toJson(value)}`));
+  const fields = Object.entries(otherFields).map(([name, value]) =>
+    name === 'nodeName' ? '' : ` ${name}=${toJson(value)}`,
+  );
   return `${kind}: ${text}${fields.join('')}`;
 }

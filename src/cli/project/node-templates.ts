@@ -5,18 +5,18 @@ const addresses = `[${names.map((_, at) => `127.0.0.1:${7700 + at}`).join(', ')}
 
 /** Returns the node config files that `scalebus init` writes for a project of `count` nodes, by path. */
 export function createNodeFiles(count: 1 | 3): Readonly<Record<string, string>> {
-  if (count === 1) return { [layout.node]: toNodeFile('main', 0, '', alone) };
-  const files = names.map((name, at) => [`${layout.nodes}/${name}.yaml`, toNodeFile(name, at, '../', together)]);
+  if (count === 1) return { [layout.node]: toNodeFile('main', 0, '', singleNodeYaml) };
+  const files = names.map((name, at) => [`${layout.nodes}/${name}.yaml`, toNodeFile(name, at, '../', threeNodeYaml)]);
   return Object.fromEntries(files);
 }
 
-const alone = `# This node looks for no others, and keeps the resources itself.
+const singleNodeYaml = `# This node looks for no others, and keeps the resources itself.
 seeds: []
 registry: true
 # A report is acknowledged only when it is on the disk, so a crash or a power cut loses none.
 copies: 1`;
 
-const together = `# For three machines, replace each 127.0.0.1 by the address of the machine.
+const threeNodeYaml = `# For three machines, replace each 127.0.0.1 by the address of the machine.
 seeds: ${addresses}
 # The first node waits this long for a second one, before it warns that it is alone.
 joinTimeout: 30s

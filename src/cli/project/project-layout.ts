@@ -17,16 +17,16 @@ export const layout = {
  * that is not a project has none.
  */
 export function findNodeFiles(directory: string): readonly string[] {
-  const several = listYamlFiles(directory, layout.nodes);
-  if (several.length > 0) return several;
+  const clusterFiles = listYamlFiles(directory, layout.nodes);
+  if (clusterFiles.length > 0) return clusterFiles;
   return existsSync(join(directory, layout.node)) ? [layout.node] : [];
 }
 
 /** Lists the YAML files in a subdirectory of a project, which need not exist. */
-export function listYamlFiles(directory: string, part: string): readonly string[] {
-  const names = existsSync(join(directory, part)) ? readdirSync(join(directory, part)) : [];
+export function listYamlFiles(directory: string, subdirectory: string): readonly string[] {
+  const names = existsSync(join(directory, subdirectory)) ? readdirSync(join(directory, subdirectory)) : [];
   return names
     .filter((name) => /^[^.].*\.ya?ml$/i.test(name))
     .toSorted()
-    .map((name) => `${part}/${name}`);
+    .map((name) => `${subdirectory}/${name}`);
 }

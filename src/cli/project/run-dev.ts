@@ -8,7 +8,7 @@ import { retry, type RetryPlan } from '../../base/time/retry.js';
 import { waitFor } from '../../base/time/waiting.js';
 import type { GuestCommandRuntime } from '../../host/commands/command.js';
 import type { Terminal } from '../../host/commands/terminal.js';
-import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
 import { configFields, flagFields } from '../config-fields.js';
 import { toAlarmLine } from './alarm-line.js';
 import { DevDevices } from './dev-devices.js';
@@ -24,9 +24,9 @@ const parentPid = process.ppid;
  * `scalebus dev`: runs the project in the current directory until the command is interrupted or its parent process
  * exits.
  */
-export async function runDev(given: Terminal): Promise<void> {
-  const end = new AbortController();
-  const terminal = { ...withoutNodeVariables(given), signal: end.signal };
+export async function runDev(baseTerminal: Terminal): Promise<void> {
+  const stopController = new AbortController();
+  const terminal = { ...withoutNodeVariables(baseTerminal), signal: stopController.signal };
   const files = findNodeFiles('.');
   if (files.length === 0) {
     const text = `this directory has no ${layout.node} and no files in ${layout.nodes}/: run scalebus init first`;
@@ -36,12 +36,12 @@ export async function runDev(given: Terminal): Promise<void> {
     terminal.note(`there is no directory ${layout.secrets}; scalebus init makes new secrets`);
   }
   const project = new RunningProject(files, terminal);
-  const unlisten = onAbort(given.signal, () => end.abort());
+  const unlisten = onAbort(baseTerminal.signal, () => stopController.abort());
   // npx does not forward SIGTERM, so poll for the exit of the parent, which changes `ppid`.
-  const release = every(holdProcess(new NodeClock()), pollIntervalMs, () => {
-    if (process.ppid === parentPid || end.signal.aborted) return;
+  const stopPollingParent = every(withProcessKeptAlive(new NodeClock()), pollIntervalMs, () => {
+    if (process.ppid === parentPid || stopController.signal.aborted) return;
     terminal.line('the process that has started this command has ended');
-    end.abort();
+    stopController.abort();
   });
   const running = project.run();
   try {
@@ -56,7 +56,7 @@ export async function runDev(given: Terminal): Promise<void> {
     // Stop again, because the interrupted run may have started devices in the meantime.
     await Promise.allSettled([running]);
     await project.stop();
-    release();
+    stopPollingParent();
     unlisten();
   }
   terminal.line('stopped');
@@ -71,9 +71,9 @@ class RunningProject {
   readonly #terminal: Terminal;
   readonly #nodes: DevNodes;
   readonly #devices = new DevDevices();
-  readonly #saved = new SavedParts();
+  readonly #changeDetector = new SavedParts();
   /** Config files whose nodes have not restarted since the last save, because of an error. */
-  readonly #stale = new Set<string>();
+  readonly #filesAwaitingRestart = new Set<string>();
 
   constructor(files: readonly string[], terminal: Terminal) {
     this.#files = files;
@@ -83,13 +83,13 @@ class RunningProject {
 
   async run(): Promise<void> {
     // The first call only records the current state of the files.
-    this.#findSaved();
+    this.#detectChanges();
     await this.#nodes.start(this.#files);
     const alarms = this.#showAlarms();
-    await this.#apply();
-    await this.#simulate();
-    for (const line of this.#describe()) this.#terminal.line(line);
-    while (await this.#pause(pollIntervalMs)) await this.#followFiles();
+    await this.#applyResources();
+    await this.#updateSimulatedDevices();
+    for (const line of this.#usageLines()) this.#terminal.line(line);
+    while (await this.#pause(pollIntervalMs)) await this.#applyChanges();
     await alarms;
   }
 
@@ -102,20 +102,20 @@ class RunningProject {
    * Returns which parts of the project were saved since the last call. `nodes` has the config files whose nodes must
    * restart, and `hasOtherNodes` means that config files were added or removed.
    */
-  #findSaved() {
-    const saved = this.#saved;
-    const hasServices = saved.take('services', [layout.services]);
+  #detectChanges() {
+    const saved = this.#changeDetector;
+    const hasServices = saved.consumeChange('services', [layout.services]);
     return {
-      nodes: this.#files.filter((file) => saved.take(file, [file]) || hasServices),
+      nodes: this.#files.filter((file) => saved.consumeChange(file, [file]) || hasServices),
       hasOtherNodes:
-        saved.take('nodes', [layout.node, layout.nodes]) && String(findNodeFiles('.')) !== String(this.#files),
-      hasResources: saved.take('resources', [layout.resources, layout.secrets]),
-      hasSimulation: saved.take('simulation', [layout.simulation]),
+        saved.consumeChange('nodes', [layout.node, layout.nodes]) && String(findNodeFiles('.')) !== String(this.#files),
+      hasResources: saved.consumeChange('resources', [layout.resources, layout.secrets]),
+      hasSimulation: saved.consumeChange('simulation', [layout.simulation]),
     };
   }
 
-  async #followFiles(): Promise<void> {
-    const { nodes, hasOtherNodes, hasResources, hasSimulation } = this.#findSaved();
+  async #applyChanges(): Promise<void> {
+    const { nodes, hasOtherNodes, hasResources, hasSimulation } = this.#detectChanges();
     if (hasOtherNodes) {
       this.#terminal.line('The directory has other node files now. To run these, start scalebus dev again.');
     }
@@ -124,30 +124,30 @@ class RunningProject {
     if (changed.length > 0) await this.#restart(changed);
     // The failed restart has already printed advice, and the next successful one applies everything.
     if (changed.length > 0 && !this.#nodes.isAnyReady) return;
-    if (hasResources || (wasDown && changed.length > 0)) await this.#apply();
-    if (hasResources || hasSimulation || changed.length > 0) await this.#simulate();
+    if (hasResources || (wasDown && changed.length > 0)) await this.#applyResources();
+    if (hasResources || hasSimulation || changed.length > 0) await this.#updateSimulatedDevices();
   }
 
   #restart(files: readonly string[]): Promise<void> {
-    for (const file of files) this.#stale.add(file);
+    for (const file of files) this.#filesAwaitingRestart.add(file);
     const outcome = (): string =>
       this.#nodes.isAnyReady ? 'Nodes that have not restarted run on as they were.' : 'No node runs.';
     return this.#runAndReport(outcome, async () => {
-      await this.#nodes.restart([...this.#stale].filter((file) => existsSync(file)));
-      this.#stale.clear();
+      await this.#nodes.restart([...this.#filesAwaitingRestart].filter((file) => existsSync(file)));
+      this.#filesAwaitingRestart.clear();
     });
   }
 
-  #apply(): Promise<void> {
+  #applyResources(): Promise<void> {
     const codeKey = readVariable(this.#terminal.env, 'SCALEBUS_CODE_KEY');
-    const pauseInStart = async (): Promise<boolean> => this.#nodes.isStarting && this.#pause(pollIntervalMs);
+    const waitWhileStarting = async (): Promise<boolean> => this.#nodes.isStarting && this.#pause(pollIntervalMs);
     return this.#runAndReport(
       () => 'The resources that were applied before run on.',
-      () => this.#withCluster((work) => applyResources(work, codeKey, pauseInStart)),
+      () => this.#withCluster((work) => applyResources(work, codeKey, waitWhileStarting)),
     );
   }
 
-  #simulate(): Promise<void> {
+  #updateSimulatedDevices(): Promise<void> {
     const brokers = this.#nodes.all.flatMap((node) => node.brokers);
     return this.#runAndReport(
       () => 'The simulated devices do not follow their file.',
@@ -215,7 +215,7 @@ class RunningProject {
     return !signal.aborted;
   }
 
-  #describe(): readonly string[] {
+  #usageLines(): readonly string[] {
     const urls = this.#nodes.all.flatMap(({ consoleUrl }) => consoleUrl ?? []);
     const brokers = this.#nodes.all.flatMap((node) => node.brokers);
     const password = `${layout.secrets}/admin-password`;

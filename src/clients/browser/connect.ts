@@ -37,26 +37,27 @@ export async function connect(urls: string | readonly string[], options: Browser
   });
   const addresses = [urls].flat().map(toSocketUrl);
   if (addresses.length === 0) throw new ClusterError('invalid-options', 'give at least one URL');
-  let tries = 0;
-  const dial = (): SocketLink => new SocketLink(new Socket(addresses[tries++ % addresses.length] ?? ''), credentials);
+  let attemptCount = 0;
+  const dial = (): SocketLink =>
+    new SocketLink(new Socket(addresses[attemptCount++ % addresses.length] ?? ''), credentials);
   for (;;) {
     const link = dial();
     try {
       await link.ready;
       return new Client(link, dial, options);
     } catch (error) {
-      if (tries === addresses.length || link.error?.code === 'unauthorized') throw error;
+      if (attemptCount === addresses.length || link.error?.code === 'unauthorized') throw error;
     }
   }
 }
 
-function toSocketUrl(given: string): string {
+function toSocketUrl(url: string): string {
   const page = readField(readField(globalThis, 'location'), 'href');
   const base = typeof page === 'string' ? page : undefined;
-  if (!/^(?:http|ws)s?:\/\//.test(given) && (base === undefined || !/^[./]/.test(given))) {
-    throw optionError('the URL', 'give that of the console, such as http://127.0.0.1:7780', given);
+  if (!/^(?:http|ws)s?:\/\//.test(url) && (base === undefined || !/^[./]/.test(url))) {
+    throw optionError('the URL', 'give that of the console, such as http://127.0.0.1:7780', url);
   }
-  const { origin, pathname } = new URL(given, base);
+  const { origin, pathname } = new URL(url, base);
   return `${origin.replace(/^http/, 'ws')}${pathname.replace(/\/?(?:api\/socket)?$/, '/api/socket')}`;
 }
 
@@ -97,15 +98,15 @@ class Client implements BrowserClient {
     checkFunction('the handler', handler);
     checkOptionNames(options, new Set(['onGap']), 'subscribe');
     if (this.state === 'closed') throw this.#notConnected();
-    let settle: ((error?: ClusterError) => void) | undefined;
-    const first = new Promise<ClusterError | undefined>((resolve) => void (settle = resolve));
+    let settleReady: ((error?: ClusterError) => void) | undefined;
+    const readyOutcome = new Promise<ClusterError | undefined>((resolve) => void (settleReady = resolve));
     // `hasGap` is true once events may have been missed, because the subscription was without a connection.
-    let [hasGap, isAwaited] = [this.state !== 'connected', false];
+    let [hasGap, isReadyAwaited] = [this.state !== 'connected', false];
     let detach: (() => void) | undefined;
     const stop = (): void => {
-      this.#subscriptions.delete(own);
+      this.#subscriptions.delete(subscription);
       detach?.();
-      settle?.(new ClusterError('cancelled', 'the subscription was stopped'));
+      settleReady?.(new ClusterError('cancelled', 'the subscription was stopped'));
     };
     const attach = (): void => {
       const link = this.#link;
@@ -113,31 +114,31 @@ class Client implements BrowserClient {
         { type: 'subscribe', topic },
         {
           take: ({ type, value, count }) => {
-            if (type === 'result') settle?.();
-            if (type === 'event') this.#guard(() => handler(value));
+            if (type === 'result') settleReady?.();
+            if (type === 'event') this.#runUserCode(() => handler(value));
             // After a reconnect, the node's confirmation (`result`) triggers the report of that gap.
-            else if (type === 'gap' || hasGap) this.#guard(() => options.onGap?.(count));
+            else if (type === 'gap' || hasGap) this.#runUserCode(() => options.onGap?.(count));
           },
           fail: (error) => {
             // If the whole link has ended, the subscription is attached again later. Otherwise the node has refused it.
             if (link.error !== undefined) hasGap = true;
             else {
-              settle?.(error);
+              settleReady?.(error);
               stop();
               // Report the error unless a caller of `ready` receives it.
-              if (hasGap || !isAwaited) this.#report(error);
+              if (hasGap || !isReadyAwaited) this.#report(error);
             }
           },
         },
       );
       detach = () => link.cancel(id);
     };
-    const own = { attach, stop };
+    const subscription = { attach, stop };
     if (this.state === 'connected') attach();
-    this.#subscriptions.add(own);
+    this.#subscriptions.add(subscription);
     const ready = async (): Promise<void> => {
-      isAwaited = true;
-      const error = await first;
+      isReadyAwaited = true;
+      const error = await readyOutcome;
       if (error !== undefined) throw error;
     };
     return { ready, stop };
@@ -180,12 +181,12 @@ class Client implements BrowserClient {
         },
       ]) => {
         // A `raw` method returns bytes, which JSON carries as `{ base64 }`.
-        const read = (value: unknown): unknown =>
+        const decodeResult = (value: unknown): unknown =>
           raw === true && value !== undefined ? base64ToBytes(String(readField(value, 'base64'))) : value;
         const run = (input: unknown, options?: BrowserCallOptions): unknown =>
           kind === 'stream'
-            ? mapItems(this.stream(name, method, input, options), read)
-            : this.call(name, method, input, options).then(read);
+            ? mapItems(this.stream(name, method, input, options), decodeResult)
+            : this.call(name, method, input, options).then(decodeResult);
         return [method, run];
       },
     );
@@ -215,7 +216,7 @@ class Client implements BrowserClient {
       return;
     }
     const pauseMs = retryDelayMs(backoff, this.#failures++, random);
-    this.#timer = setTimeout(() => this.#guard(() => this.#reconnect()), pauseMs);
+    this.#timer = setTimeout(() => this.#runUserCode(() => this.#reconnect()), pauseMs);
     if (this.state === 'connected') this.#setState('reconnecting', error);
   }
 
@@ -232,13 +233,13 @@ class Client implements BrowserClient {
     await Promise.allSettled([link.ready]);
     if (link.error !== undefined) return;
     this.#failures = 0;
-    for (const subscription of this.#subscriptions) this.#guard(() => subscription.attach());
+    for (const subscription of this.#subscriptions) this.#runUserCode(() => subscription.attach());
     this.#setState('connected', undefined);
   }
 
   #setState(state: BrowserState, error: ClusterError | undefined): void {
     this.state = state;
-    this.#guard(() => this.#options.onState?.(state, error));
+    this.#runUserCode(() => this.#options.onState?.(state, error));
   }
 
   /** Validates the option names, and returns the link. Throws if the client is not connected. */
@@ -255,7 +256,7 @@ class Client implements BrowserClient {
   }
 
   /** Runs the page's code and reports its errors, so that they reach no other handler. */
-  #guard(run: () => unknown): void {
+  #runUserCode(run: () => unknown): void {
     new Promise((resolve) => resolve(run())).catch((error: unknown) =>
       this.#report(ClusterError.from(error, 'handler-failed')),
     );

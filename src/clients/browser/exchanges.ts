@@ -15,7 +15,7 @@ const creditStep = 32;
 /** Sends a request that has one response. */
 export function requestOnce<T>(link: SocketLink, request: object, options: BrowserCallOptions = {}): Promise<T> {
   return new Promise((resolve, fail) => {
-    begin(
+    startRequest(
       link,
       request,
       { ...options, timeoutMs: options.timeoutMs ?? 10_000 },
@@ -34,19 +34,19 @@ export async function* requestStream(
   closed: CancelToken,
   options: BrowserCallOptions = {},
 ): AsyncGenerator {
-  const waiting: (ClusterError | { readonly type: string; readonly value: unknown })[] = [];
+  const queue: (ClusterError | { readonly type: string; readonly value: unknown })[] = [];
   let wake: (() => void) | undefined;
-  const take = (message: (typeof waiting)[number]): void => {
-    waiting.push(message);
+  const enqueue = (message: (typeof queue)[number]): void => {
+    queue.push(message);
     wake?.();
   };
-  const sleep = (resolve: () => void): void => void (wake = resolve);
-  const { id, stop } = begin(link, request, options, { take, fail: take });
-  closed.listen(() => take({ type: 'end', value: undefined }));
+  const waitForMessage = (resolve: () => void): void => void (wake = resolve);
+  const { id, stop } = startRequest(link, request, options, { take: enqueue, fail: enqueue });
+  closed.listen(() => enqueue({ type: 'end', value: undefined }));
   try {
     for (let count = 1; ; count += 1) {
-      if (waiting.length === 0) await new Promise<void>(sleep);
-      const next = options.signal?.aborted === true ? cancelled() : waiting.shift();
+      if (queue.length === 0) await new Promise<void>(waitForMessage);
+      const next = options.signal?.aborted === true ? createCancelledError() : queue.shift();
       if (next instanceof ClusterError) throw next;
       if (next?.type !== 'item') return;
       if (count % creditStep === 0) link.send({ type: 'more', id, count: creditStep });
@@ -58,13 +58,13 @@ export async function* requestStream(
 }
 
 /** Sends a request, and passes its messages and its failure to `receiver`. The returned `stop` cancels it. */
-function begin(
+function startRequest(
   link: SocketLink,
   request: object,
   { signal, ...options }: BrowserCallOptions,
   receiver: Receiver,
 ): { id: number; stop: () => void } {
-  if (signal?.aborted === true) throw cancelled();
+  if (signal?.aborted === true) throw createCancelledError();
   const stop = (): void => {
     clearTimeout(timer);
     signal?.removeEventListener('abort', abort);
@@ -74,7 +74,7 @@ function begin(
     stop();
     receiver.fail(error);
   };
-  const abort = (): void => fail(cancelled());
+  const abort = (): void => fail(createCancelledError());
   const take: Receiver['take'] = (message) => {
     if (message.type === 'result') {
       // Remove the receiver first, so that `stop` sends no cancellation for a finished request.
@@ -91,6 +91,6 @@ function begin(
   return { id, stop };
 }
 
-function cancelled(): ClusterError {
+function createCancelledError(): ClusterError {
   return new ClusterError('cancelled', 'the signal was aborted');
 }

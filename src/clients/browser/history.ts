@@ -27,15 +27,18 @@ export function createHistory(client: Pick<BrowserClient, 'service'>): BrowserCl
     }),
   );
   return {
-    query: async (query) => service.query(...split(query, { timeoutMs })),
-    points: async (query) => service.points(...split(query, { timeoutMs })),
-    entries: async (query) => service.entries(...split(query, { timeoutMs })),
+    query: async (query) => service.query(...toCallArguments(query, { timeoutMs })),
+    points: async (query) => service.points(...toCallArguments(query, { timeoutMs })),
+    entries: async (query) => service.entries(...toCallArguments(query, { timeoutMs })),
     async *read(query) {
-      for await (const { items } of service.read(...split(query, {}))) yield* items;
+      for await (const { items } of service.read(...toCallArguments(query, {}))) yield* items;
     },
   };
 }
 
-function split({ signal, ...input }: HistoryRange, options: BrowserCallOptions): [object, BrowserCallOptions] {
+function toCallArguments(
+  { signal, ...input }: HistoryRange,
+  options: BrowserCallOptions,
+): [object, BrowserCallOptions] {
   return [input, signal === undefined ? options : { ...options, signal }];
 }

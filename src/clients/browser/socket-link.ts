@@ -23,7 +23,7 @@ export interface Receiver {
   fail(error: ClusterError): void;
 }
 
-const connectMs = 15_000;
+const connectTimeoutMs = 15_000;
 /** Period in which a message must arrive. The node sends a ping every ten seconds. */
 const silenceMs = 25_000;
 const messageBytesMax = 1024 * 1024;
@@ -43,24 +43,25 @@ export class SocketLink {
   #lastId = 0;
   /** True if a message has arrived since the last liveness check. */
   #hasReceived = false;
-  #timer = this.#watch(connectMs);
+  #timer = this.#scheduleLivenessCheck(connectTimeoutMs);
 
   constructor(socket: WebSocketLike, credentials: () => Promise<object>) {
     this.#socket = socket;
     this.ready = new Promise((resolve, reject) => {
       this.#receivers.set(0, { take: () => resolve(), fail: () => reject(this.error) });
     });
-    let why = 'no connection: check the address, and for a page of another site the option origins of the console';
+    let closeMessage =
+      'no connection: check the address, and for a page of another site the option origins of the console';
     socket.addEventListener('open', () => {
-      why = 'the connection has ended';
+      closeMessage = 'the connection has ended';
       credentials()
-        .then((given) => this.send({ type: 'hello', id: 0, ...given }))
+        .then((loginFields) => this.send({ type: 'hello', id: 0, ...loginFields }))
         .catch((error: unknown) => this.end(ClusterError.from(error, 'unavailable')));
     });
     socket.addEventListener('message', (event) => this.#read(String(readField(event, 'data'))));
     for (const type of ['error', 'close'] as const) {
       socket.addEventListener(type, (event) =>
-        this.end(new ClusterError('unavailable', why, { cause: readField(event, 'error') })),
+        this.end(new ClusterError('unavailable', closeMessage, { cause: readField(event, 'error') })),
       );
     }
   }
@@ -123,9 +124,9 @@ export class SocketLink {
     }
   }
 
-  #watch(delayMs: number): ReturnType<typeof setTimeout> {
+  #scheduleLivenessCheck(delayMs: number): ReturnType<typeof setTimeout> {
     return setTimeout(() => {
-      if (this.#hasReceived) this.#timer = this.#watch(silenceMs);
+      if (this.#hasReceived) this.#timer = this.#scheduleLivenessCheck(silenceMs);
       else this.end(new ClusterError('unavailable', 'the node does not answer'));
       this.#hasReceived = false;
     }, delayMs);

@@ -13,28 +13,28 @@ export interface ClusterClientOptions {
   readonly timeoutMs?: number;
 }
 
-interface Leased {
+interface LeaseOptions {
   /** Tasks that the handler works on at the same time. @defaultValue `limit`, or 1 */
   readonly concurrency?: number;
   /** The node abandons a task after this time without a renewal. The client renews by itself. @defaultValue '30s' */
   readonly lease?: Duration;
 }
 
-interface Polled extends Leased {
+interface PollOptions extends LeaseOptions {
   /** `work` resolves after at most this many tasks. @defaultValue no limit */
   readonly limit?: number;
   /** `work` resolves after the first batch of tasks, or after this time without any. @defaultValue no limit */
   readonly wait?: Duration;
 }
 
-interface JobRequest extends Polled {
+interface JobRequest extends PollOptions {
   /** The name of the job. */
   readonly job: string;
   /** The options of the job, as for `jobs.define`. */
   readonly options?: Omit<JobOptions, 'concurrency'>;
 }
 
-interface ConsumerRequest extends Polled {
+interface ConsumerRequest extends PollOptions {
   /** The name of the stream. */
   readonly stream: string;
   /** The name of the consumer. */
@@ -43,7 +43,7 @@ interface ConsumerRequest extends Polled {
   readonly options?: ConsumerOptions;
 }
 
-interface ServiceRequest extends Leased {
+interface ServiceRequest extends LeaseOptions {
   /** The name of the service. */
   readonly service: string;
   /** The version of the service, such as `1.0.0`. */
@@ -54,7 +54,7 @@ interface ServiceRequest extends Leased {
   readonly oneWay?: readonly string[];
 }
 
-interface GroupRequest extends Leased {
+interface GroupRequest extends LeaseOptions {
   /** The name of the group. */
   readonly group: string;
   /** The patterns to subscribe to. */

@@ -14,7 +14,7 @@ const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
  * Maximum time for which a stopping worker retries an update of a task. Otherwise it would retry for a whole lease,
  * which can last hours.
  */
-const stopMs = 30_000;
+const stopRetryMaxMs = 30_000;
 /** Error codes of a handler that are passed on to the caller of a service. */
 const forwardedCodes = new Set(['invalid-value', 'unauthorized', 'not-found', 'conflict']);
 /** Error codes that are not retried, because the same update would be refused again. */
@@ -24,10 +24,10 @@ const finalCodes = new Set(['invalid-value', 'invalid-options', 'too-large']);
  * One item of a `work/settle` request: the result or error of a task, a renewal of its lease (`working`), or `stop` for
  * the whole worker.
  */
-type Entry = { readonly id: string } & Readonly<Record<string, unknown>>;
+type TaskUpdate = { readonly id: string } & Readonly<Record<string, unknown>>;
 
 /**
- * Runs one call of `client.work`, with which a program outside the cluster handles job runs, stream records, calls or
+ * Runs one call of `client.runTask`, with which a program outside the cluster handles job runs, stream records, calls or
  * events over HTTP. Each arrives as a *task* under a *lease*, a time limit after which the node abandons the task
  * unless the lease is renewed.
  *
@@ -76,7 +76,7 @@ export class ClientWorker {
     const isPoll = ['limit', 'wait', 'waitMs'].some((name) => readField(this.#request, name) !== undefined);
     try {
       while (!this.#isStopping) {
-        await this.#take().catch((error: unknown) => {
+        await this.#receiveTasks().catch((error: unknown) => {
           // Only a long-running worker that a node has accepted at least once reconnects.
           if (isPoll || this.#leaseMs === 0) throw error;
           this.#report(error);
@@ -89,7 +89,7 @@ export class ClientWorker {
     }
   }
 
-  async #take(): Promise<void> {
+  async #receiveTasks(): Promise<void> {
     const { signal } = this.#options;
     const connection = new AbortController();
     let unlisten: (() => void) | undefined;
@@ -99,7 +99,7 @@ export class ClientWorker {
       if (name === 'cancel') this.#running.get(data.id)?.abort.abort(lostError());
       else if (name === 'task') {
         const abort = new AbortController();
-        this.#running.set(data.id, { abort, ended: this.#work(data, abort) });
+        this.#running.set(data.id, { abort, ended: this.#runTask(data, abort) });
       } else if (name === 'ready') {
         [this.#leaseMs, this.#failures] = [data.leaseMs, 0];
         // On abort, let the node end the response. Closing it here could lose a task that is in transit.
@@ -109,7 +109,7 @@ export class ClientWorker {
     await this.#requests.follow('work/take', toBody(this.#request), connection, receive).finally(() => unlisten?.());
   }
 
-  async #work(task: WorkTask, abort: AbortController): Promise<void> {
+  async #runTask(task: WorkTask, abort: AbortController): Promise<void> {
     const { id } = task;
     const stopRenewing = every(
       this.#requests.clock,
@@ -123,7 +123,7 @@ export class ClientWorker {
         this.#sendUpdate({ id, working: true, progress: value }, abort);
       const result = await this.#handler({ ...task, signal: abort.signal, progress });
       stopRenewing();
-      if ((await this.#settle({ id, result })) === 'lost' && !abort.signal.aborted) this.#report(lostError());
+      if ((await this.#sendWithRetries({ id, result })) === 'lost' && !abort.signal.aborted) this.#report(lostError());
     } catch (thrown) {
       stopRenewing();
       const { code, message, details } = ClusterError.from(thrown, 'handler-failed');
@@ -140,9 +140,9 @@ export class ClientWorker {
    * Sends an update, and aborts `abort` unless the worker still holds the task's lease. Reports errors instead of
    * rejecting.
    */
-  async #sendUpdate(entry: Entry, abort: AbortController): Promise<void> {
+  async #sendUpdate(update: TaskUpdate, abort: AbortController): Promise<void> {
     try {
-      if ((await this.#settle(entry)) !== 'held') abort.abort(lostError());
+      if ((await this.#sendWithRetries(update)) !== 'held') abort.abort(lostError());
     } catch (error) {
       this.#report(error);
     }
@@ -152,12 +152,12 @@ export class ClientWorker {
    * Sends an update, retrying for the length of a lease. Returns `held` if the worker still had the task's lease,
    * `lost` if not, and `unknown` if the node never confirmed. Rejects if the update can never be accepted.
    */
-  async #settle(entry: Entry): Promise<'held' | 'lost' | 'unknown'> {
+  async #sendWithRetries(update: TaskUpdate): Promise<'held' | 'lost' | 'unknown'> {
     const { clock } = this.#requests;
-    const body = toBody({ tasks: [entry] });
+    const body = toBody({ tasks: [update] });
     const leaseEndMs = clock.now() + this.#leaseMs;
     for (let failures = 0, untilMs = leaseEndMs; clock.now() < untilMs; await this.#pause(failures++)) {
-      if (this.#isStopping) untilMs = Math.min(untilMs, clock.now() + stopMs);
+      if (this.#isStopping) untilMs = Math.min(untilMs, clock.now() + stopRetryMaxMs);
       try {
         const { tasks } = await this.#requests.request<{ tasks: [SettledTask] }>(
           'work/settle',
@@ -172,10 +172,10 @@ export class ClientWorker {
         if (failures === 0) this.#report(error);
       }
     }
-    this.#report(new ClusterError('deadline-exceeded', `the node has not confirmed the update of ${entry.id}`));
+    this.#report(new ClusterError('deadline-exceeded', `the node has not confirmed the update of ${update.id}`));
     // An unconfirmed renewal counts as `held` while the lease is still valid, because aborting the handler would fail
     // its attempt needlessly.
-    return 'working' in entry && clock.now() < leaseEndMs ? 'held' : 'unknown';
+    return 'working' in update && clock.now() < leaseEndMs ? 'held' : 'unknown';
   }
 
   #pause(failures: number): Promise<void> {
@@ -183,7 +183,7 @@ export class ClientWorker {
   }
 
   #report(error: unknown): void {
-    const { onError = (own) => process.emitWarning(own) } = this.#options;
+    const { onError = (warning) => process.emitWarning(warning) } = this.#options;
     onError(ClusterError.from(error, 'handler-failed'));
   }
 }

@@ -5,7 +5,7 @@ import { toJson } from '../../base/plain-json.js';
 import type { ClusterClientOptions } from './client-types.js';
 
 /** Idle timeout of an event stream. The node sends a comment every 15 s. */
-const silenceMs = 45_000;
+const idleTimeoutMs = 45_000;
 
 /**
  * The HTTP layer of `createClient`. It sends requests to a *console*, the web server of a node, with paths below
@@ -46,20 +46,21 @@ export class ConsoleRequests {
     abort: AbortController,
     receive: (name: string, json: string) => void,
   ): Promise<void> {
-    const watch = (ms: number): CancelTimer => this.clock.setTimer(after(this.clock.now(), ms), () => abort.abort());
-    let cancelTimer = watch(this.timeoutMs);
-    let [name, rest] = ['', ''];
+    const abortAfter = (ms: number): CancelTimer =>
+      this.clock.setTimer(after(this.clock.now(), ms), () => abort.abort());
+    let cancelTimer = abortAfter(this.timeoutMs);
+    let [eventName, partialLine] = ['', ''];
     try {
       const response = await this.#send(path, body, abort.signal);
       for await (const text of response.body?.pipeThrough(new TextDecoderStream()) ?? []) {
         cancelTimer();
-        cancelTimer = watch(silenceMs);
+        cancelTimer = abortAfter(idleTimeoutMs);
         const [first, ...others] = text.split('\n');
-        const lines = [`${rest}${first}`, ...others];
-        rest = lines.pop() ?? '';
+        const lines = [`${partialLine}${first}`, ...others];
+        partialLine = lines.pop() ?? '';
         for (const line of lines) {
-          if (line.startsWith('event: ')) name = line.slice('event: '.length);
-          else if (line.startsWith('data: ')) receive(name, line.slice('data: '.length));
+          if (line.startsWith('event: ')) eventName = line.slice('event: '.length);
+          else if (line.startsWith('data: ')) receive(eventName, line.slice('data: '.length));
         }
       }
     } catch (cause) {

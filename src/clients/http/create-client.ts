@@ -1,8 +1,8 @@
-import { begun, ClusterError, withoutCode } from '../../base/errors.js';
+import { markAsMayHaveRun, ClusterError, withoutCode } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
 import { utf8Length } from '../../base/text.js';
 import type { JobStart } from '../../features/jobs/api.js';
-import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
 import type { ClusterClient, ClusterClientOptions } from './client-types.js';
 import { ClientWorker } from './client-worker.js';
 import { ConsoleRequests, toBody } from './console-requests.js';
@@ -18,7 +18,7 @@ const [batchRunsMax, batchBytesMax] = [10_000, 1_000_000];
  * await client.startJob('invoice', { id: 'order-17', input: { cents: 350 } });
  */
 export function createClient(url: string, options: ClusterClientOptions = {}): ClusterClient {
-  const requests = new ConsoleRequests(url, options, holdProcess(new NodeClock()));
+  const requests = new ConsoleRequests(url, options, withProcessKeptAlive(new NodeClock()));
   const post = async <Result>(path: readonly string[], body: unknown): Promise<Result> =>
     requests.request(
       `${path.map((part) => encodeURIComponent(part)).join('/')}?timeoutMs=${requests.timeoutMs}`,
@@ -28,10 +28,10 @@ export function createClient(url: string, options: ClusterClientOptions = {}): C
     startJob: async (name, run) => (await post<{ isNew: boolean }>(['jobs', 'start'], { ...run, name })).isNew,
     startJobs: (name, all) => startInBatches(all, (runs) => post(['jobs', 'start-many'], { name, runs })),
     jobInfo: (name, id) => requests.request(`jobs/info?${new URLSearchParams({ name, id }).toString()}`, undefined),
-    append: (stream, value, own) => post(['streams', stream, 'append'], { ...own, value }),
-    publish: (topic, value, own) => post(['publish'], { ...own, topic, value }),
+    append: (stream, value, appendOptions) => post(['streams', stream, 'append'], { ...appendOptions, value }),
+    publish: (topic, value, publishOptions) => post(['publish'], { ...publishOptions, topic, value }),
     call: (service, method, input) => post(['services', service, method], input),
-    work: async (request, handler, own = {}) => new ClientWorker(requests, request, handler, own).run(),
+    work: async (request, handler, workOptions = {}) => new ClientWorker(requests, request, handler, workOptions).run(),
   };
 }
 
@@ -49,24 +49,24 @@ async function startInBatches(
     const { code, message, details } = ClusterError.from(cause, 'internal');
     const text = `the first ${results.length} runs are stored, but the request for the next ones failed: ${withoutCode(message)}`;
     // Mark the error as "may have run", because the earlier batches are stored.
-    throw begun(new ClusterError(code, text, { cause, details }));
+    throw markAsMayHaveRun(new ClusterError(code, text, { cause, details }));
   }
 }
 
 function toBatches(runs: readonly JobStart[]): readonly (readonly JobStart[])[] {
-  const given: unknown = runs;
-  if (!Array.isArray(given)) throw optionError('runs', 'give an array', given);
+  const unchecked: unknown = runs;
+  if (!Array.isArray(unchecked)) throw optionError('runs', 'give an array', unchecked);
   const batches: JobStart[][] = [];
   let batch: JobStart[] = [];
   let bytes = 0;
   for (const run of runs) {
-    const own = utf8Length(toBody(run)) + 1;
-    if (batch.length === batchRunsMax || bytes + own > batchBytesMax) {
+    const runBytes = utf8Length(toBody(run)) + 1;
+    if (batch.length === batchRunsMax || bytes + runBytes > batchBytesMax) {
       batches.push(batch);
       [batch, bytes] = [[], 0];
     }
     batch.push(run);
-    bytes += own;
+    bytes += runBytes;
   }
   return [...batches, batch];
 }

@@ -4,7 +4,7 @@ import { isObservable, tap } from 'rxjs';
 import { ClusterError } from '../../base/errors.js';
 
 /** Describes a handler that has enhancers (guards, interceptors, pipes or exception filters). */
-interface Subject {
+interface HandlerInfo {
   readonly title: string;
   readonly isEvent: boolean;
   readonly isController: boolean;
@@ -21,13 +21,13 @@ const advice =
  * results, because it gets no HTTP request. It warns at most once per handler.
  */
 export class EnhancerHints {
-  readonly #subject: Subject;
+  readonly #handler: HandlerInfo;
   readonly #logger = new Logger('ScalebusModule');
   readonly #methodErrors = new WeakSet<Error>();
   #hasWarned = false;
 
-  constructor(subject: Subject) {
-    this.#subject = subject;
+  constructor(subject: HandlerInfo) {
+    this.#handler = subject;
   }
 
   /**
@@ -35,7 +35,7 @@ export class EnhancerHints {
    * so this line is the only clue.
    */
   announce(): void {
-    const { title, isController, isIntended } = this.#subject;
+    const { title, isController, isIntended } = this.#handler;
     if (isController && !isIntended) {
       this.#logger.log(`a guard, interceptor, pipe or filter runs for ${title}: ${advice}`);
     }
@@ -43,15 +43,15 @@ export class EnhancerHints {
 
   /** Wraps the method to record its own errors, which no enhancer has caused. */
   watchMethod(method: (...args: unknown[]) => unknown): (...args: unknown[]) => unknown {
-    const note = (error: unknown): void => {
+    const recordError = (error: unknown): void => {
       if (error instanceof Error) this.#methodErrors.add(error);
     };
     return async (...args) => {
       try {
         const result = await method(...args);
-        return isObservable(result) ? result.pipe(tap({ error: note })) : result;
+        return isObservable(result) ? result.pipe(tap({ error: recordError })) : result;
       } catch (error) {
-        note(error);
+        recordError(error);
         throw error;
       }
     };
@@ -70,7 +70,7 @@ export class EnhancerHints {
         try {
           await guard(args);
         } catch (error) {
-          this.#warn(`a guard of ${this.#subject.title} has stopped an event`, error);
+          this.#warn(`a guard of ${this.#handler.title} has stopped an event`, error);
           throw error;
         }
       };
@@ -79,7 +79,7 @@ export class EnhancerHints {
 
   /** Handles an error that came out of the handler and its enhancers, and warns if an enhancer threw it. */
   onFailure(error: unknown): void {
-    const { title, isEvent, isController, isIntended } = this.#subject;
+    const { title, isEvent, isController, isIntended } = this.#handler;
     if (isIntended || !(error instanceof Error) || this.#methodErrors.has(error)) return;
     // A provider has no HTTP routes, so its refusals are intended for these callers.
     const isRefusal = !isEvent && !isController && (error instanceof HttpException || error instanceof ClusterError);

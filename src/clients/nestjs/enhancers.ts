@@ -44,7 +44,7 @@ const statusCodes: Readonly<Record<number, ErrorCode>> = {
 export class Enhancers {
   readonly #container: Parameters<typeof ExternalContextCreator.fromContainer>[0];
   /** The option `globalEnhancers`: true if the application's global enhancers run too. */
-  readonly #hasGlobal: boolean;
+  readonly #runsGlobalEnhancers: boolean;
   /** The option `enhancers`, if the program has given it. */
   readonly #isEnabled: boolean | undefined;
 
@@ -53,7 +53,7 @@ export class Enhancers {
     // field to disable them.
     const container = Reflect.get(creator, 'container');
     this.#container = hasGlobal ? container : Object.create(container, { applicationConfig: { value: undefined } });
-    this.#hasGlobal = hasGlobal;
+    this.#runsGlobalEnhancers = hasGlobal;
     this.#isEnabled = isEnabled;
   }
 
@@ -64,15 +64,15 @@ export class Enhancers {
   wrap(target: Target): Handler {
     const { instance, method } = target;
     if (!this.isEnhanced(target)) return (...args) => Reflect.apply(method, instance, args);
-    this.#check(target);
+    this.#checkEnhancers(target);
     const hints = new EnhancerHints({
       title: `${instance.constructor.name}.${String(target.name)}`,
       isEvent: target.form === 'event',
       isController: Reflect.hasMetadata(controllerKey, instance.constructor),
-      isIntended: this.#hasGlobal || this.#isEnabled === true,
+      isIntended: this.#runsGlobalEnhancers || this.#isEnabled === true,
     });
     hints.announce();
-    const run = this.#create(target, hints);
+    const run = this.#createPipeline(target, hints);
     const handle: Handler = async (first, ...others) => {
       try {
         // NestJS treats the first argument as the data. For an event that is its value, and the event itself follows.
@@ -91,14 +91,17 @@ export class Enhancers {
 
   isEnhanced(target: Target): boolean {
     if (this.#isEnabled === false) return false;
-    return this.#hasGlobal || enhancerKeys.some((key) => listOwn(target, key).length > 0);
+    return (
+      this.#runsGlobalEnhancers ||
+      enhancerKeys.some((metadataKey) => listDeclaredEnhancers(target, metadataKey).length > 0)
+    );
   }
 
   /**
    * Builds the NestJS pipeline around the method, with a private `ExternalContextCreator` whose hooks are overridden
    * for cluster calls.
    */
-  #create(target: Target, hints: EnhancerHints): Handler {
+  #createPipeline(target: Target, hints: EnhancerHints): Handler {
     const { instance, module, method, form } = target;
     const name = String(target.name);
     const creator = ExternalContextCreator.fromContainer(this.#container);
@@ -107,12 +110,12 @@ export class Enhancers {
     const invoke = (data: unknown, ...others: unknown[]): unknown => {
       if (takesEvent(target)) return Reflect.apply(method, instance, [withValue(others[0], data), ...others.slice(1)]);
       const result: unknown = Reflect.apply(method, instance, [data, ...others]);
-      return form === 'items' ? keepItems(result) : result;
+      return form === 'items' ? hideObservable(result) : result;
     };
     const callback = hints.watchMethod(invoke);
     // Make `getHandler()` return the name and the metadata of the method.
     Object.setPrototypeOf(Object.defineProperty(callback, 'name', { value: method.name }), method);
-    const filters = this.#hasGlobal || listOwn(target, filtersKey).length > 0;
+    const filters = this.#runsGlobalEnhancers || listDeclaredEnhancers(target, filtersKey).length > 0;
     const options = { guards: true, interceptors: true, filters };
     // Pipes run only for declared parameters. The data is declared as a body, which is type 3.
     creator.getMetadata = () => ({
@@ -138,10 +141,10 @@ export class Enhancers {
    * Throws for enhancers that would silently not run: classes that NestJS has not instantiated, and request-scoped
    * global guards.
    */
-  #check(target: Target): void {
+  #checkEnhancers(target: Target): void {
     const { instance, module } = target;
     const title = instance.constructor.name;
-    for (const enhancer of enhancerKeys.flatMap((key) => listOwn(target, key))) {
+    for (const enhancer of enhancerKeys.flatMap((key) => listDeclaredEnhancers(target, key))) {
       if (typeof enhancer !== 'function' || module?.injectables.has(enhancer) === true) continue;
       const text = `NestJS has made no ${enhancer.name} for ${title}: provide ${title} as a class, not by a factory or value`;
       throw new ClusterError('invalid-options', text);
@@ -156,18 +159,18 @@ function takesEvent({ form }: Target): boolean {
   return form === 'event' || form === 'request';
 }
 
-function listOwn({ instance, method }: Target, key: string): readonly unknown[] {
+function listDeclaredEnhancers({ instance, method }: Target, key: string): readonly unknown[] {
   return [instance.constructor, method].flatMap((holder) => Reflect.getMetadata(key, holder) ?? []);
 }
 
 /** Returns the event with the value that the pipes have produced. */
 function withValue(event: unknown, value: unknown): unknown {
-  const { topic, headers, source, captures, value: given } = Object(event);
-  return value === given ? event : { topic, headers, source, captures, value };
+  const { topic, headers, source, captures, value: originalValue } = Object(event);
+  return value === originalValue ? event : { topic, headers, source, captures, value };
 }
 
 /** Hides an Observable from NestJS, which would keep only its last item. */
-async function keepItems(result: unknown): Promise<unknown> {
+async function hideObservable(result: unknown): Promise<unknown> {
   const source: unknown = await result;
   return isObservable(source) ? withOverflow(source, 'error') : source;
 }

@@ -18,11 +18,11 @@ interface Server {
  */
 export class OpenRequests {
   readonly #responses = new Set<ServerResponse>();
-  #isEnding = false;
+  #isShuttingDown = false;
 
   constructor(server: Server) {
     server.prependListener('request', (_request, response) => {
-      if (this.#isEnding) response.shouldKeepAlive = false;
+      if (this.#isShuttingDown) response.shouldKeepAlive = false;
       this.#responses.add(response);
       response.once('close', () => this.#responses.delete(response));
     });
@@ -33,7 +33,7 @@ export class OpenRequests {
    * client could keep the server from closing.
    */
   end(host: Pick<FeatureHost, 'holdStop'>): void {
-    this.#isEnding = true;
+    this.#isShuttingDown = true;
     for (const response of this.#responses) {
       // Do not wait for a response that has begun, such as server-sent events, which may never end.
       if (response.headersSent) continue;

@@ -108,8 +108,8 @@ export class ProviderBindings {
     }
     const target = toTarget(binding.method, binding.kind === 'subscribe' ? 'event' : 'request');
     const handler = this.#enhancers.wrap(target);
-    const options = this.#needsCapacity(target, binding.options)
-      ? { ...binding.options, queueMax: burstMax }
+    const options = this.#needsLargerQueue(target, binding.options)
+      ? { ...binding.options, queueMax: burstQueueMax }
       : binding.options;
     if (binding.event === undefined) bus[binding.kind](binding.patterns, handler, options);
     else binding.event.subscribe(bus, handler, options);
@@ -120,9 +120,9 @@ export class ProviderBindings {
    * program has no reason to configure a queue. But NestJS runs enhancers (guards, pipes and so on) asynchronously, so
    * with them a burst of events does queue.
    */
-  #needsCapacity(target: Target, { overflow, queueMax }: SubscribeOptions): boolean {
-    const isPlanned = overflow !== undefined || queueMax !== undefined || types.isAsyncFunction(target.method);
-    return target.form === 'event' && !isPlanned && this.#enhancers.isEnhanced(target);
+  #needsLargerQueue(target: Target, { overflow, queueMax }: SubscribeOptions): boolean {
+    const expectsQueueing = overflow !== undefined || queueMax !== undefined || types.isAsyncFunction(target.method);
+    return target.form === 'event' && !expectsQueueing && this.#enhancers.isEnhanced(target);
   }
 }
 
@@ -130,7 +130,7 @@ export class ProviderBindings {
  * Queue size that absorbs a burst such as a batch import. It stays bounded, because it also applies to a slow method
  * that returns a promise without being `async`, whose queue must not fill the heap.
  */
-const burstMax = 100_000;
+const burstQueueMax = 100_000;
 
 function methodOf(instance: object, name: string | symbol): Handler {
   const method: Handler | undefined = Reflect.get(instance, name);

@@ -56,8 +56,8 @@ const drainModule: DynamicModule = {
 // oxlint-disable-next-line typescript/no-extraneous-class -- NestJS identifies a module by its class
 export class ScalebusModule {
   /** Import this once, in the root module. It takes the options of `createNode`, or a node such as a simulated one. */
-  static forRoot(options: NodeOptions | ClusterNode, own: ScalebusModuleOptions = {}): DynamicModule {
-    return this.forRootAsync({ ...own, useFactory: () => options });
+  static forRoot(options: NodeOptions | ClusterNode, moduleOptions: ScalebusModuleOptions = {}): DynamicModule {
+    return this.forRootAsync({ ...moduleOptions, useFactory: () => options });
   }
 
   /** Like `forRoot`, with options that come from other providers. */
@@ -104,8 +104,8 @@ export class ScalebusModule {
   }
 }
 
-async function startNode(given: NodeOptions | ClusterNode): Promise<ClusterNode> {
-  const node = 'start' in given ? given : createNode(given);
+async function startNode(optionsOrNode: NodeOptions | ClusterNode): Promise<ClusterNode> {
+  const node = 'start' in optionsOrNode ? optionsOrNode : createNode(optionsOrNode);
   if (node.state !== 'running') await node.start();
   return node;
 }

@@ -64,8 +64,8 @@ export class ScalebusServer extends Server implements CustomTransportStrategy {
     const { node, group } = this.#options;
     const topic = patternToTopic(pattern);
     // Each pattern has its own group, so that two handlers with overlapping patterns both get an event.
-    const name = `${group}.${patternToContract(pattern).name}`;
-    const options: SubscribeOptions = group === undefined ? {} : { group: { name, strategy: 'random' } };
+    const groupName = `${group}.${patternToContract(pattern).name}`;
+    const options: SubscribeOptions = group === undefined ? {} : { group: { name: groupName, strategy: 'random' } };
     let isClosed = false;
     const stopIfDone = (): void => {
       if (isClosed && subscription.stats.queued === 0) subscription.stop();

@@ -32,14 +32,14 @@ export function permissionsToGrants(permissions: Rights, labelsOf: (device: stri
   const publish = findTopicGrant(permissions.publish);
   const subscribe = findTopicGrant(permissions.subscribe);
   const receive = subscribe && cacheLastResult(subscribe);
-  const mqttPublish = publish && overMqtt(publish);
+  const mqttPublish = publish && toMqttTopicGrant(publish);
   const usesMqtt = [...permissions.subscribe, ...permissions.publish].some((one) =>
     coversFilter(one, ['mqtt', '#'], 'some'),
   );
   const manage = findNameGrant(permissions.manage);
   const manages = (area: string): boolean => manage?.(area) === true;
   // `speak` lists the devices on whose behalf the account may act.
-  const speakDevices = permissions.speak && createDeviceSet(permissions.speak, labelsOf);
+  const representedDevices = permissions.speak && createDeviceSet(permissions.speak, labelsOf);
   return {
     publish,
     subscribe,
@@ -62,7 +62,10 @@ export function permissionsToGrants(permissions: Rights, labelsOf: (device: stri
     edge: mayBeEdge(permissions) ? always : undefined,
     'edge-publish': mayBeEdge(permissions) ? publish : undefined,
     record: mayBeEdge(permissions) ? always : undefined,
-    ...deviceGrants(speakDevices && (({ product, id }) => speakDevices.has(`${product}/${id}`)), mqttPublish),
+    ...deviceGrants(
+      representedDevices && (({ product, id }) => representedDevices.has(`${product}/${id}`)),
+      mqttPublish,
+    ),
     'mqtt-session': usesMqtt ? always : undefined,
     'mqtt-publish': mqttPublish,
     // A filter is granted if some of its topics are allowed. A shared subscription needs all of them.
@@ -72,7 +75,7 @@ export function permissionsToGrants(permissions: Rights, labelsOf: (device: stri
         coversFilter(pattern, filterSegments, group === undefined ? 'some' : 'all'),
       );
     },
-    'mqtt-read': subscribe && cacheLastResult(overMqtt(subscribe)),
+    'mqtt-read': subscribe && cacheLastResult(toMqttTopicGrant(subscribe)),
   };
 }
 
@@ -85,7 +88,7 @@ export function isListed(permissions: Rights, permission: ListedPermission, name
 
 /** Checks whether an account still has every permission that it had before a change. */
 export function hasAllPermissions(after: Rights, before: Rights): boolean {
-  const keepsLists = [...workPermissions, ...consolePermissions].every((permission) =>
+  const keepsLists = [...messagingPermissions, ...consolePermissions].every((permission) =>
     includesAll(after[permission], before[permission]),
   );
   // An empty `devices` list means all devices. Without `speak`, the topic permissions decide instead.
@@ -96,7 +99,7 @@ export function hasAllPermissions(after: Rights, before: Rights): boolean {
   return keepsLists && keepsDevices && keepsSpeak && (mayBeEdge(after) || !mayBeEdge(before));
 }
 
-const workPermissions = ['publish', 'subscribe', 'request', 'answer', 'call', 'serve', 'follow'] as const;
+const messagingPermissions = ['publish', 'subscribe', 'request', 'answer', 'call', 'serve', 'follow'] as const;
 
 /**
  * Unless `edge` is set explicitly, an account may be an edge if it has a topic, service or stream permission, or no
@@ -104,14 +107,14 @@ const workPermissions = ['publish', 'subscribe', 'request', 'answer', 'call', 's
  * or a tool.
  */
 function mayBeEdge(permissions: Rights): boolean {
-  const has = (permission: (typeof workPermissions | typeof consolePermissions)[number]): boolean =>
+  const has = (permission: (typeof messagingPermissions | typeof consolePermissions)[number]): boolean =>
     (permissions[permission] ?? []).length > 0;
-  return permissions.edge ?? (workPermissions.some(has) || !consolePermissions.some(has));
+  return permissions.edge ?? (messagingPermissions.some(has) || !consolePermissions.some(has));
 }
 
-function includesAll(wide: readonly string[] = [], narrow: readonly string[] = []): boolean {
-  const names = new Set(wide);
-  return narrow.every((name) => names.has(name));
+function includesAll(superset: readonly string[] = [], subset: readonly string[] = []): boolean {
+  const names = new Set(superset);
+  return subset.every((name) => names.has(name));
 }
 
 /** Returns the grant for a list of names, where `*` matches all, or `undefined` for an empty list. */
@@ -161,7 +164,7 @@ function cacheLastResult(grant: (topic: string) => boolean): (topic: string) => 
   };
 }
 
-function overMqtt(grant: (topic: string) => boolean): (topic: string) => boolean {
+function toMqttTopicGrant(grant: (topic: string) => boolean): (topic: string) => boolean {
   return (topic) => {
     const busTopic = findBusTopic(topic);
     return busTopic !== undefined && grant(busTopic);

@@ -20,8 +20,8 @@ export interface AlarmNames {
  * if any. The first of these applies: the device that its value names (as a device report does), its `device` field,
  * its key. The tenant is the one in the field `tenant`, or else that of the rule.
  */
-export function alarmToDevice({ rule, key, value, device: given, tenant }: AlarmNames): string {
-  const device = findValueDevice(value) ?? (typeof given === 'string' ? given : key);
+export function alarmToDevice({ rule, key, value, device: deviceField, tenant }: AlarmNames): string {
+  const device = findValueDevice(value) ?? (typeof deviceField === 'string' ? deviceField : key);
   if (typeof tenant !== 'string') return toClusterName(findTenant(rule), device);
   return toClusterName(tenant, findOwnName(tenant, device) ?? device);
 }

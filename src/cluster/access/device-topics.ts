@@ -20,7 +20,7 @@ export const deviceLevels: ReadonlySet<string> = new Set(
 /** Maps each topic in `deviceTopics` to the device that it belongs to. */
 export const jsonTopicOwners: readonly { readonly topic: string; readonly device: string }[] = Object.values(
   deviceTopics,
-).map((what) => ({
-  topic: `{product}/{device}/${what.replace('/', '/#')}`,
+).map((suffix) => ({
+  topic: `{product}/{device}/${suffix.replace('/', '/#')}`,
   device: '{product}/{device}',
 }));

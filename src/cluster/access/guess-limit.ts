@@ -52,7 +52,7 @@ export interface GuessLimitDeps {
 }
 
 /** Adapts the result type of a credential check for `GuessLimit.guard`. */
-export interface Verdicts<Result> {
+export interface ResultAdapter<Result> {
   /** Whether the secret was correct, or `undefined` if the result says nothing about it. */
   readonly isRight: (result: Result) => boolean | undefined;
   /**
@@ -80,12 +80,12 @@ const accountMax = 1000;
 const clientBurst = 5;
 const clientPerSecond = 0.2;
 const countersMax = 20_000;
-const knownMax = 100_000;
+const successfulLoginsMax = 100_000;
 const auditPerMinuteMax = 600;
 const tokenBytesMax = 16_384;
 
 /** The keys under which one attempt is counted. Names can have any length, so the keys contain their hashes. */
-interface Keys {
+interface CounterKeys {
   readonly address: string;
   readonly account: string | undefined;
   readonly pair: string;
@@ -125,24 +125,24 @@ export class GuessLimit {
    * Wrong secrets per pair. Pairs, addresses and accounts have separate tables, so that an attacker who tries many
    * names cannot evict the count of the attacking address.
    */
-  readonly #pairs = new MinuteCounts<string>();
-  readonly #addresses = new MinuteCounts<string>();
-  readonly #accounts = new MinuteCounts<string>();
+  readonly #failuresByPair = new MinuteCounts<string>();
+  readonly #failuresByAddress = new MinuteCounts<string>();
+  readonly #failuresByAccount = new MinuteCounts<string>();
   /**
    * Wrong secrets seen so far, with the time of their last audit log entry. Entries do not expire: otherwise twenty
    * devices with outdated secrets would get their address throttled every minute.
    */
   readonly #wrongSecrets = new BoundedMap<string, number>(countersMax);
   /** Token bucket of each client that has sent a wrong secret. */
-  readonly #clients = new BoundedMap<string, RateLimit>(countersMax);
+  readonly #bucketByClient = new BoundedMap<string, RateLimit>(countersMax);
   /** Pairs and clients that have logged in successfully. */
-  readonly #known = new BoundedMap<string, true>(knownMax);
-  /** Wrong secrets per client id. This field and the next three mirror the tables above for `Keys.id`. */
-  readonly #ids = new MinuteCounts<number>();
-  readonly #idPairs = new MinuteCounts<number>();
+  readonly #successfulLogins = new BoundedMap<string, true>(successfulLoginsMax);
+  /** Wrong secrets per client id. This field and the next three mirror the tables above for `CounterKeys.id`. */
+  readonly #failuresById = new MinuteCounts<number>();
+  readonly #failuresByIdPair = new MinuteCounts<number>();
   readonly #wrongIdSecrets = new BoundedMap<string, true>(countersMax);
-  readonly #knownIdPairs = new BoundedMap<number, true>(knownMax);
-  readonly #audited = new WindowLimit(auditPerMinuteMax, minuteMs);
+  readonly #successfulIdPairs = new BoundedMap<number, true>(successfulLoginsMax);
+  readonly #auditLimit = new WindowLimit(auditPerMinuteMax, minuteMs);
   /** Limits the audit log entries for throttled logins to one per pair and minute. */
   readonly #auditedThrottles = new KeyLimit(minuteMs, countersMax);
 
@@ -160,19 +160,19 @@ export class GuessLimit {
     return this.#allows(login, this.#toKeys(login));
   }
 
-  #allows(login: LoginAttempt, keys: Keys): boolean {
-    const held = this.#findThrottledKey(login, keys);
-    if (held === undefined) return true;
+  #allows(login: LoginAttempt, keys: CounterKeys): boolean {
+    const throttledKey = this.#findThrottledKey(login, keys);
+    if (throttledKey === undefined) return true;
     const { way } = login;
     // An expired token is reported as a wrong secret, not as throttled, so that its client fetches a new one.
     if (keys.isExpired) {
-      this.#count(way, 'wrong');
-      if (this.#auditedThrottles.take(held, this.#deps.clock.now())) this.#audit(login, 'unauthorized');
+      this.#countRefusal(way, 'wrong');
+      if (this.#auditedThrottles.take(throttledKey, this.#deps.clock.now())) this.#audit(login, 'unauthorized');
       return false;
     }
-    this.#count(way, 'held');
+    this.#countRefusal(way, 'held');
     this.#log.warn(throttledMessage, way, { way, address: keys.address, user: toShownUser(login).slice(0, 100) });
-    if (this.#auditedThrottles.take(held, this.#deps.clock.now())) this.#audit(login, 'overloaded');
+    if (this.#auditedThrottles.take(throttledKey, this.#deps.clock.now())) this.#audit(login, 'overloaded');
     return false;
   }
 
@@ -181,15 +181,15 @@ export class GuessLimit {
     this.#recordResult(login, this.#toKeys(login), isCorrect);
   }
 
-  #recordResult(login: LoginAttempt, keys: Keys, isCorrect: boolean): void {
+  #recordResult(login: LoginAttempt, keys: CounterKeys, isCorrect: boolean): void {
     const { address, account, pair, client, id } = keys;
     if (isCorrect) {
-      this.#known.set(pair, true);
-      if (client !== undefined) this.#known.set(client, true);
-      if (id !== undefined) this.#knownIdPairs.set(id.pair, true);
+      this.#successfulLogins.set(pair, true);
+      if (client !== undefined) this.#successfulLogins.set(client, true);
+      if (id !== undefined) this.#successfulIdPairs.set(id.pair, true);
       return;
     }
-    this.#count(login.way, 'wrong');
+    this.#countRefusal(login.way, 'wrong');
     const now = this.#deps.clock.now();
     const secretKey = login.secret && this.#secretKey(login, keys);
     if (id !== undefined) this.#countForId(id, secretKey, now);
@@ -199,34 +199,34 @@ export class GuessLimit {
     this.#audit(login, 'unauthorized');
     if (secretKey !== undefined) this.#wrongSecrets.set(secretKey, now);
     if (auditedAt !== undefined) return;
-    this.#pairs.add(pair, now);
-    this.#addresses.add(address, now);
-    if (account !== undefined) this.#accounts.add(account, now);
+    this.#failuresByPair.add(pair, now);
+    this.#failuresByAddress.add(address, now);
+    if (account !== undefined) this.#failuresByAccount.add(account, now);
     if (client === undefined) return;
-    const rate = this.#clients.get(client) ?? new RateLimit(clientPerSecond, clientBurst);
+    const rate = this.#bucketByClient.get(client) ?? new RateLimit(clientPerSecond, clientBurst);
     rate.spend(1, now);
-    this.#clients.set(client, rate);
+    this.#bucketByClient.set(client, rate);
   }
 
   /**
    * Counts a wrong secret for a client id. A secret that was already wrong for another client is a new guess for this
    * one.
    */
-  #countForId({ name, pair }: NonNullable<Keys['id']>, secretKey: string | undefined, nowMs: number): void {
+  #countForId({ name, pair }: NonNullable<CounterKeys['id']>, secretKey: string | undefined, nowMs: number): void {
     if (secretKey !== undefined) {
       const key = `${pair} ${secretKey}`;
       if (this.#wrongIdSecrets.has(key)) return;
       this.#wrongIdSecrets.set(key, true);
     }
-    this.#idPairs.add(pair, nowMs);
-    this.#ids.add(name, nowMs);
+    this.#failuresByIdPair.add(pair, nowMs);
+    this.#failuresById.add(name, nowMs);
   }
 
   /** Runs a credential check, unless the login is throttled, and records its result. */
   async guard<Result>(
     login: LoginAttempt,
     check: () => Result | Promise<Result>,
-    { isRight, held }: Verdicts<Result>,
+    { isRight, held }: ResultAdapter<Result>,
   ): Promise<Result> {
     const keys = this.#toKeys(login);
     if (!this.#allows(login, keys)) return held(keys.isExpired);
@@ -243,7 +243,7 @@ export class GuessLimit {
   }
 
   /** Returns the key of the throttled pair, or `undefined` if the attempt may proceed. */
-  #findThrottledKey(login: LoginAttempt, keys: Keys): string | undefined {
+  #findThrottledKey(login: LoginAttempt, keys: CounterKeys): string | undefined {
     if (!this.#hasCapacity(keys) && !this.#isRepeated(login, keys)) return keys.pair;
     const { id } = keys;
     if (id === undefined || this.#hasCapacityForId(id, keys)) return undefined;
@@ -256,44 +256,49 @@ export class GuessLimit {
    * Two users can have the same client id, for example in two tenants. A client that has logged in before is not
    * throttled for the other's failures.
    */
-  #hasCapacityForId({ name, pair }: NonNullable<Keys['id']>, { address, client }: Keys): boolean {
-    if (client !== undefined && this.#known.has(client)) return true;
+  #hasCapacityForId({ name, pair }: NonNullable<CounterKeys['id']>, { address, client }: CounterKeys): boolean {
+    if (client !== undefined && this.#successfulLogins.has(client)) return true;
     const now = this.#deps.clock.now();
-    const wrong = this.#idPairs.get(pair, now);
-    if (this.#knownIdPairs.has(pair)) return wrong < pairMax.usual;
-    return hasCapacityForNewPair(wrong, this.#ids.get(name, now), this.#addresses.get(address, now));
+    const pairFailures = this.#failuresByIdPair.get(pair, now);
+    if (this.#successfulIdPairs.has(pair)) return pairFailures < pairMax.usual;
+    return hasCapacityForNewPair(
+      pairFailures,
+      this.#failuresById.get(name, now),
+      this.#failuresByAddress.get(address, now),
+    );
   }
 
-  #hasCapacity({ address, account, pair, client }: Keys): boolean {
+  #hasCapacity({ address, account, pair, client }: CounterKeys): boolean {
     const now = this.#deps.clock.now();
-    const wrong = this.#pairs.get(pair, now);
+    const pairFailures = this.#failuresByPair.get(pair, now);
     if (client !== undefined) {
-      if ((this.#clients.get(client)?.available(now) ?? 1) < 1) return false;
-      if (this.#known.has(client)) return wrong < pairMax.known;
+      if ((this.#bucketByClient.get(client)?.available(now) ?? 1) < 1) return false;
+      if (this.#successfulLogins.has(client)) return pairFailures < pairMax.known;
     }
-    if (this.#known.has(pair)) return wrong < pairMax.usual;
-    const accountFailures = account === undefined ? 0 : this.#accounts.get(account, now);
-    return hasCapacityForNewPair(wrong, accountFailures, this.#addresses.get(address, now));
+    if (this.#successfulLogins.has(pair)) return pairFailures < pairMax.usual;
+    const accountFailures = account === undefined ? 0 : this.#failuresByAccount.get(account, now);
+    return hasCapacityForNewPair(pairFailures, accountFailures, this.#failuresByAddress.get(address, now));
   }
 
   /**
    * A secret that was wrong before is not a new guess. It is still verified, because the operator may have made it
    * valid since.
    */
-  #isRepeated(login: LoginAttempt, keys: Keys): boolean {
+  #isRepeated(login: LoginAttempt, keys: CounterKeys): boolean {
     return login.secret !== undefined && this.#wrongSecrets.has(this.#secretKey(login, keys));
   }
 
-  #secretKey({ account, secret = new Uint8Array() }: LoginAttempt, { pair }: Keys): string {
+  #secretKey({ account, secret = new Uint8Array() }: LoginAttempt, { pair }: CounterKeys): string {
     return `${pair} ${hashBytes(secret, hashText(account, this.#seed))}`;
   }
 
-  #toKeys({ way, remote, account: name, client, isClientName, secret }: LoginAttempt): Keys {
+  #toKeys({ way, remote, account: name, client, isClientName, secret }: LoginAttempt): CounterKeys {
     const isExpired = secret !== undefined && findTokenExpiryMs(secret) <= majorityMs(this.#deps.clock);
-    const mark = isExpired ? ' expired' : '';
-    const address = remoteToSource(remote) + mark;
-    const account = name === '' ? undefined : this.#hashName(name) + mark;
-    const id = isClientName === true && client !== undefined ? hashText(mark, this.#hashName(client)) : undefined;
+    const expiredSuffix = isExpired ? ' expired' : '';
+    const address = remoteToSource(remote) + expiredSuffix;
+    const account = name === '' ? undefined : this.#hashName(name) + expiredSuffix;
+    const id =
+      isClientName === true && client !== undefined ? hashText(expiredSuffix, this.#hashName(client)) : undefined;
     const pair = `${address} ${account ?? way}`;
     return {
       address,
@@ -311,12 +316,12 @@ export class GuessLimit {
     return hashText(name.trim().toLowerCase(), this.#seed);
   }
 
-  #count(way: string, result: 'wrong' | 'held'): void {
+  #countRefusal(way: string, result: 'wrong' | 'held'): void {
     accessMetrics.loginsRefused.in(this.#deps.metrics, { way, result }).add();
   }
 
   #audit(login: LoginAttempt, result: RefusedLogin['result']): void {
-    if (!this.#audited.take(this.#deps.clock.now())) return;
+    if (!this.#auditLimit.take(this.#deps.clock.now())) return;
     this.#listeners.tell({ way: login.way, user: toShownUser(login), from: remoteToHost(login.remote), result });
   }
 }

@@ -1,6 +1,6 @@
 import { after, type Clock } from '../../base/clock.js';
 import type { Unlisten } from '../../base/listeners.js';
-import { changeShare, fullShare, lastShare, urgentShare } from '../../base/heap-table.js';
+import { changeShare, fullShare, lastResortShare, urgentShare } from '../../base/heap-table.js';
 import type { HeapReading } from './heap-guard.js';
 import type { Payer } from './machine/quotas.js';
 
@@ -19,7 +19,7 @@ export interface BackstopDeps {
   readonly clock: Clock;
   readonly watchHeap: WatchHeap;
   /** Returns the charged bytes of an owner that closing its connections would free. */
-  readonly weigh: (owner: string) => number;
+  readonly findFreeableBytes: (owner: string) => number;
   /** Returns the charged bytes of all owners that outlive their connections. */
   readonly findStoredBytes: () => number;
   readonly onClosed: ((owner: string) => void) | undefined;
@@ -29,9 +29,9 @@ export interface BackstopDeps {
 const closedForHeapMessage = 'the node is near its heap limit, and closes connections of its largest logins';
 
 /** How long the selected owners are refused after a step, because disconnected clients reconnect immediately. */
-const refuseMs = 10_000;
+const refusalDurationMs = 10_000;
 /** Connections closed per batch. Batches are small, because each close can publish an MQTT will message. */
-const closedPerTurn = 50;
+const closeBatchSize = 50;
 const pauseMs = 10;
 
 /**
@@ -41,7 +41,7 @@ const pauseMs = 10;
  * charges only to choose which owners to act against.
  *
  * It takes at most one step per full garbage collection, because only a collection shows what the previous step has
- * freed. The thresholds `fullShare`, `urgentShare` and `lastShare` are increasing fractions of the heap limit. Above
+ * freed. The thresholds `fullShare`, `urgentShare` and `lastResortShare` are increasing fractions of the heap limit. Above
  * `fullShare`, the steps escalate: refuse the largest owners, then close a quarter of their connections, then half of
  * the rest at each further step. From `urgentShare`, the first step already closes connections. See
  * docs/decisions/0052-quotas.md.
@@ -50,12 +50,12 @@ export class HeapBackstop {
   readonly #deps: BackstopDeps;
   readonly #connections = new Map<OutsideConnection, (why: string) => void>();
   /** Connections that are selected for closing and not closed yet. */
-  readonly #due = new Set<OutsideConnection>();
+  readonly #connectionsToClose = new Set<OutsideConnection>();
   /** Owners that get no new resources until `#refusedUntilMs`. */
-  readonly #refused = new Set<string>();
+  readonly #refusedOwners = new Set<string>();
   #refusedUntilMs = -Infinity;
   #unwatch: Unlisten | undefined;
-  /** True while the timer for the next batch of `#due` is pending. */
+  /** True while the timer for the next batch of `#connectionsToClose` is pending. */
   #isClosing = false;
   /** The latest action taken since the heap was last below `fullShare`. */
   #stage: 'nothing' | 'refused' | 'closed' = 'nothing';
@@ -80,7 +80,7 @@ export class HeapBackstop {
 
   remove(connection: OutsideConnection): void {
     if (!this.#connections.delete(connection)) return;
-    this.#due.delete(connection);
+    this.#connectionsToClose.delete(connection);
     if (this.#connections.size > 0) return;
     this.#unwatch?.();
     this.#unwatch = undefined;
@@ -88,40 +88,41 @@ export class HeapBackstop {
 
   /** Checks whether an owner is refused new resources, regardless of its charges. */
   refuses(owner: string): boolean {
-    if (this.#refused.size > 0 && this.#deps.clock.now() >= this.#refusedUntilMs) this.#refused.clear();
-    return this.#refused.has(owner);
+    if (this.#refusedOwners.size > 0 && this.#deps.clock.now() >= this.#refusedUntilMs) this.#refusedOwners.clear();
+    return this.#refusedOwners.has(owner);
   }
 
-  /** Above `fullShare`, takes a step if the heap has grown, if the last closing has helped, or from `lastShare`. */
+  /** Above `fullShare`, takes a step if the heap has grown, if the last closing has helped, or from `lastResortShare`. */
   #onHeapReading({ liveBytes, limitBytes }: HeapReading): void {
     const share = liveBytes / limitBytes;
-    const level = (liveBytes - this.#deps.findStoredBytes()) / limitBytes;
-    const change = level - this.#baselineShare;
+    const shareWithoutStored = (liveBytes - this.#deps.findStoredBytes()) / limitBytes;
+    const change = shareWithoutStored - this.#baselineShare;
     if (share < fullShare) {
       this.#stage = 'nothing';
-      this.#baselineShare = level;
+      this.#baselineShare = shareWithoutStored;
       return;
     }
     const hasHelped = this.#stage === 'closed' && change <= -changeShare;
-    if (change >= changeShare || hasHelped || share >= lastShare) {
-      this.#baselineShare = level;
-      this.#step(share, hasHelped);
-    } else if (this.#baselineShare === Infinity) this.#baselineShare = level;
+    if (change >= changeShare || hasHelped || share >= lastResortShare) {
+      this.#baselineShare = shareWithoutStored;
+      this.#escalate(share, hasHelped);
+    } else if (this.#baselineShare === Infinity) this.#baselineShare = shareWithoutStored;
   }
 
-  #step(share: number, hasHelped: boolean): void {
-    const before = this.#stage;
+  #escalate(share: number, hasHelped: boolean): void {
+    const previousStage = this.#stage;
     // If closing has not helped, the charges do not show where the memory is, so select all owners.
-    const includesAllOwners = share >= lastShare && before === 'closed' && !hasHelped && this.#due.size === 0;
+    const includesAllOwners =
+      share >= lastResortShare && previousStage === 'closed' && !hasHelped && this.#connectionsToClose.size === 0;
     const owners = this.#findOwners(includesAllOwners);
     const now = this.#deps.clock.now();
-    if (now >= this.#refusedUntilMs) this.#refused.clear();
-    this.#refusedUntilMs = now + refuseMs;
-    for (const { owner } of owners) this.#refused.add(owner);
-    this.#stage = before === 'nothing' && share < urgentShare ? 'refused' : 'closed';
+    if (now >= this.#refusedUntilMs) this.#refusedOwners.clear();
+    this.#refusedUntilMs = now + refusalDurationMs;
+    for (const { owner } of owners) this.#refusedOwners.add(owner);
+    this.#stage = previousStage === 'nothing' && share < urgentShare ? 'refused' : 'closed';
     if (this.#stage === 'refused') return;
-    this.#choose(owners, before === 'closed' ? 0.5 : 0.25);
-    if (!this.#isClosing) this.#closeDue();
+    this.#selectForClosing(owners, previousStage === 'closed' ? 0.5 : 0.25);
+    if (!this.#isClosing) this.#closeNextBatch();
   }
 
   /**
@@ -132,9 +133,10 @@ export class HeapBackstop {
     const byName = new Map<string, ConnectedOwner>();
     for (const connection of this.#connections.keys()) {
       const { owner } = connection.payer;
-      const known = byName.get(owner);
-      if (known === undefined) byName.set(owner, { owner, bytes: this.#deps.weigh(owner), connections: [connection] });
-      else known.connections.push(connection);
+      const entry = byName.get(owner);
+      if (entry === undefined) {
+        byName.set(owner, { owner, bytes: this.#deps.findFreeableBytes(owner), connections: [connection] });
+      } else entry.connections.push(connection);
     }
     const all = [...byName.values()].toSorted((left, right) => right.bytes - left.bytes);
     const bytesMin = includesAllOwners ? 0 : (all[0]?.bytes ?? 0) / 2;
@@ -145,29 +147,31 @@ export class HeapBackstop {
    * Selects this fraction of the connections for closing, the largest of each owner first. The rounding remainder
    * carries over between owners, because every device can be an owner with a single connection.
    */
-  #choose(owners: readonly ConnectedOwner[], fraction: number): void {
-    let owed = 0;
+  #selectForClosing(owners: readonly ConnectedOwner[], fraction: number): void {
+    let remainder = 0;
     for (const { connections } of owners) {
-      const open = connections.filter((one) => !this.#due.has(one));
-      owed += open.length * fraction;
-      const count = Math.max(0, Math.ceil(owed));
-      owed -= count;
-      for (const one of open.toSorted((left, right) => right.bytes - left.bytes).slice(0, count)) this.#due.add(one);
+      const open = connections.filter((one) => !this.#connectionsToClose.has(one));
+      remainder += open.length * fraction;
+      const count = Math.max(0, Math.ceil(remainder));
+      remainder -= count;
+      for (const one of open.toSorted((left, right) => right.bytes - left.bytes).slice(0, count)) {
+        this.#connectionsToClose.add(one);
+      }
     }
   }
 
-  #closeDue(): void {
+  #closeNextBatch(): void {
     const { clock, onClosed } = this.#deps;
-    this.#isClosing = this.#due.size > 0;
-    if (this.#isClosing) clock.setTimer(after(clock.now(), pauseMs), () => this.#closeDue());
-    let left = closedPerTurn;
-    for (const connection of this.#due) {
+    this.#isClosing = this.#connectionsToClose.size > 0;
+    if (this.#isClosing) clock.setTimer(after(clock.now(), pauseMs), () => this.#closeNextBatch());
+    let remaining = closeBatchSize;
+    for (const connection of this.#connectionsToClose) {
       const close = this.#connections.get(connection);
       this.remove(connection);
       onClosed?.(connection.payer.owner);
       close?.(closedForHeapMessage);
-      left -= 1;
-      if (left === 0) return;
+      remaining -= 1;
+      if (remaining === 0) return;
     }
   }
 }

@@ -45,11 +45,11 @@ export function findHeapShares(
   { liveBytes, limitBytes, isOld }: HeapReading,
   { all, stored, left }: HeldBytes,
 ): HeapShares {
-  const own = Math.max(all, Math.min(liveBytes, all + left));
+  const ownersBytes = Math.max(all, Math.min(liveBytes, all + left));
   // An old reading may include garbage, so it is no evidence that the rest of the process uses anything.
-  const others = isOld === true ? 0 : Math.max(0, liveBytes - own);
-  const capacity = Math.max(limitBytes - others, findOwnerBytesMin(limitBytes));
-  return { used: own / capacity, withCopies: (own + stored) / capacity };
+  const otherBytes = isOld === true ? 0 : Math.max(0, liveBytes - ownersBytes);
+  const capacity = Math.max(limitBytes - otherBytes, findOwnerBytesMin(limitBytes));
+  return { used: ownersBytes / capacity, withCopies: (ownersBytes + stored) / capacity };
 }
 
 /**

@@ -4,7 +4,7 @@ import { toLiveBytes } from '../../base/heap-bytes.js';
 /** Reading from a local source pauses while the unprocessed items exceed this size. A link pauses at the same size. */
 const pendingBytesMax = 1_048_576;
 /** Granularity of charges. Updating the charge for every item would cost more than processing a small item. */
-const stepBytes = 4096;
+const chargeStepBytes = 4096;
 
 /** The budget that the items of a stream are charged to. */
 export interface ItemCapacity {
@@ -37,9 +37,9 @@ export class HeldItems {
   readonly #pending: number[] = [];
   #pendingBytes = 0;
   /** Size of the processed items that the reader still retains. */
-  #doneBytes = 0;
-  /** The current charge, a multiple of `stepBytes`. It shrinks only when less than half of it is needed. */
-  #countedBytes = 0;
+  #retainedBytes = 0;
+  /** The current charge, a multiple of `chargeStepBytes`. It shrinks only when less than half of it is needed. */
+  #chargedBytes = 0;
   #release: (() => void) | undefined;
 
   constructor(capacity: ItemCapacity, retained: RetainedItems) {
@@ -54,12 +54,12 @@ export class HeldItems {
   /** Counts a new item. Throws `overloaded`, in which case the item is not counted. */
   add(item: unknown): void {
     const { bytesMax } = this.#capacity;
-    if (this.#retained === 'last') this.#doneBytes = 0;
-    if (this.#pendingBytes + this.#doneBytes > bytesMax) {
+    if (this.#retained === 'last') this.#retainedBytes = 0;
+    if (this.#pendingBytes + this.#retainedBytes > bytesMax) {
       throw new ClusterError('overloaded', 'the items that wait for this reader take too much of the heap');
     }
     const bytes = toLiveBytes(item, 2 * bytesMax, true);
-    this.#count(this.#pendingBytes + this.#doneBytes + bytes);
+    this.#setCharge(this.#pendingBytes + this.#retainedBytes + bytes);
     this.#pending.push(bytes);
     this.#pendingBytes += bytes;
   }
@@ -68,28 +68,28 @@ export class HeldItems {
   finish(): void {
     const bytes = this.#pending.shift() ?? 0;
     this.#pendingBytes -= bytes;
-    this.#doneBytes = this.#retained === 'last' ? bytes : this.#doneBytes + bytes;
+    this.#retainedBytes = this.#retained === 'last' ? bytes : this.#retainedBytes + bytes;
   }
 
   /** Releases the charge. Idempotent. `add` must not be called afterwards. */
   close(): void {
-    this.#count(0);
+    this.#setCharge(0);
   }
 
   /** Adjusts the charge to cover `bytes`. If a larger charge is refused, it restores the old one and throws. */
-  #count(bytes: number): void {
-    const before = this.#countedBytes;
-    const needed = bytes < stepBytes ? 0 : Math.ceil(bytes / stepBytes) * stepBytes;
+  #setCharge(bytes: number): void {
+    const before = this.#chargedBytes;
+    const needed = bytes < chargeStepBytes ? 0 : Math.ceil(bytes / chargeStepBytes) * chargeStepBytes;
     if (needed <= before && needed * 2 >= before) return;
     // Release the old charge first, so that the stream is not refused because of its own earlier items.
     this.#release?.();
     this.#release = undefined;
-    this.#countedBytes = needed;
+    this.#chargedBytes = needed;
     if (needed === 0) return;
     try {
       this.#release = needed > before ? this.#capacity.open(needed) : this.#capacity.keep(needed);
     } catch (error) {
-      this.#countedBytes = before;
+      this.#chargedBytes = before;
       if (before > 0) this.#release = this.#capacity.keep(before);
       throw error;
     }

@@ -49,42 +49,44 @@ export class LateHandlers {
    * of the handler, is garbage-collected. The function is idempotent.
    */
   add(run: object, work: LateWork): () => void {
-    const release = this.#count(work.owner, handlerBytes + this.#weigh(work, this.#allBytesMax));
+    const release = this.#charge(work.owner, handlerBytes + this.#estimateInputBytes(work, this.#allBytesMax));
     this.#collected.register(run, release, release);
     return release;
   }
 
   /** Returns the error with which a new handler must be refused, if any, and reports the refusal. */
   findRefusal(work: LateWork): ClusterError | undefined {
-    const own = this.#byOwner.get(work.owner) ?? 0;
+    const ownerBytes = this.#byOwner.get(work.owner) ?? 0;
     const isFull = !work.isBuiltIn && this.#totalBytes >= this.#allBytesMax;
     // While the total is exhausted, only owners that hold almost nothing (`smallBytes`) are admitted.
-    const fits = isFull ? own + this.#weigh(work, smallBytes) <= smallBytes : own < this.#ownerBytesMax;
+    const fits = isFull
+      ? ownerBytes + this.#estimateInputBytes(work, smallBytes) <= smallBytes
+      : ownerBytes < this.#ownerBytesMax;
     if (fits) return undefined;
     const why = `handlers for which no caller waits take too much of the heap, so ${work.owner.slice(0, 100)} must wait for their end`;
     this.#onRefusal(work.owner, why);
     return new ClusterError('overloaded', why, { ran: false });
   }
 
-  #weigh({ input, isBuiltIn }: LateWork, bytesMax: number): number {
+  #estimateInputBytes({ input, isBuiltIn }: LateWork, bytesMax: number): number {
     return toLiveBytes(input, bytesMax, !isBuiltIn);
   }
 
   /** This is a separate method, so that the returned closure retains neither the run nor its input. */
-  #count(owner: string, bytes: number): () => void {
+  #charge(owner: string, bytes: number): () => void {
     let isCounted = true;
     const release = (): void => {
-      if (isCounted) this.#change(owner, -bytes);
+      if (isCounted) this.#adjustBytes(owner, -bytes);
       isCounted = false;
       this.#collected.unregister(release);
     };
-    this.#change(owner, bytes);
+    this.#adjustBytes(owner, bytes);
     return release;
   }
 
-  #change(owner: string, bytes: number): void {
-    const own = (this.#byOwner.get(owner) ?? 0) + bytes;
-    if (own > 0) this.#byOwner.set(owner, own);
+  #adjustBytes(owner: string, bytes: number): void {
+    const ownerBytes = (this.#byOwner.get(owner) ?? 0) + bytes;
+    if (ownerBytes > 0) this.#byOwner.set(owner, ownerBytes);
     else this.#byOwner.delete(owner);
     this.#totalBytes += bytes;
   }

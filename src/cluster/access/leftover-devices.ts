@@ -20,7 +20,7 @@ interface Period {
 }
 
 /** The count of an owner's registered devices. All of them refer to this one object. */
-interface Registered {
+interface RegisteredCount {
   readonly owner: string;
   readonly deviceBytes: number;
   count: number;
@@ -40,11 +40,11 @@ export class LeftoverDevices {
   #earlier = createPeriod();
   /** When `#recent` becomes `#earlier`. The first `sweep` sets it. */
   #rotateAtMs: number | undefined;
-  readonly #registered = new Map<string, Registered>();
+  readonly #registered = new Map<string, RegisteredCount>();
   /**
    * The owner of each registered device, sharded and keyed by name hash. Two devices with the same hash count as one.
    */
-  readonly #registrants: Map<number, Registered>[] = [];
+  readonly #ownerByDeviceShards: Map<number, RegisteredCount>[] = [];
   #registeredBytes = 0;
 
   /** Total bytes of all owners. */
@@ -73,20 +73,20 @@ export class LeftoverDevices {
     const marks = (this.#recent.marks ??= new Uint8Array(bitmapBytes));
     if (((marks[at] ?? 0) & bit) !== 0) return;
     marks[at] = (marks[at] ?? 0) | bit;
-    add(this.#recent, owner, bytes, 1);
+    adjustPeriod(this.#recent, owner, bytes, 1);
     // A device that was also seen in the earlier period moves to the recent one, so that it counts once.
-    if (((this.#earlier.marks?.[at] ?? 0) & bit) !== 0) add(this.#earlier, owner, bytes, -1);
+    if (((this.#earlier.marks?.[at] ?? 0) & bit) !== 0) adjustPeriod(this.#earlier, owner, bytes, -1);
   }
 
   /** Charges a registered device to its owner. `device` is the cluster-wide name. */
   register(owner: string, device: string, deviceBytes: number): void {
     const [shard, key] = this.#locate(device);
     if (shard.has(key)) return;
-    const own = this.#registered.get(owner) ?? { owner, deviceBytes, count: 0 };
-    this.#registered.set(owner, own);
-    shard.set(key, own);
-    own.count += 1;
-    this.#registeredBytes += own.deviceBytes;
+    const ownerCount = this.#registered.get(owner) ?? { owner, deviceBytes, count: 0 };
+    this.#registered.set(owner, ownerCount);
+    shard.set(key, ownerCount);
+    ownerCount.count += 1;
+    this.#registeredBytes += ownerCount.deviceBytes;
   }
 
   /**
@@ -95,13 +95,13 @@ export class LeftoverDevices {
    */
   unregister(device: string): void {
     const [shard, key] = this.#locate(device);
-    const own = shard.get(key);
-    if (own === undefined) return;
+    const ownerCount = shard.get(key);
+    if (ownerCount === undefined) return;
     shard.delete(key);
-    own.count -= 1;
-    if (own.count === 0) this.#registered.delete(own.owner);
-    this.#registeredBytes -= own.deviceBytes;
-    this.markSeen(own.owner, device, own.deviceBytes);
+    ownerCount.count -= 1;
+    if (ownerCount.count === 0) this.#registered.delete(ownerCount.owner);
+    this.#registeredBytes -= ownerCount.deviceBytes;
+    this.markSeen(ownerCount.owner, device, ownerCount.deviceBytes);
   }
 
   /**
@@ -120,8 +120,8 @@ export class LeftoverDevices {
    * Returns the map that holds a device, and its key in that map. The key is a small integer, which needs no heap
    * allocation.
    */
-  #locate(device: string): readonly [shard: Map<number, Registered>, key: number] {
-    return [(this.#registrants[hashText(device, 1) % shardCount] ??= new Map()), hashText(device) >>> 2];
+  #locate(device: string): readonly [shard: Map<number, RegisteredCount>, key: number] {
+    return [(this.#ownerByDeviceShards[hashText(device, 1) % shardCount] ??= new Map()), hashText(device) >>> 2];
   }
 }
 
@@ -129,11 +129,11 @@ function createPeriod(): Period {
   return { marks: undefined, bytes: 0, owners: new Map() };
 }
 
-function add(period: Period, owner: string, bytes: number, sign: 1 | -1): void {
+function adjustPeriod(period: Period, owner: string, bytes: number, sign: 1 | -1): void {
   period.bytes = Math.max(0, period.bytes + sign * bytes);
-  const own = period.owners.get(owner) ?? { bytes: 0, count: 0 };
-  own.bytes += sign * bytes;
-  own.count += sign;
-  if (own.count > 0) period.owners.set(owner, own);
+  const totals = period.owners.get(owner) ?? { bytes: 0, count: 0 };
+  totals.bytes += sign * bytes;
+  totals.count += sign;
+  if (totals.count > 0) period.owners.set(owner, totals);
   else period.owners.delete(owner);
 }

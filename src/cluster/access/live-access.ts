@@ -34,7 +34,7 @@ export class LiveAccess implements Access {
    * deleted, because that edge's events may still be in flight.
    */
   readonly #edgePrefixes = new Set<string>();
-  readonly #added = new Map<string, FixedAccess>();
+  readonly #runtimeAccounts = new Map<string, FixedAccess>();
   /** Cached principals by account name. A change to the account removes its entry. */
   readonly #principals = new Map<string, Principal>();
   readonly #roles = new Map<string, Role>();
@@ -58,7 +58,7 @@ export class LiveAccess implements Access {
     const revocation = findRevocation(account, this.#sourceOf(account), source, () =>
       this.principalOf(account, 'translates-tenants'),
     );
-    this.#added.set(account, source);
+    this.#runtimeAccounts.set(account, source);
     this.#names.add(account);
     this.#addPrefix(account);
     if (revocation !== undefined) this.#onChange(account, revocation);
@@ -69,7 +69,7 @@ export class LiveAccess implements Access {
    * was made.
    */
   delete(account: string, late?: LateChange): void {
-    if (!this.#added.delete(account)) return;
+    if (!this.#runtimeAccounts.delete(account)) return;
     this.#names.delete(account);
     this.#onChange(account, { why: 'its account was deleted', keepsSessions: false, late });
   }
@@ -194,7 +194,7 @@ export class LiveAccess implements Access {
   }
 
   #sourceOf(account: string): FixedAccess {
-    return this.#added.get(account) ?? this.fixed;
+    return this.#runtimeAccounts.get(account) ?? this.fixed;
   }
 }
 
@@ -214,12 +214,12 @@ function findRevocation(
 ): Revocation | undefined {
   const why = 'its account has changed';
   if (!before.accounts.has(account)) return { why, keepsSessions: true };
-  const describeLogin = (source: FixedAccess): string =>
+  const credentialsToText = (source: FixedAccess): string =>
     `${source.keyOf(account)?.join()} ${source.passwordOf?.(account)} ${source.prefixOf?.(account)} ${source.mustChangePassword?.(account)}`;
   const [earlier, later] = [before.rightsOf(account), after.rightsOf(account)];
   // If credentials changed or a permission was removed, delayed wills are dropped, and stored sessions are checked
   // against the new permissions.
-  if (describeLogin(before) !== describeLogin(after) || !hasAllPermissions(later, earlier)) {
+  if (credentialsToText(before) !== credentialsToText(after) || !hasAllPermissions(later, earlier)) {
     return { why, keepsSessions: true, endsWills: true, findRights: findPermissions };
   }
   const hasSameQuotas = JSON.stringify(earlier.quotas) === JSON.stringify(later.quotas);

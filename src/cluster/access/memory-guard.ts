@@ -4,7 +4,7 @@
  * which a queue is charged, and a *share* is a fraction of the memory limit.
  */
 import type { HeapShares } from './heap-guard.js';
-import { lastShare } from '../../base/heap-table.js';
+import { lastResortShare } from '../../base/heap-table.js';
 
 /**
  * A measurement of the whole process's memory. Payloads live outside the heap, and the operating system kills a process
@@ -53,9 +53,9 @@ export function findQueuePressure(memory: MemoryReading, owners: Queues): QueueP
   if (largestBytes < bytesMin) return undefined;
   const share = memory.residentBytes / memory.limitBytes;
   // The memory can be full before a queue counts as large, and its publishers are refused only from then on. Let such a
-  // queue grow by the reserve before messages are dropped, unless usage has reached `lastShare`, the last threshold
+  // queue grow by the reserve before messages are dropped, unless usage has reached `lastResortShare`, the last threshold
   // before a crash.
   const isInReserve = Math.min(largestBytes, memory.externalBytes) < bytesMin + memory.limitBytes * reserveShare;
-  const used = isInReserve && share < lastShare ? 0 : share;
+  const used = isInReserve && share < lastResortShare ? 0 : share;
   return { shares: { used, withCopies: share + reserveShare }, queuedMin: Math.max(bytesMin, largestBytes / 2) };
 }

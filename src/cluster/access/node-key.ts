@@ -23,7 +23,7 @@ export const keyField = converted(
  * Validates a configured key and converts it to 32 bytes. Throws `invalid-options`, with a message that never contains
  * the key.
  */
-export function resolveKey(given: string | Uint8Array, { hash }: KeySources, option = 'key'): Uint8Array {
-  const key = read(keyField, given, { of: option, path: [option] });
+export function resolveKey(configuredKey: string | Uint8Array, { hash }: KeySources, option = 'key'): Uint8Array {
+  const key = read(keyField, configuredKey, { of: option, path: [option] });
   return typeof key === 'string' ? hash(textToBytes(key)) : key;
 }

@@ -29,16 +29,17 @@ export class OpenRequests {
    * no request size is refused permanently.
    */
   hasCapacity(owner: string, bytes: number, limitBytes: number): boolean {
-    const own = this.#byOwner.get(owner) ?? 0;
+    const ownerBytes = this.#byOwner.get(owner) ?? 0;
     return (
-      !this.isFull(limitBytes) && (own <= smallBytes || own + bytes <= shareOfHeap('openRequestsOfOwner', limitBytes))
+      !this.isFull(limitBytes) &&
+      (ownerBytes <= smallBytes || ownerBytes + bytes <= shareOfHeap('openRequestsOfOwner', limitBytes))
     );
   }
 
   /** Charges bytes to an owner, or releases them if negative. */
   add(owner: string, bytes: number): void {
-    const own = (this.#byOwner.get(owner) ?? 0) + bytes;
-    if (own > 0) this.#byOwner.set(owner, own);
+    const ownerBytes = (this.#byOwner.get(owner) ?? 0) + bytes;
+    if (ownerBytes > 0) this.#byOwner.set(owner, ownerBytes);
     else this.#byOwner.delete(owner);
     this.#totalBytes += bytes;
   }

@@ -17,9 +17,9 @@ import { keyField, type KeySources, resolveKey } from './node-key.js';
 import { mergeQuotas, quotaFields } from './quota-fields.js';
 
 const names = list(text({ min: 0 }), { expected: "an array of strings, such as ['*']" });
-const areas = converted(names, (given) => {
-  const unknown = given.find((name) => name !== '*' && !adminAreas.some((area) => area === name));
-  if (unknown === undefined) return given;
+const areas = converted(names, (areaNames) => {
+  const unknown = areaNames.find((name) => name !== '*' && !adminAreas.some((area) => area === name));
+  if (unknown === undefined) return areaNames;
   throw new Error(`give * or some of ${adminAreas.join(', ')}, not '${unknown}'`);
 });
 
@@ -145,22 +145,28 @@ export function resolveAccess(
   sources: KeySources,
 ): FixedAccess {
   const checked = read(accessFields, { accounts, roles }, { of: 'createNode' });
-  const known = new Map<string, KnownAccount>();
-  for (const [name, given] of Object.entries(checked.accounts ?? {})) {
+  const resolvedAccounts = new Map<string, KnownAccount>();
+  for (const [name, configured] of Object.entries(checked.accounts ?? {})) {
     if (!isNodeName(name)) throw optionError('accounts', 'give names of nodes as names', name);
     if (name === hubName) throw optionError('accounts', hubAdvice, name);
-    const account: GivenAccount = typeof given !== 'object' || given instanceof Uint8Array ? { key: given } : given;
+    const account: GivenAccount =
+      typeof configured !== 'object' || configured instanceof Uint8Array ? { key: configured } : configured;
     const permissions = mergePermissions([account, ...findRoles(`accounts.${name}`, account, checked.roles ?? {})]);
     const { key, password, prefix } = account;
     if (key === undefined && password === undefined) {
       throw new ClusterError('invalid-options', `option accounts.${name}: give a key or a password`);
     }
-    known.set(name, { key: key === undefined ? key : resolveKey(key, sources), password, rights: permissions, prefix });
+    resolvedAccounts.set(name, {
+      key: key === undefined ? key : resolveKey(key, sources),
+      password,
+      rights: permissions,
+      prefix,
+    });
   }
   const roleEntries = Object.entries(checked.roles ?? {}).map(
     ([name, role]) => [name, mergePermissions([role])] as const,
   );
-  return new AccountAccess(known, new Map(roleEntries));
+  return new AccountAccess(resolvedAccounts, new Map(roleEntries));
 }
 
 /** The reserved name by which stream sources refer to the hub of an edge. */
@@ -169,8 +175,8 @@ export const hubName = 'hub';
 /** Error text for an account that uses the reserved `hubName`. */
 export const hubAdvice = 'give another name: hub means the hub of an edge';
 
-function findRoles(option: string, { roles: given = [] }: GivenAccount, roles: Roles): readonly Role[] {
-  return given.map((name) => {
+function findRoles(option: string, { roles: roleNames = [] }: GivenAccount, roles: Roles): readonly Role[] {
+  return roleNames.map((name) => {
     const role = Object.hasOwn(roles, name) ? roles[name] : undefined;
     if (role !== undefined) return role;
     throw optionError(
@@ -182,29 +188,29 @@ function findRoles(option: string, { roles: given = [] }: GivenAccount, roles: R
 }
 
 /** Returns the union of the permissions of these roles. For `edge` and each quota, the first defined value wins. */
-export function mergePermissions(given: readonly Role[]): Rights {
-  const all = (permission: Exclude<keyof Rights, 'edge' | 'quotas'>): readonly string[] => [
-    ...new Set(given.flatMap((one) => one[permission] ?? [])),
+export function mergePermissions(roles: readonly Role[]): Rights {
+  const unionOf = (permission: Exclude<keyof Rights, 'edge' | 'quotas'>): readonly string[] => [
+    ...new Set(roles.flatMap((one) => one[permission] ?? [])),
   ];
   const programEntries = programPermissions
-    .map((permission) => [permission, all(permission)] as const)
-    .filter(([, own]) => own.length > 0);
-  const quotas = mergeQuotas(given.map((one) => one.quotas && read(quotaFields, one.quotas, { of: 'quotas' })));
+    .map((permission) => [permission, unionOf(permission)] as const)
+    .filter(([, values]) => values.length > 0);
+  const quotas = mergeQuotas(roles.map((one) => one.quotas && read(quotaFields, one.quotas, { of: 'quotas' })));
   return {
-    publish: all('publish'),
-    subscribe: all('subscribe'),
-    request: all('request'),
-    answer: all('answer'),
-    call: all('call'),
-    serve: all('serve'),
-    follow: all('follow'),
+    publish: unionOf('publish'),
+    subscribe: unionOf('subscribe'),
+    request: unionOf('request'),
+    answer: unionOf('answer'),
+    call: unionOf('call'),
+    serve: unionOf('serve'),
+    follow: unionOf('follow'),
     ...Object.fromEntries(programEntries),
-    devices: all('devices'),
-    view: all('view'),
-    manage: all('manage'),
+    devices: unionOf('devices'),
+    view: unionOf('view'),
+    manage: unionOf('manage'),
     // The account comes first in the list, so its own value overrides that of a role.
-    edge: given.find(({ edge }) => edge !== undefined)?.edge,
-    speak: given.some(({ speak }) => speak !== undefined) ? all('speak') : undefined,
+    edge: roles.find(({ edge }) => edge !== undefined)?.edge,
+    speak: roles.some(({ speak }) => speak !== undefined) ? unionOf('speak') : undefined,
     ...(quotas && { quotas }),
   };
 }

@@ -6,14 +6,14 @@ import { textToBytes } from '../../base/text.js';
 import { createFairSerializer } from '../../base/time/serializer.js';
 
 /** One hash takes 32 MiB and about a tenth of a second. */
-const cost: ScryptCost = { ln: 15, r: 8, p: 1 };
+const scryptCost: ScryptCost = { ln: 15, r: 8, p: 1 };
 /**
  * Maximum number of distinct passwords that wait to be checked: per tenant (`all`) and per account (`one`). Accounts
  * without a tenant together count as one tenant.
  */
 const waitingMax = { all: 100, one: 10 };
 /** Size of the caches. A cluster has at most this many resources, and an account is a resource. */
-const knownMax = 10_000;
+const cacheSizeMax = 10_000;
 /**
  * The PHC string format of a hash. The bounds on the cost parameters keep a check from taking more than 128 MiB, or
  * several seconds.
@@ -28,7 +28,7 @@ export function isPasswordHash(text: string): boolean {
 /** Checks whether verifying a hash costs more than verifying one that a node creates. */
 export function isCostlyHash(text: string): boolean {
   const [, ln = 0, p = 0] = hashPattern.exec(text) ?? [];
-  return 2 ** Number(ln) * Number(p) > 2 ** cost.ln * cost.p;
+  return 2 ** Number(ln) * Number(p) > 2 ** scryptCost.ln * scryptCost.p;
 }
 
 /**
@@ -46,13 +46,13 @@ export class Passwords {
    * Fingerprint of the correct password, by hash. A fleet that shares one login costs one scrypt, and later guesses
    * cost none.
    */
-  readonly #known = new BoundedMap<string, Uint8Array>(knownMax);
+  readonly #correctFingerprints = new BoundedMap<string, Uint8Array>(cacheSizeMax);
   /** Checks in progress, by hash and fingerprint. */
-  readonly #checks = new Map<string, Map<string, Promise<boolean>>>();
+  readonly #pendingChecks = new Map<string, Map<string, Promise<boolean>>>();
   /** Hash plus fingerprint of each known wrong password, because a fleet repeats those too. */
-  readonly #wrong = new BoundedMap<string, true>(knownMax);
+  readonly #wrongFingerprints = new BoundedMap<string, true>(cacheSizeMax);
   /** Number of checks in progress, by tenant. */
-  readonly #waiting = new Map<string | undefined, number>();
+  readonly #pendingCountByTenant = new Map<string | undefined, number>();
 
   constructor(secrets: Secrets, scrypt: Scrypt) {
     this.#secrets = secrets;
@@ -64,9 +64,9 @@ export class Passwords {
   async hash(password: string, tenant?: string): Promise<string> {
     const salt = this.#secrets.randomBytes(16);
     const bytes = textToBytes(password);
-    const derived = await this.#serialize(tenant, () => this.#scrypt(bytes, salt, cost));
-    const hash = `$scrypt$ln=${cost.ln},r=${cost.r},p=${cost.p}$${toUnpaddedBase64(salt)}$${toUnpaddedBase64(derived)}`;
-    this.#known.set(hash, this.#fingerprintOf(bytes));
+    const derived = await this.#serialize(tenant, () => this.#scrypt(bytes, salt, scryptCost));
+    const hash = `$scrypt$ln=${scryptCost.ln},r=${scryptCost.r},p=${scryptCost.p}$${toUnpaddedBase64(salt)}$${toUnpaddedBase64(derived)}`;
+    this.#correctFingerprints.set(hash, this.#fingerprintOf(bytes));
     return hash;
   }
 
@@ -74,43 +74,49 @@ export class Passwords {
    * Verifies a password. `stored` is a hash, or a plain password from an option or environment variable. Rejects with
    * `overloaded` while too many checks are waiting.
    */
-  async check(stored: string, given: Uint8Array, tenant?: string): Promise<boolean> {
-    const fingerprint = this.#fingerprintOf(given);
-    const known = isPasswordHash(stored) ? this.#known.get(stored) : this.#fingerprintOf(textToBytes(stored));
-    if (known !== undefined) return this.#secrets.isEqual(known, fingerprint);
-    const name = toUnpaddedBase64(fingerprint);
+  async check(stored: string, password: Uint8Array, tenant?: string): Promise<boolean> {
+    const fingerprint = this.#fingerprintOf(password);
+    const correctFingerprint = isPasswordHash(stored)
+      ? this.#correctFingerprints.get(stored)
+      : this.#fingerprintOf(textToBytes(stored));
+    if (correctFingerprint !== undefined) return this.#secrets.isEqual(correctFingerprint, fingerprint);
+    const fingerprintText = toUnpaddedBase64(fingerprint);
     // scrypt ignores trailing zero bytes, and such a variant must not be cached as the correct password.
-    if (given.at(-1) === 0 || this.#wrong.has(stored + name)) return false;
-    const checks = this.#checks.get(stored) ?? new Map<string, Promise<boolean>>();
-    const running = checks.get(name);
+    if (password.at(-1) === 0 || this.#wrongFingerprints.has(stored + fingerprintText)) return false;
+    const checks = this.#pendingChecks.get(stored) ?? new Map<string, Promise<boolean>>();
+    const running = checks.get(fingerprintText);
     if (running !== undefined) return running;
-    if ((this.#waiting.get(tenant) ?? 0) >= waitingMax.all || checks.size >= waitingMax.one) {
+    if ((this.#pendingCountByTenant.get(tenant) ?? 0) >= waitingMax.all || checks.size >= waitingMax.one) {
       throw new ClusterError('overloaded', 'too many passwords wait for their check: try again');
     }
-    const check = this.#serialize(tenant, () => this.#compare(stored, given, fingerprint));
-    this.#checks.set(stored, checks.set(name, check));
+    const check = this.#serialize(tenant, () => this.#compare(stored, password, fingerprint));
+    this.#pendingChecks.set(stored, checks.set(fingerprintText, check));
     this.#countWaiting(tenant, 1);
     try {
       return await check;
     } finally {
       this.#countWaiting(tenant, -1);
-      checks.delete(name);
-      if (checks.size === 0) this.#checks.delete(stored);
+      checks.delete(fingerprintText);
+      if (checks.size === 0) this.#pendingChecks.delete(stored);
     }
   }
 
   #countWaiting(tenant: string | undefined, change: 1 | -1): void {
-    const count = (this.#waiting.get(tenant) ?? 0) + change;
-    if (count > 0) this.#waiting.set(tenant, count);
-    else this.#waiting.delete(tenant);
+    const count = (this.#pendingCountByTenant.get(tenant) ?? 0) + change;
+    if (count > 0) this.#pendingCountByTenant.set(tenant, count);
+    else this.#pendingCountByTenant.delete(tenant);
   }
 
-  async #compare(hash: string, given: Uint8Array, fingerprint: Uint8Array): Promise<boolean> {
+  async #compare(hash: string, password: Uint8Array, fingerprint: Uint8Array): Promise<boolean> {
     const [, ln, p, salt = '', expected = ''] = hashPattern.exec(hash) ?? [];
-    const derived = await this.#scrypt(given, base64ToBytes(salt), { ln: Number(ln), r: cost.r, p: Number(p) });
+    const derived = await this.#scrypt(password, base64ToBytes(salt), {
+      ln: Number(ln),
+      r: scryptCost.r,
+      p: Number(p),
+    });
     const isCorrect = this.#secrets.isEqual(derived, base64ToBytes(expected));
-    if (isCorrect) this.#known.set(hash, fingerprint);
-    else this.#wrong.set(hash + toUnpaddedBase64(fingerprint), true);
+    if (isCorrect) this.#correctFingerprints.set(hash, fingerprint);
+    else this.#wrongFingerprints.set(hash + toUnpaddedBase64(fingerprint), true);
     return isCorrect;
   }
 

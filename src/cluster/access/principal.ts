@@ -14,12 +14,12 @@ import {
 } from './scope.js';
 import {
   isFileStream,
-  isReportTopic,
+  isNodeStatusTopic,
   isSystemMqttTopic,
   isSystemService,
   isSystemTopic,
-  refuseFileStream,
-  refuseReport,
+  createFileStreamRefusal,
+  createStatusEventRefusal,
 } from './system-names.js';
 import type { Payer, Quotas } from './machine/quotas.js';
 import { toTenantPayer } from './tenant.js';
@@ -61,7 +61,7 @@ export type Permission = { [A in Action]: Subjects[A] extends string ? A : never
  * `allows` makes the decision, in these steps:
  * 1. The principal must not be revoked, and must have a grant for the action.
  * 2. For a tenant, `tenantLimits` translates the subject to the tenant's own names, or rejects it.
- * 3. `limits` rejects reserved system names and anything outside the scope, which no permission can override.
+ * 3. `scopeRestrictions` rejects reserved system names and anything outside the scope, which no permission can override.
  * 4. The grant decides about the resulting subject.
  *
  * The grants of a principal never change. When an account changes, its principal is revoked permanently, and the caller
@@ -84,7 +84,14 @@ export class Principal {
   /** Lazily created twin without `scope.topics`, for `allowsAtGateway`. */
   #withoutTopics: Principal | undefined;
 
-  constructor({ name, grants, scope = none, quotas = none, revoked = neverRevoked, token }: PrincipalInfo) {
+  constructor({
+    name,
+    grants,
+    scope = unrestricted,
+    quotas = unrestricted,
+    revoked = neverRevoked,
+    token,
+  }: PrincipalInfo) {
     this.name = name;
     const payer = scope.tenant && toTenantPayer(scope.tenant, { owner: name, quotas });
     this.owner = payer?.owner ?? name;
@@ -105,9 +112,9 @@ export class Principal {
     const grant: ((subject: Subjects[A]) => boolean) | undefined = this.#grants[action];
     if (grant === undefined || this.revoked.cancelled) return false;
     const { tenant } = this.scope;
-    const inner = tenant === undefined ? subject : tenantLimits[action](subject, tenant.name);
-    const own = inner === undefined ? undefined : limits[action](inner, this);
-    return own !== undefined && grant(own);
+    const tenantSubject = tenant === undefined ? subject : tenantLimits[action](subject, tenant.name);
+    const scopedSubject = tenantSubject === undefined ? undefined : scopeRestrictions[action](tenantSubject, this);
+    return scopedSubject !== undefined && grant(scopedSubject);
   }
 
   /**
@@ -130,11 +137,11 @@ export class Principal {
   /** Throws `unauthorized` unless the principal has the permission. */
   require(permission: Permission, name: string): void {
     if (this.allows(permission, name)) return;
-    if (permission === 'publish' && isReport(name, this)) throw refuseReport();
-    if (permission === 'edge-publish' && isTenantReport(name, this)) throw refuseReport();
-    if (permission === 'follow' && isFileStream(name)) throw refuseFileStream();
+    if (permission === 'publish' && isStatusEventTopic(name, this)) throw createStatusEventRefusal();
+    if (permission === 'edge-publish' && isTenantStatusEventTopic(name, this)) throw createStatusEventRefusal();
+    if (permission === 'follow' && isFileStream(name)) throw createFileStreamRefusal();
     // An account gets `edge-publish` from its permission `publish`, so the error names that one.
-    throw this.#refuse(
+    throw this.#createRefusal(
       permission === 'edge-publish' ? 'publish' : permission,
       name,
       this.#token?.maker.allows(permission, name),
@@ -147,7 +154,7 @@ export class Principal {
    */
   requirePattern(pattern: string): void {
     if (this.#allowsPattern(pattern)) return;
-    throw this.#refuse('subscribe', pattern, this.#token && this.#token.maker.#allowsPattern(pattern));
+    throw this.#createRefusal('subscribe', pattern, this.#token && this.#token.maker.#allowsPattern(pattern));
   }
 
   /** Checks whether the principal has a grant for an action, regardless of the subject. */
@@ -157,7 +164,7 @@ export class Principal {
 
   /** True if the principal may read every MQTT topic, so that its messages need no check while it is connected. */
   get readsAllMqtt(): boolean {
-    return this.#grants['mqtt-read'] === always && this.scope === none;
+    return this.#grants['mqtt-read'] === always && this.scope === unrestricted;
   }
 
   #allowsPattern(pattern: string): boolean {
@@ -169,11 +176,11 @@ export class Principal {
     });
   }
 
-  #refuse(permission: Permission, name: string, isMakerAllowed = false): ClusterError {
+  #createRefusal(permission: Permission, name: string, isCreatorAllowed = false): ClusterError {
     const token = this.#token;
     const missing = `lacks the permission ${permission} for ${JSON.stringify(name.slice(0, 200))}`;
     let text = `${this.name} ${missing}`;
-    if (token !== undefined && isMakerAllowed) {
+    if (token !== undefined && isCreatorAllowed) {
       text =
         token.hasExpired() || this.revoked.cancelled
           ? `the API token ${token.id} has expired or was revoked: use a new one`
@@ -184,15 +191,17 @@ export class Principal {
 }
 
 /** The shared empty default for scope and quotas. Comparing with it by identity is a fast test for "no scope". */
-const none = Object.freeze({});
+const unrestricted = Object.freeze({});
 
 /**
  * The restrictions that no permission can override. For each action, returns the subject in the form that the
  * principal's permissions use, or `undefined` to refuse it. The `has…` functions check whether the scope includes
  * something. An *edge* is a node at another site that connects to this cluster, its *hub*.
  */
-const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Principal) => Subjects[A] | undefined } = {
-  publish: (topic, principal) => (isReport(topic, principal) ? undefined : findWritable(topic, principal)),
+const scopeRestrictions: {
+  readonly [A in Action]: (subject: Subjects[A], principal: Principal) => Subjects[A] | undefined;
+} = {
+  publish: (topic, principal) => (isStatusEventTopic(topic, principal) ? undefined : findWritable(topic, principal)),
   request: (topic, { scope }) => (!isSystemTopic(topic) && hasTopic(scope, topic) ? topic : undefined),
   answer: findWritable,
   subscribe: (topic, { scope }) => (hasTopic(scope, topic) ? topic : undefined),
@@ -203,24 +212,25 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
       ? event
       : undefined;
   },
-  call: findProgramService,
-  serve: findProgramService,
+  call: findApplicationService,
+  serve: findApplicationService,
   follow: (stream) => (isFileStream(stream) ? undefined : stream),
   append: (stream) => (isFileStream(stream) ? undefined : stream),
   start: (job) => job,
   work: (job) => job,
   consume: (consumer) => (isFileStream(consumer) ? undefined : consumer),
-  provide: findProgramService,
+  provide: findApplicationService,
   join: (group) => group,
   view: (area) => area,
   manage: (area) => area,
   edge: (name) => name,
-  'edge-publish': (topic, principal) => (isTenantReport(topic, principal) ? undefined : findWritable(topic, principal)),
+  'edge-publish': (topic, principal) =>
+    isTenantStatusEventTopic(topic, principal) ? undefined : findWritable(topic, principal),
   // A hub may collect the audit logs of its edges, which are on a system topic, if its stream names that topic
   // explicitly (`isAskedFor`). A record is stored and not published, so no node acts on it.
   record: (record, { scope }) => {
-    const isClosed = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
-    return !isClosed && hasWrittenTopic(scope, record.topic, record.value) ? record : undefined;
+    const isReserved = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
+    return !isReserved && hasWrittenTopic(scope, record.topic, record.value) ? record : undefined;
   },
   speak: (device, { scope }) => (hasDevice(scope, device) ? device : undefined),
   'take-over': (request, { scope }) => (hasDevice(scope, request.device) ? request : undefined),
@@ -229,7 +239,7 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   'mqtt-publish': (topic, { scope }) => (isSystemMqttTopic(topic) ? undefined : findOwnMqttTopic(scope, topic)),
   'mqtt-subscribe': (request, { scope }) => {
     if (isTenantMqttTopic(request.filter)) return undefined;
-    return scope === none ? request : findOwnFilter(scope, request);
+    return scope === unrestricted ? request : findOwnFilter(scope, request);
   },
   'mqtt-read': (topic, principal) => {
     const { scope } = principal;
@@ -257,7 +267,7 @@ const tenantAreas: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The restrictions for tenants, applied before `limits`. For each action, returns the subject under the tenant's own
+ * The restrictions for tenants, applied before `scopeRestrictions`. For each action, returns the subject under the tenant's own
  * name, or `undefined` if it does not belong to the tenant. The broker and the gateway pass cluster-wide names. Bus
  * topics and streams already have the tenant's own names, because a tenant reaches them only through a translating
  * view.
@@ -284,21 +294,21 @@ const tenantLimits: { readonly [A in Action]: (subject: Subjects[A], tenant: str
   manage: (area) => (tenantAreas.has(area) ? area : undefined),
   speak: findOwnDevice,
   'take-over': ({ device, topics }, tenant) => {
-    const own = findOwnDevice(device, tenant);
-    return own && { device: own, topics };
+    const tenantDevice = findOwnDevice(device, tenant);
+    return tenantDevice && { device: tenantDevice, topics };
   },
   'mqtt-session': (clientId, tenant) => findOwnName(tenant, clientId),
   'mqtt-publish': findTenantTopic,
   'mqtt-subscribe': ({ filter, group }, tenant) => {
-    const own = findTenantTopic(filter, tenant);
-    return own === undefined ? undefined : { filter: own, group };
+    const tenantFilter = findTenantTopic(filter, tenant);
+    return tenantFilter === undefined ? undefined : { filter: tenantFilter, group };
   },
   'mqtt-read': findTenantTopic,
 };
 
 function findOwnDevice({ product, id }: NamedDevice, tenant: string): NamedDevice | undefined {
-  const own = findOwnName(tenant, product);
-  return own === undefined ? undefined : { product: own, id };
+  const tenantProduct = findOwnName(tenant, product);
+  return tenantProduct === undefined ? undefined : { product: tenantProduct, id };
 }
 
 function findTenantTopic(topic: string, tenant: string): string | undefined {
@@ -310,11 +320,11 @@ function findTenantTopic(topic: string, tenant: string): string | undefined {
  * Checks whether a topic carries the status events that only nodes may publish, such as a device going online. This
  * includes such topics below the prefix of an edge.
  */
-function isReport(topic: string, { scope }: Principal): boolean {
-  if (isReportTopic(topic)) return true;
+function isStatusEventTopic(topic: string, { scope }: Principal): boolean {
+  if (isNodeStatusTopic(topic)) return true;
   return (
     scope.prefix === undefined &&
-    listEdgePrefixes(scope, topic).some(({ length }) => isReportTopic(topic.slice(length)))
+    listEdgePrefixes(scope, topic).some(({ length }) => isNodeStatusTopic(topic.slice(length)))
   );
 }
 
@@ -322,19 +332,19 @@ function isReport(topic: string, { scope }: Principal): boolean {
  * Checks whether an edge would publish a status event inside a tenant. That is refused, because the tenants of an edge
  * are not those of its hub.
  */
-function isTenantReport(topic: string, { scope }: Principal): boolean {
-  return isReportTopic(topic) && `${scope.prefix ?? ''}${topic}`.startsWith('/$tenant/');
+function isTenantStatusEventTopic(topic: string, { scope }: Principal): boolean {
+  return isNodeStatusTopic(topic) && `${scope.prefix ?? ''}${topic}`.startsWith('/$tenant/');
 }
 
 /**
  * Returns the topic if the principal may write to it. The principal's prefix is added to the topic after this check.
  */
 function findWritable(topic: string, { scope }: Principal): string | undefined {
-  const whole = scope.prefix === undefined ? topic : scope.prefix + topic;
-  return !isSystemTopic(whole) && hasWrittenTopic(scope, topic) ? topic : undefined;
+  const prefixedTopic = scope.prefix === undefined ? topic : scope.prefix + topic;
+  return !isSystemTopic(prefixedTopic) && hasWrittenTopic(scope, topic) ? topic : undefined;
 }
 
-function findProgramService(service: string): string | undefined {
+function findApplicationService(service: string): string | undefined {
   return isSystemService(service) ? undefined : service;
 }
 

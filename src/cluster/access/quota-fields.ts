@@ -25,7 +25,7 @@ export const quotaFields = fields({
 });
 
 /** Merges quotas; the first defined value of each wins. Returns `undefined` if no quota is defined. */
-export function mergeQuotas(given: readonly (Quotas | undefined)[]): Quotas | undefined {
-  const entries = given.flatMap((quotas) => Object.entries(quotas ?? {})).filter(([, max]) => max !== undefined);
+export function mergeQuotas(quotaSets: readonly (Quotas | undefined)[]): Quotas | undefined {
+  const entries = quotaSets.flatMap((quotas) => Object.entries(quotas ?? {})).filter(([, max]) => max !== undefined);
   return entries.length === 0 ? undefined : Object.fromEntries(entries.toReversed());
 }

@@ -1,5 +1,5 @@
 import type { MemoryReading } from './memory-guard.js';
-import { lastShare } from '../../base/heap-table.js';
+import { lastResortShare } from '../../base/heap-table.js';
 
 /** A pending change that makes the record of a device larger. */
 export interface RecordGrowth {
@@ -15,7 +15,7 @@ export interface RecordGrowth {
  * sender can still be refused, `acknowledged` if it cannot, and `small` for small records. `others` applies to all
  * other tenants.
  */
-const sharesMax = { asked: 0.65, acknowledged: 0.8, small: 0.85, others: 0.9 } as const;
+const fillLimits = { asked: 0.65, acknowledged: 0.8, small: 0.85, others: 0.9 } as const;
 /**
  * Typical records fit into this size. They have a higher limit, so that a login with large records does not block the
  * other logins of its tenant.
@@ -26,7 +26,7 @@ const smallBytes = 2048;
  * Fractions of the memory or store that records take. Below `some`, records cause no shortage. Below `main`, they are
  * not its main cause.
  */
-const ownedShares = { some: 0.025, main: 0.075 } as const;
+const recordShareThresholds = { some: 0.025, main: 0.075 } as const;
 
 /** Usage and size of a resource that records fill: the memory or the state store. */
 export interface RecordCapacity {
@@ -49,13 +49,13 @@ export class RecordBytes {
   readonly #slots = new Map<number, ByTenant>();
   readonly #tenants: ByTenant = new Map();
   /** Fill level of the memory or the store, whichever is higher, at the last `measure`. */
-  #share = 0;
+  #fillLevel = 0;
   /** Bytes of the largest tenant at the last `measure`. */
   #largestBytes = 0;
 
   /** True if some records may not grow. */
   get isNearLimit(): boolean {
-    return this.#share >= sharesMax.asked;
+    return this.#fillLevel >= fillLimits.asked;
   }
 
   /** Adds bytes to a slot and tenant, or releases them if negative. */
@@ -83,18 +83,21 @@ export class RecordBytes {
       allBytes += bytes;
       this.#largestBytes = Math.max(this.#largestBytes, bytes);
     }
-    // Reading the resident size opens a file, and `shareOf` ignores it while the records are small.
-    const residentBytes = allBytes / memory.limitBytes < ownedShares.some ? 0 : memory.residentBytes;
+    // Reading the resident size opens a file, and `effectiveFillLevel` ignores it while the records are small.
+    const residentBytes = allBytes / memory.limitBytes < recordShareThresholds.some ? 0 : memory.residentBytes;
     // Reserve capacity for the records of a failed node, and for the second copy of each record in the state store.
     const inMemory = { bytes: residentBytes + 2 * allBytes, bytesMax: memory.limitBytes };
-    this.#share = Math.max(shareOf(inMemory, allBytes), store === undefined ? 0 : shareOf(store, allBytes));
+    this.#fillLevel = Math.max(
+      effectiveFillLevel(inMemory, allBytes),
+      store === undefined ? 0 : effectiveFillLevel(store, allBytes),
+    );
   }
 
   hasCapacity({ tenant, bytes, isAcknowledged }: RecordGrowth): boolean {
     // A tenant with less than half the bytes of the largest is limited last.
-    if ((this.#tenants.get(tenant) ?? 0) < this.#largestBytes / 2) return this.#share < sharesMax.others;
-    if (bytes <= smallBytes) return this.#share < sharesMax.small;
-    return this.#share < (isAcknowledged ? sharesMax.acknowledged : sharesMax.asked);
+    if ((this.#tenants.get(tenant) ?? 0) < this.#largestBytes / 2) return this.#fillLevel < fillLimits.others;
+    if (bytes <= smallBytes) return this.#fillLevel < fillLimits.small;
+    return this.#fillLevel < (isAcknowledged ? fillLimits.acknowledged : fillLimits.asked);
   }
 }
 
@@ -102,11 +105,13 @@ export class RecordBytes {
  * The fill level that counts against records. It is zero or capped if records are too small a part to cause the
  * shortage.
  */
-function shareOf({ bytes, bytesMax }: RecordCapacity, ownedBytes: number): number {
-  const [share, owned] = [bytes / bytesMax, ownedBytes / bytesMax];
-  if (owned < ownedShares.some) return 0;
-  // `lastShare` is the last threshold before the process runs out of memory. From there on the cap does not apply.
-  return owned < ownedShares.main && share < lastShare ? Math.min(share, sharesMax.asked) : share;
+function effectiveFillLevel({ bytes, bytesMax }: RecordCapacity, recordBytes: number): number {
+  const [share, recordShare] = [bytes / bytesMax, recordBytes / bytesMax];
+  if (recordShare < recordShareThresholds.some) return 0;
+  // `lastResortShare` is the last threshold before the process runs out of memory. From there on the cap does not apply.
+  return recordShare < recordShareThresholds.main && share < lastResortShare
+    ? Math.min(share, fillLimits.asked)
+    : share;
 }
 
 function add(sums: ByTenant, tenant: string | undefined, bytes: number): void {

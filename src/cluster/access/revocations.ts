@@ -54,11 +54,11 @@ export interface LateChange {
  * this is half of that, and the other half is a margin for a slow clock. A change that arrives sooner revokes
  * everything without comparing clocks, so a login from just before it is never mistaken for a later one.
  */
-const timelyMs = 500;
+const lateThresholdMs = 500;
 
 /** Checks whether a node has learned of a change so late that there may be logins from after it. */
 export function isReceivedLate(atMs: number, nowMs: number): boolean {
-  return nowMs - atMs > timelyMs;
+  return nowMs - atMs > lateThresholdMs;
 }
 
 /** The part of a principal that is needed to check stored sessions. */
@@ -104,9 +104,9 @@ interface LastRevocation {
   readonly count: number;
   readonly revocation: Revocation;
   /** The `count` of the last revocation that did not have `isByProgram`, or 0. */
-  readonly countOfOthers: number;
+  readonly lastExternalCount: number;
   /** If this revocation exempts some logins, the last earlier one that exempted none. */
-  readonly firm: LastRevocation | undefined;
+  readonly lastUnconditional: LastRevocation | undefined;
 }
 
 /**
@@ -114,9 +114,9 @@ interface LastRevocation {
  * revoked.
  */
 export class Revocations {
-  readonly #last = new BoundedMap<string, LastRevocation>(namesMax);
+  readonly #lastByName = new BoundedMap<string, LastRevocation>(namesMax);
   /** One-time listeners, by name. */
-  readonly #handles = new Map<string, Set<(reason: Revocation) => void>>();
+  readonly #onceListeners = new Map<string, Set<(reason: Revocation) => void>>();
   readonly #listeners = new Listeners<readonly [name: string, revocation: Revocation]>();
   #count = 0;
 
@@ -138,13 +138,13 @@ export class Revocations {
 
   revoke(name: string, revocation: Revocation): void {
     this.#count += 1;
-    const last = this.#last.get(name);
-    const countOfOthers = revocation.isByProgram === true ? (last?.countOfOthers ?? 0) : this.#count;
-    const lastFirm = last?.revocation.sparesSinceMs === undefined ? last : last.firm;
-    const firm = revocation.sparesSinceMs === undefined ? undefined : lastFirm;
-    this.#last.set(name, { count: this.#count, revocation, countOfOthers, firm });
-    const handles = this.#handles.get(name) ?? [];
-    this.#handles.delete(name);
+    const last = this.#lastByName.get(name);
+    const lastExternalCount = revocation.isByProgram === true ? (last?.lastExternalCount ?? 0) : this.#count;
+    const previousUnconditional = last?.revocation.sparesSinceMs === undefined ? last : last.lastUnconditional;
+    const firm = revocation.sparesSinceMs === undefined ? undefined : previousUnconditional;
+    this.#lastByName.set(name, { count: this.#count, revocation, lastExternalCount, lastUnconditional: firm });
+    const handles = this.#onceListeners.get(name) ?? [];
+    this.#onceListeners.delete(name);
     this.#listeners.tell([name, revocation]);
     for (const handle of handles) handle(revocation);
   }
@@ -156,8 +156,8 @@ export class Revocations {
 
   /** Returns the last revocation of a name that does not exempt the login, if it happened after `since`. */
   find(name: string, since: number, secretSinceMs?: number): Revocation | undefined {
-    const newest = this.#last.get(name);
-    const last = newest !== undefined && exempts(newest.revocation, secretSinceMs) ? newest.firm : newest;
+    const newest = this.#lastByName.get(name);
+    const last = newest !== undefined && exempts(newest.revocation, secretSinceMs) ? newest.lastUnconditional : newest;
     return last !== undefined && last.count > since ? last.revocation : undefined;
   }
 
@@ -167,16 +167,16 @@ export class Revocations {
    * would admit nobody.
    */
   afterHook(name: string, since: number): number {
-    return (this.#last.get(name)?.countOfOthers ?? 0) > since ? since : this.#count;
+    return (this.#lastByName.get(name)?.lastExternalCount ?? 0) > since ? since : this.#count;
   }
 
   /** Calls `handle` at the next revocation of a name. */
   once(name: string, handle: (reason: Revocation) => void): Unlisten {
-    const handles = this.#handles.get(name) ?? new Set();
-    this.#handles.set(name, handles.add(handle));
+    const handles = this.#onceListeners.get(name) ?? new Set();
+    this.#onceListeners.set(name, handles.add(handle));
     return () => {
       handles.delete(handle);
-      if (handles.size === 0 && this.#handles.get(name) === handles) this.#handles.delete(name);
+      if (handles.size === 0 && this.#onceListeners.get(name) === handles) this.#onceListeners.delete(name);
     };
   }
 }
@@ -196,25 +196,25 @@ function exempts({ sparesSinceMs = Infinity }: Revocation, secretSinceMs = -Infi
  * when it is read.
  */
 class NameSignal implements RevokedSignal {
-  readonly #all: Revocations;
+  readonly #revocations: Revocations;
   readonly #name: string;
   readonly #secretSinceMs: number | undefined;
   /** The `Revocations.count` up to which `#reason` is current. */
   #checkedCount: number;
   #reason: Revocation | undefined;
 
-  constructor(all: Revocations, name: string, since: number, secretSinceMs: number | undefined) {
+  constructor(revocations: Revocations, name: string, since: number, secretSinceMs: number | undefined) {
     this.#secretSinceMs = secretSinceMs;
-    this.#all = all;
+    this.#revocations = revocations;
     this.#name = name;
     this.#checkedCount = since;
   }
 
   /** This getter runs for every message, so it looks up the name only after a new revocation. */
   get reason(): Revocation | undefined {
-    if (this.#checkedCount !== this.#all.count) {
-      this.#reason ??= this.#all.find(this.#name, this.#checkedCount, this.#secretSinceMs);
-      this.#checkedCount = this.#all.count;
+    if (this.#checkedCount !== this.#revocations.count) {
+      this.#reason ??= this.#revocations.find(this.#name, this.#checkedCount, this.#secretSinceMs);
+      this.#checkedCount = this.#revocations.count;
     }
     return this.#reason;
   }
@@ -229,12 +229,12 @@ class NameSignal implements RevokedSignal {
       handle(reason);
       return () => undefined;
     }
-    if (this.#secretSinceMs === undefined) return this.#all.once(this.#name, handle);
+    if (this.#secretSinceMs === undefined) return this.#revocations.once(this.#name, handle);
     const onRevocation = (revocation: Revocation): void => {
-      if (exempts(revocation, this.#secretSinceMs)) unlisten = this.#all.once(this.#name, onRevocation);
+      if (exempts(revocation, this.#secretSinceMs)) unlisten = this.#revocations.once(this.#name, onRevocation);
       else handle(revocation);
     };
-    let unlisten = this.#all.once(this.#name, onRevocation);
+    let unlisten = this.#revocations.once(this.#name, onRevocation);
     return () => unlisten();
   }
 }

@@ -56,12 +56,12 @@ export function createDeviceSet(selectors: readonly string[], labelsOf: (device:
  */
 export function selects(selector: string, device: string, labels: Labels): boolean {
   const tenant = findTenant(selector);
-  if (tenant === undefined) return selectsOwn(selector, device, labels);
-  const own = findOwnName(tenant, device);
-  return own !== undefined && selectsOwn(toOwnName(selector), own, labels);
+  if (tenant === undefined) return matchesUnqualifiedSelector(selector, device, labels);
+  const tenantDevice = findOwnName(tenant, device);
+  return tenantDevice !== undefined && matchesUnqualifiedSelector(toOwnName(selector), tenantDevice, labels);
 }
 
-function selectsOwn(selector: string, device: string, labels: Labels): boolean {
+function matchesUnqualifiedSelector(selector: string, device: string, labels: Labels): boolean {
   const [, label, value] = labelSelector.exec(selector) ?? [];
   // A tenant chooses its own labels, so they must not match selectors outside the tenant.
   if (label !== undefined) return labels[label] === value && findTenant(device) === undefined;
@@ -84,7 +84,7 @@ const labelSelector = /^([^/=]+)=(.*)$/s;
 export function hasTopic(scope: Scope, topic: string, value?: unknown): boolean {
   const { devices } = scope;
   if (devices === undefined) return true;
-  const hasBelow = (prefix: string): boolean =>
+  const isAllowedBelowPrefix = (prefix: string): boolean =>
     isTopicAllowed(
       scope,
       prefix === scope.prefix ? devices : toEdgeDevices(devices, prefix),
@@ -92,7 +92,7 @@ export function hasTopic(scope: Scope, topic: string, value?: unknown): boolean 
       value,
     );
   // The topic must pass as it is, and also without each edge prefix with which it begins.
-  return isTopicAllowed(scope, devices, topic, value) && listEdgePrefixes(scope, topic).every(hasBelow);
+  return isTopicAllowed(scope, devices, topic, value) && listEdgePrefixes(scope, topic).every(isAllowedBelowPrefix);
 }
 
 /** Like `hasTopic`, for a topic to which the scope's prefix is added after the check. */
@@ -114,8 +114,10 @@ export function hasClient(scope: Scope, topic: string, value: unknown): boolean 
     const names = ['user', 'clientId']
       .map((field) => readField(value, field))
       .filter((name) => typeof name === 'string');
-    const own = prefix === '' || prefix === scope.prefix ? devices : toEdgeDevices(devices, prefix);
-    return names.some((name) => name.includes('/') && own.has(scope.tenant === undefined ? name : toOwnName(name)));
+    const applicableDevices = prefix === '' || prefix === scope.prefix ? devices : toEdgeDevices(devices, prefix);
+    return names.some(
+      (name) => name.includes('/') && applicableDevices.has(scope.tenant === undefined ? name : toOwnName(name)),
+    );
   });
 }
 
@@ -138,13 +140,15 @@ function toEdgeDevices(devices: DeviceSet, prefix: string): DeviceSet {
 /** Returns false if a topic belongs to a tenant, or to a device outside `devices`. Other topics pass. */
 function isTopicAllowed(scope: Scope, devices: DeviceSet, topic: string, value: unknown): boolean {
   const { hasHistory } = scope;
-  const [, root, ...rest] = topic.split('/').map(segmentToText);
+  const [, root, ...segments] = topic.split('/').map(segmentToText);
   if (root === '$tenant') return false;
-  if (root === 'mqtt') return hasMqttTopic(scope, devices, rest.join('/'));
-  if (root === 'history' && rest.length === 2) return devices.has(`${rest[0]}/${rest[1]}`) || hasHistory?.() === false;
-  if (root === 'scalebus' && rest[0] === 'history') return devices.has(`${rest[1]}/${rest[2]}`);
-  if (root === 'alarm') return hasAlarm(devices, eventToAlarm(scope, rest, value));
-  return (root !== 'device' && root !== 'device-state') || devices.has(`${rest[0]}/${rest[1]}`);
+  if (root === 'mqtt') return hasMqttTopic(scope, devices, segments.join('/'));
+  if (root === 'history' && segments.length === 2) {
+    return devices.has(`${segments[0]}/${segments[1]}`) || hasHistory?.() === false;
+  }
+  if (root === 'scalebus' && segments[0] === 'history') return devices.has(`${segments[1]}/${segments[2]}`);
+  if (root === 'alarm') return hasAlarm(devices, eventToAlarm(scope, segments, value));
+  return (root !== 'device' && root !== 'device-state') || devices.has(`${segments[0]}/${segments[1]}`);
 }
 
 function eventToAlarm(scope: Scope, [rule = '', key = '']: readonly string[], alarm: unknown): AlarmNames {
@@ -164,8 +168,8 @@ export function hasAlarm(devices: DeviceSet, alarm: AlarmNames): boolean {
 export function findOwnMqttTopic(scope: Scope, topic: string): string | undefined {
   const { prefix, devices } = scope;
   if (prefix !== undefined && !topic.startsWith(`${prefix.slice(1)}/`)) return undefined;
-  const own = prefix === undefined ? topic : topic.slice(prefix.length);
-  return devices === undefined || hasMqttTopic(scope, devices, own) ? own : undefined;
+  const unprefixedTopic = prefix === undefined ? topic : topic.slice(prefix.length);
+  return devices === undefined || hasMqttTopic(scope, devices, unprefixedTopic) ? unprefixedTopic : undefined;
 }
 
 /**

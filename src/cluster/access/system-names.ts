@@ -26,16 +26,16 @@ export function isSystemTopic(topic: string): boolean {
  * tenant. Other nodes act on these events, so no login may publish them. Only the link of an edge forwards those of
  * another cluster, and it marks them with `viaHeader`.
  */
-export function isReportTopic(topic: string): boolean {
-  return reportTopics.test(topic);
+export function isNodeStatusTopic(topic: string): boolean {
+  return statusTopicPattern.test(topic);
 }
 
-/** The error for a login that publishes on a topic of `isReportTopic`. No permission allows that. */
-export function refuseReport(): ClusterError {
+/** The error for a login that publishes on a topic of `isNodeStatusTopic`. No permission allows that. */
+export function createStatusEventRefusal(): ClusterError {
   return new ClusterError('unauthorized', 'only nodes say what has happened to a device or a client', { ran: false });
 }
 
-const reportTopics =
+const statusTopicPattern =
   /^(?:\/\$tenant\/[^/]+)?\/(?:mqtt-client\/|device-state\/|device\/[^/]+\/[^/]+\/(?:online|offline|(?:un)?registered|command-result)$)/;
 
 /** The header that lists the links an event has crossed, so that none is crossed twice. */
@@ -95,7 +95,7 @@ export function isFileStream(stream: unknown): boolean {
 }
 
 /** The error for a login that names the stream of a file. No permission allows that. */
-export function refuseFileStream(): ClusterError {
+export function createFileStreamRefusal(): ClusterError {
   return new ClusterError('unauthorized', 'this stream has the bytes of a file: see scalebus file --help', {
     ran: false,
   });
@@ -157,10 +157,10 @@ export function signRequest(
   account: string,
   scope: Scope,
 ): Readonly<Record<string, string>> {
-  const isRecorded = /\/(?:alarm\/[^/]+\/[^/]+\/(?:acknowledge|clear)|device\/[^/]+\/[^/]+\/command\/[^/]+)$/;
-  const normal = normalizeTopic(topic);
-  if (!isRecorded.test(normal)) return headers;
-  const isScoped = scope.devices !== undefined && normal.startsWith('/alarm/');
+  const recordedTopicPattern = /\/(?:alarm\/[^/]+\/[^/]+\/(?:acknowledge|clear)|device\/[^/]+\/[^/]+\/command\/[^/]+)$/;
+  const normalizedTopic = normalizeTopic(topic);
+  if (!recordedTopicPattern.test(normalizedTopic)) return headers;
+  const isScoped = scope.devices !== undefined && normalizedTopic.startsWith('/alarm/');
   return { ...headers, [userHeader]: account, ...(isScoped && { [scopedHeader]: '1' }) };
 }
 

@@ -9,7 +9,7 @@ import { busRootOf } from '../../base/tenant-names.js';
 import { measurePattern, normalizeTopic } from '../../base/topic.js';
 import type { BusApi, BusEvent, BusSubscription } from '../bus/api.js';
 import { isNoteTopic } from '../bus/followers.js';
-import { isReportTopic, refuseReport } from './system-names.js';
+import { isNodeStatusTopic, createStatusEventRefusal } from './system-names.js';
 
 /** Converts a tenant's topic to its cluster-wide form. Throws `invalid-topic`. */
 export function toClusterTopic(tenant: string, topic: string): string {
@@ -21,12 +21,12 @@ export function toClusterTopic(tenant: string, topic: string): string {
  * the commands and alarms for a history.
  */
 export function toPublishedTopic(tenant: string, topic: string): string {
-  const normal = normalizeTopic(topic);
-  if (isNoteTopic(normal)) {
+  const normalizedTopic = normalizeTopic(topic);
+  if (isNoteTopic(normalizedTopic)) {
     throw new ClusterError('unauthorized', 'only nodes write commands and alarms into a history', { ran: false });
   }
-  if (!isReportTopic(normal)) return toClusterTopic(tenant, topic);
-  throw refuseReport();
+  if (!isNodeStatusTopic(normalizedTopic)) return toClusterTopic(tenant, topic);
+  throw createStatusEventRefusal();
 }
 
 /**
@@ -86,11 +86,11 @@ export function toTenantBus(bus: BusApi, tenant: string | undefined): BusApi {
       }
     },
     subscribe: (patterns, handler, options) => {
-      const take = (event: BusEvent): unknown => {
-        const own = findOwnEvent(tenant, event);
-        return own && handler(own);
+      const deliver = (event: BusEvent): unknown => {
+        const tenantEvent = findOwnEvent(tenant, event);
+        return tenantEvent && handler(tenantEvent);
       };
-      return toOwnSubscription(tenant, bus.subscribe(toClusterPatterns(tenant, patterns), take, options));
+      return toOwnSubscription(tenant, bus.subscribe(toClusterPatterns(tenant, patterns), deliver, options));
     },
     respond: (patterns, handler, options) => {
       const clusterPatterns = toClusterPatterns(tenant, patterns);

@@ -62,10 +62,10 @@ export interface Tenant extends Resolved<typeof tenantFields> {
 export function toTenantPayer(tenant: Pick<Tenant, 'name' | 'quotas'>, part: Payer | undefined): Payer {
   // Entry points count some things only if the payer has that quota, so give the tenant an infinite one for each quota
   // of the login.
-  const counted = [...Object.values(quotaNames), 'messageBytesMax' as const]
+  const unlimitedQuotas = [...Object.values(quotaNames), 'messageBytesMax' as const]
     .filter((name) => part?.quotas[name] !== undefined)
     .map((name) => [name, Number.POSITIVE_INFINITY]);
-  const quotas: Quotas = { ...Object.fromEntries(counted), ...tenant.quotas };
+  const quotas: Quotas = { ...Object.fromEntries(unlimitedQuotas), ...tenant.quotas };
   // The owner is the tenant's name prefix without its final dot, such as `tenant--acme`.
   return { owner: toClusterName(tenant.name, '').slice(0, -1), tenant: tenant.name, quotas, part };
 }

@@ -37,13 +37,13 @@ interface Entry {
 }
 
 /** The values of the `{name}` placeholders in a topic. */
-type Names = Readonly<Record<string, string | undefined>>;
+type Placeholders = Readonly<Record<string, string | undefined>>;
 
 /** The result of looking up one topic. */
 interface TopicMatch {
   readonly topic: string;
   readonly entry: Entry | undefined;
-  readonly names: Names;
+  readonly names: Placeholders;
   readonly device: string | undefined;
 }
 
@@ -118,12 +118,12 @@ export class TopicOwners {
    */
   findChild(parent: string, topic: string): string | undefined {
     const { entry, device } = this.#find(topic);
-    return entry !== undefined && takesParent(entry, parent) && !this.mayPublish(parent, topic) ? device : undefined;
+    return entry !== undefined && acceptsParent(entry, parent) && !this.mayPublish(parent, topic) ? device : undefined;
   }
 
   /** Checks whether `findChild` can return a child for this device. */
   mayBeParent(device: string): boolean {
-    return this.#entries.some((entry) => takesParent(entry, device));
+    return this.#entries.some((entry) => acceptsParent(entry, device));
   }
 
   /** Like `findDevice`, for all topics of a filter. */
@@ -169,11 +169,13 @@ export class TopicOwners {
    */
   maySubscribe(device: string, filter: string): boolean {
     if (/^[+#]/.test(filter)) return false;
-    if (this.#entries.some((entry) => takesParent(entry, device) && filtersOverlap(entry.filter, filter))) return true;
+    if (this.#entries.some((entry) => acceptsParent(entry, device) && filtersOverlap(entry.filter, filter))) {
+      return true;
+    }
     return this.#entries.some((entry) =>
       [entry.device, ...entry.senders].some((one) => {
         const names = one.match(device);
-        return names !== undefined && filtersOverlap(templateToFilter(fill(entry.owner.topic, names)), filter);
+        return names !== undefined && filtersOverlap(templateToFilter(fillTemplate(entry.owner.topic, names)), filter);
       }),
     );
   }
@@ -187,7 +189,7 @@ export class TopicOwners {
   }
 }
 
-function takesParent({ owner: { parentProduct }, device }: Entry, parent: string): boolean {
+function acceptsParent({ owner: { parentProduct }, device }: Entry, parent: string): boolean {
   return (
     parentProduct !== undefined &&
     device.isSingleDevice &&
@@ -236,23 +238,23 @@ class DeviceTemplate {
    * Fills in the template. An unknown part stays empty. No device has such a name, so only a selector with `*` matches
    * it.
    */
-  render(names: Names): string {
+  render(names: Placeholders): string {
     const [product = '', id = ''] = this.#parts.map((part) => {
       const isKnown = part !== '*' && this.#names.every((name) => name in names || !part.includes(`{${name}}`));
-      return isKnown ? fill(part, names) : '';
+      return isKnown ? fillTemplate(part, names) : '';
     });
     return `${product}/${product === '' ? '' : id}`;
   }
 
   /** Checks whether the template, filled with `names`, covers the device. */
-  has(device: string, names: Names): boolean {
-    const own = this.render(names);
-    if (this.isSingleDevice) return own === device;
-    return this.#parts[0] === '*' || (this.#parts[1] === '*' && device.startsWith(own));
+  has(device: string, names: Placeholders): boolean {
+    const rendered = this.render(names);
+    if (this.isSingleDevice) return rendered === device;
+    return this.#parts[0] === '*' || (this.#parts[1] === '*' && device.startsWith(rendered));
   }
 
   /** The inverse of `render`: returns the placeholder values for a device, or `undefined` if it does not fit. */
-  match(device: string): Names | undefined {
+  match(device: string): Placeholders | undefined {
     const found = this.#pattern.exec(device);
     return found === null ? undefined : Object.fromEntries(this.#names.map((name, at) => [name, found[at + 1]]));
   }
@@ -265,7 +267,7 @@ function partToPattern(part: string): string {
   return part === '*' ? '.+' : literals.map(escapePattern).join('([^/]+)');
 }
 
-function fill(template: string, names: Names): string {
+function fillTemplate(template: string, names: Placeholders): string {
   return template.replaceAll(namePattern, (whole, name: string) => names[name] ?? whole);
 }
 

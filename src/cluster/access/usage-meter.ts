@@ -24,7 +24,7 @@ export class UsageMeter {
   readonly #clock: Clock;
   #traffic = createTraffic();
   /** Number of connections that are open now. */
-  #open = 0;
+  #openConnectionCount = 0;
   /** The time up to which `connectedSeconds` is counted. */
   #countedUntilMs = 0;
 
@@ -46,21 +46,21 @@ export class UsageMeter {
   countConnections(change: number): void {
     if (change === 0) return;
     this.#countTime();
-    this.#open += change;
+    this.#openConnectionCount += change;
     this.#traffic.connections += Math.max(0, change);
   }
 
   /** Returns the traffic since the last call, and resets the counters. */
   take(): Traffic {
     this.#countTime();
-    const taken = this.#traffic;
+    const traffic = this.#traffic;
     this.#traffic = createTraffic();
-    return taken;
+    return traffic;
   }
 
   #countTime(): void {
     const now = this.#clock.now();
-    this.#traffic.connectedSeconds += (this.#open * (now - this.#countedUntilMs)) / 1000;
+    this.#traffic.connectedSeconds += (this.#openConnectionCount * (now - this.#countedUntilMs)) / 1000;
     this.#countedUntilMs = now;
   }
 }

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import { RateLimit } from '../../base/time/rate-limit.js';
-import { fullShare, lastShare, nearShare, shareOfHeap } from '../../base/heap-table.js';
+import { fullShare, lastResortShare, nearlyFullShare, shareOfHeap } from '../../base/heap-table.js';
 import { HeapBackstop, type WatchHeap } from './heap-backstop.js';
 import { findHeapShares, type HeapReading, type HeapShares, isLargeOwner } from './heap-guard.js';
 import { HeldItems, type RetainedItems } from './held-items.js';
@@ -11,7 +11,7 @@ import { findQueuePressure, type MemoryReading, type QueuePressure } from './mem
 import { OpenRequests } from './open-requests.js';
 import { RecordBytes, type RecordGrowth, type RecordCapacity } from './record-bytes.js';
 import { UsageMeter } from './usage-meter.js';
-import { type HeldKind, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
+import { type ResourceKind, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
 /** The reason why an owner is refused: one of its quotas, or the heap of the node. */
 export interface UsageRefusal {
@@ -43,7 +43,7 @@ export interface UsageDeps {
 }
 
 /** The resource counts of one owner. */
-interface Tally extends Record<HeldKind, number> {
+interface Tally extends Record<ResourceKind, number> {
   /** Number of open holdings. */
   holdings: number;
   /** Estimated heap bytes of all holdings. */
@@ -68,14 +68,14 @@ interface SharedMessage {
 const readPeriodMs = 100;
 const sweepPeriodMs = 60_000;
 /** How long the publishers of other owners wait for full queues. A subscriber can restart in this time. */
-const holdMs = 30_000;
+const publisherWaitMs = 30_000;
 /** Time without full queues after which other owners can be made to wait again. */
-const holdPauseMs = 600_000;
+const publisherWaitCooldownMs = 600_000;
 /**
  * A stream that holds at most this many bytes continues while a large stream of the same owner uses up the owner's
  * capacity.
  */
-const lightItemsBytes = 65_536;
+const smallStreamBytes = 65_536;
 /** Bytes that a connection may always retain beyond its fixed cost, even while its owner is refused. */
 const freeRetainedBytes = 4096;
 const noShares: HeapShares = { used: 0, withCopies: 0 };
@@ -86,10 +86,10 @@ const noShares: HeapShares = { used: 0, withCopies: 0 };
  *
  * Usage is charged to an *owner*: a login, or its tenant. A `Payer` is an owner with its quotas, and a *tally* is the
  * owner's current totals. Each connection, session or request charges through a `Holding`, which releases everything
- * when it closes. A *share* is a fraction of the available heap or memory; `nearShare`, `fullShare` and `lastShare` are
+ * when it closes. A *share* is a fraction of the available heap or memory; `nearlyFullShare`, `fullShare` and `lastResortShare` are
  * increasing thresholds. Work is refused for two reasons:
  * - A quota of the owner, or of the login within a tenant (`Payer.part`), would be exceeded.
- * - Memory is running out. From `nearShare`, the largest owners get nothing new; from `fullShare`, nobody does. Queued
+ * - Memory is running out. From `nearlyFullShare`, the largest owners get nothing new; from `fullShare`, nobody does. Queued
  *   messages are refused last, because that loses them. If refusing is not enough, `HeapBackstop` closes connections.
  *
  * `HeapShares.withCopies` counts stored data twice. That reserves capacity for the replicas that this node may have to
@@ -112,7 +112,7 @@ export class Usage {
   readonly #tallies = new Map<string, Tally>();
   readonly #meters = new Map<string, UsageMeter>();
   /** Estimated heap bytes of all owners. Holdings update this object directly. */
-  readonly #held = { all: 0, stored: 0, left: 0 };
+  readonly #totals = { all: 0, stored: 0, left: 0 };
   /** The contexts that all holdings outside tenants share, to save an object per holding. */
   readonly #contexts: Readonly<Record<'memory' | 'stored', HoldingContext>>;
   readonly #requests = new OpenRequests();
@@ -121,10 +121,10 @@ export class Usage {
   #pressure: QueuePressure | undefined;
   #readAtMs = -Infinity;
   #sweptAtMs = -Infinity;
-  /** When `holdsOtherOwners` was last called, and so when queues were last full. */
+  /** When `mustOtherPublishersWait` was last called, and so when queues were last full. */
   #fullAtMs = -Infinity;
   /** End of the period in which the publishers of other owners wait for full queues. */
-  #holdUntilMs = -Infinity;
+  #publishersWaitUntilMs = -Infinity;
   /** Cached size of the largest owner. Each reading resets it to `undefined`. */
   #largestBytes: number | undefined;
 
@@ -138,9 +138,10 @@ export class Usage {
       const tally = this.#tallies.get(owner);
       return tally === undefined ? 0 : tally.bytes - tally.storedBytes;
     };
-    const findStoredBytes = (): number => this.#held.stored;
-    this.#backstop = watchHeap && new HeapBackstop({ clock, watchHeap, onClosed, weigh, findStoredBytes });
-    const memory = { held: this.#held, isStored: false, part: undefined, backstop: this.#backstop, meter: undefined };
+    const findStoredBytes = (): number => this.#totals.stored;
+    this.#backstop =
+      watchHeap && new HeapBackstop({ clock, watchHeap, onClosed, findFreeableBytes: weigh, findStoredBytes });
+    const memory = { held: this.#totals, isStored: false, part: undefined, backstop: this.#backstop, meter: undefined };
     this.#contexts = { memory, stored: { ...memory, isStored: true } };
   }
 
@@ -157,8 +158,8 @@ export class Usage {
       this.#largestBytes = undefined;
       this.#sweep();
     }
-    this.#held.left = this.left.bytes;
-    return findHeapShares(this.#heap, this.#held);
+    this.#totals.left = this.left.bytes;
+    return findHeapShares(this.#heap, this.#totals);
   }
 
   /**
@@ -192,7 +193,7 @@ export class Usage {
   }
 
   /** Returns how much of one kind an owner holds now. Some kinds are counted only while a quota limits them. */
-  countHeld(owner: string, kind: HeldKind): number {
+  countHeld(owner: string, kind: ResourceKind): number {
     return this.#tallies.get(owner)?.[kind] ?? 0;
   }
 
@@ -214,7 +215,7 @@ export class Usage {
     if (limitBytes === undefined) return undefined;
     const keep = (bytes: number): (() => void) => this.#chargeRequest(payer, bytes);
     const open = (bytes: number): (() => void) =>
-      bytes <= lightItemsBytes && !this.#requests.isFull(limitBytes) ? keep(bytes) : this.openRequest(payer, bytes);
+      bytes <= smallStreamBytes && !this.#requests.isFull(limitBytes) ? keep(bytes) : this.openRequest(payer, bytes);
     return new HeldItems({ bytesMax: shareOfHeap('openRequestsOfOwner', limitBytes), open, keep }, retained);
   }
 
@@ -239,12 +240,12 @@ export class Usage {
   }
 
   /** Returns the reason why the owner may not hold `amount` more, if there is one, and reports it. */
-  findRefusal(payer: Payer, kind: HeldKind, amount = 1): UsageRefusal | undefined {
+  findRefusal(payer: Payer, kind: ResourceKind, amount = 1): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, kind, amount);
     return refusal ?? (this.#isHeapExhaustedFor(payer.owner, kind) ? this.refuseByHeap(payer) : undefined);
   }
 
-  #findQuotaRefusal(payer: Payer, kind: HeldKind, amount: number): UsageRefusal | undefined {
+  #findQuotaRefusal(payer: Payer, kind: ResourceKind, amount: number): UsageRefusal | undefined {
     const limit = quotaNames[kind];
     const max = payer.quotas[limit];
     if (max !== undefined && this.countHeld(payer.owner, kind) + amount > max) {
@@ -255,8 +256,10 @@ export class Usage {
 
   /** Creates and reports a refusal for shortage of heap or memory. */
   refuseByHeap({ owner }: Payer): UsageRefusal {
-    const isMemory = this.#findMemoryShares(owner).withCopies >= nearShare;
-    const state = isMemory ? 'has nearly filled the memory of its machine or container' : 'is near its heap limit';
+    const isMemoryShortage = this.#findMemoryShares(owner).withCopies >= nearlyFullShare;
+    const state = isMemoryShortage
+      ? 'has nearly filled the memory of its machine or container'
+      : 'is near its heap limit';
     const why = `the node ${state}, and takes nothing new from ${nameOf(owner)}`;
     return this.#report({ owner, limit: 'heap', why });
   }
@@ -297,7 +300,7 @@ export class Usage {
    * Checks whether an owner's queues are putting pressure on the heap or the process's memory. Its publishers are then
    * refused, before any message has to be dropped.
    */
-  hasHeavyQueues(owner: string, share: number = nearShare): boolean {
+  hasHeavyQueues(owner: string, share: number = nearlyFullShare): boolean {
     const queueBytes = this.#tallies.get(owner)?.queueBytes ?? 0;
     if (queueBytes === 0) return false;
     const { withCopies } = this.#readShares();
@@ -305,7 +308,7 @@ export class Usage {
     if (withCopies < share || this.#heap === undefined) return false;
     // The queues must have the minimum size at which refusing helps (a largest size of 0 tests only that), and the
     // owner must be among the largest.
-    return isLargeOwner(queueBytes, 0, this.#heap) && this.#isLarge(owner);
+    return isLargeOwner(queueBytes, 0, this.#heap) && this.#isAmongLargest(owner);
   }
 
   /**
@@ -325,7 +328,7 @@ export class Usage {
   /** Returns the state that currently applies to the largest owners, if they have large queues. */
   findQueueState(): QueueState {
     const withCopies = Math.max(this.#readShares().withCopies, this.#pressure?.shares.withCopies ?? 0);
-    if (withCopies < nearShare) return 'light';
+    if (withCopies < nearlyFullShare) return 'light';
     return withCopies < fullShare ? 'heavy' : 'full';
   }
 
@@ -333,65 +336,68 @@ export class Usage {
    * Checks whether the publishers of other owners must wait for full queues. Call it only while there are full queues.
    * Unless `isIndefinite` is set, the wait is short and rare; otherwise one subscriber could stall a whole fleet.
    */
-  holdsOtherOwners(isIndefinite: boolean): boolean {
+  mustOtherPublishersWait(isIndefinite: boolean): boolean {
     const now = this.#deps.clock.now();
-    if (now - this.#fullAtMs >= holdPauseMs) this.#holdUntilMs = now + holdMs;
+    if (now - this.#fullAtMs >= publisherWaitCooldownMs) this.#publishersWaitUntilMs = now + publisherWaitMs;
     this.#fullAtMs = now;
-    return isIndefinite || now < this.#holdUntilMs;
+    return isIndefinite || now < this.#publishersWaitUntilMs;
   }
 
   /**
    * Like `findRefusal`, for a message that is about to be queued in a client's session, where a refusal drops it. While
    * all publishers are made to wait, the message may also use the capacity that is reserved for the replicas of other
-   * nodes. With `holdsIndefinitely`, that wait has no time limit.
+   * nodes. With `waitsIndefinitely`, that wait has no time limit.
    */
-  findLastRefusal(payer: Payer, bytes: number, holdsIndefinitely: boolean): UsageRefusal | undefined {
+  findQueueingRefusal(payer: Payer, bytes: number, waitsIndefinitely: boolean): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
     if (refusal !== undefined || !this.hasFullQueues(payer.owner)) return refusal;
-    const hasCapacity = this.holdsOtherOwners(holdsIndefinitely) && !this.hasUsedUp(payer.owner);
+    const hasCapacity = this.mustOtherPublishersWait(waitsIndefinitely) && !this.hasExhaustedReserve(payer.owner);
     return hasCapacity ? undefined : this.refuseByHeap(payer);
   }
 
   /**
-   * Like `findLastRefusal`, for a strict session, which favours consistency over availability. Its publishers are
+   * Like `findQueueingRefusal`, for a strict session, which favours consistency over availability. Its publishers are
    * refused much earlier, so a message that still arrives is already acknowledged, or is an MQTT will, which has no
    * publisher to refuse.
    */
   findStrictRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
-    return refusal ?? (this.hasUsedUp(payer.owner, lastShare) ? this.refuseByHeap(payer) : undefined);
+    return refusal ?? (this.hasExhaustedReserve(payer.owner, lastResortShare) ? this.refuseByHeap(payer) : undefined);
   }
 
   /**
    * Checks whether an owner's queues are full and have also used up the capacity that is reserved for the replicas of
    * other nodes.
    */
-  hasUsedUp(owner: string, share: number = fullShare): boolean {
+  hasExhaustedReserve(owner: string, share: number = fullShare): boolean {
     return this.hasFullQueues(owner) && Math.max(this.#readShares().used, this.#findMemoryShares(owner).used) >= share;
   }
 
-  #isHeapExhaustedFor(owner: string, kind: HeldKind): boolean {
+  #isHeapExhaustedFor(owner: string, kind: ResourceKind): boolean {
     // A refused message is lost, so messages are refused last, and only if that frees memory.
     if (kind === 'queued') return this.hasFullQueues(owner);
     if (this.#backstop?.refuses(owner) === true) return true;
     const { used, withCopies } = this.#readShares();
     // Connections ignore the reserve for replicas, because a client must connect to drain or end its stored session.
-    return used >= fullShare || ((kind === 'connections' ? used : withCopies) >= nearShare && this.#isLarge(owner));
+    return (
+      used >= fullShare ||
+      ((kind === 'connections' ? used : withCopies) >= nearlyFullShare && this.#isAmongLargest(owner))
+    );
   }
 
   /** Checks whether an owner is among the largest, which are refused first. */
-  #isLarge(owner: string): boolean {
+  #isAmongLargest(owner: string): boolean {
     if (this.#heap === undefined) return false;
     if (this.#largestBytes === undefined) {
       this.#largestBytes = 0;
       for (const owners of [this.#tallies.keys(), this.left.owners()]) {
-        for (const one of owners) this.#largestBytes = Math.max(this.#largestBytes, this.#weigh(one));
+        for (const one of owners) this.#largestBytes = Math.max(this.#largestBytes, this.#chargedBytesOf(one));
       }
     }
-    return isLargeOwner(this.#weigh(owner), this.#largestBytes, this.#heap);
+    return isLargeOwner(this.#chargedBytesOf(owner), this.#largestBytes, this.#heap);
   }
 
-  #weigh(owner: string): number {
+  #chargedBytesOf(owner: string): number {
     return (this.#tallies.get(owner)?.bytes ?? 0) + this.left.bytesOf(owner);
   }
 
@@ -418,11 +424,11 @@ export class Usage {
    */
   spendMessage(payer: Payer, count = 1): number {
     const rate = this.#rateOf(payer);
-    const partMs = payer.part === undefined ? 0 : this.spendMessage(payer.part, count);
-    if (rate === undefined) return partMs;
+    const loginWaitMs = payer.part === undefined ? 0 : this.spendMessage(payer.part, count);
+    if (rate === undefined) return loginWaitMs;
     const now = this.#deps.clock.now();
     rate.spend(count, now);
-    return Math.max(partMs, rate.waitMs(now));
+    return Math.max(loginWaitMs, rate.waitMs(now));
   }
 
   /** Returns the time until the owner's rate limit allows this many messages. */
@@ -439,8 +445,8 @@ export class Usage {
   }
 
   #tallyOf(owner: string): Tally {
-    const known = this.#tallies.get(owner);
-    if (known !== undefined) return known;
+    const existing = this.#tallies.get(owner);
+    if (existing !== undefined) return existing;
     this.#sweep();
     const tally = { holdings: 0, bytes: 0, queueBytes: 0, storedBytes: 0, rate: undefined, perSecond: 0, ...noCounts };
     this.#tallies.set(owner, tally);
@@ -454,8 +460,8 @@ export class Usage {
     this.#sweptAtMs = now;
     this.left.sweep(now);
     for (const [owner, tally] of this.#tallies) {
-      const owes = tally.rate !== undefined && tally.rate.available(now) < tally.perSecond;
-      if (tally.holdings === 0 && !owes) this.#tallies.delete(owner);
+      const isRateRecovering = tally.rate !== undefined && tally.rate.available(now) < tally.perSecond;
+      if (tally.holdings === 0 && !isRateRecovering) this.#tallies.delete(owner);
     }
   }
 
@@ -485,7 +491,7 @@ export class Holding {
   readonly usage: Usage;
   readonly payer: Payer;
   readonly #context: HoldingContext;
-  readonly #own: Record<HeldKind, number> = { ...noCounts };
+  readonly #counts: Record<ResourceKind, number> = { ...noCounts };
   /** Number of references to each shared message. */
   #shared: Map<object, number> | undefined;
   /** The owner's counts. `undefined` once the holding is closed. */
@@ -495,11 +501,11 @@ export class Holding {
   /** The part of `#bytes` that was charged through `keep`. */
   #retainedBytes = 0;
 
-  constructor(usage: Usage, payer: Payer, tally: Tally, place: HoldingContext) {
+  constructor(usage: Usage, payer: Payer, tally: Tally, context: HoldingContext) {
     this.usage = usage;
     this.payer = payer;
     this.#tally = tally;
-    this.#context = place;
+    this.#context = context;
   }
 
   /** The traffic meter, if the owner is a tenant. */
@@ -529,15 +535,15 @@ export class Holding {
     return true;
   }
 
-  findRefusal(kind: HeldKind, amount = 1): UsageRefusal | undefined {
+  findRefusal(kind: ResourceKind, amount = 1): UsageRefusal | undefined {
     return this.usage.findRefusal(this.payer, kind, amount);
   }
 
   /** Charges an amount and its estimated heap bytes. Negative numbers release them. Does nothing after `close`. */
-  add(kind: HeldKind, amount: number, bytes: number): void {
+  add(kind: ResourceKind, amount: number, bytes: number): void {
     if (this.#tally === undefined) return;
     this.#context.part?.add(kind, amount, 0);
-    this.#own[kind] += amount;
+    this.#counts[kind] += amount;
     this.#tally[kind] += amount;
     this.#addBytes(this.#tally, bytes);
     if (kind === 'connections') this.meter?.countConnections(amount);
@@ -552,21 +558,21 @@ export class Holding {
    */
   share(message: object, change: number, bytes: number): void {
     if (this.#tally === undefined) return;
-    const own = (this.#shared ??= new Map<object, number>());
-    const all = (this.#tally.shared ??= new Map<object, SharedMessage>());
-    const count = (own.get(message) ?? 0) + change;
-    if (count > 0) own.set(message, count);
-    else own.delete(message);
-    let entry = all.get(message);
+    const referenceCounts = (this.#shared ??= new Map<object, number>());
+    const ownerMessages = (this.#tally.shared ??= new Map<object, SharedMessage>());
+    const count = (referenceCounts.get(message) ?? 0) + change;
+    if (count > 0) referenceCounts.set(message, count);
+    else referenceCounts.delete(message);
+    let entry = ownerMessages.get(message);
     if (entry === undefined) {
       entry = { holding: this.usage.open(this.payer, this.#context.isStored ? 'stored' : 'memory'), count: 0 };
       entry.holding.add('queued', 0, bytes);
-      all.set(message, entry);
+      ownerMessages.set(message, entry);
     }
     entry.count += change;
     if (entry.count > 0) return;
     entry.holding.close();
-    all.delete(message);
+    ownerMessages.delete(message);
   }
 
   /** Charges the record of a device, which outlives this holding. */
@@ -582,10 +588,10 @@ export class Holding {
     this.#tally = undefined;
     this.#context.part?.close();
     this.#context.backstop?.remove(this);
-    this.meter?.countConnections(-this.#own.connections);
+    this.meter?.countConnections(-this.#counts.connections);
     tally.holdings -= 1;
     tally.queueBytes -= this.#queueBytes;
-    for (const kind of heldKinds) tally[kind] -= this.#own[kind];
+    for (const kind of heldKinds) tally[kind] -= this.#counts[kind];
     this.#addBytes(tally, -this.#bytes);
   }
 
@@ -607,8 +613,15 @@ export function throwRefusal(refusal: UsageRefusal | undefined): void {
 }
 
 /** All kinds of resources that an owner can hold. */
-export const heldKinds: readonly HeldKind[] = ['connections', 'sessions', 'filters', 'devices', 'queued', 'retained'];
-const noCounts: Record<HeldKind, number> = {
+export const heldKinds: readonly ResourceKind[] = [
+  'connections',
+  'sessions',
+  'filters',
+  'devices',
+  'queued',
+  'retained',
+];
+const noCounts: Record<ResourceKind, number> = {
   connections: 0,
   sessions: 0,
   filters: 0,

@@ -34,7 +34,7 @@ export class Admission {
   readonly #groups = new LocalGroups();
   #nextOrder = 0;
   /** Number of subscriptions that have a dedicated lane from every peer. */
-  #lanes = 0;
+  #dedicatedLaneCount = 0;
 
   constructor(deps: AdmissionDeps) {
     this.#deps = deps;
@@ -47,11 +47,11 @@ export class Admission {
   admit(action: AdmissionAction, patterns: string | readonly string[], options: SubscribeOptions): Admitted {
     const resolved = resolveSubscribeOptions(options);
     const filter = this.admitUpdate(action, patterns, options.only);
-    this.assertTravels(resolved, filter);
-    const takesLane = action === 'subscribe' && hasLane(resolved);
-    if (takesLane) this.#assertLaneFree();
+    this.assertCanAnnounce(resolved, filter);
+    const needsLane = action === 'subscribe' && hasLane(resolved);
+    if (needsLane) this.#assertLaneFree();
     this.#joinGroup(action, resolved);
-    if (takesLane) this.#lanes += 1;
+    if (needsLane) this.#dedicatedLaneCount += 1;
     const order = this.#nextOrder;
     this.#nextOrder += 1;
     return { resolved, filter, order };
@@ -70,7 +70,7 @@ export class Admission {
   }
 
   /** Throws if the subscription could not be announced to other nodes. */
-  assertTravels(options: ResolvedSubscribeOptions, filter: SubscriptionFilter): void {
+  assertCanAnnounce(options: ResolvedSubscribeOptions, filter: SubscriptionFilter): void {
     if (this.#deps.outlet !== undefined) assertAnnounceable(options, filter);
   }
 
@@ -82,12 +82,12 @@ export class Admission {
   /** Releases the group membership and lane of a subscription or responder that has ended. */
   leave(action: AdmissionAction, options: ResolvedSubscribeOptions): void {
     this.#groups.leave(options, kinds[action]);
-    if (action === 'subscribe' && hasLane(options)) this.#lanes -= 1;
+    if (action === 'subscribe' && hasLane(options)) this.#dedicatedLaneCount -= 1;
   }
 
   /** Throws if this node already has as many dedicated lanes as peers accept. */
   #assertLaneFree(): void {
-    if (this.#deps.outlet === undefined || this.#lanes < lanesOfNodeMax) return;
+    if (this.#deps.outlet === undefined || this.#dedicatedLaneCount < lanesOfNodeMax) return;
     throw new ClusterError(
       'too-large',
       `a node may have at most ${lanesOfNodeMax} block subscriptions that get events from other nodes`,

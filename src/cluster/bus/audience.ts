@@ -33,10 +33,10 @@ export class Audience implements BusAudience {
   isEmpty(rawTopic: string, { groups, subscriptions }: Bypassed, own?: BusSubscription): boolean {
     if (this.#deps.isObserved()) return false;
     const { topic, match } = this.#deps.delivery.find(rawTopic);
-    const ownPart = own && SubscriptionHandle.partOf(own);
+    const ownSubscriber = own && SubscriptionHandle.partOf(own);
     // `match.own` has this node's matching subscriptions: `plain` those outside groups, and `groups` the others.
     const areAllExcluded = match.own.plain.every(
-      (one) => one === ownPart || (one.options.id !== undefined && subscriptions.includes(one.options.id)),
+      (one) => one === ownSubscriber || (one.options.id !== undefined && subscriptions.includes(one.options.id)),
     );
     if (!areAllExcluded || topic !== rawTopic) return false;
     const outlet = this.#deps.outlet();

@@ -8,14 +8,14 @@
 export class Barrier {
   /** Number of holds that are not settled yet. The barrier is open at zero. */
   #pendingHolds = 1;
-  #failed = 0;
-  /** The part of `#failed` that came from `refuse`. */
-  #invalid = 0;
+  #failedCount = 0;
+  /** The part of `#failedCount` that came from `refuse`. */
+  #invalidEventCount = 0;
   /** True if a hold failed because its event was dropped, so the same event may succeed later. */
   hasDropped = false;
   /** The first waiting callback. Most barriers have only one, and so need no array. */
-  #first: (() => void) | undefined;
-  #others: (() => void)[] | undefined;
+  #firstCallback: (() => void) | undefined;
+  #otherCallbacks: (() => void)[] | undefined;
 
   get isOpen(): boolean {
     return this.#pendingHolds === 0;
@@ -23,17 +23,17 @@ export class Barrier {
 
   /** Number of holds that failed because a handler threw or the event was dropped. */
   get failed(): number {
-    return this.#failed;
+    return this.#failedCount;
   }
 
   /** True if there are failures, and the same event would cause all of them again. */
   get isFinal(): boolean {
-    return this.#failed > 0 && this.#failed === this.#invalid;
+    return this.#failedCount > 0 && this.#failedCount === this.#invalidEventCount;
   }
 
   /** Fails one hold because the event itself is invalid. */
   refuse(): void {
-    this.#invalid += 1;
+    this.#invalidEventCount += 1;
     this.settle(false);
   }
 
@@ -43,12 +43,12 @@ export class Barrier {
 
   /** Releases one hold. Releasing the last one runs the waiting callbacks, in order. */
   settle(succeeded: boolean): void {
-    if (!succeeded) this.#failed += 1;
+    if (!succeeded) this.#failedCount += 1;
     this.#pendingHolds -= 1;
-    if (this.#pendingHolds > 0 || this.#first === undefined) return;
-    const first = this.#first;
-    const others = this.#others;
-    this.#first = this.#others = undefined;
+    if (this.#pendingHolds > 0 || this.#firstCallback === undefined) return;
+    const first = this.#firstCallback;
+    const others = this.#otherCallbacks;
+    this.#firstCallback = this.#otherCallbacks = undefined;
     first();
     if (others !== undefined) for (const run of others) run();
   }
@@ -62,7 +62,7 @@ export class Barrier {
   /** Calls `run` once when the barrier opens, or synchronously if it is already open. */
   whenOpen(run: () => void): void {
     if (this.isOpen) run();
-    else if (this.#first === undefined) this.#first = run;
-    else (this.#others ??= []).push(run);
+    else if (this.#firstCallback === undefined) this.#firstCallback = run;
+    else (this.#otherCallbacks ??= []).push(run);
   }
 }

@@ -111,7 +111,7 @@ export class BusCore implements EventBus {
   readonly #outlet: Outlet | undefined;
   readonly #publisher: Publisher;
   readonly #errorListeners = new Listeners<BusFault>();
-  readonly #undelivered = new Listeners<Undelivered>();
+  readonly #undeliveredListeners = new Listeners<Undelivered>();
   /** Callbacks of pending waits, called with the reason when the bus stops. */
   readonly #stopListeners = new Listeners<string>();
   readonly #subscribers = new Set<Subscriber>();
@@ -122,7 +122,7 @@ export class BusCore implements EventBus {
   readonly #deadlines: TimerWheel;
   readonly #confirmDeps: ConfirmDeps;
   /** The services that all subscriptions and responders of this bus share. */
-  readonly #host: SubscriberHost;
+  readonly #subscriberHost: SubscriberHost;
   readonly #subscriberOwner: SubscriptionOwner<Subscriber>;
   readonly #responderOwner: SubscriptionOwner<Responder>;
   #onPublished: ((topic: string) => void) | undefined;
@@ -136,11 +136,11 @@ export class BusCore implements EventBus {
     this.#deadlines = new TimerWheel(deps.clock);
     this.#confirmDeps = { clock: deps.clock, deadlines: this.#deadlines, self: deps.self.name };
     const checkValues = options.checkValues ?? false;
-    const isChecked = checkValues || (this.#hooks.onPublish ?? this.#hooks.allow) !== undefined;
+    const inspectsEveryPublish = checkValues || (this.#hooks.onPublish ?? this.#hooks.allow) !== undefined;
     this.audience = new Audience({
       delivery: this.delivery,
       outlet: () => this.#outlet,
-      isObserved: () => isChecked || this.#stopped || (this.tracing ?? this.#onPublished) !== undefined,
+      isObserved: () => inspectsEveryPublish || this.#stopped || (this.tracing ?? this.#onPublished) !== undefined,
     });
     this.#outlet = makeOutlet?.(this);
     this.#admission = new Admission({ self: deps.self.name, hooks: this.#hooks, outlet: this.#outlet });
@@ -156,28 +156,28 @@ export class BusCore implements EventBus {
       hooks: this.#hooks,
       checkRunning: () => (this.#stopped ? this.#throwStopped() : undefined),
     });
-    this.#host = {
+    this.#subscriberHost = {
       clock: deps.clock,
       tracing: undefined,
       dropped: createDroppedCounter(deps.metrics),
       log: deps.logger && new LimitedLog(deps.logger, deps.clock),
       onFault: (fault) => this.reportFault(fault),
-      onOverflow: (full, error) => {
-        this.#close(full);
-        this.reportFault({ kind: 'overflow', subscription: full.id, topic: undefined, error });
-        full.onEnd?.(error);
+      onOverflow: (subscriber, error) => {
+        this.#closeSubscription(subscriber);
+        this.reportFault({ kind: 'overflow', subscription: subscriber.id, topic: undefined, error });
+        subscriber.onEnd?.(error);
       },
     };
     this.#subscriberOwner = {
       clock: deps.clock,
-      whenKnown: (done) => this.#whenKnown(done),
+      whenKnown: (done) => this.#whenPeersKnowSubscriptions(done),
       whenStopped: (run) => this.#whenStopped(run),
       update: (subscriber, patterns, only) => this.#updateSubscriber(subscriber, patterns, only),
-      stop: (subscriber) => this.#close(subscriber),
+      stop: (subscriber) => this.#closeSubscription(subscriber),
     };
     this.#responderOwner = {
       clock: deps.clock,
-      whenKnown: (done) => this.#whenKnown(done),
+      whenKnown: (done) => this.#whenPeersKnowSubscriptions(done),
       whenStopped: (run) => this.#whenStopped(run),
       update: (responder, patterns, only) => this.#updateResponder(responder, patterns, only),
       stop: (responder) => this.#closeResponder(responder),
@@ -197,9 +197,9 @@ export class BusCore implements EventBus {
     this.#onPublished = count;
   }
 
-  publish(topic: string, value: unknown, given: PublishOptions = noOptions): Receipt {
+  publish(topic: string, value: unknown, rawOptions: PublishOptions = noOptions): Receipt {
     if (this.#stopped) this.#throwStopped();
-    const options = given === noOptions ? given : this.#stripMeta(given);
+    const options = rawOptions === noOptions ? rawOptions : this.#stripMeta(rawOptions);
     const { tracing } = this;
     const receipt =
       tracing === undefined
@@ -227,13 +227,13 @@ export class BusCore implements EventBus {
   /** Enables or disables tracing. */
   setTracing(tracing: Tracing | undefined): void {
     this.tracing = tracing;
-    this.#host.tracing = tracing;
+    this.#subscriberHost.tracing = tracing;
     this.audience.revision += 1;
   }
 
   /** Sets the single listener that is called whenever an application handler finishes. */
   listenProgress(listener: () => void): void {
-    this.#host.onProgress = listener;
+    this.#subscriberHost.onProgress = listener;
   }
 
   broadcast(pattern: string, value: unknown, options: PublishOptions = noOptions): Receipt {
@@ -256,8 +256,8 @@ export class BusCore implements EventBus {
     return { local, nodes, groups, dropped };
   }
 
-  publishConfirmed(topic: string, value: unknown, given: ConfirmOptions = {}): Promise<ConfirmReport> {
-    const options = this.#stripMeta(given);
+  publishConfirmed(topic: string, value: unknown, rawOptions: ConfirmOptions = {}): Promise<ConfirmReport> {
+    const options = this.#stripMeta(rawOptions);
     // An async function would add two promises for each event.
     if (this.#stopped || this.tracing !== undefined) return this.#confirmTraced(topic, value, options);
     return publishConfirmed(this.#publisher, this.#confirmDeps, { topic, value }, options);
@@ -295,7 +295,7 @@ export class BusCore implements EventBus {
     handler: EventHandler,
     options: SubscribeOptions = noSubscribeOptions,
   ): BusSubscription {
-    return this.#open(patterns, handler, options);
+    return this.#addSubscription(patterns, handler, options);
   }
 
   observe(patterns: string | readonly string[], options: SubscribeOptions = {}): BusObservable {
@@ -303,11 +303,11 @@ export class BusCore implements EventBus {
     resolveSubscribeOptions(options);
     createSubscriptionFilter(patterns, options.only);
     const contexts = builtIn in options ? undefined : this.#deps.contexts;
-    return createObservable((...args) => this.#open(...args), patterns, options, contexts);
+    return createObservable((...args) => this.#addSubscription(...args), patterns, options, contexts);
   }
 
-  request(topic: string, value: unknown, given: BusRequestOptions = noOptions): Promise<BusEvent> {
-    const options = this.#stripMeta(given);
+  request(topic: string, value: unknown, rawOptions: BusRequestOptions = noOptions): Promise<BusEvent> {
+    const options = this.#stripMeta(rawOptions);
     if (this.#stopped) return Promise.reject(new ClusterError('stopped', this.#stopReason));
     if (this.tracing === undefined) return this.requests.request(topic, value, options);
     return traceSend(this.tracing, { operation: 'request', topic, options }, (traced) =>
@@ -330,7 +330,7 @@ export class BusCore implements EventBus {
     const { resolved, filter, order } = this.#admission.admit('respond', patterns, options);
     const responder = new Responder(handler, {
       logger: this.#deps.logger,
-      host: this.#host,
+      host: this.#subscriberHost,
       late: this.#deps.late,
       contexts: this.#deps.contexts,
       options: resolved,
@@ -367,12 +367,12 @@ export class BusCore implements EventBus {
 
   onUndelivered(listener: (undelivered: Undelivered) => void): Unlisten {
     checkFunction('the listener', listener);
-    return this.#undelivered.add(listener);
+    return this.#undeliveredListeners.add(listener);
   }
 
   /** Notifies the application of events that will not arrive, or may not. */
   reportUndelivered(undelivered: Undelivered): void {
-    this.#undelivered.tellEach(undelivered, (error) => this.#reportThrow(error, undefined));
+    this.#undeliveredListeners.tellEach(undelivered, (error) => this.#reportThrow(error, undefined));
   }
 
   /** Reports an error in a listener or hook. */
@@ -392,15 +392,15 @@ export class BusCore implements EventBus {
   }
 
   explain(topic: string): Explanation {
-    const { topic: normal, match } = this.delivery.find(topic);
-    const nodes = this.#outlet?.explain(normal) ?? [];
+    const { topic: normalizedTopic, match } = this.delivery.find(topic);
+    const nodes = this.#outlet?.explain(normalizedTopic) ?? [];
     return {
-      topic: normal,
+      topic: normalizedTopic,
       node: this.#deps.self.name,
-      subscriptions: explainSubscriptions(match, normal),
+      subscriptions: explainSubscriptions(match, normalizedTopic),
       nodes,
-      groups: nameMembers(this.#publisher.explainGroups(normal), this.delivery, normal),
-      responders: this.requests.explain(normal),
+      groups: nameMembers(this.#publisher.explainGroups(normalizedTopic), this.delivery, normalizedTopic),
+      responders: this.requests.explain(normalizedTopic),
     };
   }
 
@@ -447,7 +447,7 @@ export class BusCore implements EventBus {
     if (reason !== undefined) this.#stopReason = reason;
     try {
       for (const subscriber of this.subscribers()) {
-        this.#close(subscriber);
+        this.#closeSubscription(subscriber);
         subscriber.onEnd?.(undefined);
       }
     } finally {
@@ -474,7 +474,7 @@ export class BusCore implements EventBus {
     };
   }
 
-  #open(
+  #addSubscription(
     patterns: string | readonly string[],
     handler: EventHandler,
     options: SubscribeOptions & SinkOptions,
@@ -485,14 +485,15 @@ export class BusCore implements EventBus {
     const { resolved, filter, order } = this.#admission.admit('subscribe', patterns, options);
     const { measureEvery } = resolved;
     const meter = measureEvery === 0 ? undefined : new HandlerMeter(this.#deps.clock, measureEvery);
-    const hook = (given: EventHandler): EventHandler =>
-      hookHandler(this.#hooks, this.#inContext(given, resolved, order), resolved.id ?? String(order));
+    const wrapHandler = (inner: EventHandler): EventHandler =>
+      hookHandler(this.#hooks, this.#wrapInContext(inner, resolved, order), resolved.id ?? String(order));
     // Two internal options: `aroundDelivery` wraps the handler outside the hooks, and `awaited` is an alternative
     // handler for events whose result somebody waits for.
-    const hooked = options[aroundDelivery]?.(hook(handler)) ?? hook(handler);
-    const withHook = resolved.awaited === undefined ? resolved : { ...resolved, awaited: hook(resolved.awaited) };
-    const setup = { options: withHook, order, filter, onEnd, meter };
-    const subscriber = new Subscriber(this.#host, meter?.wrap(hooked) ?? hooked, setup);
+    const wrappedHandler = options[aroundDelivery]?.(wrapHandler(handler)) ?? wrapHandler(handler);
+    const wrappedOptions =
+      resolved.awaited === undefined ? resolved : { ...resolved, awaited: wrapHandler(resolved.awaited) };
+    const setup = { options: wrappedOptions, order, filter, onEnd, meter };
+    const subscriber = new Subscriber(this.#subscriberHost, meter?.wrap(wrappedHandler) ?? wrappedHandler, setup);
     this.#subscribers.add(subscriber);
     this.delivery.add(subscriber);
     this.audience.revision += 1;
@@ -506,20 +507,20 @@ export class BusCore implements EventBus {
    * Wraps a handler so that it runs in the context of its event, with middleware. A built-in handler runs outside any
    * context.
    */
-  #inContext(handler: EventHandler, { id, isBuiltIn }: ResolvedSubscribeOptions, order: number): EventHandler {
+  #wrapInContext(handler: EventHandler, { id, isBuiltIn }: ResolvedSubscribeOptions, order: number): EventHandler {
     const { contexts } = this.#deps;
     if (contexts === undefined) return handler;
-    if (isBuiltIn === true) return (event) => contexts.leave(() => handler(event));
+    if (isBuiltIn === true) return (event) => contexts.runWithoutContext(() => handler(event));
     const subscription = id ?? `subscription-${order}`;
     return (event) => {
       const { topic, value: input, headers } = event;
-      const run = { isOver: false };
+      const handlerState = { isOver: false };
       const outcome = contexts.handle({ kind: 'event', name: topic, input, headers }, () => {
         const result = handler(event);
-        run.isOver = !isThenable(result);
+        handlerState.isOver = !isThenable(result);
         return result;
       });
-      if (!run.isOver || !isThenable(outcome)) return outcome;
+      if (!handlerState.isOver || !isThenable(outcome)) return outcome;
       // The handler is done and only a middleware is still running. Do not wait for it, or a burst would overflow the
       // queue of a synchronous handler.
       outcome.then(undefined, (thrown: unknown) =>
@@ -529,7 +530,7 @@ export class BusCore implements EventBus {
     };
   }
 
-  #close(subscriber: Subscriber): void {
+  #closeSubscription(subscriber: Subscriber): void {
     if (!this.#subscribers.delete(subscriber)) return;
     this.delivery.remove(subscriber);
     this.audience.revision += 1;
@@ -542,7 +543,7 @@ export class BusCore implements EventBus {
   #updateSubscriber(subscriber: Subscriber, patterns: string | readonly string[], only?: OnlyValues): void {
     const before = subscriber.filter;
     const filter = this.#admission.admitUpdate('subscribe', patterns, only);
-    this.#admission.assertTravels(subscriber.options, filter);
+    this.#admission.assertCanAnnounce(subscriber.options, filter);
     this.delivery.update(subscriber, filter);
     this.audience.revision += 1;
     this.followers.set(subscriber, filter.patterns);
@@ -563,7 +564,7 @@ export class BusCore implements EventBus {
   }
 
   /** Calls `done` once all peers know this node's current subscriptions. Returns a function that cancels the wait. */
-  #whenKnown(done: () => void): () => void {
+  #whenPeersKnowSubscriptions(done: () => void): () => void {
     if (this.#outlet !== undefined) return this.#outlet.whenKnown(done);
     done();
     return () => undefined;

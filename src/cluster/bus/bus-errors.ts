@@ -12,8 +12,12 @@ export function logBusErrors(bus: Pick<EventBus, 'onFault'>, logger: Logger, met
     const counter = counters.get(kind) ?? busMetrics.faults.in(metrics, { kind });
     counters.set(kind, counter);
     counter.add();
-    const isRefusal = kind === 'handler' && error.code === 'unauthorized' && error.node === undefined;
-    logger.error(isRefusal ? refusalMessage : messages[kind], { topic, subscription, ...thrownToFields(error) });
+    const isLocalAuthorizationError = kind === 'handler' && error.code === 'unauthorized' && error.node === undefined;
+    logger.error(isLocalAuthorizationError ? refusalMessage : messages[kind], {
+      topic,
+      subscription,
+      ...thrownToFields(error),
+    });
   });
 }
 

@@ -58,13 +58,13 @@ export interface BusRequestsDeps {
  * A responder may serve only some topics of its pattern. Its node then first gets a *probe* (`isQuestion`), which runs
  * no handler and only checks the topic.
  *
- * A request is in `#open` from its start until its caller stops reading, so that `stop` can fail it.
+ * A request is in `#openRequests` from its start until its caller stops reading, so that `stop` can fail it.
  */
 export class BusRequests {
   readonly #deps: BusRequestsDeps;
   readonly #trie = new TopicTrie<Responder, readonly Responder[]>((responders) => responders);
   readonly #responders = new Set<Responder>();
-  readonly #open = new Set<OpenRequest>();
+  readonly #openRequests = new Set<OpenRequest>();
 
   constructor(deps: BusRequestsDeps) {
     this.#deps = deps;
@@ -93,13 +93,15 @@ export class BusRequests {
 
   /** Lists the responders of a topic, those of this node first. */
   explain(topic: string): Explanation['responders'] {
-    const here = this.#trie.find(topic).match;
-    const groups = new Set(here.flatMap(({ options }) => (options.group === undefined ? [] : [options.group.name])));
-    const plain = here.filter(({ options }) => options.group === undefined).length;
-    const mine = here.length === 0 ? [] : [{ node: this.#deps.self.name, plain, groups: [...groups] }];
+    const localResponders = this.#trie.find(topic).match;
+    const groups = new Set(
+      localResponders.flatMap(({ options }) => (options.group === undefined ? [] : [options.group.name])),
+    );
+    const plain = localResponders.filter(({ options }) => options.group === undefined).length;
+    const localEntry = localResponders.length === 0 ? [] : [{ node: this.#deps.self.name, plain, groups: [...groups] }];
     const others = this.#deps.outlet?.findResponders(topic) ?? [];
     return [
-      ...mine,
+      ...localEntry,
       ...others.map((other) => ({
         node: other.node,
         plain: other.plain,
@@ -150,10 +152,12 @@ export class BusRequests {
    * responders outside groups.
    */
   serveRemote(request: BusRequest, source: string, sink: ResponseSink): ResponseSource {
-    const responders = this.#choose(request.topic, { ...request, foreign: true });
+    const responders = this.#selectLocalResponders(request.topic, { ...request, foreign: true });
     if (request.isQuestion === true) {
-      const isHere = responders.some((responder) => servesTopic(responder, request.topic));
-      sink.onEnd(isHere ? undefined : new ClusterError('no-responders', `${request.topic} has no responder here`));
+      const isServedHere = responders.some((responder) => servesTopic(responder, request.topic));
+      sink.onEnd(
+        isServedHere ? undefined : new ClusterError('no-responders', `${request.topic} has no responder here`),
+      );
       return noResponses;
     }
     const event = new SharedEvent(request.topic, request.value, {
@@ -167,7 +171,7 @@ export class BusRequests {
 
   stop(reason: string): void {
     const stopped = new ClusterError('stopped', `${reason}; the request was not answered before`);
-    for (const pending of this.#open) pending.fail(stopped);
+    for (const pending of this.#openRequests) pending.fail(stopped);
     for (const responder of this.#responders) this.remove(responder);
   }
 
@@ -187,14 +191,14 @@ export class BusRequests {
       answersMax: options.answersMax,
       cancel: signal === undefined ? options.cancel : new AbortToken(signal),
     });
-    this.#open.add(pending);
+    this.#openRequests.add(pending);
     pending.start(targets);
     return pending;
   }
 
   #end(pending: OpenRequest): void {
     pending.stop();
-    this.#open.delete(pending);
+    this.#openRequests.delete(pending);
   }
 
   #findTargets(
@@ -202,8 +206,8 @@ export class BusRequests {
     value: unknown,
     options: RequestManyOptions & PackedPublishOptions,
   ): readonly RequestTarget[] {
-    const given: unknown = typeof value === 'function' ? value() : value;
-    const evaluated = this.#deps.checkValues ? toReceived(given) : given;
+    const resolvedValue: unknown = typeof value === 'function' ? value() : value;
+    const evaluated = this.#deps.checkValues ? toReceived(resolvedValue) : resolvedValue;
     const remote = this.#deps.outlet?.findResponders(topic) ?? [];
     const healthy = remote.filter(({ isSuspect }) => !isSuspect);
     const targets = this.#targetsAmong(healthy, topic, evaluated, options);
@@ -223,13 +227,18 @@ export class BusRequests {
     const { self, outlet, origin, checkValues } = this.#deps;
     const key = options.key ?? topic;
     const headers = options.headers ?? noHeaders;
-    const winners = this.#elect(topic, key, remote, options.exceptGroups ?? []);
-    const here = this.#choose(topic, { foreign: false, plain: true, groups: winners.get(self.name) ?? [], key });
+    const winners = this.#chooseGroupNodes(topic, key, remote, options.exceptGroups ?? []);
+    const localResponders = this.#selectLocalResponders(topic, {
+      foreign: false,
+      plain: true,
+      groups: winners.get(self.name) ?? [],
+      key,
+    });
     // The value in encoded form, if the caller already has that.
     const packed = options[packedOption];
     const timeoutMs = options.timeoutMs ?? requestTimeoutMs;
     const event = new SharedEvent(topic, evaluated, { headers, source: self.name, expiresAt: undefined, packed });
-    const targets: RequestTarget[] = here
+    const targets: RequestTarget[] = localResponders
       .filter((responder) => servesTopic(responder, topic))
       .map((responder) => ({
         node: self.name,
@@ -248,7 +257,7 @@ export class BusRequests {
    * Selects the responders of this node that should respond: all outside groups if `selection.plain` is set, and one of
    * each group in `selection.groups`.
    */
-  #choose(topic: string, selection: LocalSelection): readonly Responder[] {
+  #selectLocalResponders(topic: string, selection: LocalSelection): readonly Responder[] {
     const matching = this.#trie
       .find(topic)
       // The option `broker` accepts requests from other nodes, and `local` those of this node.
@@ -266,7 +275,7 @@ export class BusRequests {
   }
 
   /** Chooses a node for each group; returns the groups of each chosen node. */
-  #elect(
+  #chooseGroupNodes(
     topic: string,
     key: string,
     remote: readonly {
@@ -279,17 +288,17 @@ export class BusRequests {
     for (const responder of this.#trie.find(topic).match) {
       const group = responder.options.group;
       if (group === undefined || !isCandidate(responder, remote)) continue;
-      const held = groups.get(group.name) ?? { strategy: group.strategy, candidates: [] };
-      groups.set(group.name, held);
+      const entry = groups.get(group.name) ?? { strategy: group.strategy, candidates: [] };
+      groups.set(group.name, entry);
       // This node is one candidate, with the order of its oldest member.
-      if (held.candidates.length > 0) continue;
-      held.candidates.push({ ...responderToCandidate(responder), name: self.name, epoch: self.epoch });
+      if (entry.candidates.length > 0) continue;
+      entry.candidates.push({ ...responderToCandidate(responder), name: self.name, epoch: self.epoch });
     }
-    for (const { groups: theirs } of remote) {
-      for (const { name, strategy, nodes } of theirs) {
-        const held = groups.get(name) ?? { strategy, candidates: [] };
-        groups.set(name, held);
-        for (const member of nodes) held.candidates.push(memberToCandidate(member));
+    for (const { groups: remoteGroups } of remote) {
+      for (const { name, strategy, nodes } of remoteGroups) {
+        const entry = groups.get(name) ?? { strategy, candidates: [] };
+        groups.set(name, entry);
+        for (const member of nodes) entry.candidates.push(memberToCandidate(member));
       }
     }
     for (const name of except) groups.delete(name);
@@ -357,27 +366,27 @@ function mergeResponders(
   sink: ResponseSink,
   { topic, timeoutMs }: BusRequest,
 ): ResponseSource {
-  let open = responders.length;
+  let runningCount = responders.length;
   let lastError: ClusterError | undefined;
   let hasResponse = false;
-  if (open === 0) {
+  if (runningCount === 0) {
     sink.onEnd(new ClusterError('no-responders', `${topic} has no responder here any more`));
     return noResponses;
   }
-  const order: number[] = [];
+  const uncreditedResponders: number[] = [];
   const sources = responders.map((responder, index) =>
     responder.handle(
       event,
       {
         onResponse: (value, headers) => {
           hasResponse = true;
-          order.push(index);
+          uncreditedResponders.push(index);
           sink.onResponse(value, headers);
         },
         onEnd: (error) => {
           lastError = error ?? lastError;
-          open -= 1;
-          if (open === 0) sink.onEnd(hasResponse ? undefined : lastError);
+          runningCount -= 1;
+          if (runningCount === 0) sink.onEnd(hasResponse ? undefined : lastError);
         },
       },
       timeoutMs,
@@ -387,7 +396,7 @@ function mergeResponders(
     // The requester grants credit for further responses as it reads them. Each unit goes to the responder of the oldest
     // response that has not been credited yet.
     request: (count) => {
-      for (const index of order.splice(0, count)) sources[index]?.request(1);
+      for (const index of uncreditedResponders.splice(0, count)) sources[index]?.request(1);
     },
     cancel: () => {
       for (const source of sources) source.cancel();

@@ -88,7 +88,12 @@ export interface BusBypass {
    * handled. `except` MUST list the nodes without `groupOnlyCapability`. Rejects with `too-large` if the headers have
    * no space for the mark.
    */
-  passOn(event: BusEvent, group: string, except: readonly string[], timeoutMs: number): Promise<ConfirmReport>;
+  redeliverToGroup(
+    event: BusEvent,
+    group: string,
+    except: readonly string[],
+    timeoutMs: number,
+  ): Promise<ConfirmReport>;
   /**
    * Returns the node whose member of a group would get an event now. `except` lists other nodes that must not be
    * chosen.
@@ -110,13 +115,16 @@ export function applyBypass(
   choose: ChooseBypassed,
 ): { options: PublishOptions; mark?: string } & Partial<Pick<Bypassed, 'later' | 'subscriptions'>> {
   const { groups, subscriptions, later } = choose(draft);
-  const given = draft.options;
-  const exceptGroups = given.exceptGroups === undefined ? groups : groups.concat(given.exceptGroups);
+  const originalOptions = draft.options;
+  const exceptGroups =
+    originalOptions.exceptGroups === undefined ? groups : groups.concat(originalOptions.exceptGroups);
   // A spread followed by a field would create a new V8 hidden class for each event.
-  const options = Object.assign({}, given, { exceptGroups });
+  const options = Object.assign({}, originalOptions, { exceptGroups });
   if (subscriptions.length === 0) return { options, later };
   const mark = createMark(draft.topic, subscriptions);
-  if (!surelyFits(mark, given.headers)) checkHeaderStrings({ [bypassHeader]: mark, ...given.headers });
+  if (!surelyFits(mark, originalOptions.headers)) {
+    checkHeaderStrings({ [bypassHeader]: mark, ...originalOptions.headers });
+  }
   return { options, mark, later, subscriptions };
 }
 

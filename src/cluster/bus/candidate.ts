@@ -4,7 +4,7 @@
  * its own members. Members with `overflow: 'block'` (*lossless* ones) each have their own channel, or *lane*, so the
  * publisher chooses among them too.
  */
-import { groupsWonMax } from '../../base/limits.js';
+import { receivingGroupsMax } from '../../base/limits.js';
 import type { Candidate } from './machine/group.js';
 import type { RouteLane, RouteMember } from './outlet.js';
 
@@ -27,9 +27,9 @@ export function laneToCandidate({ key, order, inFlight, hasCapacity }: RouteLane
  * request can name.
  */
 export function addWinner(winners: Map<string, string[]>, node: string, group: string): boolean {
-  const won = winners.get(node);
-  if (won === undefined) winners.set(node, [group]);
-  else if (won.length < groupsWonMax) won.push(group);
+  const nodeGroups = winners.get(node);
+  if (nodeGroups === undefined) winners.set(node, [group]);
+  else if (nodeGroups.length < receivingGroupsMax) nodeGroups.push(group);
   else return false;
   return true;
 }

@@ -15,7 +15,7 @@ import { Barrier } from './barrier.js';
 import type { ChooseBypassed } from './bypass.js';
 import type { ConfirmOutcome, ConfirmListener, EventCopy } from './outlet.js';
 import { checkConfirmOptions } from './publish-options.js';
-import type { Publisher, Watch, Watched } from './publisher.js';
+import type { Publisher, PublishObserver, ObservedPublish } from './publisher.js';
 
 export interface ConfirmDeps {
   readonly clock: Clock;
@@ -112,7 +112,7 @@ class LocalConfirmation implements WheelEntry {
  * certainly not handled, its groups choose another member, which adds new copies. The report is produced exactly once:
  * when no copy is pending, or at the deadline.
  */
-class Confirmation implements Watch, ConfirmListener, WheelEntry {
+class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
   readonly level: ConfirmLevel;
   /** Opens when the local handlers are done. Set only for the level `handled`. */
   readonly done: Barrier | undefined;
@@ -123,20 +123,20 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   wheelTick = 0;
   readonly #self: string;
   /** The result of sending. `undefined` until `begin`. */
-  #watched: Watched | undefined;
+  #sendResult: ObservedPublish | undefined;
   /** The target node of each copy that has no outcome yet. */
   readonly #pendingNodes: string[] = [];
   readonly #confirmed: string[] = [];
   /** The latest failure of each node that had one. */
   #missing: Map<string, ConfirmReport['missing'][number]['why'] | 'invalid'> | undefined;
   /** Nodes that certainly did not handle their copy, and so are excluded when a group chooses again. */
-  #lost: Set<string> | undefined;
+  #excludedNodes: Set<string> | undefined;
   /** Callbacks that notify the lanes when nobody is waiting any more, so that they release the event. */
   readonly #releases: (() => void)[] = [];
   /** Outcomes that arrived before `begin`. */
-  #early: (readonly [EventCopy, ConfirmOutcome])[] | undefined;
+  #earlyOutcomes: (readonly [EventCopy, ConfirmOutcome])[] | undefined;
   #resent = false;
-  #isOver = false;
+  #hasEnded = false;
   #onDone: ((report: ConfirmReport) => void) | undefined;
 
   constructor(self: string, level: ConfirmLevel, done: Barrier | undefined, choose: ChooseBypassed | undefined) {
@@ -151,8 +151,8 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   }
 
   settle(copy: EventCopy, outcome: ConfirmOutcome): void {
-    if (this.#watched === undefined) (this.#early ??= []).push([copy, outcome]);
-    else this.#settle(copy, outcome);
+    if (this.#sendResult === undefined) (this.#earlyOutcomes ??= []).push([copy, outcome]);
+    else this.#recordOutcome(copy, outcome);
   }
 
   resent(): void {
@@ -160,7 +160,7 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   }
 
   whenOver(run: () => void): void {
-    if (this.#isOver) run();
+    if (this.#hasEnded) run();
     else this.#releases.push(run);
   }
 
@@ -169,14 +169,14 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   }
 
   /** Takes the result of sending, and processes the outcomes that arrived earlier. */
-  begin(watched: Watched): void {
+  begin(watched: ObservedPublish): void {
     const { accepted, refused, receipt } = watched;
-    const early = this.#early ?? noOutcomes;
-    this.#early = undefined;
-    this.#watched = watched;
+    const early = this.#earlyOutcomes ?? noOutcomes;
+    this.#earlyOutcomes = undefined;
+    this.#sendResult = watched;
     if (receipt.local > 0) this.#trackLocal(this.done);
     this.#trackCopies(accepted, refused);
-    for (const [copy, outcome] of early) this.#settle(copy, outcome);
+    for (const [copy, outcome] of early) this.#recordOutcome(copy, outcome);
   }
 
   /** Calls `run` once with the report: when all outcomes are known, or at the deadline. */
@@ -188,10 +188,10 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   /** Produces the report. Copies without an outcome count as having missed the deadline. */
   #end(): void {
     const run = this.#onDone;
-    const watched = this.#watched;
+    const watched = this.#sendResult;
     if (run === undefined || watched === undefined) return;
     this.#onDone = undefined;
-    this.#isOver = true;
+    this.#hasEnded = true;
     for (const release of this.#releases) release();
     this.#releases.length = 0;
     const { local, nodes, groups, dropped } = watched.receipt;
@@ -203,12 +203,12 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     if (this.#pendingNodes.length === 0 && this.#missing === undefined && this.#confirmed.length === 1) {
       return { confirmed: this.#confirmed, missing: noMissing, resent };
     }
-    const why = (this.#missing ??= new Map());
-    for (const node of this.#pendingNodes) if (!why.has(node)) why.set(node, 'deadline');
-    const missing = Array.from(why, ([node, reason]) =>
+    const reasonsByNode = (this.#missing ??= new Map());
+    for (const node of this.#pendingNodes) if (!reasonsByNode.has(node)) reasonsByNode.set(node, 'deadline');
+    const missing = Array.from(reasonsByNode, ([node, reason]) =>
       reason === 'invalid' ? ({ node, why: 'handler-failed', isFinal: true } as const) : { node, why: reason },
     );
-    const confirmed = [...new Set(this.#confirmed)].filter((node) => !why.has(node)).toSorted();
+    const confirmed = [...new Set(this.#confirmed)].filter((node) => !reasonsByNode.has(node)).toSorted();
     return { confirmed, missing, resent };
   }
 
@@ -229,18 +229,18 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     this.#pendingNodes.push(this.#self);
     const copy = { node: this.#self, won: noGroups };
     done.whenOpen(() => {
-      const thrown = done.isFinal ? 'invalid' : 'handler-failed';
-      const failure = done.hasDropped ? 'handler-dropped' : thrown;
-      this.#settle(copy, done.failed > 0 ? failure : 'confirmed');
+      const errorOutcome = done.isFinal ? 'invalid' : 'handler-failed';
+      const failure = done.hasDropped ? 'handler-dropped' : errorOutcome;
+      this.#recordOutcome(copy, done.failed > 0 ? failure : 'confirmed');
     });
     done.settle(true);
   }
 
-  #settle(copy: EventCopy, outcome: ConfirmOutcome): void {
+  #recordOutcome(copy: EventCopy, outcome: ConfirmOutcome): void {
     // After the deadline nobody waits, and no other member is chosen.
-    const at = this.#isOver ? -1 : this.#pendingNodes.indexOf(copy.node);
-    if (at < 0) return;
-    this.#pendingNodes.splice(at, 1);
+    const index = this.#hasEnded ? -1 : this.#pendingNodes.indexOf(copy.node);
+    if (index < 0) return;
+    this.#pendingNodes.splice(index, 1);
     if (outcome === 'confirmed') this.#confirmed.push(copy.node);
     else this.#recordFailure(copy, outcome);
     if (this.#pendingNodes.length === 0) this.#end();
@@ -255,11 +255,11 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     if (outcome !== 'unsent' && outcome !== 'refused' && outcome !== 'dropped') return;
     // This copy was certainly not handled, so the groups for which its node was chosen (`won`) may choose another
     // member.
-    const lost = (this.#lost ??= new Set()).add(copy.node);
-    const again = this.#watched?.regroup(copy.won, lost);
-    if (again === undefined) return;
-    if (again.isLocal) this.#trackLocal(again.done);
-    this.#trackCopies(again.sent.accepted, again.sent.refused);
+    const excludedNodes = (this.#excludedNodes ??= new Set()).add(copy.node);
+    const retry = this.#sendResult?.regroup(copy.won, excludedNodes);
+    if (retry === undefined) return;
+    if (retry.isLocal) this.#trackLocal(retry.done);
+    this.#trackCopies(retry.sent.accepted, retry.sent.refused);
   }
 }
 

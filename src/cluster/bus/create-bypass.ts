@@ -29,16 +29,16 @@ export function createBypass(deps: BypassDeps): BusBypass {
     audience,
     publish: (topic, value, options, choose) => {
       checkRunning();
-      const send = (given: ConfirmOptions): Receipt | Promise<ConfirmReport> =>
+      const send = (sendOptions: ConfirmOptions): Receipt | Promise<ConfirmReport> =>
         options.level === undefined
-          ? publisher.publishWithBypass(topic, value, given, choose)
-          : publishConfirmed(publisher, deps, { topic, value, choose }, given);
+          ? publisher.publishWithBypass(topic, value, sendOptions, choose)
+          : publishConfirmed(publisher, deps, { topic, value, choose }, sendOptions);
       const { tracing } = core;
       const sent = tracing ? traceSend(tracing, { operation: 'publish', topic, options }, send) : send(options);
       core.onPublished?.(topic);
       return sent;
     },
-    passOn: (event, group, except, timeoutMs) => {
+    redeliverToGroup: (event, group, except, timeoutMs) => {
       checkRunning();
       return publishConfirmed(
         {

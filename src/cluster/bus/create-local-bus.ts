@@ -7,7 +7,7 @@ import { noMetrics } from '../../io/metrics/no-metrics.js';
 import { logBusErrors } from './bus-errors.js';
 import { eventBusFields } from './options.js';
 import { chooseLogger, loggerField } from '../../io/nodejs/choose-logger.js';
-import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
 import { createNodeRandom } from '../../io/nodejs/node-random.js';
 import type { Given } from '../../config/field.js';
 import { fields, text, withMethods } from '../../config/kinds.js';
@@ -40,14 +40,14 @@ export interface LocalBusOptions extends Given<typeof localBusFields> {}
  * Creates an event bus for this process alone, without a node. It opens no port and needs no start, and it behaves like the bus of a node.
  * `stop` ends every subscription. Throws `invalid-options`.
  */
-export function createLocalBus(given: LocalBusOptions = {}): EventBus & { stop(): void } {
-  const options = read(localBusFields, given, { of: 'createLocalBus' });
+export function createLocalBus(input: LocalBusOptions = {}): EventBus & { stop(): void } {
+  const options = read(localBusFields, input, { of: 'createLocalBus' });
   const { name, random = createNodeRandom() } = options;
   // Keep the process alive while a request waits for its response or deadline.
-  const clock = options.clock ?? holdProcess(new NodeClock());
+  const clock = options.clock ?? withProcessKeptAlive(new NodeClock());
   // A bus with its own clock is usually part of a test, so it logs nothing by default.
-  const chosen = chooseLogger(options.logger ?? (options.clock === undefined ? undefined : false), name);
-  const logger = limitStacks(chosen, clock);
+  const baseLogger = chooseLogger(options.logger ?? (options.clock === undefined ? undefined : false), name);
+  const logger = limitStacks(baseLogger, clock);
   // The epoch tells restarts of a node apart. This bus ends with its process, so it is constant.
   const bus = new BusCore({ clock, random, logger, self: { name, epoch: 1 } }, options);
   logBusErrors(bus, logger, noMetrics);

@@ -17,7 +17,7 @@ class CreditReader implements AsyncIterator<unknown> {
   readonly #source: CreditSource<unknown>;
   readonly #abort = new AbortController();
   readonly #queue: BoundedQueue<unknown>;
-  #listener: ((count: number) => void) | undefined;
+  #creditListener: ((count: number) => void) | undefined;
   /** Number of requested values that the producer has not sent yet. */
   #outstanding = 0;
   #hasBegun = false;
@@ -55,10 +55,10 @@ class CreditReader implements AsyncIterator<unknown> {
     this.#hasBegun = true;
     const request: CreditRequest<unknown> = {
       onCredit: (listener) => {
-        this.#listener = listener;
+        this.#creditListener = listener;
         this.#requestMore();
       },
-      next: (item) => this.#take(item),
+      next: (item) => this.#enqueue(item),
       complete: () => this.#finish({ kind: 'complete' }),
       fail: (error) => this.#finish({ kind: 'failed', error }),
       signal: this.#abort.signal,
@@ -67,7 +67,7 @@ class CreditReader implements AsyncIterator<unknown> {
   }
 
   #requestMore(): void {
-    const listener = this.#listener;
+    const listener = this.#creditListener;
     const more = this.#queue.max - this.#queue.size - this.#outstanding;
     // Request only when at least half of the queue is free.
     if (listener === undefined || this.#end !== undefined || more * 2 < this.#queue.max) return;
@@ -75,7 +75,7 @@ class CreditReader implements AsyncIterator<unknown> {
     this.#guard(() => listener(more));
   }
 
-  #take(item: unknown): void {
+  #enqueue(item: unknown): void {
     if (this.#end !== undefined) return;
     if (this.#outstanding === 0) {
       this.#fail(new ClusterError('overflow', 'a credit source sent more values than were requested'));

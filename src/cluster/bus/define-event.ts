@@ -143,10 +143,12 @@ export function defineEvent<In = unknown, Topic extends string = string, Out = I
 ): EventDefinition<string extends Topic ? string : TopicNames<Topic>, In, Out>;
 export function defineEvent(
   topic: string,
-  first: StandardSchema | EventOptions<unknown, unknown> = {},
-  last: object = {},
+  schemaOrOptions: StandardSchema | EventOptions<unknown, unknown> = {},
+  extraOptions: object = {},
 ): EventDescription {
-  const options: EventOptions<unknown, unknown> = hasStandard(first) ? { ...last, schema: first } : first;
+  const options: EventOptions<unknown, unknown> = hasStandard(schemaOrOptions)
+    ? { ...extraOptions, schema: schemaOrOptions }
+    : schemaOrOptions;
   checkOptionNames(options, new Set(['schema', 'description']), 'defineEvent');
   checkTopic(topic);
   const { schema = anyValue, description } = options;
@@ -158,10 +160,10 @@ function checkTopic(topic: unknown): void {
   const text = String(topic);
   const names = text.match(placeholder) ?? [];
   // Replace each placeholder and MQTT wildcard with a literal segment, and validate the result as a plain topic.
-  const why = findTopicError(text.replaceAll(/\/(?:\{[A-Za-z_]\w*\}|\+|#(?=\/?$))(?=\/|$)/g, '/x'));
-  if (why === undefined && text === topic && text.startsWith('/') && new Set(names).size === names.length) return;
+  const problem = findTopicError(text.replaceAll(/\/(?:\{[A-Za-z_]\w*\}|\+|#(?=\/?$))(?=\/|$)/g, '/x'));
+  if (problem === undefined && text === topic && text.startsWith('/') && new Set(names).size === names.length) return;
   const advice = 'begin with a slash, and give each open segment a name of its own, such as {id}';
-  throw new ClusterError('invalid-topic', `${text}: ${why === undefined ? '' : `${why}; `}${advice}`);
+  throw new ClusterError('invalid-topic', `${text}: ${problem === undefined ? '' : `${problem}; `}${advice}`);
 }
 
 const anyValue: StandardSchema = { '~standard': { validate: (value) => ({ value }) } };
@@ -169,27 +171,27 @@ const anyValue: StandardSchema = { '~standard': { validate: (value) => ({ value 
 /** Implements the methods of `EventDefinition`, untyped. */
 function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unknown): object {
   const { topic } = declared;
-  const known = new Set(Array.from(topic.matchAll(placeholder), ([, name = '']) => name));
+  const placeholderNames = new Set(Array.from(topic.matchAll(placeholder), ([, name = '']) => name));
   const declare = <Bus extends object>(bus: Bus): Bus => {
     const events = eventsOf(bus);
     if (events.size < declaredMax) events.set(topic, declared);
     return bus;
   };
-  const check = (names: object, value: unknown): string => {
+  const validateAndFillTopic = (names: object, value: unknown): string => {
     decode(value);
     return topic.replaceAll(placeholder, (_all, name: string) => toSegment(names, name));
   };
   // Turns `where` into a pattern, and returns it with the other options and the function that validates each event.
-  const select = (given: Where<string> = {}): [pattern: string, rest: object, convert: EventConversion] => {
-    const { where = {}, ...rest } = given;
-    checkOptionNames(where, known, 'where');
+  const toSubscription = (options: Where<string> = {}): [pattern: string, rest: object, convert: EventConversion] => {
+    const { where = {}, ...rest } = options;
+    checkOptionNames(where, placeholderNames, 'where');
     const pattern = topic.replaceAll(placeholder, (all, name: string) =>
       Object.hasOwn(where, name) ? toSegment(where, name) : all,
     );
     return [pattern, rest, (event) => toDefined(event, decode(event.value), where)];
   };
-  const selectStored = (given?: Where<string>): object => {
-    const [pattern, rest, convert] = select(given);
+  const toStreamOptions = (options?: Where<string>): object => {
+    const [pattern, rest, convert] = toSubscription(options);
     const parts = pattern.split('/');
     const withCaptures: EventConversion = (event) => convert({ ...event, captures: toCaptures(parts, event.topic) });
     // Drop the placeholder names, so that program versions with different names share a consumer.
@@ -198,21 +200,21 @@ function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unkn
   return {
     declare: (bus: object) => void declare(bus),
     publish: (bus: Target, names: object, value: unknown, options?: object) =>
-      declare(bus).publish(check(names, value), value, options),
+      declare(bus).publish(validateAndFillTopic(names, value), value, options),
     publishConfirmed: async (bus: Target, names: object, value: unknown, options?: object) =>
-      declare(bus).publishConfirmed(check(names, value), value, options),
+      declare(bus).publishConfirmed(validateAndFillTopic(names, value), value, options),
     subscribe: (bus: Target, handler: EventHandler, options?: object) => {
-      const [pattern, rest, convert] = select(options);
+      const [pattern, rest, convert] = toSubscription(options);
       return declare(bus).subscribe(pattern, (event: BusEvent) => handler(convert(event)), rest);
     },
     observe: (bus: Target, options?: object) => {
-      const [pattern, rest, convert] = select(options);
+      const [pattern, rest, convert] = toSubscription(options);
       return declare(bus).observe(pattern, { ...rest, [conversionKey]: convert });
     },
     append: async (stream: Target, names: object, value: unknown, options?: object) =>
-      stream.append(value, { ...options, topic: check(names, value) }),
-    read: (stream: Target, options?: object) => stream.read(selectStored(options)),
-    consumer: (stream: Target, name: string, options?: object) => stream.consumer(name, selectStored(options)),
+      stream.append(value, { ...options, topic: validateAndFillTopic(names, value) }),
+    read: (stream: Target, options?: object) => stream.read(toStreamOptions(options)),
+    consumer: (stream: Target, name: string, options?: object) => stream.consumer(name, toStreamOptions(options)),
   };
 }
 

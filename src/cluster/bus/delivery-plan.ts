@@ -63,7 +63,7 @@ export function buildPlanOfOne(subscriber: Subscriber): DeliveryPlan | undefined
 }
 
 /** Invalidates the cached plan of a subscription whose options have changed. */
-export function forgetPlanOfOne(subscriber: Subscriber): void {
+export function invalidatePlanOfOne(subscriber: Subscriber): void {
   plansOfOne.delete(subscriber);
 }
 
@@ -159,15 +159,15 @@ function buildRecipients(subscribers: readonly Subscriber[]): Recipients {
     (left, right) => left.options.priority - right.options.priority || left.order - right.order,
   );
   const plain = sorted.filter(({ options }) => options.group === undefined);
-  const first = sorted[0]?.options.priority;
+  const firstPriority = sorted[0]?.options.priority;
   const groups = collectGroups(sorted);
-  const isSole = groups.length > 0 && plain.length + groups.length === sorted.length;
+  const hasOneMemberPerGroup = groups.length > 0 && plain.length + groups.length === sorted.length;
   return {
     plain,
     only: plain.length === 1 ? plain[0] : undefined,
     groups,
-    soleMembers: isSole ? sorted.filter(({ options }) => options.group !== undefined) : undefined,
-    tiered: sorted.some(({ options }) => options.priority !== first),
+    soleMembers: hasOneMemberPerGroup ? sorted.filter(({ options }) => options.group !== undefined) : undefined,
+    tiered: sorted.some(({ options }) => options.priority !== firstPriority),
     receipt: Object.freeze({ local: plain.length, nodes: 0, groups: 0, dropped: 0 }),
   };
 }
@@ -177,9 +177,9 @@ function collectGroups(subscribers: readonly Subscriber[]): readonly RecipientGr
   for (const subscriber of subscribers) {
     const group = subscriber.options.group;
     if (group === undefined) continue;
-    const held = groups.get(group.name);
-    if (held === undefined) groups.set(group.name, { ...group, members: [subscriber] });
-    else held.members.push(subscriber);
+    const existing = groups.get(group.name);
+    if (existing === undefined) groups.set(group.name, { ...group, members: [subscriber] });
+    else existing.members.push(subscriber);
   }
   return [...groups.values()];
 }

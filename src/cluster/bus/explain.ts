@@ -89,11 +89,11 @@ export function nameMembers(
   delivery: LocalDelivery,
   topic: string,
 ): readonly ExplainedGroup[] {
-  const own = delivery.find(topic).match.own.groups;
+  const localGroups = delivery.find(topic).match.own.groups;
   return groups.map((group) => {
-    const here = own.find(({ name }) => name === group.name);
-    if (here === undefined || here.members.length < 2 || isFreeStrategy(here.strategy)) return group;
-    const member = delivery.chooseMember(here, topic);
+    const localGroup = localGroups.find(({ name }) => name === group.name);
+    if (localGroup === undefined || localGroup.members.length < 2 || isFreeStrategy(localGroup.strategy)) return group;
+    const member = delivery.chooseMember(localGroup, topic);
     return member === undefined ? group : { ...group, member: member.id };
   });
 }

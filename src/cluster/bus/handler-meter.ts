@@ -11,7 +11,7 @@ export class HandlerMeter {
   readonly #every: number;
   readonly #lag = new DurationStats();
   readonly #handler = new DurationStats();
-  #seen = 0;
+  #eventCount = 0;
   /** How long the next event to be handled has waited in the queue. */
   #waitedMs = 0;
 
@@ -25,10 +25,10 @@ export class HandlerMeter {
     return (event) => {
       const lagMs = this.#waitedMs;
       this.#waitedMs = 0;
-      this.#seen += 1;
-      if ((this.#seen - 1) % this.#every !== 0) return handler(event);
+      this.#eventCount += 1;
+      if ((this.#eventCount - 1) % this.#every !== 0) return handler(event);
       this.#lag.add(lagMs);
-      const end = this.#begin();
+      const end = this.#startTimer();
       let isAsync = false;
       try {
         const result = handler(event);
@@ -65,7 +65,7 @@ export class HandlerMeter {
     };
   }
 
-  #begin(): () => void {
+  #startTimer(): () => void {
     const startedAt = this.#clock.now();
     return () => this.#handler.add(this.#clock.now() - startedAt);
   }

@@ -10,7 +10,7 @@ import { Barrier } from './barrier.js';
 import {
   buildPlan,
   buildPlanOfOne,
-  forgetPlanOfOne,
+  invalidatePlanOfOne,
   type Recipients,
   type RecipientGroup,
   type DeliveryPlan,
@@ -63,7 +63,7 @@ export class LocalDelivery {
   keepLocal(subscriber: Subscriber): void {
     this.remove(subscriber);
     subscriber.options = { ...subscriber.options, broker: false };
-    forgetPlanOfOne(subscriber);
+    invalidatePlanOfOne(subscriber);
     this.add(subscriber);
   }
 
@@ -96,9 +96,9 @@ export class LocalDelivery {
     if (this.#delivering) return this.#defer({ recipients, chosen, event, done, context: captureContext() });
     this.#delivering = true;
     try {
-      const taken = deliverNow(recipients, chosen, event, done);
+      const acceptedCount = deliverNow(recipients, chosen, event, done);
       this.#deliverDeferred();
-      return taken;
+      return acceptedCount;
     } finally {
       this.#delivering = false;
     }
@@ -140,15 +140,15 @@ function deliverNow(
   }
   // `tiered` means that the recipients have different priorities.
   if (recipients.tiered) return deliverTiers([...recipients.plain, ...chosen].toSorted(byPriority), event, done);
-  let taken = 0;
+  let acceptedCount = 0;
   // `plain` lists the subscriptions outside groups, and `only` is set if there is exactly one.
   const { only } = recipients;
-  if (only !== undefined) taken = only.offer(event, undefined, done) ? 1 : 0;
-  else taken = offerEach(recipients.plain, event, done);
+  if (only !== undefined) acceptedCount = only.offer(event, undefined, done) ? 1 : 0;
+  else acceptedCount = offerEach(recipients.plain, event, done);
   for (let index = 0; index < chosen.length; index += 1) {
-    if (chosen[index]?.offer(event, undefined, done) === true) taken += 1;
+    if (chosen[index]?.offer(event, undefined, done) === true) acceptedCount += 1;
   }
-  return taken;
+  return acceptedCount;
 }
 
 /**
@@ -162,11 +162,11 @@ function offerToFollowers(all: readonly Subscriber[], event: SharedEvent, done: 
 }
 
 function offerEach(plain: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
-  let taken = 0;
+  let acceptedCount = 0;
   for (let index = 0; index < plain.length; index += 1) {
-    if (plain[index]?.offer(event, undefined, done) === true) taken += 1;
+    if (plain[index]?.offer(event, undefined, done) === true) acceptedCount += 1;
   }
-  return taken;
+  return acceptedCount;
 }
 
 /**
@@ -174,22 +174,22 @@ function offerEach(plain: readonly Subscriber[], event: SharedEvent, done: Barri
  * previous tier.
  */
 function deliverTiers(sorted: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
-  let taken = 0;
-  let before: Barrier | undefined;
+  let acceptedCount = 0;
+  let previousTier: Barrier | undefined;
   let tier: Barrier | undefined;
   let priority: number | undefined;
   for (const subscriber of sorted) {
     if (tier === undefined || subscriber.options.priority !== priority) {
       closeTier(tier, done);
-      before = tier;
+      previousTier = tier;
       tier = new Barrier();
-      if (before !== undefined) openAfter(tier, before);
+      if (previousTier !== undefined) openAfter(tier, previousTier);
       priority = subscriber.options.priority;
     }
-    if (subscriber.offer(event, before, tier)) taken += 1;
+    if (subscriber.offer(event, previousTier, tier)) acceptedCount += 1;
   }
   closeTier(tier, done);
-  return taken;
+  return acceptedCount;
 }
 
 /**
@@ -204,9 +204,9 @@ function closeTier(tier: Barrier | undefined, done: Barrier | undefined): void {
 }
 
 /** Makes a tier finish after the previous one, even if none of its subscriptions accepted the event. */
-function openAfter(tier: Barrier, before: Barrier): void {
+function openAfter(tier: Barrier, previousTier: Barrier): void {
   tier.hold();
-  before.whenOpen(() => tier.settle(true));
+  previousTier.whenOpen(() => tier.settle(true));
 }
 
 function byPriority(left: Subscriber, right: Subscriber): number {

@@ -13,26 +13,26 @@ export type MemberKind = 'subscription' | 'responder';
  * otherwise this node chooses.
  */
 export class LocalGroups {
-  readonly #groups = new Map<string, GroupUse>();
+  readonly #groups = new Map<string, GroupState>();
 
   /** Adds a member, or throws `group-conflict` and changes nothing. */
   join(options: ResolvedSubscribeOptions, kind: MemberKind): void {
     const { group, overflow } = options;
     if (group === undefined) return;
-    const use = this.#groups.get(group.name) ?? { strategy: group.strategy, members: 0, lossless: 0, lossy: 0 };
-    if (use.strategy !== group.strategy) {
-      throw conflict(`group ${group.name} has strategy ${use.strategy} here, not ${group.strategy}`);
+    const state = this.#groups.get(group.name) ?? { strategy: group.strategy, members: 0, lossless: 0, lossy: 0 };
+    if (state.strategy !== group.strategy) {
+      throw conflict(`group ${group.name} has strategy ${state.strategy} here, not ${group.strategy}`);
     }
-    const side = findSide(options, kind);
-    if (side !== undefined && use[side === 'lossy' ? 'lossless' : 'lossy'] > 0) {
-      const held = side === 'lossy' ? 'block' : 'another policy';
+    const overflowKind = findOverflowKind(options, kind);
+    if (overflowKind !== undefined && state[overflowKind === 'lossy' ? 'lossless' : 'lossy'] > 0) {
+      const existingPolicy = overflowKind === 'lossy' ? 'block' : 'another policy';
       throw conflict(
-        `group ${group.name} has members with overflow ${held} on this node; they cannot be mixed with ${overflow}`,
+        `group ${group.name} has members with overflow ${existingPolicy} on this node; they cannot be mixed with ${overflow}`,
       );
     }
-    use.members += 1;
-    if (side !== undefined) use[side] += 1;
-    this.#groups.set(group.name, use);
+    state.members += 1;
+    if (overflowKind !== undefined) state[overflowKind] += 1;
+    this.#groups.set(group.name, state);
   }
 
   /** The strategy that this node's members of a group use. */
@@ -41,16 +41,16 @@ export class LocalGroups {
   }
 
   leave(options: ResolvedSubscribeOptions, kind: MemberKind): void {
-    const use = options.group === undefined ? undefined : this.#groups.get(options.group.name);
-    if (use === undefined || options.group === undefined) return;
-    const side = findSide(options, kind);
-    if (side !== undefined) use[side] -= 1;
-    use.members -= 1;
-    if (use.members === 0) this.#groups.delete(options.group.name);
+    const state = options.group === undefined ? undefined : this.#groups.get(options.group.name);
+    if (state === undefined || options.group === undefined) return;
+    const overflowKind = findOverflowKind(options, kind);
+    if (overflowKind !== undefined) state[overflowKind] -= 1;
+    state.members -= 1;
+    if (state.members === 0) this.#groups.delete(options.group.name);
   }
 }
 
-interface GroupUse {
+interface GroupState {
   readonly strategy: CurrentGroupStrategy;
   members: number;
   /**
@@ -61,7 +61,10 @@ interface GroupUse {
   lossy: number;
 }
 
-function findSide({ broker, overflow }: ResolvedSubscribeOptions, kind: MemberKind): 'lossless' | 'lossy' | undefined {
+function findOverflowKind(
+  { broker, overflow }: ResolvedSubscribeOptions,
+  kind: MemberKind,
+): 'lossless' | 'lossy' | undefined {
   if (!broker || kind === 'responder') return undefined;
   return overflow === 'block' ? 'lossless' : 'lossy';
 }

@@ -46,38 +46,38 @@ export function createObservable(
   }
   // A typed event of `defineEvent` passes a function that validates each value.
   const convert = findConversion(options);
-  let current = patterns;
+  let currentPatterns = patterns;
   let currentOptions = options;
-  const live = new Set<{ readonly subscription: BusSubscription; readonly complete: () => void }>();
+  const activeObservers = new Set<{ readonly subscription: BusSubscription; readonly complete: () => void }>();
   const observable = new Observable<BusEvent>((observer) => {
     const subscription = open(
-      current,
+      currentPatterns,
       (event) => observer.next(convert === undefined ? event : convert(event)),
       currentOptions,
       (error) => (error === undefined ? observer.complete() : observer.error(error)),
     );
     const entry = { subscription, complete: (): void => observer.complete() };
-    live.add(entry);
+    activeObservers.add(entry);
     return () => {
-      live.delete(entry);
+      activeObservers.delete(entry);
       subscription.stop();
     };
   });
   // With request contexts, `guard` keeps RxJS operators from processing one event in the context of another.
   return Object.assign(contexts?.observed.guard(observable) ?? observable, {
     async ready(readyOptions?: Parameters<BusSubscription['ready']>[0]): Promise<void> {
-      await Promise.all([...live].map(({ subscription }) => subscription.ready(readyOptions)));
+      await Promise.all([...activeObservers].map(({ subscription }) => subscription.ready(readyOptions)));
     },
     update(next: string | readonly string[], only?: OnlyValues): void {
       // Called only to validate, so that invalid patterns throw even while there is no observer.
       createSubscriptionFilter(next, only);
-      for (const { subscription } of live) subscription.update(next, only);
-      current = next;
+      for (const { subscription } of activeObservers) subscription.update(next, only);
+      currentPatterns = next;
       const { only: _before, ...rest } = currentOptions;
       currentOptions = only === undefined ? rest : { ...rest, only };
     },
     stop(): void {
-      for (const { complete } of live) complete();
+      for (const { complete } of activeObservers) complete();
     },
   });
 }

@@ -51,15 +51,15 @@ export class OpenRequest {
   /** Indexes of the targets that have ended. A target can end before its source is registered. */
   readonly #ended = new Set<number>();
   /** Number of targets that have not ended. */
-  #open = 0;
+  #openCount = 0;
   /** Number of open targets whose probe is still pending. */
-  #probing = 0;
+  #probingCount = 0;
   /** Nodes whose probe has returned neither yes nor no. The `no-responders` error lists them. */
   readonly #unconfirmedNodes = new Set<string>();
   /** Whether any target got the request itself. */
   #isSent = false;
-  #taken = 0;
-  #over = false;
+  #readCount = 0;
+  #hasEnded = false;
   /** The error that `next` throws once the buffered responses are read. */
   #error: ClusterError | undefined;
   #lastError: ClusterError | undefined;
@@ -81,7 +81,7 @@ export class OpenRequest {
     this.#cleanups.push(
       clock.setTimer(deadline, () => {
         // A node that never got the request cannot run it, so it does not make the outcome unknown.
-        if (this.#open === this.#probing) this.#finish();
+        if (this.#openCount === this.#probingCount) this.#endWithoutTargets();
         else this.#end(new ClusterError('deadline-exceeded', `no answer on ${topic} within ${timeoutMs} ms`));
       }),
     );
@@ -90,10 +90,10 @@ export class OpenRequest {
         cancel.listen(() => this.#end(new ClusterError('cancelled', `the request on ${topic} was cancelled`))),
       );
     }
-    this.#open = targets.length;
-    this.#restartStall();
+    this.#openCount = targets.length;
+    this.#restartStallTimer();
     targets.forEach((target, index) => {
-      if (this.#over) return;
+      if (this.#hasEnded) return;
       if (target.question === undefined) this.#send(target, index);
       else this.#probeThenSend(target, target.question, index);
     });
@@ -107,12 +107,12 @@ export class OpenRequest {
       const response = this.#responses.shift();
       if (response !== undefined) {
         this.#sources.get(response.source)?.request(1);
-        this.#taken += 1;
-        if (this.#taken === this.#options.answersMax) this.stop();
+        this.#readCount += 1;
+        if (this.#readCount === this.#options.answersMax) this.stop();
         return response.event;
       }
       if (this.#error !== undefined) throw this.#error;
-      if (this.#over) return undefined;
+      if (this.#hasEnded) return undefined;
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
@@ -137,21 +137,21 @@ export class OpenRequest {
 
   #probeThenSend(target: RequestTarget, probe: RequestTarget['ask'], index: number): void {
     const onEnd = (error: ClusterError | undefined): void => {
-      if (this.#over) return;
-      this.#probing -= 1;
+      if (this.#hasEnded) return;
+      this.#probingCount -= 1;
       if (error === undefined || error.code === 'no-responders') this.#unconfirmedNodes.delete(target.node);
       // After `unauthorized`, send the request anyway: it is refused in the same way, which gives the requester the
       // reason.
       if (error === undefined || error.code === 'unauthorized') this.#send(target, index);
       else this.#sinkFor(target.node, index).onEnd(undefined);
     };
-    this.#probing += 1;
+    this.#probingCount += 1;
     this.#unconfirmedNodes.add(target.node);
     this.#trackSource(index, probe({ onResponse: () => undefined, onEnd }));
   }
 
   /** Ends the request when no target can respond any more. */
-  #finish(): void {
+  #endWithoutTargets(): void {
     if (this.#isSent) return this.#end(undefined);
     const unreachableNote =
       this.#unconfirmedNodes.size === 0 ? '' : `; ${[...this.#unconfirmedNodes].join(', ')} could not be asked`;
@@ -162,31 +162,31 @@ export class OpenRequest {
    * Registers the source of a target, unless the request or the target ended synchronously while it was being started.
    */
   #trackSource(index: number, source: ResponseSource): void {
-    if (this.#over) source.cancel();
+    if (this.#hasEnded) source.cancel();
     else if (!this.#ended.has(index)) this.#sources.set(index, source);
   }
 
   #sinkFor(node: string, index: number): ResponseSink {
     return {
       onResponse: (value, headers) => {
-        if (this.#over) return;
+        if (this.#hasEnded) return;
         // `packed` is the value in encoded form, if the responder has already produced it.
         const metadata = { headers, source: node, expiresAt: undefined, packed: takePackedPart(value) };
         this.#responses.push({ event: new SharedEvent(this.#options.topic, value, metadata), source: index });
-        this.#restartStall();
+        this.#restartStallTimer();
         this.#wakeUp();
       },
       onEnd: (error) => {
         this.#sources.delete(index);
         this.#ended.add(index);
         if (error !== undefined && (isHandlerError(error) || !isHandlerError(this.#lastError))) this.#lastError = error;
-        this.#open -= 1;
-        if (this.#open === 0) this.#finish();
+        this.#openCount -= 1;
+        if (this.#openCount === 0) this.#endWithoutTargets();
       },
     };
   }
 
-  #restartStall(): void {
+  #restartStallTimer(): void {
     const { clock, stallMs } = this.#options;
     if (stallMs === undefined) return;
     this.#cancelStall?.();
@@ -194,8 +194,8 @@ export class OpenRequest {
   }
 
   #end(error: ClusterError | undefined): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     this.#error = error;
     this.#cancelStall?.();
     for (const cleanUp of this.#cleanups) cleanUp();

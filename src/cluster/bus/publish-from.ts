@@ -85,7 +85,7 @@ export async function publishFrom(
 ): Promise<PublishFromReport> {
   checkSource(source);
   const sums = { published: 0, local: 0, nodes: 0, groups: 0, dropped: 0 };
-  const take = (value: unknown): void => {
+  const publishValue = (value: unknown): void => {
     const receipt = target.publish(value);
     sums.published += 1;
     sums.local += receipt.local;
@@ -94,21 +94,21 @@ export async function publishFrom(
     sums.dropped += receipt.dropped;
   };
   const droppedAtSource = isPulled(source)
-    ? await pull(target, source, options, take)
-    : await push(target, source, options, take);
+    ? await publishPulled(target, source, options, publishValue)
+    : await publishPushed(target, source, options, publishValue);
   const { published, ...receipt } = sums;
   return { published, droppedAtSource, receipt };
 }
 
 /**
- * Reads a source that can be paused, and publishes each value with `take`. Resolves with the number of dropped values,
+ * Reads a source that can be paused, and publishes each value with `publishValue`. Resolves with the number of dropped values,
  * which is always 0.
  */
-async function pull(
+async function publishPulled(
   target: PublishFromTarget,
   source: PulledSource,
   options: PublishFromOptions,
-  take: (value: unknown) => void,
+  publishValue: (value: unknown) => void,
 ): Promise<number> {
   let values: AsyncIterable<unknown> | undefined;
   try {
@@ -119,13 +119,13 @@ async function pull(
     // This call owns the source, so close it even if the options are invalid.
     if (values === undefined && isAsyncIterable(source)) void closeSource(source);
   }
-  return read(target, values, take, options.waitForSubscribers === true);
+  return readWithBackpressure(target, values, publishValue, options.waitForSubscribers === true);
 }
 
-function read(
+function readWithBackpressure(
   target: PublishFromTarget,
   values: AsyncIterable<unknown>,
-  take: (value: unknown) => void,
+  publishValue: (value: unknown) => void,
   needsSubscribers: boolean,
 ): Promise<number> {
   const whenReady = (): Promise<void> | undefined => {
@@ -138,7 +138,7 @@ function read(
       if (failure === undefined) resolve(0);
       else reject(failure.error);
     };
-    const reader = new SourceReader(target.clock, values, { whenReady, take, onEnd });
+    const reader = new SourceReader(target.clock, values, { whenReady, take: publishValue, onEnd });
     const unlisten = target.whenStopped((reason) => {
       reader.close();
       onEnd({ error: new ClusterError('stopped', reason) });
@@ -147,12 +147,12 @@ function read(
   });
 }
 
-/** Subscribes to an Observable, and publishes each value with `take`. Resolves with the number of dropped values. */
-async function push(
+/** Subscribes to an Observable, and publishes each value with `publishValue`. Resolves with the number of dropped values. */
+async function publishPushed(
   target: PublishFromTarget,
   source: Observable<unknown>,
   options: PublishFromOptions,
-  take: (value: unknown) => void,
+  publishValue: (value: unknown) => void,
 ): Promise<number> {
   checkPublishFromOptions(options);
   if (target.stopReason !== undefined) throw new ClusterError('stopped', target.stopReason);
@@ -166,7 +166,7 @@ async function push(
   return new Promise((resolve, reject) => {
     const deps = {
       target,
-      take,
+      take: publishValue,
       resolve: (dropped: number) => {
         unlisten();
         resolve(dropped);
@@ -178,8 +178,8 @@ async function push(
     };
     const pushed = new PushedSource(deps, overflow, queueMax);
     const unlisten = target.whenStopped((reason) => pushed.stop(reason));
-    if (options.waitForSubscribers === true) pushed.followLater(source);
-    else pushed.follow(source);
+    if (options.waitForSubscribers === true) pushed.subscribeWhenNeeded(source);
+    else pushed.subscribe(source);
   });
 }
 
@@ -217,9 +217,9 @@ class PushedSource {
     this.#queue = new BoundedQueue(queueMax);
   }
 
-  follow(source: Observable<unknown>): void {
+  subscribe(source: Observable<unknown>): void {
     this.#subscription = source.subscribe({
-      next: (value) => this.#guard(() => this.#accept(value)),
+      next: (value) => this.#runOrFail(() => this.#accept(value)),
       error: (error: unknown) => this.#deps.reject(error),
       complete: () => {
         this.#isComplete = true;
@@ -231,17 +231,19 @@ class PushedSource {
   }
 
   /** Subscribes to the source when somebody has subscribed to the topic. */
-  followLater(source: Observable<unknown>): void {
+  subscribeWhenNeeded(source: Observable<unknown>): void {
     const { target } = this.#deps;
-    this.#guard(() => {
-      if (target.hasSubscribers()) this.follow(source);
+    this.#runOrFail(() => {
+      if (target.hasSubscribers()) this.subscribe(source);
       // Wait for the end of the turn, so that no event arrives before `subscribe` has returned.
-      else target.whenSubscribed(() => target.clock.afterTurn(() => this.#resume(() => this.followLater(source))));
+      else {
+        target.whenSubscribed(() => target.clock.afterTurn(() => this.#resume(() => this.subscribeWhenNeeded(source))));
+      }
     });
   }
 
   stop(reason: string): void {
-    this.#guard(() => {
+    this.#runOrFail(() => {
       throw new ClusterError('stopped', reason);
     });
   }
@@ -251,10 +253,10 @@ class PushedSource {
    * which must not leak into the published events.
    */
   #resume(run: () => void): void {
-    this.#context.runInAsyncScope(() => this.#guard(run));
+    this.#context.runInAsyncScope(() => this.#runOrFail(run));
   }
 
-  #guard(run: () => void): void {
+  #runOrFail(run: () => void): void {
     if (this.#hasFailed) return;
     try {
       run();
@@ -280,10 +282,10 @@ class PushedSource {
       queue.shift();
     }
     queue.push(value);
-    this.#wait();
+    this.#waitForCapacity();
   }
 
-  #wait(): void {
+  #waitForCapacity(): void {
     if (this.#isWaiting) return;
     this.#isWaiting = true;
     this.#deps.target.whenCapacity(() => this.#resume(() => this.#drain()));
@@ -293,7 +295,7 @@ class PushedSource {
     this.#isWaiting = false;
     const { target, take, resolve } = this.#deps;
     while (this.#queue.size > 0 && target.hasCapacity()) take(this.#queue.shift());
-    if (this.#queue.size > 0) this.#wait();
+    if (this.#queue.size > 0) this.#waitForCapacity();
     else if (this.#isComplete) resolve(this.#dropped);
   }
 }

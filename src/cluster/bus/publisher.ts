@@ -68,19 +68,19 @@ export class Publisher {
   readonly #outlet: Outlet | undefined;
   readonly #plainMetadata: EventMetadata;
   /** True if an `onPublish` or `allow` hook exists, which disables the fast paths. */
-  readonly #hooked: boolean;
+  readonly #hasHooks: boolean;
 
   constructor(deps: PublisherDeps) {
     this.#deps = deps;
     this.#delivery = deps.delivery;
     this.#outlet = deps.outlet;
     this.#plainMetadata = { headers: noHeaders, source: deps.self.name, expiresAt: undefined };
-    this.#hooked = deps.hooks.onPublish !== undefined || deps.hooks.allow !== undefined;
+    this.#hasHooks = deps.hooks.onPublish !== undefined || deps.hooks.allow !== undefined;
   }
 
   publish(topic: string, value: unknown, options: PublishOptions): Receipt {
     if (options !== noOptions) checkPublishOptions(options);
-    if (this.#hooked) return this.#publishHooked(topic, value, options);
+    if (this.#hasHooks) return this.#publishHooked(topic, value, options);
     const found = this.#delivery.find(topic);
     // `own` lists the local recipients of an event that this node publishes.
     const recipients = found.match.own;
@@ -128,8 +128,8 @@ export class Publisher {
    * Publishes a confirmed event. `watch.confirming` receives the outcomes from other nodes, and `watch.done` stays
    * closed until the local handlers have finished.
    */
-  publishWatched(topic: string, value: unknown, options: PublishOptions, watch: Watch): Watched {
-    const draft = this.#admit(topic, value, options);
+  publishWatched(topic: string, value: unknown, options: PublishOptions, watch: PublishObserver): ObservedPublish {
+    const draft = this.#runHooks(topic, value, options);
     if (draft === undefined) return nothingWatched;
     const evaluated = this.#evaluate(draft.value);
     const event = this.#route(draft, evaluated, watch.choose, watch);
@@ -151,7 +151,7 @@ export class Publisher {
    */
   publishLocal(topic: string, value: unknown, options: PublishOptions, done: Barrier | undefined): Receipt | undefined {
     // A value function may add subscriptions while it runs.
-    if (this.#hooked || typeof value === 'function') return undefined;
+    if (this.#hasHooks || typeof value === 'function') return undefined;
     const found = this.#delivery.find(topic);
     const recipients = found.match.own;
     if (recipients.groups.length > 0 || this.#outlet?.find(found.topic).empty === false) return undefined;
@@ -167,7 +167,7 @@ export class Publisher {
    */
   publishWithBypass(topic: string, value: unknown, options: PublishOptions, choose: ChooseBypassed): Receipt {
     checkHookedOptions(options);
-    const draft = this.#admit(topic, value, options);
+    const draft = this.#runHooks(topic, value, options);
     if (draft === undefined) return emptyReceipt;
     const evaluated = this.#evaluate(draft.value);
     return this.#publishRouted(this.#route(draft, evaluated, choose), evaluated);
@@ -177,7 +177,7 @@ export class Publisher {
    * Hands an event that one member of a group has not handled to another member, and to nobody else. `except` lists
    * other nodes that must not be chosen.
    */
-  passOn(event: BusEvent, group: string, except: readonly string[], watch: Watch): Watched {
+  passOn(event: BusEvent, group: string, except: readonly string[], watch: PublishObserver): ObservedPublish {
     const { topic, value, headers } = event;
     const ttlMs = (OwnEvent.findExpiry(event) ?? Infinity) - this.#deps.clock.now();
     if (ttlMs < 0) return nothingWatched;
@@ -211,9 +211,9 @@ export class Publisher {
    * other nodes that must not be chosen.
    */
   findMember(group: string, topic: string, key: string | undefined, except?: ReadonlySet<string>): string | undefined {
-    const here = findGroup(this.#delivery.find(topic).match.own.groups, group);
-    const there = findGroup(this.#outlet?.find(topic).groups ?? noGroups, group);
-    return (here ?? there) && this.#chooseNode(here, there, { key: key ?? topic, except });
+    const localGroup = findGroup(this.#delivery.find(topic).match.own.groups, group);
+    const remoteGroup = findGroup(this.#outlet?.find(topic).groups ?? noGroups, group);
+    return (localGroup ?? remoteGroup) && this.#chooseNode(localGroup, remoteGroup, { key: key ?? topic, except });
   }
 
   /** The groups of a topic, and who would be chosen. */
@@ -222,16 +222,17 @@ export class Publisher {
     const remoteGroups = this.#outlet?.find(topic).groups ?? noGroups;
     const self = this.#deps.self.name;
     return Array.from(groupNames(own.groups, remoteGroups), (name) => {
-      const here = own.groups.find((group) => group.name === name);
-      const there = remoteGroups.find((group) => group.name === name);
-      const strategy = here?.strategy ?? there?.strategy ?? 'random';
-      const mine = here === undefined ? [] : [{ node: self, members: here.members.length, usable: true }];
-      const others = (there?.nodes ?? []).map(({ node, members, usable }) => ({ node, members, usable }));
+      const localGroup = own.groups.find((group) => group.name === name);
+      const remoteGroup = remoteGroups.find((group) => group.name === name);
+      const strategy = localGroup?.strategy ?? remoteGroup?.strategy ?? 'random';
+      const localMembers =
+        localGroup === undefined ? [] : [{ node: self, members: localGroup.members.length, usable: true }];
+      const remoteMembers = (remoteGroup?.nodes ?? []).map(({ node, members, usable }) => ({ node, members, usable }));
       const winner = isFreeStrategy(strategy)
         ? undefined
-        : this.#chooseNode(here, there, { key: topic, except: undefined });
-      const word = (here ?? there)?.hasOldName === true ? legacyNameOf(strategy) : strategy;
-      return { name, strategy: word, members: [...mine, ...others], winner };
+        : this.#chooseNode(localGroup, remoteGroup, { key: topic, except: undefined });
+      const strategyName = (localGroup ?? remoteGroup)?.hasOldName === true ? legacyNameOf(strategy) : strategy;
+      return { name, strategy: strategyName, members: [...localMembers, ...remoteMembers], winner };
     });
   }
 
@@ -241,20 +242,20 @@ export class Publisher {
     // Send to other nodes first, so that events published by local handlers cannot overtake this one.
     const nodes = this.#outlet?.sendPlain(route, topic, evaluated) ?? 0;
     const { receipt } = route;
-    const here = recipients.receipt.local;
-    if (here === 0 && nodes === receipt.nodes) return receipt;
+    const localCount = recipients.receipt.local;
+    if (localCount === 0 && nodes === receipt.nodes) return receipt;
     const event = new SharedEvent(topic, evaluated, this.#plainMetadata);
-    const local = here === 0 ? 0 : this.#delivery.deliver(recipients, noMembers, event);
-    return { local, nodes, groups: 0, dropped: receipt.nodes - nodes + here - local };
+    const local = localCount === 0 ? 0 : this.#delivery.deliver(recipients, noMembers, event);
+    return { local, nodes, groups: 0, dropped: receipt.nodes - nodes + localCount - local };
   }
 
   #publishHooked(topic: string, value: unknown, options: PublishOptions): Receipt {
-    const draft = this.#admit(topic, value, options);
+    const draft = this.#runHooks(topic, value, options);
     if (draft === undefined) return emptyReceipt;
     return this.#publishRouted(this.#route(draft, draft.value, undefined), draft.value);
   }
 
-  #route(draft: Draft, value: unknown, choose: ChooseBypassed | undefined, watch?: Watch): RoutedEvent {
+  #route(draft: Draft, value: unknown, choose: ChooseBypassed | undefined, watch?: PublishObserver): RoutedEvent {
     const { topic, match } = this.#delivery.find(draft.topic);
     const { options, mark, later, subscriptions } =
       choose === undefined ? { options: draft.options } : applyBypass({ ...draft, topic, value }, choose);
@@ -273,7 +274,7 @@ export class Publisher {
   }
 
   /** Runs the hooks. They see the topic in normal form, and may change, drop or refuse the event. */
-  #admit(topic: string, value: unknown, options: PublishOptions): Draft | undefined {
+  #runHooks(topic: string, value: unknown, options: PublishOptions): Draft | undefined {
     const draft = { topic: this.#delivery.find(topic).topic, value, options };
     this.#assertAllowed('publish', draft.topic);
     if (this.#deps.hooks.onPublish === undefined) return draft;
@@ -326,19 +327,19 @@ export class Publisher {
     });
   }
 
-  /** Chooses new members for groups whose copy certainly never arrived, excluding the `lost` nodes. */
+  /** Chooses new members for groups whose copy certainly never arrived, excluding the `excludedNodes` nodes. */
   #sendAgain(
     routed: Omit<RoutedEvent, 'recipients' | 'route'>,
     value: unknown,
     groups: readonly string[],
-    lost: ReadonlySet<string>,
+    excludedNodes: ReadonlySet<string>,
   ): Regrouped {
     if (groups.length === 0 || this.#outlet === undefined) return nothingRegrouped;
     const names = new Set(groups);
     const patterns = routed.broadcast ? parsePattern(routed.topic) : undefined;
     const recipients = (patterns ? this.#delivery.findOverlap(patterns) : this.#delivery.find(routed.topic).match).own;
     const route = patterns ? this.#outlet.findOverlap(patterns) : this.#outlet.find(routed.topic);
-    const again: RoutedEvent = {
+    const retry: RoutedEvent = {
       ...routed,
       recipients: {
         plain: [],
@@ -349,15 +350,15 @@ export class Publisher {
       },
       route: { ...route, groups: route.groups.filter(({ name }) => names.has(name)) },
     };
-    const election = this.#elect(again, lost);
+    const election = this.#elect(retry, excludedNodes);
     const sent =
-      election.winners === undefined ? noSend : this.#send({ ...again, route: undefined }, value, election.winners);
+      election.winners === undefined ? noSend : this.#send({ ...retry, route: undefined }, value, election.winners);
     if (election.chosen.length === 0) return { sent, isLocal: false, done: undefined };
     // The barrier of the first attempt may already be open.
     const done = routed.watch?.done === undefined ? undefined : new Barrier();
     const event = new SharedEvent(routed.topic, value, this.#metadataOf(routed.options));
     // This runs in the async context of the first member's failure, which is not the publisher's.
-    const isLocal = runOutside(() => this.#delivery.deliver(again.recipients, election.chosen, event, done)) > 0;
+    const isLocal = runOutside(() => this.#delivery.deliver(retry.recipients, election.chosen, event, done)) > 0;
     return { sent, isLocal, done };
   }
 
@@ -392,21 +393,21 @@ export class Publisher {
     let dropped = 0;
     let unreachable = 0;
     for (const name of without(groupNames(recipients.groups, remoteGroups), routed.options.exceptGroups)) {
-      const here = findGroup(recipients.groups, name);
-      const there = findGroup(remoteGroups, name);
-      const winner = this.#chooseNode(here, there, choice);
+      const localGroup = findGroup(recipients.groups, name);
+      const remoteGroup = findGroup(remoteGroups, name);
+      const winner = this.#chooseNode(localGroup, remoteGroup, choice);
       if (winner === undefined) {
         unreachable += 1;
         continue;
       }
       groups += 1;
       if (winner !== this.#deps.self.name) {
-        const lane = this.#chooseLane(there, winner, choice.key);
+        const lane = this.#chooseLane(remoteGroup, winner, choice.key);
         // `addWinner` fails if the node already has as many groups as one event can name.
         if (lane === undefined) dropped += addWinner(byNode, winner, name) ? 0 : 1;
         else byLane.push({ node: winner, lane, group: name });
-      } else if (here !== undefined) {
-        const member = this.#delivery.chooseMember(here, choice.key);
+      } else if (localGroup !== undefined) {
+        const member = this.#delivery.chooseMember(localGroup, choice.key);
         if (member !== undefined) chosen.push(member);
       }
     }
@@ -419,15 +420,19 @@ export class Publisher {
     };
   }
 
-  #chooseNode(here: RecipientGroup | undefined, there: RouteGroup | undefined, choice: NodeChoice): string | undefined {
-    if (here !== undefined && there === undefined) return this.#deps.self.name;
-    const strategy: CurrentGroupStrategy = here?.strategy ?? there?.strategy ?? 'random';
-    const candidates: Candidate[] = here === undefined ? [] : [this.#ownCandidate(here)];
-    for (const member of there?.nodes ?? []) {
+  #chooseNode(
+    localGroup: RecipientGroup | undefined,
+    remoteGroup: RouteGroup | undefined,
+    choice: NodeChoice,
+  ): string | undefined {
+    if (localGroup !== undefined && remoteGroup === undefined) return this.#deps.self.name;
+    const strategy: CurrentGroupStrategy = localGroup?.strategy ?? remoteGroup?.strategy ?? 'random';
+    const candidates: Candidate[] = localGroup === undefined ? [] : [this.#localCandidate(localGroup)];
+    for (const member of remoteGroup?.nodes ?? []) {
       if (!isEligible(member, choice)) continue;
       candidates.push(memberToCandidate(member));
     }
-    if (shouldSkipLocal(here, candidates)) candidates.shift();
+    if (shouldSkipLocal(localGroup, candidates)) candidates.shift();
     return candidates[chooseCandidate(strategy, candidates, choice.key, this.#deps.random)]?.name;
   }
 
@@ -442,7 +447,7 @@ export class Publisher {
     return candidates[chooseCandidate(group.strategy, candidates, key, this.#deps.random)]?.name;
   }
 
-  #ownCandidate(group: RecipientGroup): Candidate {
+  #localCandidate(group: RecipientGroup): Candidate {
     const { name, epoch } = this.#deps.self;
     const order = group.members.reduce((min, member) => Math.min(min, member.order), Number.MAX_SAFE_INTEGER);
     const inFlight = group.members.reduce((sum, member) => sum + member.inFlight, 0);
@@ -475,7 +480,7 @@ export class Publisher {
 export const noOptions: PublishOptions = Object.freeze({});
 
 /** Observes one confirmed publish. */
-export interface Watch {
+export interface PublishObserver {
   /** A countdown latch that opens when the local handlers are done. Set only if the publisher waits for them. */
   readonly done: Barrier | undefined;
   /** Receives the outcome of each copy for another node. */
@@ -485,7 +490,7 @@ export interface Watch {
 }
 
 /** The result of sending a confirmed publish. */
-export interface Watched {
+export interface ObservedPublish {
   readonly receipt: Receipt;
   readonly accepted: readonly EventCopy[];
   readonly refused: readonly EventCopy[];
@@ -508,7 +513,7 @@ interface RoutedEvent {
   readonly recipients: Recipients;
   readonly route: Route | undefined;
   readonly options: PublishOptions;
-  readonly watch?: Watch | undefined;
+  readonly watch?: PublishObserver | undefined;
   /** The value of `bypassHeader`, which makes the receiving nodes skip some of their subscriptions. */
   readonly mark?: string | undefined;
   /** If set, sending to other nodes may be delayed for batching until this function calls its argument. */
@@ -536,10 +541,10 @@ interface NodeChoice {
   readonly except: ReadonlySet<string> | undefined;
 }
 
-function groupNames(here: readonly RecipientGroup[], there: readonly RouteGroup[]): ReadonlySet<string> {
+function groupNames(localGroups: readonly RecipientGroup[], remoteGroups: readonly RouteGroup[]): ReadonlySet<string> {
   const names = new Set<string>();
-  for (const { name } of here) names.add(name);
-  for (const { name } of there) names.add(name);
+  for (const { name } of localGroups) names.add(name);
+  for (const { name } of remoteGroups) names.add(name);
   return names;
 }
 
@@ -549,10 +554,12 @@ const groupIndexes = new WeakMap<object, ReadonlyMap<string, number>>();
 /** Uses an index for long lists, because a linear search for each group would take quadratic time. */
 function findGroup<Group extends { readonly name: string }>(groups: readonly Group[], name: string): Group | undefined {
   if (groups.length < 16) return groups.find((group) => group.name === name);
-  let places = groupIndexes.get(groups);
-  if (places === undefined) groupIndexes.set(groups, (places = new Map(groups.map((group, at) => [group.name, at]))));
-  const place = places.get(name);
-  return place === undefined ? undefined : groups[place];
+  let indexByName = groupIndexes.get(groups);
+  if (indexByName === undefined) {
+    groupIndexes.set(groups, (indexByName = new Map(groups.map((group, at) => [group.name, at]))));
+  }
+  const index = indexByName.get(name);
+  return index === undefined ? undefined : groups[index];
 }
 
 const noGroups: readonly RouteGroup[] = [];
@@ -563,7 +570,12 @@ const noElection: Election = { chosen: noMembers, groups: 0, dropped: 0, winners
 
 const noSend: SendResult = { nodes: 0, dropped: 0, accepted: [], refused: [] };
 
-const nothingWatched: Watched = { receipt: emptyReceipt, accepted: [], refused: [], regroup: () => nothingRegrouped };
+const nothingWatched: ObservedPublish = {
+  receipt: emptyReceipt,
+  accepted: [],
+  refused: [],
+  regroup: () => nothingRegrouped,
+};
 
 const nothingRegrouped: Regrouped = { sent: noSend, isLocal: false, done: undefined };
 
@@ -573,13 +585,13 @@ function without(names: Iterable<string>, except: readonly string[] | undefined)
 
 /** Checks whether the event has any group for which a member must be chosen. */
 export function isElecting(
-  own: readonly RecipientGroup[],
+  localGroups: readonly RecipientGroup[],
   route: Route | undefined,
   { exceptGroups }: PublishOptions,
 ): boolean {
   const remoteGroups = route?.groups ?? noGroups;
-  if (exceptGroups === undefined) return own.length + remoteGroups.length > 0;
-  for (const { name } of own) if (!exceptGroups.includes(name)) return true;
+  if (exceptGroups === undefined) return localGroups.length + remoteGroups.length > 0;
+  for (const { name } of localGroups) if (!exceptGroups.includes(name)) return true;
   for (const { name } of remoteGroups) if (!exceptGroups.includes(name)) return true;
   return false;
 }
@@ -594,6 +606,6 @@ function isEligible({ usable, node }: RouteGroup['nodes'][number], { except }: N
 }
 
 /** Checks whether to skip the local members. Those of a stopping node are chosen only if no other node has a member. */
-function shouldSkipLocal(here: RecipientGroup | undefined, candidates: readonly Candidate[]): boolean {
-  return here !== undefined && candidates.length > 1 && here.members.every(({ isLeaving }) => isLeaving);
+function shouldSkipLocal(localGroup: RecipientGroup | undefined, candidates: readonly Candidate[]): boolean {
+  return localGroup !== undefined && candidates.length > 1 && localGroup.members.every(({ isLeaving }) => isLeaving);
 }

@@ -50,7 +50,7 @@ export class Responder {
   readonly #host: ResponderSetup['host'];
   readonly #handler: BusRespondHandler;
   /** Tracks and limits the memory of abandoned handlers on this node. */
-  readonly #late: LateHandlers | undefined;
+  readonly #abandonedHandlers: LateHandlers | undefined;
   readonly #logger: Logger;
   /** The running requests whose handler has returned an async iterable. */
   readonly #streams = new Set<HandlerRun>();
@@ -66,7 +66,7 @@ export class Responder {
   constructor(handler: BusRespondHandler, setup: ResponderSetup) {
     this.#host = setup.host;
     this.#handler = handler;
-    this.#late = setup.late;
+    this.#abandonedHandlers = setup.late;
     this.#contexts = setup.contexts;
     this.#logger = setup.logger ?? silentLogger;
     this.options = setup.options;
@@ -106,7 +106,7 @@ export class Responder {
     const refusal = this.#findRefusal(event);
     if (refusal !== undefined) {
       this.dropped += 1;
-      void run.refuseSoon(refusal);
+      void run.refuseAsync(refusal);
       return run;
     }
     this.inFlight += 1;
@@ -119,11 +119,11 @@ export class Responder {
     if (this.inFlight >= concurrencyMax) {
       return new ClusterError('overloaded', `responder ${this.id} is already answering ${concurrencyMax} requests`);
     }
-    if (this.#late?.isNearLimit !== true) return undefined;
+    if (this.#abandonedHandlers?.isNearLimit !== true) return undefined;
     // Small requests are admitted anyway. A bus request does not identify its sender, so all requesters share one
     // memory budget, which one of them could use up.
     const isSmall = this.inFlight < smallCountMax && toLiveBytes(event.value, smallBytes, true) <= smallBytes;
-    return isSmall ? undefined : this.#late.findRefusal(this.#toWork(event));
+    return isSmall ? undefined : this.#abandonedHandlers.findRefusal(this.#toWork(event));
   }
 
   #toWork({ value }: SharedEvent): LateWork {
@@ -131,20 +131,20 @@ export class Responder {
   }
 
   async #awaitHandler(event: SharedEvent, run: HandlerRun, timeoutMs: number): Promise<void> {
-    let release: (() => void) | undefined;
-    run.onAbandoned = () => void (release = this.#late?.add(run, this.#toWork(event)));
+    let releaseMemory: (() => void) | undefined;
+    run.onAbandoned = () => void (releaseMemory = this.#abandonedHandlers?.add(run, this.#toWork(event)));
     let isDecoded = false;
     try {
       const decode = this.options.decode;
       const value = decode === undefined ? event.value : decode(event.value);
       isDecoded = true;
-      const own = new OwnEvent(event, value, this.filter.patterns);
-      const handle = (): unknown => this.#call(own, run, timeoutMs);
+      const ownEvent = new OwnEvent(event, value, this.filter.patterns);
+      const handle = (): unknown => this.#call(ownEvent, run, timeoutMs);
       const { tracing } = this.#host;
       await run.pump(
         tracing === undefined
           ? handle
-          : () => traceHandler(tracing, { kind: 'server', id: this.id, filter: this.filter }, own, handle),
+          : () => traceHandler(tracing, { kind: 'server', id: this.id, filter: this.filter }, ownEvent, handle),
       );
       this.handled += 1;
     } catch (error) {
@@ -155,7 +155,7 @@ export class Responder {
       run.onAbandoned = undefined;
       run.isHandled = true;
       // Release the memory charge of an abandoned handler only after its iterable has closed.
-      if (release !== undefined) void Promise.resolve(run.closing).then(release);
+      if (releaseMemory !== undefined) void Promise.resolve(run.closing).then(releaseMemory);
       if (this.#streams.size > 0) this.#streams.delete(run);
       this.inFlight -= 1;
       if (this.inFlight === 0) this.#notifyIdle();
@@ -168,7 +168,7 @@ export class Responder {
     if (this.#contexts === undefined) return this.#handler(event, context);
     const handle = (): unknown => this.#handler(event, context);
     // A built-in handler may serve many requests together, so it runs outside any request context.
-    if (this.options.isBuiltIn === true) return this.#contexts.leave(handle);
+    if (this.options.isBuiltIn === true) return this.#contexts.runWithoutContext(handle);
     const { clock } = this.#host;
     const deadlineAt = clock.now() + timeoutMs;
     const limit: WorkLimit = {
@@ -243,7 +243,7 @@ class HandlerRun implements ResponseSource, SourceSink, OpenStream {
   #wake: (() => void) | undefined;
   #reader: SourceReader | undefined;
   /** Settles the promise of `pump` while an iterable is being read. */
-  #onRead: ((failure: Failure | undefined) => void) | undefined;
+  #onReadEnded: ((failure: Failure | undefined) => void) | undefined;
   /** True once the sink has been ended or has cancelled. Nothing is sent afterwards. */
   #ended = false;
 
@@ -276,7 +276,7 @@ class HandlerRun implements ResponseSource, SourceSink, OpenStream {
     this.cancelled.cancel(reason);
     this.#wake?.();
     this.#reader?.close();
-    this.#onRead?.(undefined);
+    this.#onReadEnded?.(undefined);
   }
 
   /** Runs the handler and sends what it returns. Resolves when nothing is left to do, also after `cancel`. */
@@ -303,7 +303,7 @@ class HandlerRun implements ResponseSource, SourceSink, OpenStream {
   }
 
   onEnd(failure: Failure | undefined): void {
-    this.#onRead?.(failure);
+    this.#onReadEnded?.(failure);
   }
 
   refuse(error: ClusterError): void {
@@ -311,7 +311,7 @@ class HandlerRun implements ResponseSource, SourceSink, OpenStream {
     this.cancel(withoutCode(error.message));
   }
 
-  async refuseSoon(why: ClusterError): Promise<void> {
+  async refuseAsync(why: ClusterError): Promise<void> {
     await Promise.resolve();
     this.end(why);
   }
@@ -325,7 +325,7 @@ class HandlerRun implements ResponseSource, SourceSink, OpenStream {
   #sendAll(source: AsyncIterable<unknown>): Promise<void> {
     this.#onStream(this);
     return new Promise((resolve, reject) => {
-      this.#onRead = (failure) => (failure === undefined ? resolve() : reject(failure.error));
+      this.#onReadEnded = (failure) => (failure === undefined ? resolve() : reject(failure.error));
       const reader = new SourceReader(this.#clock, source, this);
       this.#reader = reader;
       if (this.handlerContext === undefined) reader.start();
@@ -356,8 +356,8 @@ function toRemote(error: unknown): ClusterError {
     return new ClusterError('remote', `the responder failed: ${message}`, { cause: error, ran: true });
   }
   const { code, cause, details, node, stack } = error;
-  const where = node === undefined ? {} : { node };
-  const converted = new ClusterError(code, withoutCode(error.message), { cause, details, ran: true, ...where });
+  const nodeField = node === undefined ? {} : { node };
+  const converted = new ClusterError(code, withoutCode(error.message), { cause, details, ran: true, ...nodeField });
   // Keep the stack of the original error.
   if (stack !== undefined) converted.stack = stack;
   return converted;

@@ -66,8 +66,8 @@ export function decodeWith(schema: StandardSchema): (value: unknown) => unknown 
 /** Checks whether a value has the `~standard` property of Standard Schema. */
 export function hasStandard(schema: unknown): schema is StandardSchema {
   // Some libraries use functions as schemas.
-  const mayHold = (typeof schema === 'object' && schema !== null) || typeof schema === 'function';
-  return mayHold && '~standard' in schema;
+  const canHaveProperties = (typeof schema === 'object' && schema !== null) || typeof schema === 'function';
+  return canHaveProperties && '~standard' in schema;
 }
 
 function pathToText(path: SchemaIssue['path']): string {

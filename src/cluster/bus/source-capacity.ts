@@ -53,9 +53,9 @@ export class SourceCapacity {
 
   /** True when somebody on this or another node is subscribed to a topic. */
   hasSubscribers(topic: string): boolean {
-    const { topic: normal, match } = this.#delivery.find(topic);
+    const { topic: normalTopic, match } = this.#delivery.find(topic);
     if (match.own.receipt.local > 0 || match.own.groups.length > 0) return true;
-    return this.#outlet?.find(normal).empty === false;
+    return this.#outlet?.find(normalTopic).empty === false;
   }
 
   /** Calls `run` once when a subscription was added or changed. The caller MUST check again. */

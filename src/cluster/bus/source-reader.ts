@@ -31,9 +31,9 @@ export class SourceReader {
    * value.
    */
   closing: Promise<unknown> | undefined;
-  #isOver = false;
+  #hasEnded = false;
   /** Number of values read since the reader last yielded to the event loop. */
-  #values = 0;
+  #valuesInTurn = 0;
 
   constructor(clock: Clock, source: AsyncIterable<unknown>, sink: SourceSink) {
     this.#clock = clock;
@@ -51,8 +51,8 @@ export class SourceReader {
 
   /** Stops reading and closes the source. A second call does nothing. */
   close(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     this.closing = closeSource(this.#source, this.#iterator);
   }
 
@@ -68,13 +68,13 @@ export class SourceReader {
       const next = await this.#iterator.next();
       if (this.#isClosed()) return;
       if (next.done === true) {
-        this.#isOver = true;
+        this.#hasEnded = true;
         this.#sink.onEnd(undefined);
         return;
       }
       this.#sink.take(next.value);
-      this.#values += 1;
-      if (this.#values >= valuesPerTurn) await this.#endTurn();
+      this.#valuesInTurn += 1;
+      if (this.#valuesInTurn >= valuesPerTurn) await this.#yieldToEventLoop();
     }
   }
 
@@ -82,20 +82,20 @@ export class SourceReader {
    * Yields to the event loop. A source that always has a value ready would otherwise starve timers, sockets and
    * signals.
    */
-  #endTurn(): Promise<void> {
-    this.#values = 0;
+  #yieldToEventLoop(): Promise<void> {
+    this.#valuesInTurn = 0;
     return nextTurn(this.#clock);
   }
 
   #end(failure: Failure): void {
-    if (this.#isOver) return;
+    if (this.#hasEnded) return;
     this.close();
     this.#sink.onEnd(failure);
   }
 
   /** A method, because TypeScript assumes that a field does not change during an `await`. */
   #isClosed(): boolean {
-    return this.#isOver;
+    return this.#hasEnded;
   }
 }
 

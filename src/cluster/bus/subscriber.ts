@@ -63,7 +63,7 @@ export class Subscriber implements SubscriptionStats {
   received = 0;
   handled = 0;
   /** True if the handler gets the `SharedEvent` itself, because nothing is decoded or captured. */
-  #takesShared: boolean;
+  #usesSharedEvent: boolean;
   #filter: SubscriptionFilter;
   readonly #handler: EventHandler;
   readonly #host: SubscriberHost;
@@ -76,7 +76,7 @@ export class Subscriber implements SubscriptionStats {
     this.options = setup.options;
     this.order = setup.order;
     this.#filter = setup.filter;
-    this.#takesShared = takesShared(setup.options, setup.filter);
+    this.#usesSharedEvent = usesSharedEvent(setup.options, setup.filter);
     if (setup.onEnd !== undefined) this.state.onEnd = setup.onEnd;
     if (setup.meter !== undefined) this.state.meter = setup.meter;
   }
@@ -87,7 +87,7 @@ export class Subscriber implements SubscriptionStats {
 
   set filter(filter: SubscriptionFilter) {
     this.#filter = filter;
-    this.#takesShared = takesShared(this.options, filter);
+    this.#usesSharedEvent = usesSharedEvent(this.options, filter);
   }
 
   /**
@@ -99,7 +99,7 @@ export class Subscriber implements SubscriptionStats {
     const { local, broker, group } = this.options;
     if (!local || !broker || group !== undefined || hasOwnLane(this.options)) return false;
     // `only` needs a capture, so a subscription without captures has no `only`.
-    return this.#takesShared || this.#filter.only === undefined;
+    return this.#usesSharedEvent || this.#filter.only === undefined;
   }
 
   /** Created on first use; most subscriptions never need it. */
@@ -185,20 +185,20 @@ export class Subscriber implements SubscriptionStats {
     if (event.isBypassing(this.options.id)) return true;
     this.received += 1;
     done?.hold();
-    const own = this.#takesShared ? event : this.#toOwnEvent(event);
-    if (own === undefined) {
+    const handlerEvent = this.#usesSharedEvent ? event : this.#toOwnEvent(event);
+    if (handlerEvent === undefined) {
       done?.settle(false);
       return false;
     }
     const state = this.#state;
     const mayStart = state === undefined || (state.running < this.options.concurrencyMax && this.queued === 0);
     if (mayStart && (before === undefined || before.isOpen)) {
-      this.#run(own, done);
+      this.#run(handlerEvent, done);
       return true;
     }
     return this.#enqueue(
       {
-        event: own,
+        event: handlerEvent,
         context: captureContext(),
         expiresAt: event.expiresAt,
         revision: this.revision,
@@ -232,7 +232,7 @@ export class Subscriber implements SubscriptionStats {
     if (this.#stopped) return;
     this.#stopped = true;
     const queue = this.#state?.queue;
-    for (let waiting = queue?.shift(); waiting !== undefined; waiting = queue?.shift()) this.#drop(waiting);
+    for (let queued = queue?.shift(); queued !== undefined; queued = queue?.shift()) this.#drop(queued);
     this.#notifyCapacity();
     if (this.inFlight === 0) this.#notifyIdle();
   }
@@ -255,7 +255,7 @@ export class Subscriber implements SubscriptionStats {
     try {
       const { tracing } = this.#host;
       if (done === undefined && tracing === undefined) result = this.#handler(event);
-      else result = this.#runWatched(event, done !== undefined);
+      else result = this.#runTracedOrAwaited(event, done !== undefined);
       isAsync = result instanceof Promise || isThenable(result);
     } catch (error) {
       this.#fail(event.topic, error, done);
@@ -272,9 +272,9 @@ export class Subscriber implements SubscriptionStats {
     // share one callback. Only a native promise can be shared: `#await` wraps that of a subclass, so its first event
     // would finish after the others.
     if (result === state.lastResult && isNativePromise(result)) {
-      const sharing = (state.sharedResult ??= this.#share(result));
-      sharing.topics.push(event.topic);
-      sharing.barriers.push(done);
+      const sharedResult = (state.sharedResult ??= this.#awaitShared(result));
+      sharedResult.topics.push(event.topic);
+      sharedResult.barriers.push(done);
     } else this.#await(result, event.topic, done);
   }
 
@@ -294,17 +294,17 @@ export class Subscriber implements SubscriptionStats {
   #createSettleCallbacks(topic: string, barrier: Barrier | undefined): SettleCallbacks {
     const { state } = this;
     const onHandled = barrier === undefined ? state.settleCallbacks?.onHandled : undefined;
-    const ending: SettleCallbacks = {
+    const callbacks: SettleCallbacks = {
       topic,
       onHandled: onHandled ?? this.#toOnHandled(barrier),
       onFailed: (error) => {
         this.#clearLastResult();
-        this.#finish();
+        this.#onHandlerEnded();
         this.#fail(topic, error, barrier);
       },
     };
-    if (barrier === undefined) state.settleCallbacks = ending;
-    return ending;
+    if (barrier === undefined) state.settleCallbacks = callbacks;
+    return callbacks;
   }
 
   #toOnHandled(barrier: Barrier | undefined): () => void {
@@ -318,21 +318,21 @@ export class Subscriber implements SubscriptionStats {
    * Waits for a promise on behalf of all further events that return it, so that they need no promises or closures of
    * their own.
    */
-  #share(result: Promise<unknown>): SharedResult {
-    const sharing: SharedResult = { topics: [], barriers: [] };
+  #awaitShared(result: Promise<unknown>): SharedResult {
+    const sharedResult: SharedResult = { topics: [], barriers: [] };
     void result.then(
       () => {
-        for (const barrier of sharing.barriers) this.#succeed(barrier);
+        for (const barrier of sharedResult.barriers) this.#succeed(barrier);
         return undefined;
       },
       (error: unknown) => {
-        for (const [at, topic] of sharing.topics.entries()) {
-          this.#finish();
-          this.#fail(topic, error, sharing.barriers[at]);
+        for (const [at, topic] of sharedResult.topics.entries()) {
+          this.#onHandlerEnded();
+          this.#fail(topic, error, sharedResult.barriers[at]);
         }
       },
     );
-    return sharing;
+    return sharedResult;
   }
 
   /**
@@ -346,11 +346,11 @@ export class Subscriber implements SubscriptionStats {
 
   #succeed(done: Barrier | undefined): void {
     this.handled += 1;
-    this.#finish();
+    this.#onHandlerEnded();
     done?.settle(true);
   }
 
-  #runWatched(event: BusEvent, isAwaited: boolean): unknown {
+  #runTracedOrAwaited(event: BusEvent, isAwaited: boolean): unknown {
     const { tracing } = this.#host;
     // The internal option `awaited` is an alternative handler for events whose result somebody waits for.
     const handler = (isAwaited ? this.options.awaited : undefined) ?? this.#handler;
@@ -358,7 +358,7 @@ export class Subscriber implements SubscriptionStats {
     return traceHandler(tracing, { kind: 'consumer', id: this.id, filter: this.#filter }, event, handler);
   }
 
-  #finish(): void {
+  #onHandlerEnded(): void {
     this.state.running -= 1;
     this.#advance();
   }
@@ -366,7 +366,7 @@ export class Subscriber implements SubscriptionStats {
   /** Starts queued events, and notifies those who wait for capacity, idleness or progress. */
   #advance(): void {
     const { state } = this;
-    this.#pump();
+    this.#startQueued();
     if (state.capacityWaiters !== undefined && this.hasCapacity) this.#notifyCapacity();
     if (state.idleWaiters !== undefined && this.inFlight === 0) this.#notifyIdle();
     state.onProgress?.();
@@ -387,28 +387,28 @@ export class Subscriber implements SubscriptionStats {
   }
 
   /**
-   * Queues an event, and applies the overflow policy. `isPromised` means that queue space was reserved for the event
+   * Queues an event, and applies the overflow policy. `hasReservedSpace` means that queue space was reserved for the event
    * before another node sent it.
    */
-  #enqueue(waiting: QueuedEvent, isPromised: boolean): boolean {
+  #enqueue(queued: QueuedEvent, hasReservedSpace: boolean): boolean {
     const { overflow, queueMax } = this.options;
     const queue = (this.state.queue ??= new BoundedQueue(queueMax + (overflow === 'block' ? laneCapacityMax : 0)));
-    if (overflow === 'block' ? !isPromised && !this.hasCapacity : queue.size >= queueMax) {
+    if (overflow === 'block' ? !hasReservedSpace && !this.hasCapacity : queue.size >= queueMax) {
       if (overflow === 'drop-oldest' || overflow === 'latest') {
         const oldest = queue.shift();
         if (oldest !== undefined) this.#dropForCapacity(oldest);
       } else {
-        this.#dropForCapacity(waiting);
+        this.#dropForCapacity(queued);
         if (overflow === 'error') this.#overflow();
         return false;
       }
     }
-    if (!queue.push(waiting)) {
+    if (!queue.push(queued)) {
       // Only a peer that sends more than its credit allows gets here.
-      this.#drop(waiting);
+      this.#drop(queued);
       return false;
     }
-    if (waiting.before !== undefined && !waiting.before.isOpen) waiting.before.whenOpen(() => this.#advance());
+    if (queued.before !== undefined && !queued.before.isOpen) queued.before.whenOpen(() => this.#advance());
     return true;
   }
 
@@ -419,7 +419,7 @@ export class Subscriber implements SubscriptionStats {
   }
 
   /** Starts queued events in order. An event whose barrier is closed blocks those behind it. */
-  #pump(): void {
+  #startQueued(): void {
     const state = this.#state;
     const queue = state?.queue;
     if (state === undefined || queue === undefined) return;
@@ -445,24 +445,24 @@ export class Subscriber implements SubscriptionStats {
   }
 
   /** True if a queued event has expired, or no longer matches after an update of the filter. */
-  #isStale(waiting: QueuedEvent): boolean {
-    if (waiting.expiresAt !== undefined && this.#host.clock.now() > waiting.expiresAt) return true;
-    return waiting.revision !== this.revision && !this.filter.accepts(waiting.event.topic);
+  #isStale(queued: QueuedEvent): boolean {
+    if (queued.expiresAt !== undefined && this.#host.clock.now() > queued.expiresAt) return true;
+    return queued.revision !== this.revision && !this.filter.accepts(queued.event.topic);
   }
 
-  #drop(waiting: QueuedEvent): void {
+  #drop(queued: QueuedEvent): void {
     this.#countDropped();
-    waiting.done?.drop();
+    queued.done?.drop();
   }
 
-  #dropForCapacity(waiting: QueuedEvent): void {
-    this.#drop(waiting);
+  #dropForCapacity(queued: QueuedEvent): void {
+    this.#drop(queued);
     if (!this.options.warnsOfDrops) return;
     const { state } = this;
     const now = this.#host.clock.now();
     if (state.warnedAt !== undefined && now - state.warnedAt < warnEveryMs) return;
     state.warnedAt = now;
-    const fields = { topic: waiting.event.topic, subscription: this.id, dropped: state.dropped };
+    const fields = { topic: queued.event.topic, subscription: this.id, dropped: state.dropped };
     this.#host.log?.warn(dropWarning, fields);
   }
 
@@ -512,7 +512,7 @@ function isNativePromise(value: unknown): value is Promise<unknown> {
   return value instanceof Promise && value.constructor === Promise;
 }
 
-function takesShared({ decode }: ResolvedSubscribeOptions, { hasCaptures }: SubscriptionFilter): boolean {
+function usesSharedEvent({ decode }: ResolvedSubscribeOptions, { hasCaptures }: SubscriptionFilter): boolean {
   return decode === undefined && !hasCaptures;
 }
 

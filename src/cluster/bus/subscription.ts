@@ -58,7 +58,7 @@ export class SubscriptionHandle<
     const { scope = 'local', timeoutMs = 10_000 } = options;
     checkWord('scope', scope, scopes);
     checkNumber('timeoutMs', timeoutMs, 0, waitMaxMs);
-    if (scope === 'cluster') await this.#untilKnown(timeoutMs);
+    if (scope === 'cluster') await this.#waitUntilAnnounced(timeoutMs);
   }
 
   update(patterns: string | readonly string[], only?: OnlyValues): void {
@@ -72,12 +72,12 @@ export class SubscriptionHandle<
     this.#owner.stop(this.#part);
   }
 
-  #untilKnown(timeoutMs: number): Promise<void> {
+  #waitUntilAnnounced(timeoutMs: number): Promise<void> {
     const { clock } = this.#owner;
     return new Promise((resolve, reject) => {
       const cleanups: (() => void)[] = [];
       const end = (error?: ClusterError): void => {
-        for (const one of cleanups) one();
+        for (const cleanup of cleanups) cleanup();
         if (error === undefined) resolve();
         else reject(error);
       };

@@ -76,7 +76,7 @@ interface Outstanding {
  *   is in effect.
  * - *Work* (`run`) has been accepted already. It waits only for a slice, never for other nodes.
  *
- * At the end of a turn, `#renew` resets the slices and resumes both kinds, each in FIFO order. It is scheduled only
+ * At the end of a turn, `#renewSlices` resets the slices and resumes both kinds, each in FIFO order. It is scheduled only
  * while `#slices` is not empty, so `count(tenant, 0)` is used to request it. See docs/decisions/0071-share-of-rules.md.
  */
 export class TenantTurns {
@@ -85,22 +85,22 @@ export class TenantTurns {
    * Unacknowledged deliveries, by tenant. The end of a turn removes overdue entries, so their late responses change
    * nothing.
    */
-  readonly #remote = new Map<string, Outstanding>();
-  /** Active calls of `holdSenders`, by tenant. Unlike in `#remote`, overdue entries stay. */
+  readonly #unacknowledged = new Map<string, Outstanding>();
+  /** Active calls of `holdSenders`, by tenant. Unlike in `#unacknowledged`, overdue entries stay. */
   readonly #holds = new Map<string, Outstanding>();
   readonly #slices = new Map<string, TimeSlice>();
   /**
-   * Paused senders, by tenant, oldest first. Senders wait only while `isUsedUp` is true, so a new one cannot overtake
+   * Paused senders, by tenant, oldest first. Senders wait only while `mustWait` is true, so a new one cannot overtake
    * them.
    */
-  readonly #waiting = new Map<string, Set<() => void>>();
-  /** The time since which each set in `#waiting` has had senders. */
-  readonly #waitingSinceMs = new WeakMap<object, number>();
+  readonly #pausedSenders = new Map<string, Set<() => void>>();
+  /** The time since which each set in `#pausedSenders` has had senders. */
+  readonly #pausedSinceMs = new WeakMap<object, number>();
   /** Accepted work that waits for a slice, by tenant. No queue in this map is empty. */
   readonly #queuedWork = new Map<string, BoundedQueue<() => void>>();
   /** Alternates each turn, so that neither queued work nor senders starve the other. */
   #isWorkFirst = false;
-  /** True if the last `#renew` postponed the new slices after a long turn. That never happens twice in a row. */
+  /** True if the last `#renewSlices` postponed the new slices after a long turn. That never happens twice in a row. */
   #hasSkipped = false;
 
   constructor(clock: Clock) {
@@ -109,7 +109,7 @@ export class TenantTurns {
 
   /** Charges deliveries to the tenant's slice of this turn. */
   count(tenant: string, deliveries: number): void {
-    if (this.#slices.size === 0) endTurnWith(this.#clock, this.#renew);
+    if (this.#slices.size === 0) endTurnWith(this.#clock, this.#renewSlices);
     const slice = this.#slices.get(tenant);
     if (slice === undefined) this.#slices.set(tenant, { deliveries, sinceMs: this.#clock.now() });
     else slice.deliveries += deliveries;
@@ -125,9 +125,9 @@ export class TenantTurns {
    * called once, when it has done so or never will.
    */
   countRemote(tenant: string, deliveries: number): () => void {
-    const remote = this.#add(this.#remote, tenant, deliveries);
-    if (remote.count >= remoteDeliveriesMax) this.#holdBack(tenant, remote);
-    return () => this.#remove(remote, tenant, deliveries);
+    const remote = this.#addOutstanding(this.#unacknowledged, tenant, deliveries);
+    if (remote.count >= remoteDeliveriesMax) this.#blockSenders(tenant, remote);
+    return () => this.#removeOutstanding(remote, tenant, deliveries);
   }
 
   /**
@@ -135,9 +135,9 @@ export class TenantTurns {
    * once.
    */
   holdSenders(tenant: string): () => void {
-    const holds = this.#add(this.#holds, tenant, 1);
+    const holds = this.#addOutstanding(this.#holds, tenant, 1);
     this.count(tenant, 0);
-    return () => this.#remove(holds, tenant, 1);
+    return () => this.#removeOutstanding(holds, tenant, 1);
   }
 
   /** Checks whether the tenant has used up its slice of this turn. */
@@ -148,28 +148,29 @@ export class TenantTurns {
   }
 
   /** Checks whether the tenant's senders must wait, for any reason. */
-  isUsedUp(tenant: string): boolean {
+  mustWait(tenant: string): boolean {
     return (
-      this.isFull(tenant) || (this.#remote.get(tenant)?.cancelWait ?? this.#holds.get(tenant)?.cancelWait) !== undefined
+      this.isFull(tenant) ||
+      (this.#unacknowledged.get(tenant)?.cancelWait ?? this.#holds.get(tenant)?.cancelWait) !== undefined
     );
   }
 
   /**
    * Calls `proceed` in a later turn that has capacity, after the senders that have waited longer. Call it only while
-   * `isUsedUp` is true.
+   * `mustWait` is true.
    */
   wait(tenant: string, proceed: () => void): Unlisten {
-    const senders = this.#waiting.get(tenant) ?? new Set();
-    if (!this.#waiting.has(tenant)) this.#waitingSinceMs.set(senders, this.#clock.now());
-    this.#waiting.set(tenant, senders.add(proceed));
+    const senders = this.#pausedSenders.get(tenant) ?? new Set();
+    if (!this.#pausedSenders.has(tenant)) this.#pausedSinceMs.set(senders, this.#clock.now());
+    this.#pausedSenders.set(tenant, senders.add(proceed));
     return () => void senders.delete(proceed);
   }
 
   /** Returns the tenants that have had waiting senders continuously for at least `forMs`, with the cause. */
   findHeldBack(forMs: number): readonly { readonly tenant: string; readonly cause: WaitCause }[] {
-    return [...this.#waiting].flatMap(([tenant, senders]) => {
-      if (senders.size === 0 || this.#clock.now() - (this.#waitingSinceMs.get(senders) ?? Infinity) < forMs) return [];
-      const isUnacknowledged = this.#remote.get(tenant)?.cancelWait !== undefined;
+    return [...this.#pausedSenders].flatMap(([tenant, senders]) => {
+      if (senders.size === 0 || this.#clock.now() - (this.#pausedSinceMs.get(senders) ?? Infinity) < forMs) return [];
+      const isUnacknowledged = this.#unacknowledged.get(tenant)?.cancelWait !== undefined;
       return [{ tenant, cause: this.#holds.has(tenant) ? 'steps' : isUnacknowledged ? 'answers' : 'slices' } as const];
     });
   }
@@ -179,7 +180,7 @@ export class TenantTurns {
    * counted before the next sender resumes.
    */
   admit<Result>(tenant: string | undefined, work: () => Result | Promise<Result>): Result | Promise<Result> {
-    if (tenant === undefined || !this.isUsedUp(tenant)) return work();
+    if (tenant === undefined || !this.mustWait(tenant)) return work();
     const attempt = async (): Promise<Result> => {
       // Count work without receivers too, or everything that has waited would run in one turn.
       this.count(tenant, 1);
@@ -230,46 +231,46 @@ export class TenantTurns {
     });
   }
 
-  #add(all: Map<string, Outstanding>, tenant: string, deliveries: number): Outstanding {
-    const own = all.get(tenant) ?? { count: 0, cancelWait: undefined, isOverdue: false };
-    all.set(tenant, own);
-    own.count += deliveries;
-    return own;
+  #addOutstanding(byTenant: Map<string, Outstanding>, tenant: string, deliveries: number): Outstanding {
+    const outstanding = byTenant.get(tenant) ?? { count: 0, cancelWait: undefined, isOverdue: false };
+    byTenant.set(tenant, outstanding);
+    outstanding.count += deliveries;
+    return outstanding;
   }
 
-  #remove(own: Outstanding, tenant: string, deliveries: number): void {
-    own.count -= deliveries;
-    if (own.count === 0 || own.cancelWait !== undefined) this.count(tenant, 0);
+  #removeOutstanding(outstanding: Outstanding, tenant: string, deliveries: number): void {
+    outstanding.count -= deliveries;
+    if (outstanding.count === 0 || outstanding.cancelWait !== undefined) this.count(tenant, 0);
   }
 
-  #holdBack(tenant: string, own: Outstanding): void {
-    own.cancelWait ??= setSharedTimer(this.#clock, after(this.#clock.now(), waitMsMax), () => {
-      own.isOverdue = true;
+  #blockSenders(tenant: string, outstanding: Outstanding): void {
+    outstanding.cancelWait ??= setSharedTimer(this.#clock, after(this.#clock.now(), waitMsMax), () => {
+      outstanding.isOverdue = true;
       this.count(tenant, 0);
     });
   }
 
-  readonly #renew = (): void => {
+  readonly #renewSlices = (): void => {
     // The oldest slice tells how long this turn has been running.
     const [{ sinceMs } = { sinceMs: Infinity }] = this.#slices.values();
     // If this turn is already long, postpone the new time slices to the next one.
     this.#hasSkipped = !this.#hasSkipped && this.#clock.now() - sinceMs >= 1.5 * tenantSliceMs;
-    if (this.#hasSkipped) return endTurnWith(this.#clock, this.#renew);
+    if (this.#hasSkipped) return endTurnWith(this.#clock, this.#renewSlices);
     this.#slices.clear();
-    for (const [tenant, remote] of this.#remote) {
-      if (endWait(remote, remoteDeliveriesMax) || remote.count === 0) this.#remote.delete(tenant);
+    for (const [tenant, remote] of this.#unacknowledged) {
+      if (endWait(remote, remoteDeliveriesMax) || remote.count === 0) this.#unacknowledged.delete(tenant);
     }
     for (const [tenant, holds] of this.#holds) {
       const isOverdue = endWait(holds, 1);
       if (holds.count === 0) this.#holds.delete(tenant);
-      else if (!isOverdue) this.#holdBack(tenant, holds);
+      else if (!isOverdue) this.#blockSenders(tenant, holds);
     }
     this.#isWorkFirst = !this.#isWorkFirst;
     if (this.#isWorkFirst) this.#runQueuedWork();
     this.#runSenders();
     this.#runQueuedWork();
     // Block the senders of tenants whose holds were overdue or are new; they have just had their turn.
-    for (const [tenant, holds] of this.#holds) if (holds.count > 0) this.#holdBack(tenant, holds);
+    for (const [tenant, holds] of this.#holds) if (holds.count > 0) this.#blockSenders(tenant, holds);
   };
 
   #runQueuedWork(): void {
@@ -280,24 +281,24 @@ export class TenantTurns {
   }
 
   #runSenders(): void {
-    for (const [tenant, senders] of this.#waiting) {
+    for (const [tenant, senders] of this.#pausedSenders) {
       for (const proceed of senders) {
-        if (this.isUsedUp(tenant)) break;
+        if (this.mustWait(tenant)) break;
         senders.delete(proceed);
         proceed();
       }
-      if (senders.size === 0) this.#waiting.delete(tenant);
+      if (senders.size === 0) this.#pausedSenders.delete(tenant);
     }
   }
 }
 
 /** Unblocks the senders if the count is below `max`, or the wait is overdue. Returns true if it was overdue. */
-function endWait(own: Outstanding, max: number): boolean {
-  const { isOverdue } = own;
-  if (own.count >= max && !isOverdue) return false;
-  own.cancelWait?.();
-  own.cancelWait = undefined;
-  own.isOverdue = false;
+function endWait(outstanding: Outstanding, max: number): boolean {
+  const { isOverdue } = outstanding;
+  if (outstanding.count >= max && !isOverdue) return false;
+  outstanding.cancelWait?.();
+  outstanding.cancelWait = undefined;
+  outstanding.isOverdue = false;
   return isOverdue;
 }
 

@@ -23,8 +23,8 @@ const clientMsPerTurn = 10;
 export class ClientScheduler {
   readonly #clock: Clock;
   /** Deferred work by login. The insertion order of the map and of each set is the round-robin order. */
-  readonly #waiting = new Map<string, Set<ClientWork>>();
-  #frames = 0;
+  readonly #deferredByLogin = new Map<string, Set<ClientWork>>();
+  #spentFrames = 0;
   #spentMs = 0;
   /** True while `#resetBudget` is scheduled. */
   #isResetScheduled = false;
@@ -35,8 +35,8 @@ export class ClientScheduler {
 
   /** Does as much of the work now as the turn allows, and the rest in later turns. */
   run(login: string, work: ClientWork): void {
-    while (!work.isDone && this.#waiting.size === 0 && this.#hasCapacity) this.#step(work);
-    if (!work.isDone) this.#waiting.set(login, (this.#waiting.get(login) ?? new Set()).add(work));
+    while (!work.isDone && this.#deferredByLogin.size === 0 && this.#hasCapacity) this.#step(work);
+    if (!work.isDone) this.#deferredByLogin.set(login, (this.#deferredByLogin.get(login) ?? new Set()).add(work));
   }
 
   /** Like `run`, for a generator. Each of its slices costs one frame. */
@@ -52,7 +52,7 @@ export class ClientScheduler {
   }
 
   get #hasCapacity(): boolean {
-    return this.#frames < clientFramesPerTurn && this.#spentMs < clientMsPerTurn;
+    return this.#spentFrames < clientFramesPerTurn && this.#spentMs < clientMsPerTurn;
   }
 
   #step(work: ClientWork): void {
@@ -60,7 +60,7 @@ export class ClientScheduler {
     this.#isResetScheduled = true;
     const begunAt = this.#clock.now();
     const frames = work.step();
-    this.#frames += frames;
+    this.#spentFrames += frames;
     this.#spentMs += this.#clock.now() - begunAt;
   }
 
@@ -76,18 +76,18 @@ export class ClientScheduler {
       return;
     }
     this.#isResetScheduled = false;
-    this.#frames = 0;
+    this.#spentFrames = 0;
     this.#spentMs = 0;
-    for (const [login, works] of this.#waiting) {
+    for (const [login, pendingWork] of this.#deferredByLogin) {
       if (!this.#hasCapacity) return;
-      const [work] = works;
+      const [work] = pendingWork;
       if (work !== undefined) {
         if (!work.isDone) this.#step(work);
-        works.delete(work);
-        if (!work.isDone) works.add(work);
+        pendingWork.delete(work);
+        if (!work.isDone) pendingWork.add(work);
       }
-      this.#waiting.delete(login);
-      if (works.size > 0) this.#waiting.set(login, works);
+      this.#deferredByLogin.delete(login);
+      if (pendingWork.size > 0) this.#deferredByLogin.set(login, pendingWork);
     }
   };
 }

@@ -29,7 +29,7 @@ export class Dial {
   readonly #done: (outcome: DialOutcome) => void;
   #link: RsocketLink | undefined;
   #cancelTimer: CancelTimer | undefined;
-  #isOver = false;
+  #hasEnded = false;
 
   constructor(deps: DialDeps, intent: HelloIntent, done: (outcome: DialOutcome) => void) {
     this.#deps = deps;
@@ -40,27 +40,27 @@ export class Dial {
   start(addressString: string, timeoutMs: number): void {
     const address = toAddress(addressString);
     if (address === undefined) {
-      this.#deps.clock.afterTurn(() => this.#settle({ kind: 'unreachable', fault: 'failed' }));
+      this.#deps.clock.afterTurn(() => this.#finish({ kind: 'unreachable', fault: 'failed' }));
       return;
     }
     this.#deps.hub.metrics.count('dialed');
     this.#deps.connections.dial(address, { timeoutMs }).then(
       (connection) => this.#onConnected(connection),
       (error: unknown) =>
-        this.#settle({ kind: 'unreachable', fault: toDialFailure(error), tlsReason: findTlsReason(error) }),
+        this.#finish({ kind: 'unreachable', fault: toDialFailure(error), tlsReason: findTlsReason(error) }),
     );
   }
 
   /** Aborts the attempt and closes its connection, without reporting an outcome. */
   cancel(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     this.#cancelTimer?.();
     this.#link?.close('closed');
   }
 
   #onConnected(connection: Connection): void {
-    if (this.#isOver) {
+    if (this.#hasEnded) {
       connection.destroy();
       return;
     }
@@ -76,17 +76,17 @@ export class Dial {
 
   #onHello(link: RsocketLink, outcome: HelloOutcome): void {
     if (outcome.kind === 'welcome') {
-      this.#settle({ kind: 'welcome', link, peer: outcome.peer });
+      this.#finish({ kind: 'welcome', link, peer: outcome.peer });
       return;
     }
     this.#deps.hub.metrics.count(outcome.why === 'duplicate' ? 'duplicate' : 'refused-hello');
     link.close('closed');
-    this.#settle(outcome);
+    this.#finish(outcome);
   }
 
-  #settle(outcome: DialOutcome): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+  #finish(outcome: DialOutcome): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     this.#cancelTimer?.();
     this.#done(outcome);
   }

@@ -23,7 +23,7 @@ export class DirectLinks {
   /**
    * The name of the node last reached at each address. Callers may use a different address than the member announces.
    */
-  readonly #names = new BoundedMap<string, string>(namesMax);
+  readonly #namesByAddress = new BoundedMap<string, string>(namesMax);
   readonly #relayed = new WeakSet<RsocketLink>();
   #isStopped = false;
 
@@ -35,7 +35,8 @@ export class DirectLinks {
   /** Rejects with `unavailable`, `unauthorized`, or `name-taken` if the address leads to this node itself. The caller closes the link. */
   dial(address: string): Promise<Link> {
     const { hub } = this.#deps;
-    const name = hub.links().find(({ peer }) => peer.address === address)?.peer.name ?? this.#names.get(address);
+    const name =
+      hub.links().find(({ peer }) => peer.address === address)?.peer.name ?? this.#namesByAddress.get(address);
     const via = name === undefined ? undefined : this.#findRelay(name);
     const deps = name === undefined || via === undefined ? this.#deps : dialThrough(this.#deps, via, name);
     return new Promise((resolve, reject) => {
@@ -43,7 +44,7 @@ export class DirectLinks {
       const dial = new Dial(deps, { purpose: 'exchange', insists: false, wanted: '' }, (outcome) => {
         this.#dials.delete(stop);
         if (outcome.kind === 'welcome') {
-          this.#names.set(address, outcome.peer.name);
+          this.#namesByAddress.set(address, outcome.peer.name);
           if (via !== undefined) this.#relayed.add(outcome.link);
           // `false` keeps the connection private: it does not become the peer's regular link.
           hub.bringUp(outcome.link, outcome.peer, false);

@@ -17,7 +17,7 @@ export class Exchanger {
   readonly #dialDeps: DialDeps;
   readonly #options: LinkOptions;
   /** The cancel function of each exchange in progress. */
-  readonly #open = new Set<() => void>();
+  readonly #activeExchanges = new Set<() => void>();
   #isStopped = false;
 
   constructor(dialDeps: DialDeps, options: LinkOptions) {
@@ -33,22 +33,22 @@ export class Exchanger {
       return;
     }
     let cleanup: () => void = doNothing;
-    const settle = (response: Uint8Array | undefined): void => {
-      if (!this.#open.delete(stop)) return;
+    const finish = (response: Uint8Array | undefined): void => {
+      if (!this.#activeExchanges.delete(stop)) return;
       cancelTimer();
       cleanup();
       this.#hub.metrics.count(response === undefined ? 'exchange-failed' : 'exchange');
       done(response);
     };
-    const stop = (): void => settle(undefined);
-    this.#open.add(stop);
+    const stop = (): void => finish(undefined);
+    this.#activeExchanges.add(stop);
     const cancelTimer = this.#clock.setTimer(after(this.#clock.now(), request.timeoutMs), stop);
     const link = this.#findLink(request);
     if (link !== undefined) {
-      if (!sendRequest(link, request, settle)) this.#clock.afterTurn(stop);
+      if (!sendRequest(link, request, finish)) this.#clock.afterTurn(stop);
       return;
     }
-    if (this.#open.size > this.#options.exchangesMax) {
+    if (this.#activeExchanges.size > this.#options.exchangesMax) {
       this.#clock.afterTurn(stop);
       return;
     }
@@ -63,7 +63,7 @@ export class Exchanger {
       cleanup = () => outcome.link.close('closed');
       // `false` keeps the connection private: it does not become the peer's regular link.
       this.#hub.bringUp(outcome.link, outcome.peer, false);
-      if (!sendRequest(outcome.link, request, settle)) stop();
+      if (!sendRequest(outcome.link, request, finish)) stop();
     });
     cleanup = () => dial.cancel();
     dial.start(request.address, Math.min(request.timeoutMs, this.#options.dialTimeoutMs));
@@ -72,7 +72,7 @@ export class Exchanger {
   /** Fails all current and future exchanges. */
   stop(): void {
     this.#isStopped = true;
-    for (const stop of this.#open) stop();
+    for (const stop of this.#activeExchanges) stop();
   }
 
   #findLink(request: ExchangeRequest): Link | undefined {

@@ -17,15 +17,15 @@ import type { GuessLimit } from '../access/guess-limit.js';
 export class ForeignSetup {
   readonly #options: LinkOptions;
   /** Rate-limits failed logins, so that secrets cannot be guessed. */
-  readonly #guesses: GuessLimit;
+  readonly #guessLimit: GuessLimit;
   readonly #owner: ForeignSetupOwner;
   /**
    * Cleanup functions for each client with an account. They release its connection count and stop watching its login.
    */
-  readonly #releases = new Map<RsocketLink, readonly Unlisten[]>();
+  readonly #cleanups = new Map<RsocketLink, readonly Unlisten[]>();
 
   constructor(options: LinkOptions, guesses: GuessLimit, owner: ForeignSetupOwner) {
-    this.#guesses = guesses;
+    this.#guessLimit = guesses;
     this.#options = options;
     this.#owner = owner;
   }
@@ -44,8 +44,8 @@ export class ForeignSetup {
     const { remote, certificate } = link.connection;
     const { metadataMime, dataMime, metadata, data } = setup;
     const client = { remote, certificate, metadataMime, dataMime, metadata, data };
-    const checked = logIn?.(client).then((login) => ({ ...login, name: toLinkName(login.account, link) }));
-    void (checked ?? this.#callAuthenticate(link, client)).then(
+    const pendingLogin = logIn?.(client).then((login) => ({ ...login, name: toLinkName(login.account, link) }));
+    void (pendingLogin ?? this.#callAuthenticate(link, client)).then(
       (login) => (login === undefined ? this.#reject(link, 'not authenticated') : this.#admit(link, login, dataMime)),
       (error: unknown) => this.#reject(link, withoutCode(errorText(error))),
     );
@@ -68,23 +68,23 @@ export class ForeignSetup {
         (result) => findLogin(result, link),
         () => undefined,
       );
-    return this.#guesses.guard(login, check, { isRight: (found) => found !== undefined, held: () => undefined });
+    return this.#guessLimit.guard(login, check, { isRight: (found) => found !== undefined, held: () => undefined });
   }
 
   /** Runs the cleanup functions of a connection that has ended. */
   onEnded(link: RsocketLink): void {
-    for (const release of this.#releases.get(link) ?? []) release();
-    this.#releases.delete(link);
+    for (const release of this.#cleanups.get(link) ?? []) release();
+    this.#cleanups.delete(link);
   }
 
   #admit(link: RsocketLink, { watch, ...login }: ForeignLogin, dataType: string): void {
     if (link.isEnded) return;
-    const refusal = this.#owner.findRefusal(login.name) ?? this.#connect(link, login.account);
+    const refusal = this.#owner.findRefusal(login.name) ?? this.#registerWithAccount(link, login.account);
     if (refusal !== undefined) return this.#reject(link, refusal);
     const { remote } = link.connection;
     link.engine.metadataForm = 'composite';
     // A foreign client has no scalebus handshake, so its epoch and wire version are 0.
-    const known = {
+    const peer = {
       ...login,
       epoch: 0,
       role: 'stock',
@@ -92,29 +92,29 @@ export class ForeignSetup {
       wireVersion: 0,
       capabilities: new Set<string>(),
     } as const;
-    this.#owner.bringUp(link, { ...known, dataType });
+    this.#owner.bringUp(link, { ...peer, dataType });
     link.acceptSetup();
     // `watch` calls back when the login expires or is revoked.
     const unwatch = watch?.(() => link.close('closed', 'the login has ended'));
-    if (unwatch !== undefined) this.#releaseAtEnd(link, unwatch);
+    if (unwatch !== undefined) this.#addCleanup(link, unwatch);
   }
 
   #reject(link: RsocketLink, text: string): void {
     if (!link.isEnded) link.engine.refuseSetup(this.#refusal(connectionErrorCodes.rejectedSetup, text));
   }
 
-  #releaseAtEnd(link: RsocketLink, release: Unlisten): void {
+  #addCleanup(link: RsocketLink, release: Unlisten): void {
     if (link.isEnded) release();
-    else this.#releases.set(link, [...(this.#releases.get(link) ?? []), release]);
+    else this.#cleanups.set(link, [...(this.#cleanups.get(link) ?? []), release]);
   }
 
   /** Registers the connection with its account. Returns the reason if the account may not connect. */
-  #connect(link: RsocketLink, account: string | undefined): string | undefined {
+  #registerWithAccount(link: RsocketLink, account: string | undefined): string | undefined {
     if (account === undefined) return undefined;
     const { connectAccount } = this.#options;
     if (connectAccount === undefined) return 'this node has no accounts';
     try {
-      this.#releaseAtEnd(
+      this.#addCleanup(
         link,
         connectAccount(account, (why) => link.close('closed', why)),
       );

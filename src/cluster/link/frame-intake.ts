@@ -37,7 +37,7 @@ export class FrameIntake implements ClientWork {
   #state: 'hello' | 'held' | 'throttled' = 'hello';
   #login = '';
   #isWaiting = false;
-  #afterLast: (() => void) | undefined;
+  #onDrained: (() => void) | undefined;
 
   constructor(scheduler: ClientScheduler, owner: IntakeOwner) {
     this.#scheduler = scheduler;
@@ -57,10 +57,10 @@ export class FrameIntake implements ClientWork {
   add(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     this.#chunks.push(bytes);
-    while (this.#state === 'hello' && !this.isDone) this.#pass(1);
+    while (this.#state === 'hello' && !this.isDone) this.#forwardFrames(1);
     this.proceed();
-    const rest = this.#chunks.pop();
-    if (rest !== undefined) this.#chunks.push(new Uint8Array(rest));
+    const remainder = this.#chunks.pop();
+    if (remainder !== undefined) this.#chunks.push(new Uint8Array(remainder));
   }
 
   /** Buffers all further frames until `throttle` is called. */
@@ -84,7 +84,7 @@ export class FrameIntake implements ClientWork {
 
   /** Calls `run` after the frames that are queued in the scheduler, or immediately if there are none. */
   afterWaiting(run: () => void): void {
-    if (this.#isWaiting) this.#afterLast = run;
+    if (this.#isWaiting) this.#onDrained = run;
     else run();
   }
 
@@ -95,12 +95,12 @@ export class FrameIntake implements ClientWork {
   }
 
   step(): number {
-    const cost = this.#pass(framesPerStep);
+    const cost = this.#forwardFrames(framesPerStep);
     if (this.isDone) this.#endWaiting();
     return cost;
   }
 
-  #pass(framesMax: number): number {
+  #forwardFrames(framesMax: number): number {
     const [chunk] = this.#chunks;
     if (chunk === undefined) return 0;
     const { length, frames } = this.#cutter.cut(chunk, framesMax, bytesPerStep);
@@ -114,6 +114,6 @@ export class FrameIntake implements ClientWork {
     if (!this.#isWaiting) return;
     this.#isWaiting = false;
     this.#owner.connection.resume();
-    this.#afterLast?.();
+    this.#onDrained?.();
   }
 }

@@ -135,7 +135,7 @@ export class GuestLinks implements Links {
     this.#exchanger.stop();
     this.direct.stop();
     for (const link of this.#hub.connections) link.close('left');
-    await this.#drain.ended(() => this.#hub.connections.size === 0);
+    await this.#drain.waitForEnd(() => this.#hub.connections.size === 0);
   }
 
   links(): readonly Link[] {

@@ -187,6 +187,8 @@ export const accountNodeCapability = 'node:';
  * name.
  */
 function nameAccountLink({ name, capabilities }: HelloMessage): string {
-  const node = capabilities.find((one) => one.startsWith(accountNodeCapability))?.slice(accountNodeCapability.length);
+  const node = capabilities
+    .find((capability) => capability.startsWith(accountNodeCapability))
+    ?.slice(accountNodeCapability.length);
   return node === undefined || node === name || !isNodeName(node) ? name : `${name}/${node}`;
 }

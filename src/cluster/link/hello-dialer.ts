@@ -130,7 +130,7 @@ export class HelloDialer {
 
   /** Fails the handshake, for example because the connection closed or timed out. */
   fail(why: HelloRefusal): void {
-    this.#settle({ kind: 'refused', why });
+    this.#finish({ kind: 'refused', why });
   }
 
   #onChallenge(response: Uint8Array): void {
@@ -167,7 +167,7 @@ export class HelloDialer {
       else learn();
     } else {
       const peer = toPeer(message, version, this.#options.capabilities);
-      this.#prove('proof', message, transcript, () => this.#settle({ kind: 'welcome', peer }));
+      this.#prove('proof', message, transcript, () => this.#finish({ kind: 'welcome', peer }));
     }
   }
 
@@ -210,7 +210,7 @@ export class HelloDialer {
     return end.by === 'self' || end.code < connectionErrorCodes.connectionError ? 'no-node' : 'closed';
   }
 
-  #settle(outcome: HelloOutcome): void {
+  #finish(outcome: HelloOutcome): void {
     if (this.#isDone) return;
     this.#isDone = true;
     this.#done(outcome);
@@ -251,9 +251,9 @@ export function introduce(deps: HelloDeps, receiver: string): HelloMessage {
 }
 
 /** The highest wire version that both sides support; `undefined` when there is none. */
-export function commonVersion(message: HelloMessage, own: WireVersions): number | undefined {
-  const highest = Math.min(message.wireMax, own.max);
-  return highest >= Math.max(message.wireMin, own.min) ? highest : undefined;
+export function commonVersion(message: HelloMessage, ownVersions: WireVersions): number | undefined {
+  const highest = Math.min(message.wireMax, ownVersions.max);
+  return highest >= Math.max(message.wireMin, ownVersions.min) ? highest : undefined;
 }
 
 /**
@@ -263,7 +263,10 @@ export function commonVersion(message: HelloMessage, own: WireVersions): number 
  */
 export function isOtherCluster(message: HelloMessage, self: Introduction, options: LinkOptions): boolean {
   const [theirs, ours] = [message, options].map(({ capabilities }) =>
-    capabilities.find((one) => one.startsWith(labelCapability) && isRestoredLabel(one.slice(labelCapability.length))),
+    capabilities.find(
+      (capability) =>
+        capability.startsWith(labelCapability) && isRestoredLabel(capability.slice(labelCapability.length)),
+    ),
   );
   return message.role === 'peer' && self.role === 'peer' && theirs !== ours;
 }
@@ -280,14 +283,18 @@ export function isCertifiedAs(link: RsocketLink, name: string, options: LinkOpti
 }
 
 /** Describes the other side from its handshake message, with the negotiated version and capabilities. */
-export function toPeer(message: HelloMessage, version: number, ours: readonly string[]): LinkPeer {
+export function toPeer(message: HelloMessage, version: number, ownCapabilities: readonly string[]): LinkPeer {
   return {
     name: message.name,
     epoch: message.epoch,
     role: message.role,
     address: message.address,
     wireVersion: version,
-    capabilities: new Set(message.capabilities.filter((one) => ours.includes(one) || one.startsWith(traitPrefix))),
+    capabilities: new Set(
+      message.capabilities.filter(
+        (capability) => ownCapabilities.includes(capability) || capability.startsWith(traitPrefix),
+      ),
+    ),
   };
 }
 
@@ -323,7 +330,7 @@ class ResponseSink implements StreamSink {
 
 function findRefusal(data: Uint8Array): HelloRefusal {
   const text = bytesToText(data);
-  return refusals.find((known) => known === text) ?? 'closed';
+  return refusals.find((refusal) => refusal === text) ?? 'closed';
 }
 
 /** Refusals that an acceptor sends. */

@@ -56,19 +56,19 @@ export type HelloKind = 'hello' | 'challenge' | 'proof' | 'welcome' | 'question'
  * reads. A flag is true if its empty field is present.
  */
 export function encodeHello(kind: 'hello' | 'challenge', message: HelloMessage): Uint8Array {
-  const writer = begin(kind);
-  field(writer, 1, textToBytes(message.name));
-  field(writer, 2, u64(message.epoch));
-  field(writer, 3, Uint8Array.of(message.role === 'peer' ? 0 : 1));
-  field(writer, 4, Uint8Array.of(message.purpose === 'link' ? 0 : 1));
-  field(writer, 5, textToBytes(message.address));
-  field(writer, 6, Uint8Array.of(message.wireMin, message.wireMax));
-  for (const capability of message.capabilities) field(writer, 7, textToBytes(capability));
-  field(writer, 8, message.nonce);
-  if (message.insists) field(writer, 9, emptyBytes);
-  if (message.wanted !== '') field(writer, 10, textToBytes(message.wanted));
-  if (message.lastEpoch > 0) field(writer, 12, u64(message.lastEpoch));
-  if (message.dialerFirst) field(writer, 13, emptyBytes);
+  const writer = beginMessage(kind);
+  writeField(writer, 1, textToBytes(message.name));
+  writeField(writer, 2, encodeU64(message.epoch));
+  writeField(writer, 3, Uint8Array.of(message.role === 'peer' ? 0 : 1));
+  writeField(writer, 4, Uint8Array.of(message.purpose === 'link' ? 0 : 1));
+  writeField(writer, 5, textToBytes(message.address));
+  writeField(writer, 6, Uint8Array.of(message.wireMin, message.wireMax));
+  for (const capability of message.capabilities) writeField(writer, 7, textToBytes(capability));
+  writeField(writer, 8, message.nonce);
+  if (message.insists) writeField(writer, 9, emptyBytes);
+  if (message.wanted !== '') writeField(writer, 10, textToBytes(message.wanted));
+  if (message.lastEpoch > 0) writeField(writer, 12, encodeU64(message.lastEpoch));
+  if (message.dialerFirst) writeField(writer, 13, emptyBytes);
   return writer.take();
 }
 
@@ -76,7 +76,7 @@ export function encodeHello(kind: 'hello' | 'challenge', message: HelloMessage):
 export function withProof(message: Uint8Array, proof: Uint8Array): Uint8Array {
   const writer = new ByteWriter(message.length + proofFieldBytes);
   writer.bytes(message);
-  field(writer, 11, proof);
+  writeField(writer, 11, proof);
   return writer.take();
 }
 
@@ -90,12 +90,12 @@ export function splitProof(bytes: Uint8Array): { readonly body: Uint8Array; read
 
 /** Returns the dialer's second message without its proof. */
 export function encodeProof(kind: 'proof' | 'question'): Uint8Array {
-  return begin(kind).take();
+  return beginMessage(kind).take();
 }
 
 /** Returns a welcome without its proof. */
 export function encodeWelcome(): Uint8Array {
-  return begin('welcome').take();
+  return beginMessage('welcome').take();
 }
 
 /** Reads any of the messages; `undefined` if it is malformed or has another version. */
@@ -141,28 +141,28 @@ export function findProvedKey(
   side: 'dialer' | 'acceptor',
   transcript: Transcript & { readonly proof: Uint8Array },
 ): Uint8Array | undefined {
-  const all = keys.length === 0 ? [emptyBytes] : keys;
+  const candidateKeys = keys.length === 0 ? [emptyBytes] : keys;
   // Try every key, so that timing does not reveal which one matches.
-  const matches = all.map((key) => secrets.isEqual(prove(secrets, key, side, transcript), transcript.proof));
-  return all[matches.indexOf(true)];
+  const matches = candidateKeys.map((key) => secrets.isEqual(prove(secrets, key, side, transcript), transcript.proof));
+  return candidateKeys[matches.indexOf(true)];
 }
 
 /** Length of a nonce in bytes. */
 export const nonceBytes = 16;
 
-function begin(kind: HelloKind): ByteWriter {
+function beginMessage(kind: HelloKind): ByteWriter {
   const writer = new ByteWriter(256);
   writer.u8(helloVersion);
   writer.u8(helloKinds.indexOf(kind));
   return writer;
 }
 
-function field(writer: ByteWriter, tag: number, value: Uint8Array): void {
+function writeField(writer: ByteWriter, tag: number, value: Uint8Array): void {
   writer.u8(tag);
   writer.block(value);
 }
 
-function u64(value: number): Uint8Array {
+function encodeU64(value: number): Uint8Array {
   const writer = new ByteWriter(8);
   writer.u64(value);
   return writer.take();

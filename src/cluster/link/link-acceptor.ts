@@ -67,8 +67,8 @@ export class LinkAcceptor {
     this.#unauthenticatedLimit = new UnauthenticatedLimit(deps, { port: 'cluster', connectionsMax, timeoutMs });
     this.#foreignSetup = new ForeignSetup(this.#options, deps.guesses, {
       findRefusal: (name) => {
-        if (this.#isTaken(name, 'stock')) return 'the name is taken';
-        return this.#hasGuestsMax() ? 'too many clients are connected' : undefined;
+        if (this.#isNameTaken(name, 'stock')) return 'the name is taken';
+        return this.#isAtGuestLimit() ? 'too many clients are connected' : undefined;
       },
       bringUp: (link, peer) => this.#bringUp(link, peer, true),
       onRefused: () => deps.hub.metrics.count('refused-stock'),
@@ -93,8 +93,11 @@ export class LinkAcceptor {
     hub.metrics.count('accepted');
     const link = hub.create(connection, false);
     link.stranger = unauthenticated;
-    const parts = { ...hello, guesses, faults, remote };
-    this.#pendingHellos.set(link, new HelloAcceptor(parts, (proved) => this.#onAuthenticated(link, proved)));
+    const helloDeps = { ...hello, guesses, faults, remote };
+    this.#pendingHellos.set(
+      link,
+      new HelloAcceptor(helloDeps, (authenticated) => this.#onAuthenticated(link, authenticated)),
+    );
   }
 
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal {
@@ -154,9 +157,9 @@ export class LinkAcceptor {
   }
 
   #onGuest(link: RsocketLink, hello: AuthenticatedHello): void {
-    if (this.#isTaken(hello.peer.name, 'guest')) {
+    if (this.#isNameTaken(hello.peer.name, 'guest')) {
       hello.refuse('name-taken');
-    } else if (this.#hasGuestsMax()) {
+    } else if (this.#isAtGuestLimit()) {
       hello.refuse('full');
     } else {
       hello.welcome();
@@ -175,8 +178,8 @@ export class LinkAcceptor {
       hello.refuse('stale');
       return;
     }
-    const present = this.describeLink(peer.name, this.#owner.isDialing(peer.name));
-    const verdict: HelloVerdict = judgeHello(self, message, present);
+    const currentLink = this.describeLink(peer.name, this.#owner.isDialing(peer.name));
+    const verdict: HelloVerdict = judgeHello(self, message, currentLink);
     switch (verdict) {
       case 'hold':
         this.#deferHello(link, hello);
@@ -199,12 +202,12 @@ export class LinkAcceptor {
   #deferHello(link: RsocketLink, hello: AuthenticatedHello): void {
     const { clock } = this.#deps;
     const { name } = hello.peer;
-    let isOver = false;
-    const release = (): void => {
-      if (isOver) return;
-      isOver = true;
+    let isDecided = false;
+    const decide = (): void => {
+      if (isDecided) return;
+      isDecided = true;
       cancelTimer();
-      if (this.#deferredHellos.get(name) === release) this.#deferredHellos.delete(name);
+      if (this.#deferredHellos.get(name) === decide) this.#deferredHellos.delete(name);
       if (link.isEnded) return;
       const verdict = judgeHello(this.#deps.hello.self, hello.message, this.describeLink(name, false));
       if (verdict === 'take' || verdict === 'replace') {
@@ -214,29 +217,29 @@ export class LinkAcceptor {
         hello.refuse(verdict === 'stale' ? 'stale' : 'duplicate');
       }
     };
-    const cancelTimer = clock.setTimer(after(clock.now(), this.#options.helloTimeoutMs / 2), release);
+    const cancelTimer = clock.setTimer(after(clock.now(), this.#options.helloTimeoutMs / 2), decide);
     this.#deferredHellos.get(name)?.();
-    this.#deferredHellos.set(name, release);
+    this.#deferredHellos.set(name, decide);
   }
 
   /**
-   * Completes the handshake. With `isNamed`, the connection becomes the link of its peer, which an exchange does not.
+   * Completes the handshake. With `isRegularLink`, the connection becomes the link of its peer, which an exchange does not.
    */
-  #bringUp(link: RsocketLink, peer: LinkPeer, isNamed: boolean): void {
+  #bringUp(link: RsocketLink, peer: LinkPeer, isRegularLink: boolean): void {
     this.#endHello(link);
-    if (isNamed) this.#owner.install(link, peer);
+    if (isRegularLink) this.#owner.install(link, peer);
     else this.#deps.hub.bringUp(link, peer, false);
   }
 
   /** True if a guest or RSocket client may not use a name, because a member or a link of another role has it. */
-  #isTaken(name: string, role: 'guest' | 'stock'): boolean {
+  #isNameTaken(name: string, role: 'guest' | 'stock'): boolean {
     const { hub, membership, hello } = this.#deps;
-    const present = hub.findLink(name);
+    const existingLink = hub.findLink(name);
     const isMember = name === hello.self.name || membership.findMember(name) !== undefined;
-    return isMember || (present !== undefined && present.peer.role !== role);
+    return isMember || (existingLink !== undefined && existingLink.peer.role !== role);
   }
 
-  #hasGuestsMax(): boolean {
+  #isAtGuestLimit(): boolean {
     const { hub, hello, faults } = this.#deps;
     const guests = hub.links().filter(({ peer }) => peer.role !== 'peer').length;
     if (guests < this.#options.acceptedMax) return false;

@@ -49,8 +49,8 @@ export class LinkHub implements LinkOwner {
   readonly #listeners = new Listeners<LinkEvent>();
   /** Stream acceptors, indexed by kind byte. An array, because every request needs a lookup. */
   readonly #acceptors: (StreamAcceptor | undefined)[] = [];
-  readonly #byName = new Map<string, RsocketLink>();
-  readonly #all = new Set<RsocketLink>();
+  readonly #currentLinks = new Map<string, RsocketLink>();
+  readonly #connections = new Set<RsocketLink>();
   #nextId = 1;
 
   constructor(deps: LinkHubDeps, options: LinkOptions, events: HubEvents) {
@@ -65,7 +65,7 @@ export class LinkHub implements LinkOwner {
 
   /** Every connection that has not ended: in its handshake, up, or draining. */
   get connections(): ReadonlySet<RsocketLink> {
-    return this.#all;
+    return this.#connections;
   }
 
   /**
@@ -73,11 +73,11 @@ export class LinkHub implements LinkOwner {
    * (private connections of one module).
    */
   links(): readonly RsocketLink[] {
-    return [...this.#all].filter((link) => link.up && this.#byName.get(link.peer.name) === link);
+    return [...this.#connections].filter((link) => link.up && this.#currentLinks.get(link.peer.name) === link);
   }
 
   findLink(name: string): RsocketLink | undefined {
-    return this.#byName.get(name);
+    return this.#currentLinks.get(name);
   }
 
   listen(listener: (event: LinkEvent) => void): Unlisten {
@@ -113,23 +113,23 @@ export class LinkHub implements LinkOwner {
       tickPhaseMs: hashText(this.self.name) % this.#options.keepAliveMs,
       createEngine: this.#deps.createEngine ?? createOwnEngine,
     });
-    this.#all.add(link);
+    this.#connections.add(link);
     link.start(mimes);
     return link;
   }
 
   /**
-   * Marks a connection as up, with its peer. `isNamed` makes it the peer's current link, which `findLink` returns and
+   * Marks a connection as up, with its peer. `isCurrentLink` makes it the peer's current link, which `findLink` returns and
    * listeners see. It is false for an exchange or a direct link.
    */
-  bringUp(link: RsocketLink, peer: LinkPeer, isNamed: boolean): void {
+  bringUp(link: RsocketLink, peer: LinkPeer, isCurrentLink: boolean): void {
     link.bringUp(peer);
     // Private links between members carry the traffic of the registry, the cluster's consistent store. Give them
     // reserved read time: if its heartbeats waited behind the data of all peers, an overload would cost each node its
     // registry session.
-    if (!isNamed && peer.role === 'peer') link.connection.reserveReadTime?.();
-    if (!isNamed) return;
-    this.#byName.set(peer.name, link);
+    if (!isCurrentLink && peer.role === 'peer') link.connection.reserveReadTime?.();
+    if (!isCurrentLink) return;
+    this.#currentLinks.set(peer.name, link);
     this.metrics.count('up');
     this.#deps.logger.info('link up', { node: peer.name, epoch: peer.epoch, role: peer.role, address: peer.address });
     this.#listeners.tell({ kind: 'up', link });
@@ -137,8 +137,8 @@ export class LinkHub implements LinkOwner {
 
   /** Removes a link from `findLink` and reports it as down. */
   takeDown(link: RsocketLink, reason: LinkEndReason): void {
-    if (this.#byName.get(link.peer.name) !== link) return;
-    this.#byName.delete(link.peer.name);
+    if (this.#currentLinks.get(link.peer.name) !== link) return;
+    this.#currentLinks.delete(link.peer.name);
     this.metrics.count('down');
     const { name, epoch, role } = link.peer;
     const why = link.end?.text;
@@ -159,7 +159,7 @@ export class LinkHub implements LinkOwner {
   /** Number of open streams of these kinds, over all connections. */
   streamCount(kinds: readonly StreamKind[]): number {
     let count = 0;
-    for (const link of this.#all) for (const kind of kinds) count += link.engine.countOf(kindBytes[kind]);
+    for (const link of this.#connections) for (const kind of kinds) count += link.engine.countOf(kindBytes[kind]);
     return count;
   }
 
@@ -195,7 +195,7 @@ export class LinkHub implements LinkOwner {
   }
 
   onEnded(link: RsocketLink, reason: LinkEndReason): void {
-    this.#all.delete(link);
+    this.#connections.delete(link);
     this.metrics.collect(link.engine.counters);
     this.takeDown(link, reason);
     this.#events.onEnded(link, reason);

@@ -92,14 +92,14 @@ export class LinkManager implements Links {
   readonly #drain: StreamDrain;
   readonly #dialers = new Map<string, PeerDialer>();
   /** Members whose last link ended with a bare FIN, which the operating system sends when a process exits. */
-  readonly #hungUp = new Map<string, LinkPeer>();
+  readonly #closedByFin = new Map<string, LinkPeer>();
   readonly #exitListeners = new Listeners<LinkPeer>();
   #unlisten: Unlisten | undefined;
   /** Connections from before the last change of this node's epoch. Their handshake may have announced the old one. */
   readonly #outdated = new WeakSet<RsocketLink>();
   #epoch: number;
   /** True while there are more members than `linksMax`, so that the warning is logged once. */
-  #isLarge = false;
+  #isAboveLinksMax = false;
   #isLeaving = false;
 
   constructor(deps: LinkManagerDeps, options: LinkOptions) {
@@ -116,8 +116,8 @@ export class LinkManager implements Links {
     };
     this.#deps = deps;
     this.#options = options;
-    this.#hub = new LinkHub({ ...deps, self: deps.self }, options, this.#events());
-    this.#hello = { self: this.self, secrets: deps.secrets, options, epochs: this.#epochs() };
+    this.#hub = new LinkHub({ ...deps, self: deps.self }, options, this.#createHubEvents());
+    this.#hello = { self: this.self, secrets: deps.secrets, options, epochs: this.#createEpochMemory() };
     this.#dialDeps = { hub: this.#hub, clock: deps.clock, connections: deps.connections, hello: this.#hello };
     this.watch = new LinkWatch({
       dial: this.#dialDeps,
@@ -173,7 +173,7 @@ export class LinkManager implements Links {
     this.#exchanger.stop();
     this.direct.stop();
     for (const link of this.#hub.connections) link.close(link.up ? 'left' : 'stopped');
-    await this.#drain.ended(() => this.#hub.connections.size === 0);
+    await this.#drain.waitForEnd(() => this.#hub.connections.size === 0);
   }
 
   /** Number of open streams of these kinds, over all connections. */
@@ -231,19 +231,19 @@ export class LinkManager implements Links {
     this.#exchanger.exchange(request, done);
   }
 
-  #events(): HubEvents {
+  #createHubEvents(): HubEvents {
     return {
       onSetup: (link, setup) => this.#acceptor.onSetup(link, setup),
       onHello: (link, stream) => this.#acceptor.onHello(link, stream),
       onMoved: () => this.#drain.check(),
       onTick: (link) => {
-        if (link.takeReceivedFlag()) this.#report(link.peer, 'heard', link.quietMs);
+        if (link.takeReceivedFlag()) this.#reportEvidence(link.peer, 'heard', link.quietMs);
       },
       onEnded: (link, reason) => this.#onEnded(link, reason),
     };
   }
 
-  #epochs(): EpochMemory {
+  #createEpochMemory(): EpochMemory {
     const { membership } = this.#deps;
     return {
       findLast: (name) => (this.#hub.findLink(name) === undefined ? (membership.findLastEpoch?.(name) ?? 0) : 0),
@@ -292,7 +292,7 @@ export class LinkManager implements Links {
       if (member !== undefined && isPresent(member)) continue;
       dialer.stop();
       this.#dialers.delete(name);
-      this.#hungUp.delete(name);
+      this.#closedByFin.delete(name);
     }
     let count = 0;
     for (const member of membership.members()) {
@@ -307,8 +307,8 @@ export class LinkManager implements Links {
   #checkSize(members: number): void {
     const { linksMax } = this.#options;
     const isLarge = members > linksMax;
-    if (isLarge && !this.#isLarge) this.#deps.logger.warn(largeClusterMessage, { members, linksMax });
-    this.#isLarge = isLarge;
+    if (isLarge && !this.#isAboveLinksMax) this.#deps.logger.warn(largeClusterMessage, { members, linksMax });
+    this.#isAboveLinksMax = isLarge;
   }
 
   #ensureLink(member: Member): void {
@@ -347,11 +347,11 @@ export class LinkManager implements Links {
 
   /** Handles a dial that the member's port refused. After a bare FIN, that proves that its process has exited. */
   #onPortClosed(target: DialTarget): void {
-    const peer = this.#hungUp.get(target.name);
-    this.#hungUp.delete(target.name);
+    const peer = this.#closedByFin.get(target.name);
+    this.#closedByFin.delete(target.name);
     if (peer !== undefined) this.#exitListeners.tell(peer);
-    this.#report(target, 'refused');
-    this.watch.refused(target.name);
+    this.#reportEvidence(target, 'refused');
+    this.watch.onPortRefused(target.name);
   }
 
   /**
@@ -383,10 +383,10 @@ export class LinkManager implements Links {
    * link to the same epoch whichever name is smaller.
    */
   #onWelcome(link: RsocketLink, peer: LinkPeer, insists: boolean): void {
-    const claim = { name: this.self.name, epoch: peer.epoch, insists };
-    // Apply the tie-break as the peer did. This node sent the hello, so `claim` has this node's name. It has the peer's
+    const ownHello = { name: this.self.name, epoch: peer.epoch, insists };
+    // Apply the tie-break as the peer did. This node sent the hello, so `ownHello` has this node's name. It has the peer's
     // epoch, which is compared with that of the current link.
-    const verdict = judgeHello(peer, claim, this.#acceptor.describeLink(peer.name, false));
+    const verdict = judgeHello(peer, ownHello, this.#acceptor.describeLink(peer.name, false));
     if (verdict === 'duplicate' || verdict === 'stale') {
       link.close('replaced');
       return;
@@ -406,10 +406,10 @@ export class LinkManager implements Links {
     }
     const old = this.#hub.findLink(peer.name);
     if (old !== undefined) this.#replace(old, peer.epoch);
-    this.#hungUp.delete(peer.name);
+    this.#closedByFin.delete(peer.name);
     this.#hub.bringUp(link, peer, true);
     // A membership without gossip learns from links alone that this peer is alive: report it now, not at the next keep-alive.
-    this.#report(peer, 'heard');
+    this.#reportEvidence(peer, 'heard');
     this.#dialers.get(peer.name)?.onLinked();
   }
 
@@ -432,10 +432,10 @@ export class LinkManager implements Links {
     // Report a silent link as a reset: a static membership has no other way to learn that a machine has lost power or
     // network.
     const isLost = reason === 'silent' && this.#hub.findLink(peer.name) === undefined;
-    if (reason === 'reset' || isLost) this.#report(peer, 'reset');
-    else if (reason === 'closed' || reason === 'left') this.#report(peer, 'closed');
+    if (reason === 'reset' || isLost) this.#reportEvidence(peer, 'reset');
+    else if (reason === 'closed' || reason === 'left') this.#reportEvidence(peer, 'closed');
     if (this.#hub.findLink(peer.name) !== undefined) return;
-    if (this.#hasHungUp(link)) this.#hungUp.set(peer.name, peer);
+    if (this.#hasHungUp(link)) this.#closedByFin.set(peer.name, peer);
     this.#reconcile();
   }
 
@@ -452,7 +452,7 @@ export class LinkManager implements Links {
    * Reports an observation about a member to the failure detector; `heard` means that data arrived `agoMs` ago. An
    * empty name means that the handshake had not finished.
    */
-  #report(node: LinkPeer | DialTarget, kind: LinkEvidence['kind'], agoMs = 0): void {
+  #reportEvidence(node: LinkPeer | DialTarget, kind: LinkEvidence['kind'], agoMs = 0): void {
     if (node.name === '' || ('role' in node && node.role !== 'peer')) return;
     this.#deps.membership.report({ node: { name: node.name, epoch: node.epoch }, address: node.address, kind, agoMs });
   }

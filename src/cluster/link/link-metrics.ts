@@ -25,7 +25,7 @@ export class LinkMetrics {
   readonly #metrics: Metrics;
   readonly #events = new Map<string, Counter>();
   readonly #drops = new Map<string, Counter>();
-  readonly #seen = new WeakMap<RsocketCounters, RsocketCounters>();
+  readonly #lastCounts = new WeakMap<RsocketCounters, RsocketCounters>();
   #relayedBytes: Counter | undefined;
 
   constructor(metrics: Metrics) {
@@ -50,12 +50,12 @@ export class LinkMetrics {
 
   /** Adds what an engine counted since the last call. */
   collect(counters: RsocketCounters): void {
-    const before = this.#seen.get(counters);
-    for (const cause of causes) this.#add(cause, counters[cause] - (before?.[cause] ?? 0));
-    this.#seen.set(counters, { ...counters });
+    const previous = this.#lastCounts.get(counters);
+    for (const cause of causes) this.#addDrops(cause, counters[cause] - (previous?.[cause] ?? 0));
+    this.#lastCounts.set(counters, { ...counters });
   }
 
-  #add(cause: string, count: number): void {
+  #addDrops(cause: string, count: number): void {
     if (count === 0) return;
     let counter = this.#drops.get(cause);
     if (counter === undefined) {

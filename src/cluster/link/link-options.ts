@@ -141,8 +141,8 @@ export type GivenLinkOptions = Partial<Omit<LinkOptions, 'engine'>> & { readonly
 export const nodeLinkTimes: Pick<LinkOptions, 'keepAliveMs' | 'lifetimeMs'> = { keepAliveMs: 2000, lifetimeMs: 12_000 };
 
 /** Fills in the defaults. Throws `invalid-options` if `lifetimeMs` is not above `keepAliveMs`. */
-export function resolveLinkOptions(given: GivenLinkOptions = {}): LinkOptions {
-  const options = { ...linkDefaults, ...given, engine: resolveEngineOptions(given.engine) };
+export function resolveLinkOptions(overrides: GivenLinkOptions = {}): LinkOptions {
+  const options = { ...linkDefaults, ...overrides, engine: resolveEngineOptions(overrides.engine) };
   if (options.lifetimeMs <= options.keepAliveMs) {
     throw new ClusterError('invalid-options', `lifetimeMs ${options.lifetimeMs} must be above keepAliveMs`);
   }

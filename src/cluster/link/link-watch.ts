@@ -60,11 +60,11 @@ interface MemberRoute {
   /** Name of the relay of the current link, or of the last link while there is none. Undefined for a direct route. */
   via: string | undefined;
   /** Withdraws the report that this route is relayed. The `RelayedListener` has returned it. */
-  clear: (() => void) | undefined;
+  withdrawNotice: (() => void) | undefined;
   /** The dial in progress. There is at most one per member. */
   attempt: { readonly dial: Dial; readonly isDirect: boolean } | undefined;
   /** Round-robin counter that selects the next relay. */
-  turn: number;
+  relayCounter: number;
 }
 
 /**
@@ -112,7 +112,7 @@ export class LinkWatch {
     for (const [name, route] of this.#routes) {
       if (expected.has(name)) continue;
       route.attempt?.dial.cancel();
-      route.clear?.();
+      route.withdrawNotice?.();
       this.#routes.delete(name);
     }
     for (const name of expected) if (!this.#routes.has(name)) this.#routes.set(name, createRoute());
@@ -157,7 +157,7 @@ export class LinkWatch {
    * Tries a relay immediately after a member's port has refused a dial. A static membership declares such a member dead
    * within a second, although the cause may be a firewall.
    */
-  refused(name: string): void {
+  onPortRefused(name: string): void {
     const route = this.#routes.get(name);
     const { hub } = this.#deps.dial;
     // `isWinner` is true for the node with the smaller name, which dials first.
@@ -165,7 +165,7 @@ export class LinkWatch {
     // There is no hurry for a member that has been unreachable for some time, or whose epoch is 0 because it has never
     // been reached.
     if (route.quietChecks >= silentChecks || (this.#findMember(name)?.epoch ?? 0) === 0) return;
-    if (route.link !== undefined) this.#measure(name, route);
+    if (route.link !== undefined) this.#updateActivity(name, route);
     this.#tryRelay(name, route, 0);
   }
 
@@ -178,20 +178,20 @@ export class LinkWatch {
   }
 
   /** True if periodic checks are needed. With a single other member there is no relay to use. */
-  get #isNeeded(): boolean {
+  get #needsChecks(): boolean {
     if (this.#linkless.isInOutage) return true;
     return this.#routes.size >= 2 || [...this.#routes.values()].some(({ via }) => via !== undefined);
   }
 
   #scheduleChecks(): void {
     const { clock, hello } = this.#deps.dial;
-    if (this.#cancelChecks !== undefined || !this.#isNeeded) return;
+    if (this.#cancelChecks !== undefined || !this.#needsChecks) return;
     // `onGrid` repeats the callback at multiples of the interval.
     this.#cancelChecks = onGrid(clock, hello.options.watchMs, () => {
-      for (const [name, route] of this.#routes) this.#measure(name, route);
-      for (const [name, route] of this.#routes) this.#decide(name, route);
+      for (const [name, route] of this.#routes) this.#updateActivity(name, route);
+      for (const [name, route] of this.#routes) this.#actOnActivity(name, route);
       this.#checkAllLinks();
-      if (this.#isNeeded) return;
+      if (this.#needsChecks) return;
       this.#cancelChecks?.();
       this.#cancelChecks = undefined;
     });
@@ -220,7 +220,7 @@ export class LinkWatch {
     return link !== undefined && (link !== route.link || link.receivedBytes !== route.receivedBytes);
   }
 
-  #measure(name: string, route: MemberRoute): void {
+  #updateActivity(name: string, route: MemberRoute): void {
     const link = this.#deps.dial.hub.findLink(name);
     if (link !== route.link) {
       // Losing a relayed link does not mean that the direct route works, so treat the route as silent right away.
@@ -241,12 +241,12 @@ export class LinkWatch {
   #notifyListener(name: string, route: MemberRoute): void {
     if (route.link === undefined) {
       // Withdraw the notification: the member may be dead, and a member of a static list is watched forever.
-      route.clear?.();
-      route.clear = undefined;
-    } else if (route.via !== undefined) route.clear ??= this.#listener?.(name, route.via);
+      route.withdrawNotice?.();
+      route.withdrawNotice = undefined;
+    } else if (route.via !== undefined) route.withdrawNotice ??= this.#listener?.(name, route.via);
   }
 
-  #decide(name: string, route: MemberRoute): void {
+  #actOnActivity(name: string, route: MemberRoute): void {
     if (route.quietChecks >= reportChecks && route.link !== undefined) {
       this.#reportSilent(route.link.peer, route.quietChecks);
     }
@@ -260,7 +260,7 @@ export class LinkWatch {
       route.attempt === undefined
     ) {
       if (waitChecks === 0 || route.canDial) this.#dial(name, route, undefined);
-      else this.#tryDirect(name, route);
+      else this.#testDirectRoute(name, route);
       Object.assign(route, { directLooks: retryChecks, canDial: false });
     }
   }
@@ -274,8 +274,8 @@ export class LinkWatch {
     const relays = this.#deps.dial.hub
       .links()
       .filter(({ peer }) => peer.name !== name && peer.capabilities.has(relayCapability) && this.#isHealthy(peer.name));
-    route.turn += 1;
-    const via = relays[route.turn % relays.length];
+    route.relayCounter += 1;
+    const via = relays[route.relayCounter % relays.length];
     if (via !== undefined) this.#dial(name, route, via);
   }
 
@@ -315,7 +315,7 @@ export class LinkWatch {
    * the same moment, and each would close the other's link. So the node with the larger name only tests, and replaces
    * the link much later if the other has not.
    */
-  #tryDirect(name: string, route: MemberRoute): void {
+  #testDirectRoute(name: string, route: MemberRoute): void {
     const { dial: deps } = this.#deps;
     const dial = new Dial(deps, { purpose: 'exchange', insists: false, wanted: name }, (outcome) => {
       route.attempt = undefined;
@@ -334,15 +334,15 @@ export class LinkWatch {
     const member = this.#findMember(name);
     if (member === undefined) return;
     const { dial: direct, welcome } = this.#deps;
-    const { link: old, receivedBytes } = route;
-    const isUnchanged = (): boolean => (direct.hub.findLink(name) ?? old) === old;
+    const { link: oldLink, receivedBytes } = route;
+    const isUnchanged = (): boolean => (direct.hub.findLink(name) ?? oldLink) === oldLink;
     let isWelcomed = false;
     // The other side replaces its link when it gets the last handshake message, the proof of the key. Until that is
     // written, data on the old link aborts the attempt.
-    const mayWrite = (): boolean => isWelcomed || (isUnchanged() && (old?.receivedBytes ?? 0) === receivedBytes);
+    const mayWrite = (): boolean => isWelcomed || (isUnchanged() && (oldLink?.receivedBytes ?? 0) === receivedBytes);
     // A member that was only blocked responds on both routes at the same time, and the relayed response may arrive
     // first. Delay it, so that the old link gets a chance to show data.
-    const holdMs = old === undefined ? 0 : direct.hello.options.watchMs / 2;
+    const holdMs = oldLink === undefined ? 0 : direct.hello.options.watchMs / 2;
     const deps = via === undefined ? direct : dialThrough(direct, via, name, { holdMs, mayWrite });
     const dial = new Dial(deps, { purpose: 'link', insists: true, wanted: name }, (outcome) => {
       route.attempt = undefined;
@@ -352,7 +352,7 @@ export class LinkWatch {
       const isOldSilent = this.#isSilent(name, route);
       welcome(link, peer, isUnchanged());
       if (!link.up) return;
-      if (isOldSilent) old?.close('silent');
+      if (isOldSilent) oldLink?.close('silent');
       this.#setRoute(name, route, link, via?.peer.name);
       // Tell the peer which relay carries the new link.
       if (via === undefined || !peer.capabilities.has(relayCapability)) return;
@@ -387,13 +387,15 @@ export class LinkWatch {
   #setRoute(name: string, route: MemberRoute, link: RsocketLink, via: string | undefined): void {
     const { dial, logger, onRouteChanged } = this.#deps;
     const wasRelayed = route.via !== undefined;
-    route.clear?.();
-    Object.assign(route, { ...createRoute(), link, via, attempt: route.attempt, turn: route.turn });
+    route.withdrawNotice?.();
+    Object.assign(route, { ...createRoute(), link, via, attempt: route.attempt, turn: route.relayCounter });
     if (via !== undefined) {
       dial.hub.metrics.count('relayed');
       logger.warn(relayedMessage, { node: name, via });
       // Close the connections on the silent route, or their streams would wait until their deadlines.
-      for (const one of dial.hub.connections) if (one !== link && one.peer.name === name) one.close('silent');
+      for (const connection of dial.hub.connections) {
+        if (connection !== link && connection.peer.name === name) connection.close('silent');
+      }
       this.#scheduleChecks();
     } else if (wasRelayed) logger.info('the link is direct again', { node: name });
     if (via !== undefined || wasRelayed) onRouteChanged(name);
@@ -415,13 +417,13 @@ function createRoute(): MemberRoute {
   return {
     link: undefined,
     via: undefined,
-    clear: undefined,
+    withdrawNotice: undefined,
     attempt: undefined,
     receivedBytes: 0,
     quietChecks: 0,
     directLooks: retryChecks,
     canDial: false,
-    turn: 0,
+    relayCounter: 0,
   };
 }
 

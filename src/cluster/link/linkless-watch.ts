@@ -40,9 +40,9 @@ export interface LinksCheck {
 /** An outage: a period in which no link receives data. */
 interface Outage {
   /** Makes the membership accept all datagrams again. */
-  readonly unignore: Unlisten;
+  readonly stopIgnoring: Unlisten;
   /** Checks since the outage began. */
-  looks: number;
+  checkCount: number;
   /** True once all links have been quiet for long enough to count as silent. */
   isSilent: boolean;
   /** When the first datagram of a member arrived during this outage. */
@@ -86,15 +86,17 @@ export class LinklessWatch {
       if (unanswering !== undefined && this.#wasLinked) this.#begin(unanswering);
       return;
     }
-    outage.looks += 1;
+    outage.checkCount += 1;
     outage.isSilent ||= isSilent;
-    if (isHeard || outage.looks > (outage.firstGossipAt === undefined ? quietChecksMax : outageChecksMax)) this.end();
+    if (isHeard || outage.checkCount > (outage.firstGossipAt === undefined ? quietChecksMax : outageChecksMax)) {
+      this.end();
+    }
   }
 
   end(): void {
     const outage = this.#outage;
     this.#outage = undefined;
-    outage?.unignore();
+    outage?.stopIgnoring();
     outage?.dial?.cancel();
   }
 
@@ -102,8 +104,8 @@ export class LinklessWatch {
     this.#wasLinked = false;
     const unignore = this.#deps.membership.ignore?.(members, (member) => this.#isIgnored(member));
     if (unignore === undefined) return;
-    const nothingYet = { isSilent: false, firstGossipAt: undefined, dial: undefined, isReported: false };
-    this.#outage = { unignore, looks: 0, ...nothingYet };
+    const initialState = { isSilent: false, firstGossipAt: undefined, dial: undefined, isReported: false };
+    this.#outage = { stopIgnoring: unignore, checkCount: 0, ...initialState };
   }
 
   /**

@@ -17,7 +17,7 @@ export class PeerDialer {
   #dial: Dial | undefined;
   #cancelWait: CancelTimer | undefined;
   /** Consecutive failed dials and short-lived links. Determines the backoff. */
-  #failures = 0;
+  #failureCount = 0;
   #failingSince: MonotonicMs | undefined;
   #linkedAt: MonotonicMs | undefined;
   /** True if the peer refused the last dial because it believes that a link exists. */
@@ -43,7 +43,7 @@ export class PeerDialer {
     const isChanged = target.address !== this.#target.address || target.epoch !== this.#target.epoch;
     this.#target = target;
     if (!isChanged) return;
-    this.#failures = 0;
+    this.#failureCount = 0;
     this.#failingSince = undefined;
     this.#wasDuplicate = false;
   }
@@ -54,7 +54,7 @@ export class PeerDialer {
     const { clock, options } = this.#deps;
     if (this.#linkedAt !== undefined) {
       // Count a short-lived link as a failure, so that a flapping link is not redialed at full rate.
-      this.#failures = clock.now() - this.#linkedAt > options.redialMaxMs ? 0 : this.#failures + 1;
+      this.#failureCount = clock.now() - this.#linkedAt > options.redialMaxMs ? 0 : this.#failureCount + 1;
       this.#linkedAt = undefined;
     }
     this.#cancelWait = clock.setTimer(after(clock.now(), this.#waitMs()), () => {
@@ -98,7 +98,7 @@ export class PeerDialer {
   #onOutcome(outcome: DialOutcome): void {
     this.#dial = undefined;
     if (outcome.kind !== 'welcome') {
-      this.#failures += 1;
+      this.#failureCount += 1;
       this.#failingSince ??= this.#deps.clock.now();
       // The peer believes that a link exists. If this side still has none at the next dial, that dial sets `insists`,
       // which makes the peer replace its half-open link.
@@ -113,9 +113,9 @@ export class PeerDialer {
     // `isWinner` is true for the node with the smaller name, whose dial wins if both dial.
     const yieldMs = isWinner(self.name, this.#target.name) ? 0 : options.dialYieldMs;
     // Spread the first dial over a short time, so that the nodes of a large starting cluster do not all dial together.
-    if (this.#failures === 0) return jitterMs(random, spreadMs + yieldMs, 0.5);
+    if (this.#failureCount === 0) return jitterMs(random, spreadMs + yieldMs, 0.5);
     const backoff = { backoffMs: options.redialMinMs, backoffMaxMs: options.redialMaxMs };
-    return Math.min(options.redialMaxMs, retryDelayMs(backoff, this.#failures, random) + yieldMs);
+    return Math.min(options.redialMaxMs, retryDelayMs(backoff, this.#failureCount, random) + yieldMs);
   }
 }
 

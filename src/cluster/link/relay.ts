@@ -45,7 +45,7 @@ export function dialThrough(deps: DialDeps, via: Link, target: string, guard?: D
 export class Relay {
   readonly #deps: DialDeps;
   readonly #findAddress: (name: string) => string | undefined;
-  #count = 0;
+  #relayedCount = 0;
 
   /** `findAddress` returns the address of a member only if this node currently reaches it directly. */
   constructor(deps: DialDeps, findAddress: (name: string) => string | undefined) {
@@ -60,37 +60,37 @@ export class Relay {
     const name = payload.data();
     const addressString = name.length > nodeNameBytesMax ? undefined : this.#findAddress(bytesToText(name));
     const address = addressString === undefined ? undefined : toAddress(addressString);
-    if (address === undefined || this.#count >= relayedMax) {
+    if (address === undefined || this.#relayedCount >= relayedMax) {
       hub.metrics.count('relay-refused');
       return refuse(incoming, address === undefined ? 'no such member is reached from here' : 'too many are relayed');
     }
-    this.#count += 1;
-    const near = new StreamConnection(clock, stream.link.peer.name);
-    near.attach(stream);
+    this.#relayedCount += 1;
+    const dialerSide = new StreamConnection(clock, stream.link.peer.name);
+    dialerSide.attach(stream);
     stream.request(windowItems);
     // `tls.below` dials plain TCP, because TLS runs between the two ends.
     (connections.tls?.below ?? connections).dial(address, { timeoutMs: dialTimeoutMs }).then(
-      (far) => this.#join(near, far),
+      (targetSide) => this.#forwardBothWays(dialerSide, targetSide),
       () => {
         hub.metrics.count('relay-refused');
-        this.#count -= 1;
-        near.destroy();
+        this.#relayedCount -= 1;
+        dialerSide.destroy();
       },
     );
-    return near;
+    return dialerSide;
   }
 
   /**
-   * Copies bytes in both directions between the channel of the member that dialed (`near`) and the connection to its
-   * target (`far`).
+   * Copies bytes in both directions between the channel of the member that dialed (`dialerSide`) and the connection to its
+   * target (`targetSide`).
    */
-  #join(near: Connection, far: Connection): void {
+  #forwardBothWays(dialerSide: Connection, targetSide: Connection): void {
     this.#deps.hub.metrics.count('relay-opened');
-    this.#copy(near, far, () => undefined);
-    this.#copy(far, near, () => (this.#count -= 1));
+    this.#copy(dialerSide, targetSide, () => undefined);
+    this.#copy(targetSide, dialerSide, () => (this.#relayedCount -= 1));
   }
 
-  #copy(from: Connection, to: Connection, ended: () => void): void {
+  #copy(from: Connection, to: Connection, onEnded: () => void): void {
     from.listen({
       onBytes: (bytes) => {
         this.#deps.hub.metrics.countRelayed(bytes.length);
@@ -103,7 +103,7 @@ export class Relay {
         to.resume();
         if (reason === 'ended') to.end();
         else to.destroy();
-        ended();
+        onEnded();
       },
     });
   }

@@ -28,7 +28,7 @@ export class RsocketJsConnection implements JsTransport {
   sendOne(frame: JsFrame): void {
     if (this.#isClosed) return;
     const { serializeFrameWithLength, BufferEncoders } = this.#js.core;
-    this.#onFrame(serializeFrameWithLength(this.#corrected(frame), BufferEncoders));
+    this.#onFrame(serializeFrameWithLength(this.#repairFrame(frame), BufferEncoders));
   }
 
   send(): void {
@@ -83,7 +83,7 @@ export class RsocketJsConnection implements JsTransport {
    * Repairs an outgoing frame: the metadata flag (0x100) of PAYLOAD (0x0a), the code of a stream's ERROR (0x0b), and
    * the times of SETUP (0x01).
    */
-  #corrected(frame: JsFrame): JsFrame {
+  #repairFrame(frame: JsFrame): JsFrame {
     if (frame.type === 0x0a && Boolean(frame.metadata)) {
       return { ...frame, flags: frame.flags | 0x100 };
     }

@@ -61,8 +61,8 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   readonly #options: EngineOptions;
   readonly #effects: RsocketEffects;
   readonly #reader: FrameReader;
-  readonly #joined: JoinedFrames;
-  readonly #wire: RsocketJsConnection;
+  readonly #reassembler: JoinedFrames;
+  readonly #transport: RsocketJsConnection;
   readonly #streams = new Set<RsocketJsStream>();
   /**
    * Number of open streams by tag. The tag is the first byte of a request's metadata, and names the module of the
@@ -77,7 +77,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   #isRefusing = false;
   #isFlushDue = false;
   /** Encoded frames that wait for the next flush. */
-  #pending: Uint8Array[] = [];
+  #pendingFrames: Uint8Array[] = [];
   /** Total bytes that the library has encoded. */
   #encodedBytes = 0;
   /** Total bytes written to the connection. Never more than `#encodedBytes`. */
@@ -90,8 +90,8 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     this.#effects = deps.effects;
     this.link = deps.link;
     this.#reader = new FrameReader(options.untrustedFrameMaxBytes);
-    this.#joined = new JoinedFrames(options, deps.pool);
-    this.#wire = new RsocketJsConnection(
+    this.#reassembler = new JoinedFrames(options, deps.pool);
+    this.#transport = new RsocketJsConnection(
       js,
       (bytes) => this.#onEncoded(bytes),
       () => undefined,
@@ -118,10 +118,10 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
 
   start(setup: Setup): void {
     const { keepAliveMs, lifetimeMs, metadataMime, dataMime } = setup;
-    this.#wire.times = { keepAliveMs, lifetimeMs };
+    this.#transport.times = { keepAliveMs, lifetimeMs };
     const client = new this.#js.core.RSocketClient<Uint8Array, Uint8Array>({
       setup: { keepAlive: endlessMs, lifetime: endlessMs, dataMimeType: dataMime, metadataMimeType: metadataMime },
-      transport: this.#wire,
+      transport: this.#transport,
       responder: createJsResponder(this.#js, this.#beginStream),
     });
     this.#state = 'open';
@@ -150,7 +150,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
    * payloads.
    */
   trust(_capabilities?: ReadonlySet<string>, payloadMaxBytes?: number): void {
-    if (payloadMaxBytes !== undefined) this.#joined.limit(payloadMaxBytes);
+    if (payloadMaxBytes !== undefined) this.#reassembler.limit(payloadMaxBytes);
     this.#reader.frameMaxBytes = this.#options.frameMaxBytes;
   }
 
@@ -208,12 +208,12 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   keepAlive(): void {
     if (this.#state !== 'open') return;
     // The library's frame types are numbers: 0x03 is KEEPALIVE, 0x09 CANCEL and 0x0b ERROR.
-    this.#wire.sendOne({ type: 0x03, flags: frame.flagRespond, lastReceivedPosition: 0, streamId: 0 });
+    this.#transport.sendOne({ type: 0x03, flags: frame.flagRespond, lastReceivedPosition: 0, streamId: 0 });
   }
 
   shut(code: number, text: string): void {
     if (this.#state === 'closed') return;
-    this.#wire.sendOne({ type: 0x0b, streamId: 0, flags: 0, code, message: text });
+    this.#transport.sendOne({ type: 0x0b, streamId: 0, flags: 0, code, message: text });
     this.#write();
     this.freeze();
     this.#effects.onEnd({ by: 'self', code, text });
@@ -222,7 +222,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   freeze(): void {
     this.#state = 'closed';
     this.#reader.stop();
-    this.#pending = [];
+    this.#pendingFrames = [];
   }
 
   *endStreams(reason: LinkEndReason): Sliced<void> {
@@ -233,23 +233,23 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     }
     // Close the transport last, so that the streams get the real reason before the library reports its own. This also
     // stops the library's timers.
-    this.#wire.close();
+    this.#transport.close();
   }
 
   // Implementation of `FrameTarget`.
 
   onFrame(bytes: Uint8Array, start: number, end: number): void {
     if (end - start < frame.headerBytes) {
-      this.#malformed();
+      this.#countMalformed();
       return;
     }
     const id = frame.readI32(bytes, start);
     const type = (bytes[start + 4] ?? 0) >>> 2;
-    const own = bytes.slice(start, end);
-    if (this.#state === 'setup') this.#onSetup(id, type, own);
-    else if (id === 0 && type === frame.typeError) this.#onConnectionError(own);
-    else if (id === 0) this.#feed(own);
-    else this.#onStreamFrame(id, type, own);
+    const frameCopy = bytes.slice(start, end);
+    if (this.#state === 'setup') this.#onSetup(id, type, frameCopy);
+    else if (id === 0 && type === frame.typeError) this.#onConnectionError(frameCopy);
+    else if (id === 0) this.#feed(frameCopy);
+    else this.#onStreamFrame(id, type, frameCopy);
   }
 
   onOversize(length: number): void {
@@ -307,10 +307,10 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     const isLocalStream = (id % 2 === 1) === this.#deps.isClient;
     // Drop the fragments of a stream that the peer has ended. A CANCEL for a stream of this side does not end it,
     // because the responder of a channel can cancel and still send.
-    if (type === frame.typeError || (type === frame.typeCancel && !isLocalStream)) this.#joined.drop(id);
-    const taken = this.#joined.take(id, bytes);
-    if (taken instanceof Uint8Array) this.#feed(taken);
-    else if (taken !== undefined) this.#refuse(id, isLocalStream, taken);
+    if (type === frame.typeError || (type === frame.typeCancel && !isLocalStream)) this.#reassembler.drop(id);
+    const result = this.#reassembler.take(id, bytes);
+    if (result instanceof Uint8Array) this.#feed(result);
+    else if (result !== undefined) this.#refuse(id, isLocalStream, result);
   }
 
   /**
@@ -319,25 +319,25 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
    */
   #refuse(streamId: number, isLocalStream: boolean, { why, type }: RefusedPayload): void {
     if (why === 'too-large') this.counters.oversize += 1;
-    else this.#malformed();
+    else this.#countMalformed();
     if (type === frame.typeRequestFnf || this.#state === 'closed') return;
-    const isBegun = type === frame.typePayload;
-    const code = isBegun ? streamErrorCodes.applicationError : streamErrorCodes.invalid;
+    const hasHandler = type === frame.typePayload;
+    const code = hasHandler ? streamErrorCodes.applicationError : streamErrorCodes.invalid;
     const body = plainErrorBody(
       why === 'too-large' ? why : 'protocol',
       'the payload or its metadata is too long, or malformed',
     );
     const message = bytesToText(body);
     const error = { type: 0x0b, streamId, flags: 0, code, message } as const;
-    this.#wire.sendOne(
+    this.#transport.sendOne(
       isLocalStream ? { type: 0x09, streamId, flags: 0 } : { ...error, message: encodeErrorMessage(code, message) },
     );
-    if (isBegun) this.#feed(this.#js.core.serializeFrame(error));
+    if (hasHandler) this.#feed(this.#js.core.serializeFrame(error));
   }
 
   #onConnectionError(bytes: Uint8Array): void {
     if (bytes.length < frame.headerBytes + 4) {
-      this.#malformed();
+      this.#countMalformed();
       return;
     }
     // The 4-byte code is followed by the message, of which at most 256 bytes are read.
@@ -348,14 +348,14 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
 
   #feed(bytes: Uint8Array): void {
     try {
-      this.#wire.feed(bytes);
+      this.#transport.feed(bytes);
     } catch {
       // The library throws when it cannot parse a frame. Only this frame is lost.
-      this.#malformed();
+      this.#countMalformed();
     }
   }
 
-  #malformed(): void {
+  #countMalformed(): void {
     this.counters.malformed += 1;
     if (this.counters.malformed <= this.#options.malformedMax) return;
     this.shut(frame.connectionErrorCodes.connectionError, 'too many malformed frames');
@@ -364,7 +364,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   #startServer(): void {
     const server = new this.#js.core.RSocketServer<Uint8Array, Uint8Array>({
       transport: {
-        start: () => this.#js.flowable.Flowable.just(this.#wire),
+        start: () => this.#js.flowable.Flowable.just(this.#transport),
         stop: () => undefined,
       },
       getRequestHandler: (socket) => {
@@ -376,14 +376,15 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   }
 
   /** Passes a request of the peer to its acceptor, the function that serves streams of its kind. */
-  readonly #beginStream: BeginStream = (interaction, payload, ends) => this.#begin(interaction, payload, ends);
+  readonly #beginStream: BeginStream = (interaction, payload, endpoints) =>
+    this.#begin(interaction, payload, endpoints);
 
-  #begin(interaction: Interaction, payload: JsPayload, ends: JsEndpoints): RsocketJsStream {
+  #begin(interaction: Interaction, payload: JsPayload, endpoints: JsEndpoints): RsocketJsStream {
     const stream = new RsocketJsStream(this, interaction, false);
     // `down` is the library's subscriber for this side's items, and `up` its subscription to the peer's items.
-    stream.down = ends.down;
-    stream.up = ends.up;
-    stream.sendCredit = ends.credit;
+    stream.down = endpoints.down;
+    stream.up = endpoints.up;
+    stream.sendCredit = endpoints.credit;
     stream.payload = PayloadView.of(payload.metadata ?? emptyBytes, payload.data ?? emptyBytes);
     this.#register(stream, 0);
     if (this.#isRefusing || this.#streams.size > this.#options.streamsMax) {
@@ -419,8 +420,8 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     // The frame begins with its 3-byte length, so the stream id is at offset 3 and the type in the upper 6 bits of byte
     // 7.
     const type = (bytes[7] ?? 0) >>> 2;
-    if (type === frame.typeCancel || type === frame.typeError) this.#joined.drop(frame.readI32(bytes, 3));
-    this.#pending.push(bytes);
+    if (type === frame.typeCancel || type === frame.typeError) this.#reassembler.drop(frame.readI32(bytes, 3));
+    this.#pendingFrames.push(bytes);
     this.#encodedBytes += bytes.length;
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
@@ -428,8 +429,8 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   }
 
   #write(): void {
-    const pending = this.#pending;
-    this.#pending = [];
+    const pending = this.#pendingFrames;
+    this.#pendingFrames = [];
     for (const bytes of pending) {
       this.#writtenBytes += bytes.length;
       this.#deps.target.write(bytes);

@@ -60,12 +60,12 @@ function sourceOf(js: RsocketJs, stream: RsocketJsStream, first: JsPayload): Flo
     stream.down = subscriber;
     subscriber.onSubscribe({
       request: (count) => {
-        const more = isFirst ? count - 1 : count;
+        const remainingCredit = isFirst ? count - 1 : count;
         if (isFirst) {
           isFirst = false;
           subscriber.onNext(first);
         }
-        if (more > 0) stream.onRequestN(more);
+        if (remainingCredit > 0) stream.onRequestN(remainingCredit);
       },
       cancel: () => stream.onCancel(),
     });

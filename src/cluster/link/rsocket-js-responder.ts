@@ -13,7 +13,7 @@ import type { JsPayload, JsSubscriber, JsSubscription, RsocketJsStream } from '.
  * Passes a request to the module that serves its kind, and connects the stream to the library's subscriber and
  * subscription.
  */
-export type BeginStream = (interaction: Interaction, payload: JsPayload, ends: JsEndpoints) => RsocketJsStream;
+export type BeginStream = (interaction: Interaction, payload: JsPayload, endpoints: JsEndpoints) => RsocketJsStream;
 
 /**
  * The library's subscriber (`down`, for outgoing items) and subscription (`up`, for incoming items) of a stream that a
@@ -78,14 +78,14 @@ function channelOf(js: RsocketJs, begin: BeginStream, payloads: Flowable<JsPaylo
         onError: (error) => stream?.onError(toStreamFailure(error)),
       });
     };
-    let isBegun = false;
+    let isStarted = false;
     subscriber.onSubscribe({
       request: (count) => {
-        if (isBegun) {
+        if (isStarted) {
           stream?.onRequestN(count);
           return;
         }
-        isBegun = true;
+        isStarted = true;
         start(count);
       },
       cancel: () => stream?.onCancel(),

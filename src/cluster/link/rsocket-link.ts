@@ -50,7 +50,7 @@ export class RsocketLink implements Link, RsocketEffects {
    * Tracks the output that an RSocket client or account has not read, and may close the link to free memory. Never set
    * for a peer with the cluster key.
    */
-  #reader: SlowReader | undefined;
+  #slowReader: SlowReader | undefined;
   readonly #scheduler: ClientScheduler;
   /** Throttles the input of an accepted connection. Removed once the peer has proved the cluster key. */
   #intake: FrameIntake | undefined;
@@ -62,7 +62,7 @@ export class RsocketLink implements Link, RsocketEffects {
   #lifetimeMs: number;
   #cancelTick: CancelTimer | undefined;
   /** The reason passed to `close`, to be reported when the engine has ended. */
-  #closing: LinkEndReason | undefined;
+  #closeReason: LinkEndReason | undefined;
   #end: EngineEnd | undefined;
   #receivedBytes = 0;
   #hasReceived = false;
@@ -184,7 +184,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#state = 'up';
     if (this.#isClient()) {
       this.#intake?.throttle(peer.account ?? peer.name);
-      if (this.#unread !== undefined) this.#reader = new SlowReader(this.#unread, () => this.#abort());
+      if (this.#unread !== undefined) this.#slowReader = new SlowReader(this.#unread, () => this.#abort());
     } else this.#intake = undefined;
     // Lift the frame size limit for unauthenticated peers. An account gets its own payload limit.
     this.engine.trust(peer.capabilities, peer.account === undefined ? undefined : this.#options.accountPayloadMaxBytes);
@@ -215,7 +215,7 @@ export class RsocketLink implements Link, RsocketEffects {
       this.#finish(reason, true);
       return;
     }
-    this.#closing = reason;
+    this.#closeReason = reason;
     const { connectionError, connectionClose } = connectionErrorCodes;
     // CONNECTION_CLOSE promises other RSocket peers that open streams may end first (Error Codes).
     const abortsStreams = this.#peer.role === 'stock' && this.engine.streamCount > 0;
@@ -229,7 +229,7 @@ export class RsocketLink implements Link, RsocketEffects {
    */
   flushSoon(isLone = false): void {
     const clock = this.#clock;
-    if (this.#isClient()) clock.afterTurn(this.#flushInTurn);
+    if (this.#isClient()) clock.afterTurn(this.#flushInTimeSlice);
     else if (isLone && clock.afterTurnOrSooner !== undefined) clock.afterTurnOrSooner(this.#flush);
     else clock.afterTurn(this.#flush);
   }
@@ -258,7 +258,7 @@ export class RsocketLink implements Link, RsocketEffects {
   onEnd(end: EngineEnd): void {
     if (this.#state === 'ended') return;
     this.#end = end;
-    this.#finish(this.#closing ?? endReason(end), false);
+    this.#finish(this.#closeReason ?? endReason(end), false);
     this.connection.end();
   }
 
@@ -272,7 +272,7 @@ export class RsocketLink implements Link, RsocketEffects {
   };
 
   /** Flushes within the time slice that limits writing to clients. */
-  readonly #flushInTurn = (): void => findWriteTimeSlice(this.#clock).write(this.#flush);
+  readonly #flushInTimeSlice = (): void => findWriteTimeSlice(this.#clock).write(this.#flush);
 
   #onBytes(bytes: Uint8Array): void {
     const now = this.#clock.now();
@@ -326,7 +326,7 @@ export class RsocketLink implements Link, RsocketEffects {
    * has buffered.
    */
   #countUnread(): void {
-    this.#reader?.count(this.#state === 'ended' ? this.connection.bufferedBytes : this.engine.bufferedBytes);
+    this.#slowReader?.count(this.#state === 'ended' ? this.connection.bufferedBytes : this.engine.bufferedBytes);
   }
 
   #abort(): void {
@@ -345,7 +345,7 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   #onClosed(reason: ConnectionEnd): void {
-    this.#reader?.end();
+    this.#slowReader?.end();
     const finish = (): void => this.#finish(reason === 'reset' || reason === 'failed' ? 'reset' : 'closed', true);
     if (this.#intake === undefined) finish();
     else this.#intake.afterWaiting(finish);
@@ -396,7 +396,7 @@ export class RsocketLink implements Link, RsocketEffects {
     if (this.#state === 'ended') return;
 
     this.#state = 'ended';
-    if (shouldDestroy) this.#reader?.end();
+    if (shouldDestroy) this.#slowReader?.end();
     this.#cancelTick?.();
     this.engine.freeze();
     if (shouldDestroy) this.connection.destroy();
@@ -404,9 +404,9 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#resume();
     this.#intake?.clear();
     this.#clock.afterTurn(() => {
-      const ending = this.#notifyEnd(reason);
-      if (this.#isClient()) this.#scheduler.runSliced(this.#peer.account ?? this.#peer.name, ending);
-      else finishNow(ending);
+      const notifications = this.#notifyEnd(reason);
+      if (this.#isClient()) this.#scheduler.runSliced(this.#peer.account ?? this.#peer.name, notifications);
+      else finishNow(notifications);
     });
   }
 

@@ -28,22 +28,22 @@ export class StreamConnection implements Connection, StreamSink {
   readonly #clock: Clock;
   readonly #guard: DialGuard | undefined;
   readonly #outgoing = new ByteQueue();
-  readonly #arrived: Uint8Array[] = [];
+  readonly #receivedChunks: Uint8Array[] = [];
   #stream: Stream | undefined;
   #handlers: ConnectionHandlers | undefined;
   #state: 'open' | 'ending' | 'closed' = 'open';
   #end: ConnectionEnd | undefined;
-  #takenItems = 0;
+  #deliveredItems = 0;
   #isPaused = false;
   /**
    * State of the guard's delay: `due` until the first bytes arrive, `running` while they are held back, and then
    * `over`.
    */
-  #hold: 'due' | 'running' | 'over';
+  #delayState: 'due' | 'running' | 'over';
 
   constructor(clock: Clock, remote: string, guard?: DialGuard) {
     this.#guard = guard;
-    this.#hold = guard === undefined ? 'over' : 'due';
+    this.#delayState = guard === undefined ? 'over' : 'due';
     this.#clock = clock;
     this.remote = remote;
   }
@@ -102,8 +102,8 @@ export class StreamConnection implements Connection, StreamSink {
     const bytes = payload.data();
     if (bytes.length > itemBytesMax) this.destroy();
     if (this.#state === 'closed') return;
-    this.#arrived.push(new Uint8Array(bytes));
-    if (this.#hold === 'due') this.#holdBack();
+    this.#receivedChunks.push(new Uint8Array(bytes));
+    if (this.#delayState === 'due') this.#startDelay();
     this.#deliver();
   }
 
@@ -126,10 +126,10 @@ export class StreamConnection implements Connection, StreamSink {
     this.destroy();
   }
 
-  #holdBack(): void {
-    this.#hold = 'running';
+  #startDelay(): void {
+    this.#delayState = 'running';
     this.#clock.setTimer(after(this.#clock.now(), this.#guard?.holdMs ?? 0), () => {
-      this.#hold = 'over';
+      this.#delayState = 'over';
       this.#deliver();
     });
   }
@@ -150,14 +150,14 @@ export class StreamConnection implements Connection, StreamSink {
   #deliver(): void {
     const handlers = this.#handlers;
     if (handlers === undefined) return;
-    while (!this.#isPaused && this.#hold !== 'running') {
-      const bytes = this.#arrived.shift();
+    while (!this.#isPaused && this.#delayState !== 'running') {
+      const bytes = this.#receivedChunks.shift();
       if (bytes === undefined) break;
-      this.#takenItems += 1;
-      if (this.#takenItems % (windowItems / 2) === 0) this.#stream?.request(windowItems / 2);
+      this.#deliveredItems += 1;
+      if (this.#deliveredItems % (windowItems / 2) === 0) this.#stream?.request(windowItems / 2);
       handlers.onBytes(bytes);
     }
-    if (this.#end === undefined || this.#arrived.length > 0 || this.#handlers === undefined) return;
+    if (this.#end === undefined || this.#receivedChunks.length > 0 || this.#handlers === undefined) return;
     this.#handlers = undefined;
     handlers.onClosed(this.#end);
   }
@@ -168,7 +168,7 @@ export class StreamConnection implements Connection, StreamSink {
     this.#state = 'closed';
     this.#stream = undefined;
     this.#outgoing.clear();
-    if (end !== 'ended') this.#arrived.length = 0;
+    if (end !== 'ended') this.#receivedChunks.length = 0;
     this.#clock.afterTurn(() => {
       this.#end = end;
       this.#deliver();

@@ -10,7 +10,7 @@ import type { StreamKind } from './api.js';
 export class StreamDrain {
   readonly #clock: Clock;
   readonly #isIdle: (kinds: readonly StreamKind[]) => boolean;
-  readonly #waiting = new Listeners<void>();
+  readonly #waiters = new Listeners<void>();
 
   constructor(clock: Clock, isIdle: (kinds: readonly StreamKind[]) => boolean) {
     this.#clock = clock;
@@ -23,16 +23,16 @@ export class StreamDrain {
   }
 
   /** Resolves true when the condition holds, or false after `endingMaxMs`. */
-  ended(condition: () => boolean): Promise<boolean> {
+  waitForEnd(condition: () => boolean): Promise<boolean> {
     return this.#until(condition, endingMaxMs);
   }
 
   check(): void {
-    this.#waiting.tell();
+    this.#waiters.tell();
   }
 
   async #until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
-    return (await waitUntil(this.#clock, timeoutMs, condition, (check) => this.#waiting.add(check))) || condition();
+    return (await waitUntil(this.#clock, timeoutMs, condition, (check) => this.#waiters.add(check))) || condition();
   }
 }
 

@@ -21,7 +21,7 @@ export const helloByte = 0;
 
 /** Returns the name of the kind of a byte, or `undefined` if this build does not know it. */
 export function findKind(byte: number): string | undefined {
-  return Object.entries(kindBytes).find(([, known]) => known === byte)?.[0];
+  return Object.entries(kindBytes).find(([, value]) => value === byte)?.[0];
 }
 
 /** Metadata MIME type of SETUP between nodes: requests begin with a kind byte. */

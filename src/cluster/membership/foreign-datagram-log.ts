@@ -12,7 +12,7 @@ export class ForeignDatagramLog {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #logger: Logger;
   readonly #mayBeMislabeled: () => boolean;
-  readonly #limit = new KeyLimit(60_000, Object.keys(messages).length);
+  readonly #rateLimit = new KeyLimit(60_000, Object.keys(messages).length);
 
   /** `mayBeMislabeled` returns true while a different label may be a mistake. */
   constructor(clock: Pick<Clock, 'now'>, logger: Logger, mayBeMislabeled: () => boolean) {
@@ -24,7 +24,7 @@ export class ForeignDatagramLog {
   /** Logs that a datagram from `address` was rejected. */
   refused(address: string, reason: ForeignReason): void {
     // `take` returns false if this reason was already logged in the last minute.
-    if (!this.#limit.take(reason, this.#clock.now())) return;
+    if (!this.#rateLimit.take(reason, this.#clock.now())) return;
     // Labels exist to keep clusters apart, so warn only if this node found no cluster and may have the wrong one.
     if (reason === 'other-label' && !this.#mayBeMislabeled()) this.#logger.info(messages[reason], { address });
     else this.#logger.warn(messages[reason], { address });

@@ -7,7 +7,7 @@ import type { ClusterError } from '../../base/errors.js';
  */
 export class Join {
   readonly #clock: Clock;
-  #settle: ((error: ClusterError | undefined) => void) | undefined;
+  #resolve: ((error: ClusterError | undefined) => void) | undefined;
   #cancelTimer: CancelTimer | undefined;
   #lookUpError: unknown;
 
@@ -16,7 +16,7 @@ export class Join {
   }
 
   get isWaiting(): boolean {
-    return this.#settle !== undefined;
+    return this.#resolve !== undefined;
   }
 
   /** The error of the last failed seed lookup. `undefined` if none failed. */
@@ -24,14 +24,14 @@ export class Join {
     return this.#lookUpError;
   }
 
-  noteLookUpError(error: unknown): void {
+  recordLookUpError(error: unknown): void {
     this.#lookUpError = error;
   }
 
   /** Resolves with the error that is passed to `end`, or with `undefined` after `timeoutMs`. */
   wait(timeoutMs: number): Promise<ClusterError | undefined> {
     return new Promise((resolve) => {
-      this.#settle = resolve;
+      this.#resolve = resolve;
       this.#cancelTimer = this.#clock.setTimer(after(this.#clock.now(), timeoutMs), () => this.end(undefined));
     });
   }
@@ -39,7 +39,7 @@ export class Join {
   /** Ends the wait. `error` is set if this node must not join. */
   end(error: ClusterError | undefined): void {
     this.#cancelTimer?.();
-    this.#settle?.(error);
-    this.#settle = undefined;
+    this.#resolve?.(error);
+    this.#resolve = undefined;
   }
 }

@@ -10,7 +10,7 @@ import type { MemberEvent } from './api.js';
 export class MemberNotifier {
   readonly #clock: Clock;
   readonly #listeners = new Listeners<MemberEvent>();
-  #waiting: MemberEvent[] = [];
+  #queuedEvents: MemberEvent[] = [];
   #isNotifying = false;
   #isFlushScheduled = false;
 
@@ -24,7 +24,7 @@ export class MemberNotifier {
 
   /** Queues an event until the next `flush`. */
   add(event: MemberEvent): void {
-    this.#waiting.push(event);
+    this.#queuedEvents.push(event);
   }
 
   /** Delivers the queued events to the listeners. */
@@ -33,9 +33,9 @@ export class MemberNotifier {
     this.#isNotifying = true;
     try {
       // Listeners may cause further events, which are delivered afterwards.
-      while (this.#waiting.length > 0) {
-        const events = this.#waiting;
-        this.#waiting = [];
+      while (this.#queuedEvents.length > 0) {
+        const events = this.#queuedEvents;
+        this.#queuedEvents = [];
         for (const event of events) this.#listeners.tell(event);
       }
     } finally {
@@ -45,7 +45,7 @@ export class MemberNotifier {
 
   /** Schedules a `flush` after this turn of the event loop. */
   flushLater(): void {
-    if (this.#isFlushScheduled || this.#waiting.length === 0) return;
+    if (this.#isFlushScheduled || this.#queuedEvents.length === 0) return;
     this.#isFlushScheduled = true;
     this.#clock.afterTurn(() => {
       this.#isFlushScheduled = false;

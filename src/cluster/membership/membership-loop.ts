@@ -31,20 +31,20 @@ export interface MembershipLoopTimes {
 export class MembershipLoop {
   readonly #clock: Clock;
   readonly #times: MembershipLoopTimes;
-  readonly #user: MembershipLoopUser;
+  readonly #machine: MembershipLoopUser;
   #cancel: CancelTimer | undefined;
   /** When the timer is due. Infinity while none is set. */
   #dueAt = Number.POSITIVE_INFINITY;
   /** True while the loop waits for the datagrams that queued up during a stall. No timer is set meanwhile. */
-  #draining = false;
+  #isDraining = false;
   #receivedCount = 0;
-  #late = false;
+  #wasStalled = false;
   #running = false;
 
   constructor(clock: Clock, times: MembershipLoopTimes, user: MembershipLoopUser) {
     this.#clock = clock;
     this.#times = times;
-    this.#user = user;
+    this.#machine = user;
   }
 
   start(): void {
@@ -58,7 +58,7 @@ export class MembershipLoop {
   }
 
   /** Records that a datagram arrived. */
-  heard(): void {
+  recordDatagram(): void {
     this.#receivedCount += 1;
   }
 
@@ -67,9 +67,9 @@ export class MembershipLoop {
    * timer.
    */
   arm(): void {
-    if (!this.#running || this.#draining) return;
+    if (!this.#running || this.#isDraining) return;
     const now = this.#clock.now();
-    const nextAt = Math.min(Math.max(this.#user.nextAt, now), now + this.#times.wakeMaxMs);
+    const nextAt = Math.min(Math.max(this.#machine.nextAt, now), now + this.#times.wakeMaxMs);
     if (nextAt >= this.#dueAt) return;
     this.#disarm();
     this.#dueAt = nextAt;
@@ -87,13 +87,13 @@ export class MembershipLoop {
     this.#dueAt = Number.POSITIVE_INFINITY;
     this.#cancel = undefined;
     if (lateMs > this.#times.stallMs) {
-      this.#draining = true;
+      this.#isDraining = true;
       this.#drain(lateMs, this.#receivedCount, drainTurnsMax);
       return;
     }
-    if (this.#late) this.#user.onTime();
-    this.#late = false;
-    this.#user.tick();
+    if (this.#wasStalled) this.#machine.onTime();
+    this.#wasStalled = false;
+    this.#machine.tick();
     this.arm();
   }
 
@@ -107,10 +107,10 @@ export class MembershipLoop {
         this.#drain(lateMs, this.#receivedCount, turnsLeft - 1);
         return;
       }
-      this.#draining = false;
-      this.#late = true;
-      this.#user.stalled(lateMs);
-      this.#user.tick();
+      this.#isDraining = false;
+      this.#wasStalled = true;
+      this.#machine.stalled(lateMs);
+      this.#machine.tick();
       this.arm();
     });
   }

@@ -84,11 +84,11 @@ export interface ResolvedSwimMembershipOptions extends Required<
 }
 
 /** Fills in defaults and checks the rest. Throws `invalid-options`. */
-export function resolveSwimMembershipOptions(given: SwimMembershipOptions): ResolvedSwimMembershipOptions {
-  const address = findAddress(given.address);
-  if (address === undefined) fail('address', given.address, 'host:port');
-  if (!isNodeName(given.name)) fail('name', given.name, '1 to 63 letters, digits, dots, dashes, underscores');
-  const seeds = given.seeds ?? [];
+export function resolveSwimMembershipOptions(options: SwimMembershipOptions): ResolvedSwimMembershipOptions {
+  const address = findAddress(options.address);
+  if (address === undefined) fail('address', options.address, 'host:port');
+  if (!isNodeName(options.name)) fail('name', options.name, '1 to 63 letters, digits, dots, dashes, underscores');
+  const seeds = options.seeds ?? [];
   checkSeeds(seeds);
   const resolved = {
     joinTimeoutMs: 3000,
@@ -99,12 +99,12 @@ export function resolveSwimMembershipOptions(given: SwimMembershipOptions): Reso
     metadata: new Uint8Array(0),
     stallMs: 50,
     wireVersions: { min: wireVersionMin, max: wireVersion },
-    ...given,
+    ...options,
     seeds,
-    epoch: given.epoch,
+    epoch: options.epoch,
     seedPort: address.port,
-    keys: given.keys ?? [],
-    swim: resolveSwimOptions({ ...given.swim, ...(given.label === undefined ? {} : { label: given.label }) }),
+    keys: options.keys ?? [],
+    swim: resolveSwimOptions({ ...options.swim, ...(options.label === undefined ? {} : { label: options.label }) }),
   };
   for (const name of ['joinTimeoutMs', 'joinRetryMs', 'seedRetryMs', 'stallMs'] as const) {
     if (!(resolved[name] >= 1)) fail(name, resolved[name], '1 or more');

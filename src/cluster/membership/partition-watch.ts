@@ -19,16 +19,16 @@ import { UserListeners } from './user-listeners.js';
 export class PartitionWatch {
   readonly #clock: Clock;
   /** By name, in the order of failure, so that `#expireLost` can stop at the first recent entry. */
-  readonly #lost = new Map<string, { readonly epoch: number; readonly at: MonotonicMs }>();
+  readonly #lostMembers = new Map<string, { readonly epoch: number; readonly at: MonotonicMs }>();
   /**
    * The epoch (which identifies one run) of each member whose process is known to have ended, so that its failure does
    * not count as a loss.
    */
-  readonly #ended = new BoundedMap<string, number>(endedMax);
+  readonly #endedEpochs = new BoundedMap<string, number>(endedMax);
   readonly #listeners: UserListeners<PartitionState>;
-  #reachable = 1;
+  #reachableCount = 1;
   #partitioned = false;
-  #quorum = true;
+  #hasQuorum = true;
   /**
    * False until this node has first reached a majority. Until then a partition ends as soon as fewer than half of the
    * members are lost, because members that have not started yet are no sign of an unstable network.
@@ -39,17 +39,17 @@ export class PartitionWatch {
   constructor(clock: Clock, logger: Logger, expected: readonly NodeId[] = []) {
     this.#listeners = new UserListeners(logger, 'partition');
     this.#clock = clock;
-    for (const { name, epoch } of expected) this.#lost.set(name, { epoch, at: clock.now() });
+    for (const { name, epoch } of expected) this.#lostMembers.set(name, { epoch, at: clock.now() });
     this.#evaluate();
   }
 
   get state(): PartitionState {
     this.#expireLost();
     return {
-      knownCount: this.#reachable + this.#lost.size,
-      lostCount: this.#lost.size,
+      knownCount: this.#reachableCount + this.#lostMembers.size,
+      lostCount: this.#lostMembers.size,
       partitioned: this.#partitioned,
-      quorum: this.#quorum,
+      quorum: this.#hasQuorum,
     };
   }
 
@@ -70,13 +70,13 @@ export class PartitionWatch {
   observe(event: MemberEvent, reachable: number): void {
     const { name, epoch } = event.member;
     if (event.kind === 'failed') {
-      this.#lost.delete(name);
-      if (this.#ended.get(name) !== epoch) this.#lost.set(name, { epoch, at: this.#clock.now() });
+      this.#lostMembers.delete(name);
+      if (this.#endedEpochs.get(name) !== epoch) this.#lostMembers.set(name, { epoch, at: this.#clock.now() });
     } else if (event.kind === 'left' || event.kind === 'joined') {
-      this.#ended.delete(name);
-      this.#lost.delete(name);
+      this.#endedEpochs.delete(name);
+      this.#lostMembers.delete(name);
     }
-    this.#reachable = reachable;
+    this.#reachableCount = reachable;
     this.#evaluate();
   }
 
@@ -85,40 +85,41 @@ export class PartitionWatch {
    * member here can give both sides of a partition a quorum.
    */
   markEnded({ name, epoch }: NodeId): void {
-    this.#ended.set(name, epoch);
-    if (this.#lost.get(name)?.epoch !== epoch) return;
-    this.#lost.delete(name);
+    this.#endedEpochs.set(name, epoch);
+    if (this.#lostMembers.get(name)?.epoch !== epoch) return;
+    this.#lostMembers.delete(name);
     this.#evaluate();
   }
 
   #expireLost(): void {
     const now = this.#clock.now();
-    let forgot = false;
-    for (const [name, { at }] of this.#lost) {
+    let hasExpired = false;
+    for (const [name, { at }] of this.#lostMembers) {
       if (now - at < lostRetentionMs) break;
-      this.#lost.delete(name);
-      forgot = true;
+      this.#lostMembers.delete(name);
+      hasExpired = true;
     }
-    if (forgot) this.#evaluate();
+    if (hasExpired) this.#evaluate();
   }
 
   #evaluate(): void {
-    const known = this.#reachable + this.#lost.size;
-    const share = this.#lost.size / known;
-    const partitioned = share >= (this.#partitioned && this.#hasHadQuorum ? endShare : beginShare);
-    const quorum = this.#reachable * 2 > known;
+    const knownCount = this.#reachableCount + this.#lostMembers.size;
+    const lostFraction = this.#lostMembers.size / knownCount;
+    const partitioned =
+      lostFraction >= (this.#partitioned && this.#hasHadQuorum ? partitionEndFraction : partitionBeginFraction);
+    const quorum = this.#reachableCount * 2 > knownCount;
     this.#hasHadQuorum ||= quorum;
-    if (partitioned === this.#partitioned && quorum === this.#quorum) return;
+    if (partitioned === this.#partitioned && quorum === this.#hasQuorum) return;
     this.#partitioned = partitioned;
-    this.#quorum = quorum;
-    this.#listeners.notify({ knownCount: known, lostCount: this.#lost.size, partitioned, quorum });
+    this.#hasQuorum = quorum;
+    this.#listeners.notify({ knownCount, lostCount: this.#lostMembers.size, partitioned, quorum });
   }
 }
 
 /** How long a failed member counts as lost. */
 const lostRetentionMs = 3_600_000;
-/** Maximum entries of `#ended`. If more members end at the same moment, the first ones count as lost. */
+/** Maximum entries of `#endedEpochs`. If more members end at the same moment, the first ones count as lost. */
 const endedMax = 1024;
-const beginShare = 0.5;
+const partitionBeginFraction = 0.5;
 /** Share of lost members below which a partition ends. Slightly above a quarter, so that exactly a quarter ends it. */
-const endShare = 0.2501;
+const partitionEndFraction = 0.2501;

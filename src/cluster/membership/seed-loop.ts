@@ -32,7 +32,7 @@ export class SeedLoop {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #options: SeedLoopOptions;
-  readonly #user: SeedLoopUser;
+  readonly #membership: SeedLoopUser;
   readonly #finder: SeedFinder;
   #cancel: CancelTimer | undefined;
   /** Consecutive attempts that contacted at least one seed. Determines the backoff. */
@@ -43,7 +43,7 @@ export class SeedLoop {
     this.#clock = deps.clock;
     this.#random = deps.random;
     this.#options = options;
-    this.#user = user;
+    this.#membership = user;
     this.#finder = new SeedFinder(options);
   }
 
@@ -59,22 +59,22 @@ export class SeedLoop {
   }
 
   async #attempt(): Promise<void> {
-    let silentCount = 0;
+    let contactedCount = 0;
     const lookUp = this.#finder.find({
       found: (addresses) => {
         if (!this.#running) return;
-        const { isJoining } = this.#user;
-        const silent = isJoining ? addresses : addresses.filter((address) => !this.#user.isMemberAt(address));
-        if (silent.length > 0) this.#user.contact(silent);
-        silentCount += silent.length;
+        const { isJoining } = this.#membership;
+        const targets = isJoining ? addresses : addresses.filter((address) => !this.#membership.isMemberAt(address));
+        if (targets.length > 0) this.#membership.contact(targets);
+        contactedCount += targets.length;
       },
       failed: (error) => {
-        if (this.#running) this.#user.lookUpFailed(error);
+        if (this.#running) this.#membership.lookUpFailed(error);
       },
     });
-    await this.#awaitLookUp(this.#user.isJoining ? joinRetryMaxMs : lookUpMaxMs, lookUp);
+    await this.#awaitLookUp(this.#membership.isJoining ? joinRetryMaxMs : lookUpMaxMs, lookUp);
     if (!this.#running) return;
-    this.#attempts = silentCount > 0 ? this.#attempts + 1 : 0;
+    this.#attempts = contactedCount > 0 ? this.#attempts + 1 : 0;
     const at = after(this.#clock.now(), this.#waitMs());
     this.#cancel = this.#clock.setTimer(at, () => void this.#attempt());
   }
@@ -94,14 +94,14 @@ export class SeedLoop {
 
   #waitMs(): number {
     const { joinRetryMs, seedRetryMs } = this.#options;
-    if (this.#user.isJoining) {
+    if (this.#membership.isJoining) {
       const backoff = { backoffMs: joinRetryMs, backoffMaxMs: Math.max(joinRetryMs, joinRetryMaxMs) };
       return retryDelayMs(backoff, Math.max(0, this.#attempts - 1), this.#random);
     }
     // After the join, each attempt that had to contact a seed adds a tenth to the interval. A node that is alone
     // retries ten times as often as `seedRetryMs`.
     const intervalMs = seedRetryMs * Math.min(retryFactorMax, 1 + this.#attempts / 10);
-    return jitterMs(this.#random, this.#user.isAlone ? Math.min(intervalMs, seedRetryMs / 10) : intervalMs, 0.3);
+    return jitterMs(this.#random, this.#membership.isAlone ? Math.min(intervalMs, seedRetryMs / 10) : intervalMs, 0.3);
   }
 }
 

@@ -41,7 +41,7 @@ export interface SeedListener {
 export class SeedFinder {
   readonly #options: SeedOptions;
   /** Lookups in progress. One that hangs is not started again, because Node.js has only a few threads for them. */
-  readonly #running = new Set<string>();
+  readonly #pendingLookups = new Set<string>();
 
   constructor(options: SeedOptions) {
     this.#options = options;
@@ -51,18 +51,21 @@ export class SeedFinder {
   async find(listener: SeedListener): Promise<void> {
     const seen = new Set<string>();
     const lookUpOne = async (entry: string): Promise<void> => {
-      const addresses = await this.#once(entry, listener, () => lookUp(entry, this.#options, listener));
-      const fresh = [...new Set(addresses)].filter((address) => !seen.has(address)).slice(0, seedsMax - seen.size);
-      for (const address of fresh) seen.add(address);
-      if (fresh.length > 0) listener.found(fresh);
+      const addresses = await this.#runLookup(entry, listener, () => lookUp(entry, this.#options, listener));
+      const newAddresses = [...new Set(addresses)]
+        .filter((address) => !seen.has(address))
+        .slice(0, seedsMax - seen.size);
+      for (const address of newAddresses) seen.add(address);
+      if (newAddresses.length > 0) listener.found(newAddresses);
     };
     const lookUpList = async (entry: string): Promise<void> => {
-      const entries = await this.#once(entry, listener, () => readList(entry, this.#options.resolver));
+      const entries = await this.#runLookup(entry, listener, () => readList(entry, this.#options.resolver));
       await Promise.all(entries.slice(0, seedsMax).map(lookUpOne));
     };
     const { source } = this.#options;
-    const given = typeof source === 'function' ? await this.#once('', listener, () => callSource(source)) : source;
-    const entries = splitSeeds(given).slice(0, seedsMax);
+    const seedList =
+      typeof source === 'function' ? await this.#runLookup('', listener, () => callSource(source)) : source;
+    const entries = splitSeeds(seedList).slice(0, seedsMax);
     await Promise.all(entries.map((entry) => (listPattern.test(entry) ? lookUpList(entry) : lookUpOne(entry))));
   }
 
@@ -70,20 +73,20 @@ export class SeedFinder {
    * Runs a lookup. Returns an empty list if it fails, or if it is still running from an earlier attempt. `key` is the
    * entry being resolved, or `''` for the user's seeds function.
    */
-  async #once(
+  async #runLookup(
     key: string,
     listener: SeedListener,
     resolveEntry: () => Promise<readonly string[]>,
   ): Promise<readonly string[]> {
-    if (this.#running.has(key)) return [];
-    this.#running.add(key);
+    if (this.#pendingLookups.has(key)) return [];
+    this.#pendingLookups.add(key);
     try {
       return await resolveEntry();
     } catch (error) {
       listener.failed(error);
       return [];
     } finally {
-      this.#running.delete(key);
+      this.#pendingLookups.delete(key);
     }
   }
 }
@@ -99,11 +102,11 @@ export function checkSeeds(source: SeedSource): void {
 }
 
 /**
- * Returns true if there is no seed other than `own`, this node's address. Always false for a function, which may return
+ * Returns true if there is no seed other than `ownAddress`, this node's address. Always false for a function, which may return
  * others later.
  */
-export function hasNoSeeds(source: SeedSource, own: string): boolean {
-  return typeof source !== 'function' && splitSeeds(source).every((entry) => entry === own);
+export function hasNoSeeds(source: SeedSource, ownAddress: string): boolean {
+  return typeof source !== 'function' && splitSeeds(source).every((entry) => entry === ownAddress);
 }
 
 /** Maximum addresses contacted per attempt. Even a service with a thousand containers needs no more. */
@@ -123,8 +126,8 @@ async function readList(entry: string, resolver: HostResolver | undefined): Prom
 
 /** Calls the user's seeds function and validates its result. */
 async function callSource(source: () => Promise<unknown>): Promise<readonly string[]> {
-  const given = await source();
-  const entries: unknown[] = Array.isArray(given) ? given : [given];
+  const result = await source();
+  const entries: unknown[] = Array.isArray(result) ? result : [result];
   if (entries.every((entry) => typeof entry === 'string')) return entries;
   throw new ClusterError('invalid-options', 'the seeds function returned something other than strings');
 }

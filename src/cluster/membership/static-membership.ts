@@ -197,7 +197,7 @@ export class StaticMembership implements Membership {
   learnOwnEpoch(epoch: number): void {
     if (this.#stopped || epoch <= this.#self.epoch || !hasEpochAbove(epoch)) return;
     this.#self = { ...this.#self, epoch: drawEpoch(0, epoch, this.#random) };
-    this.#change('updated', this.#self);
+    this.#applyAndQueueEvent('updated', this.#self);
     this.#notifier.flushLater();
   }
 
@@ -217,7 +217,7 @@ export class StaticMembership implements Membership {
     }
     const incarnation = this.#self.incarnation + 1;
     this.#self = { ...this.#self, metadata: metadata.slice(), incarnation };
-    this.#change('updated', this.#self);
+    this.#applyAndQueueEvent('updated', this.#self);
     this.#notifier.flushLater();
   }
 
@@ -237,28 +237,28 @@ export class StaticMembership implements Membership {
 
   #markAlive(member: Member, epoch: number): void {
     if (epoch < member.epoch) return;
-    this.#lastEpochs.note(member.name, epoch);
+    this.#lastEpochs.record(member.name, epoch);
     this.#failTimers.get(member.name)?.cancel();
     this.#failTimers.delete(member.name);
     // A higher epoch means that the member is reached for the first time, or has restarted. After a restart, its
     // previous run is reported as failed.
     if (epoch > member.epoch) {
-      if (member.epoch !== unknownEpoch) this.#change('failed', { ...member, status: 'failed' });
-      this.#change('joined', { ...member, epoch, status: 'alive' });
+      if (member.epoch !== unknownEpoch) this.#applyAndQueueEvent('failed', { ...member, status: 'failed' });
+      this.#applyAndQueueEvent('joined', { ...member, epoch, status: 'alive' });
     } else if (member.status !== 'alive') {
-      this.#change('alive', { ...member, status: 'alive' });
+      this.#applyAndQueueEvent('alive', { ...member, status: 'alive' });
     }
   }
 
   #suspect(member: Member, kind: LinkEvidence['kind']): void {
-    const known = this.#failTimers.get(member.name);
+    const countdown = this.#failTimers.get(member.name);
     // A refused dial shortens only an existing suspicion. A live member may have a relayed link, with a firewall
     // refusing the direct one.
-    const hasEnded = kind === 'refused' && known !== undefined;
-    const leftMs = hasEnded ? this.#refusedFailAfterMs : this.#failAfterMs;
-    if (known === undefined) this.#change('suspect', { ...member, status: 'suspect' });
-    else if (known.leftMs <= leftMs) return;
-    known?.cancel();
+    const hasProbablyExited = kind === 'refused' && countdown !== undefined;
+    const leftMs = hasProbablyExited ? this.#refusedFailAfterMs : this.#failAfterMs;
+    if (countdown === undefined) this.#applyAndQueueEvent('suspect', { ...member, status: 'suspect' });
+    else if (countdown.leftMs <= leftMs) return;
+    countdown?.cancel();
     this.#countDown(member, leftMs);
   }
 
@@ -266,14 +266,14 @@ export class StaticMembership implements Membership {
     const cancel = this.#clock.setTimer(after(this.#clock.now(), Math.min(leftMs, stepMs)), () => {
       if (leftMs > stepMs) return this.#countDown(member, leftMs - stepMs);
       this.#failTimers.delete(member.name);
-      this.#change('failed', { ...member, status: 'failed' });
-      this.#change('joined', { ...member, epoch: unknownEpoch, status: 'suspect' });
+      this.#applyAndQueueEvent('failed', { ...member, status: 'failed' });
+      this.#applyAndQueueEvent('joined', { ...member, epoch: unknownEpoch, status: 'suspect' });
       this.#notifier.flush();
     });
     this.#failTimers.set(member.name, { leftMs, cancel });
   }
 
-  #change(kind: MemberEvent['kind'], member: Member): void {
+  #applyAndQueueEvent(kind: MemberEvent['kind'], member: Member): void {
     if (kind !== 'failed') this.#members.set(member.name, member);
     this.#notifier.add({ kind, member });
   }

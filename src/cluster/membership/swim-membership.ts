@@ -55,9 +55,9 @@ export class SwimMembership implements Membership {
   readonly #datagramSeal: DatagramSeal | undefined;
   readonly #swim: SwimMachine;
   /** The effects that each call of the machine gets, to send datagrams and report changes. */
-  readonly #out: SwimEffects;
+  readonly #effects: SwimEffects;
   readonly #loop: MembershipLoop;
-  readonly #seeds: SeedLoop;
+  readonly #seedLoop: SeedLoop;
   readonly #join: Join;
   readonly #phases: SwimPhases;
   readonly #streams: SwimStreams;
@@ -87,15 +87,15 @@ export class SwimMembership implements Membership {
     this.#partition = new PartitionWatch(clock, logger);
     this.watch = this.#createWatch();
     const times = { stallMs: this.#options.stallMs, wakeMaxMs: this.#options.swim.probePeriodMs };
-    this.#loop = new MembershipLoop(clock, times, this.#loopUser());
+    this.#loop = new MembershipLoop(clock, times, this.#createLoopCallbacks());
     const { seeds: source, seedPort: defaultPort, joinRetryMs, seedRetryMs } = this.#options;
-    this.#seeds = new SeedLoop(
+    this.#seedLoop = new SeedLoop(
       { clock, random: random.fork('seeds') },
       { source, defaultPort, resolver: deps.resolver, joinRetryMs, seedRetryMs },
-      this.#seedUser(),
+      this.#createSeedCallbacks(),
     );
     this.#streams = new SwimStreams((from, bytes) => this.#receive(from, bytes), this.#options.swim.probePeriodMs);
-    this.#out = this.#createEffects();
+    this.#effects = this.#createEffects();
   }
 
   get self(): Member {
@@ -150,7 +150,7 @@ export class SwimMembership implements Membership {
   }
 
   report(evidence: LinkEvidence): void {
-    this.#swim.report(this.#deps.clock.now(), evidence, this.#out);
+    this.#swim.report(this.#deps.clock.now(), evidence, this.#effects);
     this.#notifier.flushLater();
     this.#loop.arm();
   }
@@ -182,13 +182,13 @@ export class SwimMembership implements Membership {
 
   /** Handles the epoch that a peer remembers for this node's name. If it is higher, this node takes one above it. */
   learnOwnEpoch(epoch: number): void {
-    this.#swim.learnOwnEpoch(this.#deps.clock.now(), epoch, this.#out);
+    this.#swim.learnOwnEpoch(this.#deps.clock.now(), epoch, this.#effects);
     this.#notifier.flushLater();
     this.#loop.arm();
   }
 
   updateMetadata(metadata: Uint8Array): void {
-    this.#swim.updateMetadata(metadata, this.#out);
+    this.#swim.updateMetadata(metadata, this.#effects);
     this.#notifier.flushLater();
     this.#loop.arm();
   }
@@ -200,7 +200,7 @@ export class SwimMembership implements Membership {
 
   async leave(timeoutMs: number): Promise<void> {
     if (this.#started !== undefined && !this.#isStopped) {
-      this.#seeds.stop();
+      this.#seedLoop.stop();
       await this.#announceLeave(timeoutMs);
     }
     await this.stop();
@@ -210,7 +210,7 @@ export class SwimMembership implements Membership {
     if (this.#isStopped) return;
     this.#isStopped = true;
     this.#loop.stop();
-    this.#seeds.stop();
+    this.#seedLoop.stop();
     this.#streams.detach();
     this.#deps.socket.listen(() => undefined);
     this.#join.end(new ClusterError('stopped', 'stopped while joining'));
@@ -224,11 +224,11 @@ export class SwimMembership implements Membership {
     this.#loop.start();
     const { seeds, address, joinTimeoutMs, joinRequired } = this.#options;
     if (hasNoSeeds(seeds, address)) {
-      this.#swim.comeUp(clock.now(), this.#out);
+      this.#swim.comeUp(clock.now(), this.#effects);
     } else {
       // With no addresses, this only moves the machine to the phase `joining`. The seed loop supplies the addresses.
-      this.#swim.contact([], this.#out);
-      this.#seeds.start();
+      this.#swim.contact([], this.#effects);
+      this.#seedLoop.start();
       let error = await this.#join.wait(joinTimeoutMs);
       const isAlone = this.#swim.phase !== 'up';
       if (isAlone && joinRequired) error ??= joinFailed(this.#options, this.#join.lookUpError);
@@ -250,7 +250,7 @@ export class SwimMembership implements Membership {
     const fields = { waitedMs: joinTimeoutMs, seeds: typeof seeds === 'function' ? undefined : seeds, fault: error };
     if (hasGuessedSeeds) this.#logger.info('this is the first node', fields);
     else this.#logger.warn(aloneMessage, fields);
-    this.#swim.comeUp(this.#deps.clock.now(), this.#out);
+    this.#swim.comeUp(this.#deps.clock.now(), this.#effects);
   }
 
   /** Resolves when enough members know that this node leaves, or after `timeoutMs`. */
@@ -258,7 +258,7 @@ export class SwimMembership implements Membership {
     const { clock } = this.#deps;
     return waitFor(clock, timeoutMs, (done) => {
       this.#phases.listen((phase) => (phase === 'left' ? done() : undefined));
-      this.#swim.leave(clock.now(), this.#out);
+      this.#swim.leave(clock.now(), this.#effects);
       this.#notifier.flushLater();
       this.#loop.arm();
     });
@@ -266,8 +266,8 @@ export class SwimMembership implements Membership {
 
   #receive(from: string, bytes: Uint8Array): void {
     if (this.#isStopped) return;
-    this.#loop.heard();
-    this.#swim.receive(this.#deps.clock.now(), from, bytes, this.#out);
+    this.#loop.recordDatagram();
+    this.#swim.receive(this.#deps.clock.now(), from, bytes, this.#effects);
     this.#notifier.flush();
     this.#loop.arm();
     if (this.#join.isWaiting && this.#swim.hasCaughtUp) this.#join.end(undefined);
@@ -280,7 +280,7 @@ export class SwimMembership implements Membership {
         this.#swim.spread(topic, bytes);
         this.#loop.arm();
       },
-      send: (to, topic, bytes) => this.#swim.send(to, { topic, bytes }, this.#out),
+      send: (to, topic, bytes) => this.#swim.send(to, { topic, bytes }, this.#effects),
     });
   }
 
@@ -307,13 +307,13 @@ export class SwimMembership implements Membership {
     // A label is the name that keeps clusters apart. Projects that share the default ports of one machine set their
     // own, so a datagram with another label is then no mistake.
     const isIsolatedByLabel = this.#options.hasGuessedSeeds && this.#options.swim.label !== defaultLabel;
-    const foreign = new ForeignDatagramLog(
+    const foreignDatagramLog = new ForeignDatagramLog(
       this.#deps.clock,
       this.#logger,
       () => !isIsolatedByLabel && this.#swim.view.liveCount <= 1,
     );
     return {
-      refused: (from, reason) => foreign.refused(from, reason),
+      refused: (from, reason) => foreignDatagramLog.refused(from, reason),
       send: (to, bytes) => {
         if (!this.#streams.captureResponse(to, bytes)) this.#deps.socket.send(to, bytes);
       },
@@ -329,7 +329,7 @@ export class SwimMembership implements Membership {
     };
   }
 
-  #loopUser(): MembershipLoopUser {
+  #createLoopCallbacks(): MembershipLoopUser {
     const swim = this.#swim;
     const metrics = new SwimMetrics(this.#deps.metrics ?? noMetrics, swim.counts);
     const { clock } = this.#deps;
@@ -338,7 +338,7 @@ export class SwimMembership implements Membership {
         return swim.nextAt;
       },
       tick: () => {
-        swim.tick(clock.now(), this.#out);
+        swim.tick(clock.now(), this.#effects);
         this.#notifier.flush();
         metrics.update(clock.now(), swim);
       },
@@ -346,7 +346,7 @@ export class SwimMembership implements Membership {
         this.#lagMs = stallMs;
         this.#logger.debug('the event loop stood still', { stallMs });
         // The machine postpones its deadlines, so that no other member is blamed for the stall.
-        swim.slip(clock.now(), stallMs);
+        swim.onStall(clock.now(), stallMs);
       },
       onTime: () => {
         this.#lagMs = 0;
@@ -355,7 +355,7 @@ export class SwimMembership implements Membership {
     };
   }
 
-  #seedUser(): SeedLoopUser {
+  #createSeedCallbacks(): SeedLoopUser {
     const swim = this.#swim;
     return {
       get isJoining() {
@@ -365,12 +365,12 @@ export class SwimMembership implements Membership {
         return swim.view.liveCount <= 1;
       },
       contact: (addresses) => {
-        swim.contact(addresses, this.#out);
+        swim.contact(addresses, this.#effects);
         this.#loop.arm();
       },
       isMemberAt: (address) => swim.view.isMemberAt(address),
       lookUpFailed: (error) => {
-        this.#join.noteLookUpError(error);
+        this.#join.recordLookUpError(error);
         this.#logger.info('seeds could not be looked up', { fault: errorText(error) });
       },
     };

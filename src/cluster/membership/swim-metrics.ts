@@ -37,10 +37,10 @@ export class SwimMetrics {
   update(now: number, { counts, view }: Pick<SwimMachine, 'counts' | 'view'>): void {
     if (now < this.#nextAt) return;
     this.#nextAt = now + periodMs;
-    for (const one of this.#counters) {
-      const count = counts[one.kind];
-      if (count > one.last) one.counter.add(count - one.last);
-      one.last = count;
+    for (const entry of this.#counters) {
+      const count = counts[entry.kind];
+      if (count > entry.last) entry.counter.add(count - entry.last);
+      entry.last = count;
     }
     this.#members.set(view.liveCount);
     this.#suspects.set(view.suspectCount);

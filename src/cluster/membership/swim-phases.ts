@@ -14,7 +14,7 @@ export class SwimPhases {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #name: string;
-  readonly #phases = new Listeners<SwimPhase>();
+  readonly #phaseListeners = new Listeners<SwimPhase>();
   readonly #errorListeners = new Listeners<ClusterError>();
   #error: ClusterError | undefined;
 
@@ -31,7 +31,7 @@ export class SwimPhases {
   }
 
   listen(listener: (phase: SwimPhase) => void): Unlisten {
-    return this.#phases.add(listener);
+    return this.#phaseListeners.add(listener);
   }
 
   /** Calls the listener if another node takes this node's name while it runs. */
@@ -39,21 +39,21 @@ export class SwimPhases {
     return this.#errorListeners.add(listener);
   }
 
-  change(phase: SwimPhase, why: SwimError | undefined): void {
-    const error = why === undefined ? undefined : toClusterError(this.#name, why);
+  change(phase: SwimPhase, reason: SwimError | undefined): void {
+    const error = reason === undefined ? undefined : toClusterError(this.#name, reason);
     if (error !== undefined) {
       this.#error = error;
       // `start` rejects with this error, or the node logs it and stops.
       this.#logger.info('membership ended', { phase, fault: error.message });
     }
     this.#clock.afterTurn(() => {
-      this.#phases.tell(phase);
+      this.#phaseListeners.tell(phase);
       if (phase === 'deposed' && error !== undefined) this.#errorListeners.tell(error);
     });
   }
 
   /** Releases everyone who waits for a phase, because the membership is stopping. */
   stop(): void {
-    this.#phases.tell('left');
+    this.#phaseListeners.tell('left');
   }
 }

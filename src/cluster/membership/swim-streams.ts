@@ -12,8 +12,8 @@ export class SwimStreams {
   readonly #receive: (from: string, bytes: Uint8Array) => void;
   readonly #timeoutMs: number;
   #links: Links | undefined;
-  #unserve: Unlisten | undefined;
-  #openCount = 0;
+  #stopServing: Unlisten | undefined;
+  #pendingExchanges = 0;
   /** The response captured while `receive` handles a datagram from a stream. */
   #response: Uint8Array | undefined;
 
@@ -26,12 +26,12 @@ export class SwimStreams {
   attach(links: Links): void {
     this.detach();
     this.#links = links;
-    this.#unserve = links.serve('swim', (incoming) => this.#accept(incoming));
+    this.#stopServing = links.serve('swim', (incoming) => this.#accept(incoming));
   }
 
   detach(): void {
-    this.#unserve?.();
-    this.#unserve = undefined;
+    this.#stopServing?.();
+    this.#stopServing = undefined;
     this.#links = undefined;
   }
 
@@ -44,11 +44,11 @@ export class SwimStreams {
 
   /** Sends a datagram as a request over a stream. `receive` gets the response, if there is one. */
   exchange(address: string, name: string, bytes: Uint8Array): void {
-    if (this.#links === undefined || this.#openCount >= exchangesMax) return;
-    this.#openCount += 1;
+    if (this.#links === undefined || this.#pendingExchanges >= exchangesMax) return;
+    this.#pendingExchanges += 1;
     const request = { address, name, kind: 'swim', data: bytes.slice(), timeoutMs: this.#timeoutMs } as const;
     this.#links.exchange(request, (response) => {
-      this.#openCount -= 1;
+      this.#pendingExchanges -= 1;
       if (response !== undefined && this.#links !== undefined) this.#receive(address, response);
     });
   }

@@ -98,23 +98,23 @@ export interface RoutedHead extends CallHead {
 }
 
 /**
- * Reads the metadata of a call and remembers its route in `known`. Returns `undefined` when it is malformed, has a version above that of the
+ * Reads the metadata of a call and remembers its route in `routesByNumber`. Returns `undefined` when it is malformed, has a version above that of the
  * link, or an unknown route.
  */
 export function readCallMetadata(
   reader: ByteReader,
-  known: Map<number, Route>,
+  routesByNumber: Map<number, Route>,
   linkVersion: number,
 ): RoutedHead | undefined {
   const version = reader.u8();
   const flags = reader.u8();
   const number = reader.varint();
-  const route = (flags & flagDefine) === 0 ? known.get(number) : readRoute(reader);
+  const route = (flags & flagDefine) === 0 ? routesByNumber.get(number) : readRoute(reader);
   const remainingMs = reader.varint();
   const depth = (flags & flagDepth) === 0 ? 1 : reader.varint();
   const headers = (flags & flagHeaders) === 0 ? undefined : readHeaders(reader);
   if (!reader.ok || version < wireVersionMin || version > linkVersion || route === undefined) return undefined;
-  if ((flags & flagDefine) !== 0 && number > 0 && number <= routesMax) known.set(number, route);
+  if ((flags & flagDefine) !== 0 && number > 0 && number <= routesMax) routesByNumber.set(number, route);
   return { route, remainingMs, depth, headers };
 }
 
@@ -133,7 +133,7 @@ function readHeaders(reader: ByteReader): Readonly<Record<string, string>> {
   const countMax = headersMax + traceHeadersMax;
   // The headers are too long if fewer bytes than this remain in the reader. The size limits count only names and
   // values, so up to four bytes per header are allowed for their length prefixes.
-  const end = reader.remaining - headersBytesMax - traceBytesMax - 4 * countMax;
+  const remainingMin = reader.remaining - headersBytesMax - traceBytesMax - 4 * countMax;
   const headers: Record<string, string> = {};
   if (count > countMax) reader.fail();
   for (let index = 0; index < count && reader.ok; index += 1) {
@@ -141,7 +141,7 @@ function readHeaders(reader: ByteReader): Readonly<Record<string, string>> {
     const value = reader.text(headersBytesMax);
     // This name would change the prototype of the object.
     if (key !== '__proto__') headers[key] = value;
-    if (reader.remaining < end) reader.fail();
+    if (reader.remaining < remainingMin) reader.fail();
   }
   return headers;
 }

@@ -26,7 +26,7 @@ export interface StreamCaller {
   readonly enter: EnterContext;
 }
 
-interface Stored {
+interface ScopeStore {
   readonly scope: CallScope;
   readonly call: ScopedCall | undefined;
   readonly context?: OpenContext | undefined;
@@ -36,7 +36,7 @@ interface Stored {
  * All nodes of a process share one storage. On Node 20 each storage adds work to every promise, and a simulation kills thousands of nodes
  * without stopping them.
  */
-const storage = new AsyncLocalStorage<Stored | undefined>();
+const storage = new AsyncLocalStorage<ScopeStore | undefined>();
 /** Number of scopes in this process that use `storage` and have not stopped. */
 let storageUsers = 0;
 
@@ -48,29 +48,29 @@ let storageUsers = 0;
  *
  * On Node 20 an AsyncLocalStorage slows down every promise of the process after its first use. With
  * `inheritance: 'lazy'` it is therefore not used until the program creates the node's first client or calls
- * `current()`. Until then only `#running` holds the call, during the synchronous part of a handler. So if a handler
+ * `current()`. Until then only `#syncCall` holds the call, during the synchronous part of a handler. So if a handler
  * creates the node's first client after an `await`, that client finds no call to inherit from.
  *
  * The built-in services create clients on every node, so their handlers do not activate the storage. They rely on
- * `#running` until a handler of the program runs.
+ * `#syncCall` until a handler of the program runs.
  *
  * The OpenTelemetry API is loaded only if the process has a trace SDK, which registers itself in a global variable.
  */
 export class CallScope {
   readonly #tracing: boolean;
-  readonly #inheriting: boolean;
+  readonly #inheritsCalls: boolean;
   readonly #isLazy: boolean;
   /** A clock that caches the time briefly. `reading` numbers the cached values, and is 0 while none is cached. */
   readonly #turn: Pick<TurnClock, 'reading'>;
   /** True once something may read the current call. Until then `run` does not use the storage. */
-  #isWatched: boolean;
+  #isTracking: boolean;
   /** True while this scope is counted in `storageUsers`. */
   #usesStorage = false;
   /** The value of `#turn.reading` when the last check found no trace SDK, or 0. */
   #untracedReading = 0;
-  #api: TraceApi | undefined;
+  #traceApi: TraceApi | undefined;
   /** The call whose handler is running now, synchronously. */
-  #running: CallContext | undefined;
+  #syncCall: CallContext | undefined;
 
   constructor(
     options: { readonly tracing: boolean; readonly inheritance: boolean | 'lazy' },
@@ -78,16 +78,16 @@ export class CallScope {
   ) {
     this.#turn = turn;
     this.#tracing = options.tracing;
-    this.#inheriting = options.inheritance !== false;
+    this.#inheritsCalls = options.inheritance !== false;
     this.#isLazy = options.inheritance === 'lazy';
-    this.#isWatched = options.inheritance === true;
+    this.#isTracking = options.inheritance === true;
   }
 
   /** The call that the running code belongs to, if there is one. */
   current(): ScopedCall | undefined {
-    if (!this.#isWatched) return undefined;
+    if (!this.#isTracking) return undefined;
     const stored = storage.getStore();
-    return (stored?.scope === this ? stored.call : undefined) ?? this.#running;
+    return (stored?.scope === this ? stored.call : undefined) ?? this.#syncCall;
   }
 
   /** The request context that `runIn` has set for the running code. */
@@ -142,8 +142,8 @@ export class CallScope {
   }
 
   /** Enables tracking, so that `current` works from now on. */
-  watch(): void {
-    this.#isWatched = true;
+  enableTracking(): void {
+    this.#isTracking = true;
   }
 
   /**
@@ -172,10 +172,10 @@ export class CallScope {
     const api = hasFields(headers) ? this.#findApi() : undefined;
     if (api === undefined) return work();
     const active = api.context.active();
-    const sent = api.propagation.extract(active, headers, headerGetter);
+    const callerContext = api.propagation.extract(active, headers, headerGetter);
     const traceId = api.trace.getSpanContext(active)?.traceId;
-    const isInside = traceId !== undefined && traceId === api.trace.getSpanContext(sent)?.traceId;
-    return isInside ? work() : api.context.with(sent, work);
+    const isSameTrace = traceId !== undefined && traceId === api.trace.getSpanContext(callerContext)?.traceId;
+    return isSameTrace ? work() : api.context.with(callerContext, work);
   }
 
   /** Adds trace context and baggage to the headers of an outgoing call. Returns the same object when there is none. */
@@ -190,23 +190,23 @@ export class CallScope {
     return carrier.headers;
   }
 
-  /** Captures the async context. `#running` is restored too, because the storage may not hold the call. */
+  /** Captures the async context. `#syncCall` is restored too, because the storage may not hold the call. */
   #captureScope(call: ScopedCall | undefined): EnterContext {
     const enter = captureEntry();
     return (work) => {
-      const outer = this.#running;
-      this.#running = call;
+      const outer = this.#syncCall;
+      this.#syncCall = call;
       try {
         return enter(work);
       } finally {
-        this.#running = outer;
+        this.#syncCall = outer;
       }
     };
   }
 
   #findApi(): TraceApi | undefined {
-    if (this.#api === undefined && this.#tracing && this.#hasTraceSdk()) this.#api = loadTraceApi();
-    return this.#api;
+    if (this.#traceApi === undefined && this.#tracing && this.#hasTraceSdk()) this.#traceApi = loadTraceApi();
+    return this.#traceApi;
   }
 
   /**
@@ -223,15 +223,15 @@ export class CallScope {
 
   /** Runs a handler with `call` as the current call, unless inheritance is off or the service runs background work. */
   #enter(call: CallContext, work: Handler, input: unknown): unknown {
-    if (!this.#inheriting || (this.#isWatched && isBackgroundService(call.service))) return work(input, call);
-    const outer = this.#running;
-    this.#running = call;
+    if (!this.#inheritsCalls || (this.#isTracking && isBackgroundService(call.service))) return work(input, call);
+    const outer = this.#syncCall;
+    this.#syncCall = call;
     try {
-      if (!this.#isWatched || this.#avoidsStorage(call)) return work(input, call);
+      if (!this.#isTracking || this.#avoidsStorage(call)) return work(input, call);
       this.#useStorage();
       return storage.run({ scope: this, call }, work, input, call);
     } finally {
-      this.#running = outer;
+      this.#syncCall = outer;
     }
   }
 
@@ -293,15 +293,15 @@ type Handler = (input: unknown, call: CallContext) => unknown;
 /** Copy-on-write headers, into which OpenTelemetry injects the trace context. */
 class HeaderCarrier {
   headers: Record<string, string> | undefined;
-  #isOwn = false;
+  #isCopied = false;
 
   constructor(headers: Readonly<Record<string, string>> | undefined) {
     this.headers = headers;
   }
 
   set(key: string, value: string): void {
-    if (!this.#isOwn) this.headers = { ...this.headers };
-    this.#isOwn = true;
+    if (!this.#isCopied) this.headers = { ...this.headers };
+    this.#isCopied = true;
     if (this.headers !== undefined) this.headers[key] = value;
   }
 }

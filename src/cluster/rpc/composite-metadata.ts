@@ -27,7 +27,7 @@ const routingType = 'message/x.rsocket.routing.v0';
 const dataTypeType = 'message/x.rsocket.mime-type.v0';
 const authenticationType = 'message/x.rsocket.authentication.v0';
 /** The ids from RSocket's list of well-known MIME types that are supported here. */
-const wellKnown: Readonly<Record<number, string>> = {
+const wellKnownTypes: Readonly<Record<number, string>> = {
   0x01: 'application/cbor',
   0x05: 'application/json',
   0x06: 'application/octet-stream',
@@ -37,7 +37,7 @@ const wellKnown: Readonly<Record<number, string>> = {
 };
 
 const wellKnownIds: ReadonlyMap<string, number> = new Map(
-  Object.entries(wellKnown).map(([id, type]) => [type, Number(id)]),
+  Object.entries(wellKnownTypes).map(([id, type]) => [type, Number(id)]),
 );
 
 /** Longest name of a media type. */
@@ -135,16 +135,16 @@ function readRoute(content: Uint8Array): Route | undefined {
   return dot <= 0 ? undefined : { service: first.slice(0, dot), instanceId: '', method: first.slice(dot + 1) };
 }
 
-function readType(reader: ByteReader, names = wellKnown): string {
+function readType(reader: ByteReader, names = wellKnownTypes): string {
   const head = reader.u8();
   if (head >= 0x80) return names[head & 0x7f] ?? `well-known ${head & 0x7f}`;
   return latin1(reader.bytes(head + 1));
 }
 
 function writeType(writer: ByteWriter, type: string): void {
-  const known = wellKnownIds.get(type);
-  if (known !== undefined) {
-    writer.u8(0x80 | known);
+  const wellKnownId = wellKnownIds.get(type);
+  if (wellKnownId !== undefined) {
+    writer.u8(0x80 | wellKnownId);
     return;
   }
   const name = textToBytes(type);

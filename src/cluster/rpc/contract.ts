@@ -154,7 +154,9 @@ function checkMethodOptions(options: AnyMethod['options']): void {
   checkSchemas(options);
   // An entry without `create` does not come from `defineError`. It yields `undefined`, as does a value that is not a
   // list.
-  const codes = Array.isArray(errors) ? errors.map((one) => readField(one, 'create') && one.code) : [undefined];
+  const codes = Array.isArray(errors)
+    ? errors.map((definition) => readField(definition, 'create') && definition.code)
+    : [undefined];
   if (codes.includes(undefined) || new Set(codes).size < codes.length) {
     throw optionError('errors', 'give a list of what defineError returns, with different codes', errors);
   }
@@ -198,13 +200,13 @@ export function defineService<Methods extends ContractMethods>(
   }
   checkObject(`methods of service ${name}`, 'give an object of call(), stream(), channel() and oneWay()', methods);
   for (const [method, definition] of Object.entries(methods)) checkMethod(method, definition);
-  return { name, version: parts.version, methods: parts.methods, description: describe(name, parts) };
+  return { name, version: parts.version, methods: parts.methods, description: describeService(name, parts) };
 }
 
 /** Throws `invalid-options` unless a value may be the name of a service, a method or an instance. */
-export function checkRpcName(what: string, word: unknown): void {
-  if (typeof word === 'string' && isRpcName(word)) return;
-  throw optionError(what, 'give 1 to 128 letters, digits, ".", "_" or "-"', word);
+export function checkRpcName(what: string, name: unknown): void {
+  if (typeof name === 'string' && isRpcName(name)) return;
+  throw optionError(what, 'give 1 to 128 letters, digits, ".", "_" or "-"', name);
 }
 
 function checkMethod(name: string, definition: unknown): void {
@@ -219,8 +221,8 @@ function checkMethod(name: string, definition: unknown): void {
 const partNames: ReadonlySet<string> = new Set<keyof ContractParts<ContractMethods>>(['version', 'methods']);
 
 /** Returns true if a string is a valid name for a service, a method or an instance. */
-export function isRpcName(word: string): boolean {
-  return word.length <= serviceNameBytesMax && /^[A-Za-z0-9_][A-Za-z0-9._-]*$/.test(word);
+export function isRpcName(name: string): boolean {
+  return name.length <= serviceNameBytesMax && /^[A-Za-z0-9_][A-Za-z0-9._-]*$/.test(name);
 }
 
 /** The major part of a semantic version. */
@@ -267,14 +269,18 @@ function findMethodError(
   name: string,
 ): string | undefined {
   const method = expected.methods[name];
-  const other = methods[name];
+  const offeredMethod = methods[name];
   if (method === undefined) return undefined;
-  if (other === undefined) return `method ${name} is not served by version ${version}`;
-  if (other.kind !== method.kind) return `method ${name} is a ${other.kind}, a ${method.kind} is expected`;
-  return other.raw === method.raw ? undefined : `method ${name} is ${other.raw ? 'raw' : 'not raw'} there`;
+  if (offeredMethod === undefined) return `method ${name} is not served by version ${version}`;
+  if (offeredMethod.kind !== method.kind) {
+    return `method ${name} is a ${offeredMethod.kind}, a ${method.kind} is expected`;
+  }
+  return offeredMethod.raw === method.raw
+    ? undefined
+    : `method ${name} is ${offeredMethod.raw ? 'raw' : 'not raw'} there`;
 }
 
-function describe(name: string, parts: ContractParts<ContractMethods>): ServiceDescription {
+function describeService(name: string, parts: ContractParts<ContractMethods>): ServiceDescription {
   const methods: Record<string, MethodDescription> = {};
   let hash = addHash(hashText(name), hashText(majorOf(parts.version)));
   for (const [method, { kind, options }] of Object.entries(parts.methods).toSorted(byName)) {

@@ -16,9 +16,9 @@ export interface CreditReturn {
  */
 export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   readonly #window: number;
-  readonly #credit: CreditReturn;
+  readonly #sender: CreditReturn;
   readonly #items: BoundedQueue<IteratorYieldResult<T>>;
-  readonly #readers: Reader<T>[] = [];
+  readonly #waitingReads: Reader<T>[] = [];
   /** Called for each item that the reader gets while the sender can still send. */
   onTaken: (() => void) | undefined;
   /**
@@ -28,17 +28,17 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
    */
   consumeSync: ((item: T) => void) | undefined;
   /** The item that the reader may still be processing. Only used by `listHeld`. */
-  #lastTaken: T | undefined;
+  #lastDelivered: T | undefined;
   /** Number of consumed items for which no credit has been returned yet. */
-  #taken = 0;
+  #consumedCount = 0;
   #ended = false;
   /** Produces the rejection with the sender's error. Set from the failure until a reader has received the error. */
-  #reject: (() => Promise<never>) | undefined;
+  #pendingRejection: (() => Promise<never>) | undefined;
 
   /** The sender MUST have credit for `window` items already. */
   constructor(window: number, credit: CreditReturn) {
     this.#window = window;
-    this.#credit = credit;
+    this.#sender = credit;
     this.#items = new BoundedQueue(window);
   }
 
@@ -48,20 +48,20 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
 
   /** The queued items and the one that the reader may still be processing, for memory accounting. */
   listHeld(): readonly unknown[] {
-    return [this.#lastTaken, this.#items.toArray()];
+    return [this.#lastDelivered, this.#items.toArray()];
   }
 
   /** Adds an item. Returns false when the sender had no credit for it. */
   push(item: T): boolean {
     if (this.#ended) return true;
-    if (this.consumeSync !== undefined && this.#readers.length > 0) {
-      this.#pass(item, this.consumeSync);
+    if (this.consumeSync !== undefined && this.#waitingReads.length > 0) {
+      this.#deliverSync(item, this.consumeSync);
       return true;
     }
-    const reader = this.#readers.shift();
+    const reader = this.#waitingReads.shift();
     const result: IteratorYieldResult<T> = { done: false, value: item };
     if (reader === undefined) return this.#items.push(result);
-    this.#lastTaken = item;
+    this.#lastDelivered = item;
     this.#returnCredit(1);
     reader.resolve(result);
     return true;
@@ -71,7 +71,7 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   end(): void {
     if (this.#ended) return;
     this.#ended = true;
-    for (const reader of this.#readers.splice(0)) reader.resolve({ done: true, value: undefined });
+    for (const reader of this.#waitingReads.splice(0)) reader.resolve({ done: true, value: undefined });
   }
 
   /**
@@ -81,9 +81,9 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   fail(error: unknown, reject?: () => Promise<never>): void {
     if (this.#ended) return;
     this.#ended = true;
-    const [first, ...others] = this.#readers.splice(0);
+    const [first, ...others] = this.#waitingReads.splice(0);
     if (first === undefined) {
-      this.#reject = reject ?? toRejection(error);
+      this.#pendingRejection = reject ?? toRejection(error);
     } else if (reject === undefined) first.reject(error);
     else first.resolve(reject());
     for (const reader of others) reader.resolve({ done: true, value: undefined });
@@ -92,18 +92,18 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   next(): Promise<IteratorResult<T, undefined>> {
     const queued = this.#items.shift();
     if (queued !== undefined) {
-      this.#lastTaken = queued.value;
+      this.#lastDelivered = queued.value;
       if (!this.#ended) this.#returnCredit(1);
       return Promise.resolve(queued);
     }
     // Release the last item: the reader is done with it, and may now wait for days.
-    this.#lastTaken = undefined;
-    const rejectNow = this.#reject;
-    this.#reject = undefined;
+    this.#lastDelivered = undefined;
+    const rejectNow = this.#pendingRejection;
+    this.#pendingRejection = undefined;
     if (rejectNow !== undefined) return rejectNow();
     if (this.#ended) return Promise.resolve({ done: true, value: undefined });
     return new Promise((resolve, reject) => {
-      this.#readers.push({ resolve, reject });
+      this.#waitingReads.push({ resolve, reject });
     });
   }
 
@@ -111,28 +111,28 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
     const wasEnded = this.#ended;
     this.end();
     this.#items.clear();
-    this.#reject = undefined;
-    if (!wasEnded) this.#credit.cancel();
+    this.#pendingRejection = undefined;
+    if (!wasEnded) this.#sender.cancel();
     return Promise.resolve({ done: true, value: undefined });
   }
 
-  #pass(item: T, take: (item: T) => void): void {
+  #deliverSync(item: T, consume: (item: T) => void): void {
     this.#returnCredit(1);
     try {
-      take(item);
+      consume(item);
     } catch (error) {
-      this.#readers.shift()?.reject(error);
+      this.#waitingReads.shift()?.reject(error);
       void this.return();
     }
   }
 
   #returnCredit(count: number): void {
     this.onTaken?.();
-    this.#taken += count;
-    if (this.#taken * 2 < this.#window) return;
-    const taken = this.#taken;
-    this.#taken = 0;
-    this.#credit.request(taken);
+    this.#consumedCount += count;
+    if (this.#consumedCount * 2 < this.#window) return;
+    const consumedCount = this.#consumedCount;
+    this.#consumedCount = 0;
+    this.#sender.request(consumedCount);
   }
 }
 

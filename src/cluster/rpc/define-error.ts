@@ -4,7 +4,7 @@ import { checkOptionNames, optionError } from '../../base/option-checks.js';
 import { decodeWith, type TypedSchema } from '../bus/schema.js';
 import { checkRpcName, type ErrorDescription } from './contract.js';
 
-const codes = { 400: 'invalid-value', 403: 'unauthorized', 404: 'not-found', 409: 'conflict' } as const;
+const errorCodeByStatus = { 400: 'invalid-value', 403: 'unauthorized', 404: 'not-found', 409: 'conflict' } as const;
 
 /** Options of `defineError`. */
 export interface ErrorOptions<Data, Given> {
@@ -14,7 +14,7 @@ export interface ErrorOptions<Data, Given> {
    * The HTTP status. The `code` of the `ClusterError` follows from it: `invalid-value`, `unauthorized`, `not-found` or
    * `conflict`. @defaultValue 409
    */
-  readonly status?: keyof typeof codes;
+  readonly status?: keyof typeof errorCodeByStatus;
   /** Describes the error in its message and in the OpenAPI document. */
   readonly description?: string;
 }
@@ -46,8 +46,8 @@ export function defineError<Data = void, Given = Data>(
   checkRpcName('the code of an error', code);
   checkOptionNames(options, new Set(['schema', 'status', 'description']), `error ${code}`);
   const { schema, status = 409, description } = options;
-  const general: ErrorCode | undefined = typeof status === 'number' ? codes[status] : undefined;
-  if (general === undefined) throw optionError('status', 'give 400, 403, 404 or 409', status);
+  const clusterErrorCode: ErrorCode | undefined = typeof status === 'number' ? errorCodeByStatus[status] : undefined;
+  if (clusterErrorCode === undefined) throw optionError('status', 'give 400, 403, 404 or 409', status);
   const decode = schema === undefined ? undefined : decodeWith(schema);
   return {
     code,
@@ -57,7 +57,9 @@ export function defineError<Data = void, Given = Data>(
     create: (given, message = description) => {
       const details = { code, data: decode === undefined ? given : decode(given) };
       checkDetails(code, details);
-      const error = new ClusterError(general, message === undefined ? code : `${code}: ${message}`, { details });
+      const error = new ClusterError(clusterErrorCode, message === undefined ? code : `${code}: ${message}`, {
+        details,
+      });
       // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- its details are those of the line above
       return error as DefinedError<Data>;
     },
@@ -83,10 +85,10 @@ function checkDetails(code: string, details: object): void {
 
 function rejectNonJson(this: object, key: string, value: unknown): unknown {
   // `value` differs from the original property if that has a `toJSON` method, as a date does.
-  const given: unknown = Reflect.get(this, key);
+  const original: unknown = Reflect.get(this, key);
   // The slice takes `Array` from `[object Array]`. Numbers are checked separately, because JSON has no NaN or Infinity.
   const isJson = Number.isFinite(value) || jsonTags.has(Object.prototype.toString.call(value).slice(8, -1));
-  if (isJson && value === given) return value;
+  if (isJson && value === original) return value;
   throw new ClusterError('invalid-value', `${key} is not valid JSON`);
 }
 

@@ -8,7 +8,7 @@ import { mayAccumulate } from './may-accumulate.js';
 /** The context operations that a guarded pipeline needs, for one `observe` call. */
 export interface PipelineContexts {
   /** Enters the empty context, which belongs to no request. */
-  readonly leave: EnterContext;
+  readonly enterEmptyContext: EnterContext;
   /**
    * Creates a check that returns true if a value may be processed in the context in which it arrives, and false if that
    * context may belong to another request. Call it in the context of the subscriber that will use the check.
@@ -37,20 +37,22 @@ const sources = new WeakMap<Observable<unknown>, Observable<unknown>>();
  * observer and queue the values itself, so direct subscribers then get the empty context.
  */
 export function guardPipeline<T>(source: Observable<T>, contexts: PipelineContexts, isOperand = false): Observable<T> {
-  const contextless = new Observable<T>((subscriber) => source.subscribe(emitIn(subscriber, contexts.leave)));
-  const plain = isOperand ? contextless : source;
+  const contextless = new Observable<T>((subscriber) =>
+    source.subscribe(emitIn(subscriber, contexts.enterEmptyContext)),
+  );
+  const directSource = isOperand ? contextless : source;
   const guarded = new Observable<T>();
   sources.set(guarded, source);
   return Object.assign(guarded, {
     // A Subject, or the subscriber of a function such as `merge`, leads to unguarded operators, so it gets the empty
     // context.
     subscribe: (...input: [Partial<Observer<T>>?]) =>
-      (isSubscriber(input[0]) ? contextless : plain).subscribe(...input),
-    forEach: (next: (value: T) => void) => plain.forEach(next),
+      (isSubscriber(input[0]) ? contextless : directSource).subscribe(...input),
+    forEach: (next: (value: T) => void) => directSource.forEach(next),
     lift(this: Observable<unknown>, operator: Operator): Observable<unknown> {
       // `multicast` copies this method to another Observable, and `refCount` needs exactly that one as its source.
       if (this !== guarded) return new Observable((subscriber) => operator.call(subscriber, this));
-      const stage: Stage = { source, operator, contexts, arriving: undefined };
+      const stage: Stage = { source, operator, contexts, currentInput: undefined };
       const watched = new Observable((subscriber) => new OperatorWatch(stage, subscriber).start());
       return guardPipeline(watched, contexts, isOperand);
     },
@@ -59,8 +61,8 @@ export function guardPipeline<T>(source: Observable<T>, contexts: PipelineContex
       // Apply the operators with `isOperand` set, then restore the caller's setting on the final Observable.
       let result: Observable<unknown> = guardPipeline(source, contexts, true);
       for (const operator of operators) result = operator(result);
-      const last = sources.get(result);
-      return last === undefined ? result : guardPipeline(last, contexts, isOperand);
+      const finalSource = sources.get(result);
+      return finalSource === undefined ? result : guardPipeline(finalSource, contexts, isOperand);
     },
   });
 }
@@ -79,14 +81,14 @@ interface Stage {
    * The input value that the operator is handling now. All subscriptions see it, because `share` passes the input of
    * one on to the others.
    */
-  arriving: { readonly value: unknown; readonly enter: EnterContext } | undefined;
+  currentInput: { readonly value: unknown; readonly enter: EnterContext } | undefined;
 }
 
 /** A value of the source or of an inner Observable, while the operator handles it. */
 interface Cause {
   readonly enter: EnterContext;
   /** True once the value has led to an output or an inner subscription. */
-  isAnswered: boolean;
+  hasEffect: boolean;
 }
 
 /**
@@ -96,17 +98,17 @@ interface Cause {
  * - An output that is identical to the current input gets that input's context.
  * - Any other output gets the context of its `Cause`: the value being handled, or the one that started the inner
  *   Observable.
- * - Once the operator may be holding a value (`#mayHold`), causes are no longer reliable, and such outputs get the
+ * - Once the operator may be holding a value (`#mayHoldValue`), causes are no longer reliable, and such outputs get the
  *   empty context.
  *
- * Invariant: `#mayHold` and `#feedsSubjects` only change from false to true. In an uncertain case a context is dropped
+ * Invariant: `#mayHoldValue` and `#feedsSubjects` only change from false to true. In an uncertain case a context is dropped
  * rather than guessed.
  */
 class OperatorWatch {
   readonly #stage: Stage;
-  readonly #leave: EnterContext;
+  readonly #enterEmptyContext: EnterContext;
   /** Returns true if a value may be processed in the current context. */
-  readonly #isOwn: (value: unknown) => boolean;
+  readonly #fitsCurrentContext: (value: unknown) => boolean;
   readonly #destination: Subscriber<unknown>;
   readonly #output: Subscriber<unknown>;
   /** Whether each subscriber of the operator listens to the source or to an inner Observable. */
@@ -122,7 +124,7 @@ class OperatorWatch {
    * True once the operator may be holding a value of another request: one that caused no output, or one from a second
    * source.
    */
-  #mayHold = false;
+  #mayHoldValue = false;
   /**
    * True if the operator feeds Subjects, as `groupBy`, `window` and `connect` do. Their unguarded operators run while
    * it handles an input, so inputs get the empty context.
@@ -131,10 +133,10 @@ class OperatorWatch {
 
   constructor(stage: Stage, destination: Subscriber<unknown>) {
     this.#stage = stage;
-    this.#leave = stage.contexts.leave;
-    this.#isOwn = stage.contexts.createCheck();
+    this.#enterEmptyContext = stage.contexts.enterEmptyContext;
+    this.#fitsCurrentContext = stage.contexts.createCheck();
     this.#destination = destination;
-    this.#output = emitIn(destination, this.#leave, (value) => this.#emit(value));
+    this.#output = emitIn(destination, this.#enterEmptyContext, (value) => this.#emit(value));
   }
 
   start(): void {
@@ -158,28 +160,30 @@ class OperatorWatch {
       const isGrouping = readField(subscriber, 'shouldUnsubscribe') !== undefined;
       if (isGrouping || !this.#roles.has(subscriber)) this.#feedsSubjects = true;
       this.#roles.set(subscriber, 'source');
-      const gate = emitIn(subscriber, this.#leave, (value) =>
+      const sourceSubscriber = emitIn(subscriber, this.#enterEmptyContext, (value) =>
         this.#receive(
           subscriber,
           value,
-          this.#stage.accumulates !== true && this.#isOwn(value) ? captureEntry() : this.#leave,
+          this.#stage.accumulates !== true && this.#fitsCurrentContext(value)
+            ? captureEntry()
+            : this.#enterEmptyContext,
         ),
       );
-      this.#roles.set(gate, 'source');
+      this.#roles.set(sourceSubscriber, 'source');
       // Restore the subscriber's context, because `retry` resubscribes from the context of an error.
-      enterSubscriber(() => source.subscribe(gate));
+      enterSubscriber(() => source.subscribe(sourceSubscriber));
     });
     add(operator.call(output, input));
-    this.#enterUncaused = this.#leave;
+    this.#enterUncaused = this.#enterEmptyContext;
   }
 
   #receive(subscriber: Subscriber<unknown>, value: unknown, enter: EnterContext): void {
-    const outer = this.#stage.arriving;
-    this.#stage.arriving = { value, enter };
+    const outer = this.#stage.currentInput;
+    this.#stage.currentInput = { value, enter };
     try {
-      this.#handle(this.#feedsSubjects ? this.#leave : enter, () => subscriber.next(value));
+      this.#runAsCause(this.#feedsSubjects ? this.#enterEmptyContext : enter, () => subscriber.next(value));
     } finally {
-      this.#stage.arriving = outer;
+      this.#stage.currentInput = outer;
     }
   }
 
@@ -187,15 +191,15 @@ class OperatorWatch {
    * Lets the operator handle one value. If that leads to no output and no inner subscription, the operator may have
    * stored the value.
    */
-  #handle(enter: EnterContext, work: () => void): void {
+  #runAsCause(enter: EnterContext, work: () => void): void {
     const outer = this.#cause;
-    const cause: Cause = { enter, isAnswered: false };
+    const cause: Cause = { enter, hasEffect: false };
     this.#cause = cause;
     try {
       enter(work);
     } finally {
       this.#cause = outer;
-      if (!cause.isAnswered) this.#mayHold = true;
+      if (!cause.hasEffect) this.#mayHoldValue = true;
     }
   }
 
@@ -206,38 +210,40 @@ class OperatorWatch {
    */
   #watchInner(inner: Subscriber<unknown>): void {
     this.#roles.set(inner, 'inner');
-    const owner = this.#cause;
-    if (owner !== undefined) owner.isAnswered = true;
+    const innerCause = this.#cause;
+    if (innerCause !== undefined) innerCause.hasEffect = true;
     // The second condition is true once `start` has returned. Subscriptions made during `start` are not guarded: they
     // may lead to the source, whose values have their own contexts.
-    if (owner !== undefined || this.#enterUncaused === this.#leave) guardUpstream(inner, this.#stage.contexts);
-    const findEntry = (): EnterContext => {
-      if (owner === undefined) return this.#enterUncaused;
-      return this.#mayHold ? this.#leave : owner.enter;
+    if (innerCause !== undefined || this.#enterUncaused === this.#enterEmptyContext) {
+      guardUpstream(inner, this.#stage.contexts);
+    }
+    const chooseContext = (): EnterContext => {
+      if (innerCause === undefined) return this.#enterUncaused;
+      return this.#mayHoldValue ? this.#enterEmptyContext : innerCause.enter;
     };
     const next = inner.next.bind(inner);
     inner.next = (value) => {
       if (this.#roles.get(inner) === 'source' || inner.closed) return next(value);
       // A value from a second source, as in `withLatestFrom`, may be combined with later inputs.
-      if (owner === undefined) this.#mayHold = true;
-      this.#handle(findEntry(), () => next(value));
+      if (innerCause === undefined) this.#mayHoldValue = true;
+      this.#runAsCause(chooseContext(), () => next(value));
     };
     for (const name of ['error', 'complete', 'unsubscribe'] as const) {
       const end: (error?: unknown) => void = inner[name].bind(inner);
-      inner[name] = (error?: unknown) => findEntry()(() => end(error));
+      inner[name] = (error?: unknown) => chooseContext()(() => end(error));
     }
   }
 
   #emit(value: unknown): void {
-    const [cause, { arriving }] = [this.#cause, this.#stage];
-    if (cause !== undefined) cause.isAnswered = true;
-    const own = this.#mayHold ? undefined : cause?.enter;
-    const enter = arriving !== undefined && Object.is(arriving.value, value) ? arriving.enter : own;
+    const [cause, { currentInput }] = [this.#cause, this.#stage];
+    if (cause !== undefined) cause.hasEffect = true;
+    const enterCause = this.#mayHoldValue ? undefined : cause?.enter;
+    const enter = currentInput !== undefined && Object.is(currentInput.value, value) ? currentInput.enter : enterCause;
     // An operator that emits an Observable without a known cause, such as `windowTime`, will push later inputs into it.
     if (enter === undefined && isObservable(value)) this.#feedsSubjects = true;
-    const pass = (): void => this.#destination.next(value);
-    if (enter === undefined) this.#leave(pass);
-    else enter(() => (this.#isOwn(value) ? pass() : this.#leave(pass)));
+    const emitDownstream = (): void => this.#destination.next(value);
+    if (enter === undefined) this.#enterEmptyContext(emitDownstream);
+    else enter(() => (this.#fitsCurrentContext(value) ? emitDownstream() : this.#enterEmptyContext(emitDownstream)));
   }
 }
 
@@ -248,18 +254,18 @@ const guardedSubscribers = new WeakSet<object>();
  * notifies all its subscribers in the context of one request. Guarded subscribers that belong to other requests then
  * run in the empty context instead.
  *
- * `last` is the most downstream subscriber. In RxJS each subscriber registers with the next one downstream through
+ * `downstream` is the most downstream subscriber. In RxJS each subscriber registers with the next one downstream through
  * `add`, so intercepting `add` finds the whole chain.
  */
-export function guardUpstream(last: Subscriber<unknown>, contexts: PipelineContexts): void {
-  guardedSubscribers.add(last);
+export function guardUpstream(downstream: Subscriber<unknown>, contexts: PipelineContexts): void {
+  guardedSubscribers.add(downstream);
   // An emitter is a subscriber created by `emitIn`, which chooses its contexts itself. A subscriber registers in its
   // constructor, before `emitIn` can mark it as an emitter, so it may arrive here unmarked. `add` therefore checks
   // again, and does not guard the subscribers upstream of one that has been marked since.
-  const wasEmitter = isEmitter(last);
-  const add = last.add.bind(last);
-  last.add = (teardown) => {
-    if (isSubscriber(teardown) && (wasEmitter || !isEmitter(last))) guardSubscriber(teardown, contexts);
+  const wasEmitter = isEmitter(downstream);
+  const add = downstream.add.bind(downstream);
+  downstream.add = (teardown) => {
+    if (isSubscriber(teardown) && (wasEmitter || !isEmitter(downstream))) guardSubscriber(teardown, contexts);
     add(teardown);
   };
 }
@@ -268,11 +274,13 @@ function guardSubscriber(subscriber: Subscriber<unknown>, contexts: PipelineCont
   // A Subject can be a teardown too, and has no `add`.
   if (guardedSubscribers.has(subscriber) || isEmitter(subscriber) || readField(subscriber, 'add') === undefined) return;
   guardUpstream(subscriber, contexts);
-  const isOwn = contexts.createCheck();
+  const fitsCurrentContext = contexts.createCheck();
   for (const name of ['next', 'error', 'complete'] as const) {
     const notify: (value?: unknown) => void = subscriber[name].bind(subscriber);
     subscriber[name] = (value?: unknown) =>
-      isEmitter(subscriber) || isOwn(value) ? notify(value) : contexts.leave(() => notify(value));
+      isEmitter(subscriber) || fitsCurrentContext(value)
+        ? notify(value)
+        : contexts.enterEmptyContext(() => notify(value));
   }
 }
 

@@ -26,7 +26,7 @@ export class GuestContext {
   }
 
   /** Adds a service of the host, as an instance with this id. */
-  serves(contract: ServiceContract, id: string): void {
+  addService(contract: ServiceContract, id: string): void {
     const { name, epoch } = this.#host;
     const value = writeInstance({ contract, tags: {} });
     this.#services.put({ kind: 'set', node: { name, epoch }, key: instanceKey(contract.name, id), value });

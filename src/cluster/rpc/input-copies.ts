@@ -14,12 +14,12 @@ const viewBytes = 100;
 export class InputCopies {
   readonly #block = new ByteBlock();
   /** Unused buffers by capacity. */
-  readonly #free = new Map<number, Uint8Array[]>();
+  readonly #freeByCapacity = new Map<number, Uint8Array[]>();
   /**
-   * Cache of the last used list of `#free`, for the capacity `#lastCapacityBytes`. Most programs send many inputs of one
+   * Cache of the last used list of `#freeByCapacity`, for the capacity `#lastCapacityBytes`. Most programs send many inputs of one
    * length.
    */
-  #last: Uint8Array[] = [];
+  #lastFreeList: Uint8Array[] = [];
   #lastCapacityBytes = -1;
   #freeBytes = 0;
 
@@ -27,7 +27,7 @@ export class InputCopies {
     const { length } = bytes;
     // Not `slice`, which does not copy a Buffer.
     if (length > lentBytesMax) return new Uint8Array(bytes);
-    const copy = this.#take(length);
+    const copy = this.#acquire(length);
     copy.set(bytes);
     return copy;
   }
@@ -36,7 +36,7 @@ export class InputCopies {
   release(copy: Uint8Array): void {
     if (copy.length > lentBytesMax) return;
     if (this.#freeBytes > freeBytesMax) {
-      this.#free.clear();
+      this.#freeByCapacity.clear();
       this.#lastCapacityBytes = -1;
       this.#freeBytes = 0;
     }
@@ -45,7 +45,7 @@ export class InputCopies {
     this.#freeBytes += capacityBytes + viewBytes;
   }
 
-  #take(length: number): Uint8Array {
+  #acquire(length: number): Uint8Array {
     const capacityBytes = toCapacityBytes(length);
     const spare = this.#listOf(capacityBytes).pop();
     if (spare !== undefined) {
@@ -57,11 +57,11 @@ export class InputCopies {
   }
 
   #listOf(capacityBytes: number): Uint8Array[] {
-    if (capacityBytes === this.#lastCapacityBytes) return this.#last;
-    let list = this.#free.get(capacityBytes);
-    if (list === undefined) this.#free.set(capacityBytes, (list = []));
+    if (capacityBytes === this.#lastCapacityBytes) return this.#lastFreeList;
+    let list = this.#freeByCapacity.get(capacityBytes);
+    if (list === undefined) this.#freeByCapacity.set(capacityBytes, (list = []));
     this.#lastCapacityBytes = capacityBytes;
-    return (this.#last = list);
+    return (this.#lastFreeList = list);
   }
 }
 

@@ -21,16 +21,16 @@ export class InstanceDirectory {
   changeCount = 0;
   readonly #onMalformed: () => void;
 
-  /** `malformed` is called for each entry of another node that cannot be read. */
-  constructor(self: NodeId, table: SharedTable, malformed: () => void) {
+  /** `onMalformed` is called for each entry of another node that cannot be read. */
+  constructor(self: NodeId, table: SharedTable, onMalformed: () => void) {
     // Copied, because the epoch of `self` (the number that identifies this run of the node) may change, and the keys of
     // this node's instances must not.
     this.#self = { name: self.name, epoch: self.epoch };
     this.#table = table;
-    this.#onMalformed = malformed;
-    this.#unlisten = table.listen((change) => this.#changed(change));
+    this.#onMalformed = onMalformed;
+    this.#unlisten = table.listen((change) => this.#onTableChange(change));
     for (const node of table.nodes()) {
-      for (const [key, value] of table.rowsOf(node)) this.#set(node, key, value);
+      for (const [key, value] of table.rowsOf(node)) this.#addFromRow(node, key, value);
     }
   }
 
@@ -54,7 +54,7 @@ export class InstanceDirectory {
   add(registration: Registration): void {
     const { contract, id } = registration;
     this.#table.set(instanceKey(contract.name, id), writeInstance(registration));
-    this.#put(toInstance(this.#self, registration));
+    this.#addInstance(toInstance(this.#self, registration));
   }
 
   /** Withdraws an instance of this node. */
@@ -73,10 +73,10 @@ export class InstanceDirectory {
     this.#unlisten();
   }
 
-  #changed(change: TableChange): void {
+  #onTableChange(change: TableChange): void {
     switch (change.kind) {
       case 'set':
-        this.#set(change.node, change.key, change.value);
+        this.#addFromRow(change.node, change.key, change.value);
         return;
       case 'removed': {
         const [service = '', id = ''] = change.key.split('/');
@@ -94,13 +94,13 @@ export class InstanceDirectory {
     }
   }
 
-  #set(node: NodeId, key: string, value: Uint8Array): void {
+  #addFromRow(node: NodeId, key: string, value: Uint8Array): void {
     const instance = readInstance(node, key, value);
     if (instance === undefined) this.#onMalformed();
-    else this.#put(instance);
+    else this.#addInstance(instance);
   }
 
-  #put(instance: ServiceInstance): void {
+  #addInstance(instance: ServiceInstance): void {
     const { name } = instance.service;
     const key = instanceKeyOf({ name: instance.node, epoch: instance.epoch }, instance.id);
     this.#removeInstance(name, key);

@@ -21,23 +21,23 @@ import { InputCopies } from './input-copies.js';
  */
 export class LinkValues {
   readonly #codec: Codec;
-  readonly #lane: LaneCodec | undefined;
+  readonly #laneCodec: LaneCodec | undefined;
   /** Encoder shared by the links whose peer has all capabilities of the codec. */
-  readonly #full: LaneEncoder | undefined;
+  readonly #fullEncoder: LaneEncoder | undefined;
   /** Encoder without optional capabilities, shared by all other links. */
-  readonly #basic: LaneEncoder | undefined;
+  readonly #basicEncoder: LaneEncoder | undefined;
   readonly #readHeapLimit: (() => number) | undefined;
   readonly #byLink = new WeakMap<Link, LinkCodec>();
-  /** The last link that `codecFor` was called with. Its codec is cached in `#last`. */
+  /** The last link that `codecFor` was called with. Its codec is cached in `#lastCodec`. */
   #lastLink: Link | undefined;
-  #last: Codec | undefined;
+  #lastCodec: Codec | undefined;
 
   constructor(codec: Codec, readHeapLimit?: () => number) {
     this.#readHeapLimit = readHeapLimit;
     this.#codec = codec;
-    this.#lane = isLaneCodec(codec) ? codec : undefined;
-    this.#full = this.#lane?.createEncoder(new Set(this.#lane.capabilities));
-    this.#basic = this.#lane?.createEncoder(new Set());
+    this.#laneCodec = isLaneCodec(codec) ? codec : undefined;
+    this.#fullEncoder = this.#laneCodec?.createEncoder(new Set(this.#laneCodec.capabilities));
+    this.#basicEncoder = this.#laneCodec?.createEncoder(new Set());
   }
 
   /**
@@ -45,24 +45,24 @@ export class LinkValues {
    * such as the raw codec, or if the peer is not a scalebus program (role `stock`).
    */
   codecFor(link: Link, codec: Codec): Codec {
-    if (codec !== this.#codec || this.#lane === undefined || link.peer.role === 'stock') return codec;
-    if (link === this.#lastLink && this.#last !== undefined) return this.#last;
+    if (codec !== this.#codec || this.#laneCodec === undefined || link.peer.role === 'stock') return codec;
+    if (link === this.#lastLink && this.#lastCodec !== undefined) return this.#lastCodec;
     this.#lastLink = link;
-    this.#last = this.#find(link, this.#lane);
-    return this.#last;
+    this.#lastCodec = this.#find(link, this.#laneCodec);
+    return this.#lastCodec;
   }
 
   /** Adds definitions of the peer. Returns false when they are malformed or too many. */
   define(link: Link, payload: PayloadView): boolean {
-    if (this.#lane === undefined || link.peer.role === 'stock') return false;
-    return this.#find(link, this.#lane).define(new ByteReader(payload.bytes, payload.dataStart, payload.dataEnd));
+    if (this.#laneCodec === undefined || link.peer.role === 'stock') return false;
+    return this.#find(link, this.#laneCodec).define(new ByteReader(payload.bytes, payload.dataStart, payload.dataEnd));
   }
 
   #find(link: Link, lane: LaneCodec): LinkCodec {
-    const known = this.#byLink.get(link);
-    if (known !== undefined) return known;
+    const existing = this.#byLink.get(link);
+    if (existing !== undefined) return existing;
     const readsAll = lane.capabilities.every((capability) => link.peer.capabilities.has(capability));
-    const encoder = (readsAll ? this.#full : this.#basic) ?? lane.createEncoder(new Set());
+    const encoder = (readsAll ? this.#fullEncoder : this.#basicEncoder) ?? lane.createEncoder(new Set());
     // A peer that logged in with an account is not fully trusted, so a value that it sends may take only a fraction of
     // the heap when decoded.
     const heapBytesMax =
@@ -80,31 +80,31 @@ export class LinkValues {
 export class LinkCodec implements Codec, StreamSink {
   readonly name: string;
   readonly #link: Link;
-  readonly #lane: LaneCodec;
+  readonly #laneCodec: LaneCodec;
   readonly #encoder: LaneEncoder;
   readonly #decoder: LaneDecoder;
   /** Number of our definitions that the peer has confirmed. */
-  #confirmed = 0;
-  /** The value that `#confirmed` gets when the request in flight succeeds. 0 if there is none. */
-  #offered = 0;
+  #confirmedCount = 0;
+  /** The value that `#confirmedCount` gets when the request in flight succeeds. 0 if there is none. */
+  #offeredCount = 0;
   /** Number of failed definition requests. From `failuresMax` on, all values are self-contained. */
   #failures = 0;
   /**
    * How many more values are encoded into the encoder's reusable ("lent") buffer. With only short values, encoding is
    * faster without it.
    */
-  #lentLeft = 0;
+  #reusedBufferValuesLeft = 0;
 
   constructor(link: Link, lane: LaneCodec, encoder: LaneEncoder, heapBytesMax?: number) {
     this.name = lane.name;
     this.#link = link;
-    this.#lane = lane;
+    this.#laneCodec = lane;
     this.#encoder = encoder;
     this.#decoder = lane.createDecoder(heapBytesMax);
   }
 
   encode(value: unknown): Uint8Array {
-    const isLent = this.#lentLeft > 0;
+    const isLent = this.#reusedBufferValuesLeft > 0;
     const bytes = this.#encode(value, isLent);
     // A result in the reusable buffer must be copied, since the next value overwrites it. Medium-sized results are
     // always copied, because `release` returns them to the pool.
@@ -113,7 +113,7 @@ export class LinkCodec implements Codec, StreamSink {
 
   /** Like `encode`, but the next call may overwrite a result of up to `lentBytesMax`. */
   encodeLent(value: unknown): Uint8Array {
-    return this.#encode(value, this.#lentLeft > 0);
+    return this.#encode(value, this.#reusedBufferValuesLeft > 0);
   }
 
   /** Returns a result of `encode` to the pool, at most once. Nothing may read it afterwards. */
@@ -124,16 +124,16 @@ export class LinkCodec implements Codec, StreamSink {
   #encode(value: unknown, isLent: boolean): Uint8Array {
     const packed = packAroundPart(value);
     if (packed !== undefined) return packed;
-    if (this.#failures >= failuresMax) return this.#lane.encode(value);
+    if (this.#failures >= failuresMax) return this.#laneCodec.encode(value);
     const encoder = this.#encoder;
     const bytes = isLent && encoder.encodeLent !== undefined ? encoder.encodeLent(value) : encoder.encode(value);
-    if (isMedium(bytes)) this.#lentLeft = lentValues;
-    else if (isLent) this.#lentLeft -= 1;
-    // `needed` is the number of definitions that the peer must have to read this value. If it has fewer, send them, and
+    if (isMedium(bytes)) this.#reusedBufferValuesLeft = reusedBufferValueCount;
+    else if (isLent) this.#reusedBufferValuesLeft -= 1;
+    // `definitionsNeeded` is the number of definitions that the peer must have to read this value. If it has fewer, send them, and
     // encode this value without definitions.
-    if (encoder.needed <= this.#confirmed) return bytes;
-    if (this.#offered === 0) this.#offer();
-    return this.#lane.encode(value);
+    if (encoder.definitionsNeeded <= this.#confirmedCount) return bytes;
+    if (this.#offeredCount === 0) this.#sendDefinitions();
+    return this.#laneCodec.encode(value);
   }
 
   decode(bytes: Uint8Array): unknown {
@@ -160,11 +160,11 @@ export class LinkCodec implements Codec, StreamSink {
    */
   toSelfContained(bytes: Uint8Array): Uint8Array {
     if (isSelfContained(bytes)) return bytes;
-    const decoder = this.#lane.createDecoder();
+    const decoder = this.#laneCodec.createDecoder();
     for (let index = 0; index < this.#encoder.definitionCount; index += 1) {
       decoder.define(this.#encoder.definition(index));
     }
-    return this.#lane.encode(decoder.decode(bytes, 0, bytes.length));
+    return this.#laneCodec.encode(decoder.decode(bytes, 0, bytes.length));
   }
 
   /**
@@ -188,12 +188,12 @@ export class LinkCodec implements Codec, StreamSink {
   }
 
   onComplete(): void {
-    this.#confirmed = Math.max(this.#confirmed, this.#offered);
-    this.#offered = 0;
+    this.#confirmedCount = Math.max(this.#confirmedCount, this.#offeredCount);
+    this.#offeredCount = 0;
   }
 
   onFail(error: StreamFault): void {
-    this.#offered = 0;
+    this.#offeredCount = 0;
     const isRefused = error.kind === 'remote' && error.code === streamErrorCodes.invalid;
     this.#failures = isRefused ? failuresMax : this.#failures + 1;
   }
@@ -207,14 +207,14 @@ export class LinkCodec implements Codec, StreamSink {
   }
 
   /** Sends the definitions that the peer has not confirmed. When the link is full, the next value retries. */
-  #offer(): void {
+  #sendDefinitions(): void {
     const writer = new ByteWriter(1024);
-    writer.varint(this.#confirmed);
+    writer.varint(this.#confirmedCount);
     const { definitionCount } = this.#encoder;
-    for (let index = this.#confirmed; index < definitionCount; index += 1) {
+    for (let index = this.#confirmedCount; index < definitionCount; index += 1) {
       writer.block(this.#encoder.definition(index));
     }
-    this.#offered = definitionCount;
+    this.#offeredCount = definitionCount;
     const opened = this.#link.open(
       {
         kind: 'rpc',
@@ -226,7 +226,7 @@ export class LinkCodec implements Codec, StreamSink {
       this,
     );
     // A string is the reason why the link refused the request.
-    if (typeof opened === 'string') this.#offered = 0;
+    if (typeof opened === 'string') this.#offeredCount = 0;
   }
 }
 
@@ -241,7 +241,7 @@ function isMedium({ length }: Uint8Array): boolean {
 /**
  * Number of values that use the reusable buffer after a medium-sized one, since similar values are likely to follow.
  */
-const lentValues = 16;
+const reusedBufferValueCount = 16;
 
 /** Buffer pool. All links share it, so that idle memory does not grow with their number. */
 const copies = new InputCopies();

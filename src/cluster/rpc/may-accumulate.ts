@@ -33,21 +33,21 @@ export function mayAccumulate(subscriber: object): boolean {
   // In a bundle, the stack does not show the files of RxJS. Code positions can still be compared, even after minifying,
   // but only within our own copy of RxJS. If that is impossible too, assume that the operator accumulates.
   if (sites.length === 0 || !(subscriber instanceof Subscriber)) return true;
-  const known = (accumulatingSites ??= findAccumulatingSites());
-  return sites.some((site) => known.has(site));
+  const accumulating = (accumulatingSites ??= findAccumulatingSites());
+  return sites.some((site) => accumulating.has(site));
 }
 
 /**
  * Finds the call sites that occur when an accumulating operator subscribes, but not when its plain counterpart does.
  */
 function findAccumulatingSites(): ReadonlySet<string> {
-  const plain = new Set([map(nothing), mergeMap(nothing), switchMap(nothing)].flatMap(probe));
-  const all = [scan(nothing), mergeScan(nothing, 0), switchScan(nothing, 0)].flatMap(probe);
+  const plain = new Set([map(nothing), mergeMap(nothing), switchMap(nothing)].flatMap(captureSubscribeSites));
+  const all = [scan(nothing), mergeScan(nothing, 0), switchScan(nothing, 0)].flatMap(captureSubscribeSites);
   return new Set(all.filter((site) => !plain.has(site)));
 }
 
 /** Subscribes to an operator, and returns the call stack at the moment when it creates its first subscriber. */
-function probe(operator: OperatorFunction<never, unknown>): readonly string[] {
+function captureSubscribeSites(operator: OperatorFunction<never, unknown>): readonly string[] {
   let sites: readonly string[] | undefined;
   const output = new SafeSubscriber<unknown>();
   output.add = () => void (sites ??= readSites());

@@ -91,7 +91,7 @@ export class NodeContexts implements Contexts {
     // Run in a copy of the async context, so that an `enterWith` in the handler affects neither a local sender nor the
     // next handler.
     return captureContext().runInAsyncScope(() =>
-      this.#scope.runInTrace(headers, () => this.#enter(0, run, context, work)),
+      this.#scope.runInTrace(headers, () => this.#runMiddleware(0, run, context, work)),
     );
   }
 
@@ -99,14 +99,14 @@ export class NodeContexts implements Contexts {
    * Runs a built-in handler without a context. It may work for many requests concurrently, so it must not propagate the
    * context of one.
    */
-  leave<Result>(work: () => Result): Result {
+  runWithoutContext<Result>(work: () => Result): Result {
     return this.#scope.context === undefined ? work() : this.#scope.runIn(undefined, work);
   }
 
   /** The outermost interceptor of the node's services. */
-  readonly serve: ServerInterceptor = (input, call: ScopedCall, next) => {
+  readonly serverInterceptor: ServerInterceptor = (input, call: ScopedCall, next) => {
     const { service: name, method, headers } = call;
-    if (isSystemService(name)) return this.leave(() => next(input));
+    if (isSystemService(name)) return this.runWithoutContext(() => next(input));
     return this.handle({ kind: 'call', name, method, input, headers, limit: call, reader: call }, () => next(input));
   };
 
@@ -114,7 +114,7 @@ export class NodeContexts implements Contexts {
    * Adds `meta` to the headers before the program's client interceptors run. Otherwise a caching interceptor could give
    * one tenant the response for another.
    */
-  readonly showMeta: ClientInterceptor = (call, next) => {
+  readonly addMetaInterceptor: ClientInterceptor = (call, next) => {
     if (isSystemService(call.service) || !areWellFormed(call.options)) return next(call);
     return next({ ...call, options: this.addMeta(call.options) });
   };
@@ -126,11 +126,13 @@ export class NodeContexts implements Contexts {
   }
 
   /** Like `addMeta`, and with the trace of OpenTelemetry if there is space for it. */
-  addHeaders<Options extends { readonly headers?: StringMap | undefined }>(given: Options): Options {
-    if (!areWellFormed(given)) return given;
-    const options = this.addMeta(given);
+  addHeaders<Options extends { readonly headers?: StringMap | undefined }>(originalOptions: Options): Options {
+    if (!areWellFormed(originalOptions)) return originalOptions;
+    const options = this.addMeta(originalOptions);
     const headers = this.#scope.inject(options.headers);
-    return headers === options.headers || !isSmall(headers ?? emptyStringMap) ? options : { ...options, headers };
+    return headers === options.headers || !hasRoomForSystemHeaders(headers ?? emptyStringMap)
+      ? options
+      : { ...options, headers };
   }
 
   /**
@@ -140,9 +142,9 @@ export class NodeContexts implements Contexts {
     return this.addHeaders<{ readonly headers?: StringMap }>({}).headers;
   }
 
-  /** Combines `own` with the signal of the current context, for work that the running code waits for. */
-  joinSignal(own: AbortSignal | undefined): AbortSignal | undefined {
-    return this.#scope.context === undefined ? own : this.#scope.context.joinSignal(own);
+  /** Combines `signal` with the signal of the current context, for work that the running code waits for. */
+  joinSignal(signal: AbortSignal | undefined): AbortSignal | undefined {
+    return this.#scope.context === undefined ? signal : this.#scope.context.joinSignal(signal);
   }
 
   /** Caps a timeout at the time that the current context has left. */
@@ -152,15 +154,15 @@ export class NodeContexts implements Contexts {
   }
 
   /** Runs the middleware from position `index` on, and then `work`. */
-  #enter(index: number, run: HandlerRun, context: OpenContext, work: () => unknown): unknown {
+  #runMiddleware(index: number, run: HandlerRun, context: OpenContext, work: () => unknown): unknown {
     const middleware = this.#middleware[index];
     if (middleware === undefined) return this.#scope.runIn(context, work);
     const next = (options?: ContextOptions): unknown => {
       // The middleware may call `next` inside `node.context.run`; that context has the same root and is kept. If it
       // calls `next` from a callback with an unrelated context, the handler's own context is used.
-      const own = this.#scope.context;
-      const outer = own?.root === context.root ? own : context;
-      return this.#enter(index + 1, run, options === undefined ? outer : this.#derive(outer, options), work);
+      const current = this.#scope.context;
+      const outer = current?.root === context.root ? current : context;
+      return this.#runMiddleware(index + 1, run, options === undefined ? outer : this.#derive(outer, options), work);
     };
     return this.#scope.runIn(context, () => middleware(toHandlerContext(run, context), next));
   }
@@ -173,11 +175,11 @@ export class NodeContexts implements Contexts {
     if (timeoutMs !== undefined) checkNumber('timeoutMs', timeoutMs, 0, waitMaxMs);
     if (signal !== undefined && !isAbortSignal(signal)) throw optionError('signal', 'give an AbortSignal', signal);
     const deadlineAt = this.#clock.now() + (timeoutMs ?? Infinity);
-    const own: WorkLimit = { signal, remainingMs: () => Math.max(0, deadlineAt - this.#clock.now()) };
+    const newLimit: WorkLimit = { signal, remainingMs: () => Math.max(0, deadlineAt - this.#clock.now()) };
     const limits = detached || outer === undefined ? [] : outer.limits;
     const isLimited = signal !== undefined || timeoutMs !== undefined;
     const merged = mergeMeta(outer?.meta ?? emptyStringMap, meta);
-    return new OpenContext(merged, isLimited ? [...limits, own] : limits, outer, detached);
+    return new OpenContext(merged, isLimited ? [...limits, newLimit] : limits, outer, detached);
   }
 }
 
@@ -197,7 +199,10 @@ function refuseContext(): never {
 
 const optionNames = new Set<keyof ContextOptions>(['meta', 'signal', 'timeoutMs', 'detached']);
 
-function toHandlerContext({ kind, name, method, key, input, headers }: HandlerRun, open: OpenContext): HandlerContext {
+function toHandlerContext(
+  { kind, name, method, key, input, headers }: HandlerRun,
+  context: OpenContext,
+): HandlerContext {
   return {
     kind,
     name,
@@ -205,11 +210,11 @@ function toHandlerContext({ kind, name, method, key, input, headers }: HandlerRu
     key,
     input,
     headers,
-    meta: open.meta,
+    meta: context.meta,
     get signal() {
-      return open.signal;
+      return context.signal;
     },
-    remainingMs: () => open.remainingMs(),
+    remainingMs: () => context.remainingMs(),
   };
 }
 
@@ -217,7 +222,7 @@ function toHandlerContext({ kind, name, method, key, input, headers }: HandlerRu
  * True if the headers leave room for 8 more with 1 KiB, which rules and connections to other clusters may add on the
  * way.
  */
-function isSmall(headers: StringMap): boolean {
+function hasRoomForSystemHeaders(headers: StringMap): boolean {
   const entries = Object.entries(headers);
   return entries.length <= headersMax - 8 && utf8Length(entries.join('')) <= headersBytesMax - 1024;
 }

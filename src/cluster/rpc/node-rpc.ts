@@ -134,7 +134,7 @@ export class NodeRpc implements RpcManager, Startable {
    * Cache for `instances(contract)`, valid while the directory's `changeCount` is unchanged. Features query it for each
    * batch that they send.
    */
-  readonly #usable = new WeakMap<
+  readonly #usableInstancesCache = new WeakMap<
     ServiceContract,
     { readonly changeCount: number; readonly instances: readonly ServiceInstance[] }
   >();
@@ -150,7 +150,7 @@ export class NodeRpc implements RpcManager, Startable {
   #onProgress: (() => void) | undefined;
   #unlisten: Unlisten[] = [];
   /** Number of late handlers: those that still run although their call has ended. */
-  #lateCount = 0;
+  #lateHandlerCount = 0;
   #stopped = false;
 
   /** Passing `middleware`, even an empty list, enables context propagation. */
@@ -181,7 +181,7 @@ export class NodeRpc implements RpcManager, Startable {
       dropped: (count) => metrics.itemsDropped.add(count),
       ended: () => this.#callEnded(),
       countLate: (change) => {
-        this.#lateCount += change;
+        this.#lateHandlerCount += change;
         this.#onProgress?.();
       },
       oneWayFailed: ({ service, name: method }, error) => {
@@ -220,7 +220,7 @@ export class NodeRpc implements RpcManager, Startable {
 
   /** Numbers of unfinished calls that this node has made and is serving. */
   get inFlight(): { readonly made: number; readonly served: number } {
-    const made = this.#calling.active.all().reduce((count, one) => count + one.callCount, 0);
+    const made = this.#calling.active.all().reduce((count, entry) => count + entry.callCount, 0);
     return { made, served: this.#serving.active.size };
   }
 
@@ -274,7 +274,7 @@ export class NodeRpc implements RpcManager, Startable {
     checkClientOptions(options);
     // Start tracking the current call, so that calls from a handler inherit its deadline. Background services inherit
     // nothing, so they need not pay for that.
-    if (!isBackgroundService(contract.description.name)) this.#scope.watch();
+    if (!isBackgroundService(contract.description.name)) this.#scope.enableTracking();
     return this.#clients.client(contract, options);
   }
 
@@ -285,7 +285,7 @@ export class NodeRpc implements RpcManager, Startable {
     options: CallOptions = {},
   ): Promise<readonly CallAllResult<MethodOutput<Methods[Name]>>[]> {
     checkContract(contract);
-    if (!isBackgroundService(contract.description.name)) this.#scope.watch();
+    if (!isBackgroundService(contract.description.name)) this.#scope.enableTracking();
     const results = await callAll(this.#clients, contract, { method, input, options });
     // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the contract has the types; the serving side checks values with its schemas
     return results as readonly CallAllResult<MethodOutput<Methods[Name]>>[];
@@ -293,12 +293,12 @@ export class NodeRpc implements RpcManager, Startable {
 
   instances(service?: ServiceContract | string): readonly ServiceInstance[] {
     const { changeCount } = this.#directory;
-    const known = typeof service === 'object' ? this.#usable.get(service) : undefined;
-    if (known?.changeCount === changeCount) return known.instances.slice();
+    const cached = typeof service === 'object' ? this.#usableInstancesCache.get(service) : undefined;
+    if (cached?.changeCount === changeCount) return cached.instances.slice();
     if (service !== undefined) checkService(service);
     if (typeof service !== 'object') return this.#directory.instances(service);
     const instances = this.#directory.instances(service.name).filter((instance) => isUsable(service, instance));
-    this.#usable.set(service, { changeCount, instances });
+    this.#usableInstancesCache.set(service, { changeCount, instances });
     return instances.slice();
   }
 
@@ -339,12 +339,12 @@ export class NodeRpc implements RpcManager, Startable {
   }
 
   current(): CallContext | undefined {
-    this.#scope.watch();
+    this.#scope.enableTracking();
     return this.#scope.current();
   }
 
   invoke(service: string, method: string, input: unknown, options: RpcInvokeOptions = {}): Promise<unknown> {
-    this.#scope.watch();
+    this.#scope.enableTracking();
     return invoke(this.#clients, { service, method, input, options });
   }
 
@@ -354,7 +354,7 @@ export class NodeRpc implements RpcManager, Startable {
     input: unknown,
     options: RpcInvokeOptions = {},
   ): AsyncGenerator<unknown, void, undefined> {
-    this.#scope.watch();
+    this.#scope.enableTracking();
     return invokeStream(this.#clients, { service, method, input, options });
   }
 
@@ -377,7 +377,7 @@ export class NodeRpc implements RpcManager, Startable {
     this.#onProgress = onProgress;
     return {
       withdraw: (timeoutMs) => this.#withdrawFromPeers(timeoutMs),
-      countLate: () => this.#lateCount,
+      countLate: () => this.#lateHandlerCount,
       list: () => this.#serving.active.all().filter(({ service }) => !isSystemService(service)),
     };
   }
@@ -395,7 +395,7 @@ export class NodeRpc implements RpcManager, Startable {
     if (this.#serving.active.size === 0) return true;
     const isIdle = await waitFor(this.#deps.clock, drainMs, (done) => void (this.#whenIdle = done));
     this.#whenIdle = undefined;
-    if (!isIdle) this.#endServed('the node stopped before the handler ended');
+    if (!isIdle) this.#endServedCalls('the node stopped before the handler ended');
     return isIdle;
   }
 
@@ -404,7 +404,7 @@ export class NodeRpc implements RpcManager, Startable {
     this.#stopped = true;
     this.refuse();
     for (const registration of this.#registrations.keys()) this.#unregister(registration);
-    this.#endServed('the node stopped');
+    this.#endServedCalls('the node stopped');
     this.#clients.stop(reason);
     const stopped = new ClusterError('stopped', reason);
     for (const call of this.#calling.active.all()) call.abandon(stopped);
@@ -417,12 +417,16 @@ export class NodeRpc implements RpcManager, Startable {
   }
 
   async #withdrawFromPeers(timeoutMs: number): Promise<void> {
-    const own = [...this.#registrations.keys()].filter(({ contract }) => !isSystemService(contract.name));
+    const programRegistrations = [...this.#registrations.keys()].filter(
+      ({ contract }) => !isSystemService(contract.name),
+    );
     // Remove only the table rows. The instances stay in the local directory, because running handlers may call them,
     // and the other nodes may be stopping too.
-    for (const { contract, id } of own) this.#table.remove(instanceKey(contract.name, id));
+    for (const { contract, id } of programRegistrations) this.#table.remove(instanceKey(contract.name, id));
     this.#clients.leave();
-    if (own.length > 0) await waitFor(this.#deps.clock, timeoutMs, (done) => this.#directory.whenKnown(done));
+    if (programRegistrations.length > 0) {
+      await waitFor(this.#deps.clock, timeoutMs, (done) => this.#directory.whenKnown(done));
+    }
     this.#server.beginDrain();
   }
 
@@ -433,7 +437,7 @@ export class NodeRpc implements RpcManager, Startable {
   }
 
   /** Fails all calls that this node is serving. */
-  #endServed(why: string): void {
+  #endServedCalls(why: string): void {
     for (const call of this.#serving.active.all()) call.refuse(new ClusterError('link-lost', why));
   }
 
@@ -444,15 +448,18 @@ export class NodeRpc implements RpcManager, Startable {
 }
 
 /**
- * Adds the interceptors of context propagation: `serve` runs a handler in its request context, and `showMeta` lets the
+ * Adds the interceptors of context propagation: `serverInterceptor` runs a handler in its request context, and `addMetaInterceptor` lets the
  * program's client interceptors see the context's header.
  */
-function withContexts(options: ResolvedRpcOptions, { serve, showMeta }: NodeContexts): ResolvedRpcOptions {
+function withContexts(
+  options: ResolvedRpcOptions,
+  { serverInterceptor, addMetaInterceptor }: NodeContexts,
+): ResolvedRpcOptions {
   const { serverInterceptors, clientInterceptors } = options;
   return {
     ...options,
-    serverInterceptors: [serve, ...serverInterceptors],
-    clientInterceptors: clientInterceptors.length === 0 ? [] : [showMeta, ...clientInterceptors],
+    serverInterceptors: [serverInterceptor, ...serverInterceptors],
+    clientInterceptors: clientInterceptors.length === 0 ? [] : [addMetaInterceptor, ...clientInterceptors],
   };
 }
 

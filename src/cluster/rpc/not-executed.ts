@@ -1,17 +1,19 @@
-import { ClusterError, notRun } from '../../base/errors.js';
+import { ClusterError, markAsNotRun } from '../../base/errors.js';
 
 /**
  * Marks the errors of `notExecuted`. The symbol is global, because a program may have loaded this package twice. It is
  * not sent, so the error of a nested call never has it.
  */
-const mark = Symbol.for('scalebus.not-executed');
+const notExecutedMarker = Symbol.for('scalebus.not-executed');
 
 /**
  * The error by which the handler of a `call` says that it has changed nothing. Its idempotency key is free again, and `mayHaveRun` is
  * false for its caller. A `ClusterError` keeps its code, and any other cause becomes `unavailable`.
  */
 export function notExecuted(cause: unknown): ClusterError {
-  return Object.defineProperty(notRun(ClusterError.from(cause, 'unavailable')), mark, { value: true });
+  return Object.defineProperty(markAsNotRun(ClusterError.from(cause, 'unavailable')), notExecutedMarker, {
+    value: true,
+  });
 }
 
 /**
@@ -19,5 +21,5 @@ export function notExecuted(cause: unknown): ClusterError {
  * such an error after it has changed something.
  */
 export function isNotExecuted(thrown: unknown): boolean {
-  return typeof thrown === 'object' && thrown !== null && mark in thrown;
+  return typeof thrown === 'object' && thrown !== null && notExecutedMarker in thrown;
 }

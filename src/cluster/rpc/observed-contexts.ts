@@ -13,7 +13,7 @@ import { guardPipeline, guardUpstream, type PipelineContexts } from './guard-pip
 import { OpenContext } from './open-context.js';
 
 /** The request context of one emitted event, and the function that enters it. */
-interface Observed {
+interface ObservedEvent {
   readonly meta: StringMap;
   readonly enter: EnterContext;
   readonly contexts: PipelineContexts;
@@ -32,17 +32,17 @@ export class ObservedContexts {
    * The context of each emitted event. It is found by object identity and not by headers, because a client's value can
    * look like an event.
    */
-  readonly #events = new WeakMap<object, Observed>();
+  readonly #events = new WeakMap<object, ObservedEvent>();
   /**
    * The empty contexts of those pipelines that have seen non-empty `meta`. Code that runs in one of them has lost that
    * `meta`.
    */
-  readonly #lost = new WeakSet<OpenContext>();
+  readonly #contextsWithLostMeta = new WeakSet<OpenContext>();
   /**
    * The root (outermost) contexts in which pipelines run. They show whether a pipeline is subscribed inside another
    * one.
    */
-  readonly #roots = new WeakSet<OpenContext>();
+  readonly #pipelineRoots = new WeakSet<OpenContext>();
   #hasWarned = false;
 
   constructor(scope: CallScope, logger: Logger) {
@@ -56,22 +56,22 @@ export class ObservedContexts {
    */
   guard<Event extends object>(events: Observable<Event>): Observable<Event> {
     const empty = new OpenContext(emptyStringMap, []);
-    this.#roots.add(empty);
-    const outside = runOutside(() => this.#scope.runIn(empty, captureContext));
+    this.#pipelineRoots.add(empty);
+    const emptyAsyncContext = runOutside(() => this.#scope.runIn(empty, captureContext));
     // Run in a fresh copy of the async context, so that an `enterWith` does not affect the next value.
-    const leave: EnterContext = (work) => outside.runInAsyncScope(captureContext).runInAsyncScope(work);
-    const contexts: PipelineContexts = { leave, createCheck: () => this.#createCheck(empty) };
-    const noted = new Observable<Event>((subscriber) =>
+    const leave: EnterContext = (work) => emptyAsyncContext.runInAsyncScope(captureContext).runInAsyncScope(work);
+    const contexts: PipelineContexts = { enterEmptyContext: leave, createCheck: () => this.#createCheck(empty) };
+    const recordedEvents = new Observable<Event>((subscriber) =>
       events.subscribe(
         emitIn(subscriber, leave, (event) => {
-          if (this.#hasMeta) this.#lost.add(empty);
-          this.#roots.add(this.#scope.context?.root ?? empty);
+          if (this.#hasMeta) this.#contextsWithLostMeta.add(empty);
+          this.#pipelineRoots.add(this.#scope.context?.root ?? empty);
           this.#events.set(event, { meta: this.#meta, enter: captureEntry(), contexts });
           subscriber.next(event);
         }),
       ),
     );
-    return guardPipeline(noted, contexts);
+    return guardPipeline(recordedEvents, contexts);
   }
 
   /** Runs work in the context of an observed event. Implements `Contexts.keep`. */
@@ -86,9 +86,9 @@ export class ObservedContexts {
     // The result starts its work when it is subscribed, so subscribe in the event's context. Its notifications run in
     // the empty context, because its completion may start the work for the next queued event.
     return new Observable((subscriber) => {
-      const last = emitIn(subscriber, observed.contexts.leave);
-      guardUpstream(last, observed.contexts);
-      return observed.enter(() => innerFrom(result).subscribe(last));
+      const downstream = emitIn(subscriber, observed.contexts.enterEmptyContext);
+      guardUpstream(downstream, observed.contexts);
+      return observed.enter(() => innerFrom(result).subscribe(downstream));
     });
   }
 
@@ -97,7 +97,7 @@ export class ObservedContexts {
    * harmless otherwise.
    */
   warnIfLost(context: OpenContext): void {
-    if (this.#hasWarned || !this.#lost.has(context)) return;
+    if (this.#hasWarned || !this.#contextsWithLostMeta.has(context)) return;
     this.#hasWarned = true;
     this.#logger.warn(
       'an RxJS pipeline works without the meta of its event, because an operator queues or combines events; ' +
@@ -113,11 +113,11 @@ export class ObservedContexts {
    */
   #createCheck(empty: OpenContext): (value: unknown) => boolean {
     const root = this.#scope.context?.root;
-    const isNested = root !== undefined && this.#roots.has(root);
-    const ofSubscriber = isNested || this.#hasMeta ? this.#meta : undefined;
-    if (this.#hasMeta) this.#lost.add(empty);
+    const isNested = root !== undefined && this.#pipelineRoots.has(root);
+    const subscriberMeta = isNested || this.#hasMeta ? this.#meta : undefined;
+    if (this.#hasMeta) this.#contextsWithLostMeta.add(empty);
     const fits = (meta: StringMap | undefined): boolean => meta === undefined || isDeepStrictEqual(meta, this.#meta);
-    return (value) => fits(ofSubscriber) && fits(this.#find(value)?.meta);
+    return (value) => fits(subscriberMeta) && fits(this.#find(value)?.meta);
   }
 
   get #meta(): StringMap {
@@ -128,7 +128,7 @@ export class ObservedContexts {
     return Object.keys(this.#meta).length > 0;
   }
 
-  #find(value: unknown): Observed | undefined {
+  #find(value: unknown): ObservedEvent | undefined {
     return typeof value === 'object' && value !== null ? this.#events.get(value) : undefined;
   }
 }

@@ -41,9 +41,9 @@ export class OpenContext implements RequestContext {
     return Math.min(...this.#activeLimits().map((limit) => limit.remainingMs()));
   }
 
-  /** A signal that is aborted with `own` or with this context; `undefined` if neither can be aborted. */
-  joinSignal(own: AbortSignal | undefined): AbortSignal | undefined {
-    const all = new Set([own, ...this.#activeLimits().map(({ signal }) => signal)]);
+  /** A signal that is aborted with `otherSignal` or with this context; `undefined` if neither can be aborted. */
+  joinSignal(otherSignal: AbortSignal | undefined): AbortSignal | undefined {
+    const all = new Set([otherSignal, ...this.#activeLimits().map(({ signal }) => signal)]);
     const signals = [...all].filter((signal) => signal !== undefined);
     return signals.length > 1 ? AbortSignal.any(signals) : signals[0];
   }

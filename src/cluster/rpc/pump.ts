@@ -45,7 +45,7 @@ export interface PumpTarget {
 /** Moves items from a source to a target, never more than the target has credit for. */
 export interface Pump {
   /** Call it when the target has credit again. */
-  credited(): void;
+  onCreditAvailable(): void;
   /** Closes the source, because the reader has stopped. Nothing is sent afterwards. */
   stop(): void;
   /**
@@ -99,7 +99,7 @@ export function findSourceError(option: string, source: unknown): ClusterError |
 /** The valid sources, for error messages. A string is iterable but not a source, because it is meant as one item. */
 const sourceKinds = 'an iterable such as an array, an async iterable, fromCredit() or an Observable';
 
-const stoppedPump: Pump = { credited: () => undefined, stop: () => undefined };
+const stoppedPump: Pump = { onCreditAvailable: () => undefined, stop: () => undefined };
 
 /** Reads an iterator item by item, and waits for credit before each. */
 class IteratorPump implements Pump {
@@ -118,7 +118,7 @@ class IteratorPump implements Pump {
     void this.#run();
   }
 
-  credited(): void {
+  onCreditAvailable(): void {
     const wake = this.#wake;
     this.#wake = undefined;
     wake?.();
@@ -127,13 +127,13 @@ class IteratorPump implements Pump {
   stop(): void {
     if (this.#stopped) return;
     this.#stopped = true;
-    this.credited();
+    this.onCreditAvailable();
     this.#release();
   }
 
   async #run(): Promise<void> {
     try {
-      while (await this.#passNext());
+      while (await this.#sendNext());
     } catch (error) {
       this.#fail(error);
     }
@@ -143,8 +143,8 @@ class IteratorPump implements Pump {
    * Sends the next item, and returns whether more may follow. It is a separate function, because a suspended loop would
    * keep its last item alive.
    */
-  async #passNext(): Promise<boolean> {
-    if (!(await this.#hasCredit())) return false;
+  async #sendNext(): Promise<boolean> {
+    if (!(await this.#waitForCredit())) return false;
     const next = await this.#iterator.next();
     if (this.#isStopped()) return false;
     if (next.done === true) {
@@ -154,7 +154,7 @@ class IteratorPump implements Pump {
     }
     const item = await this.#target.check(next.value, true);
     // Check the credit again, because the link may have filled up meanwhile. The item then waits here, not in a queue.
-    if (!(await this.#hasCredit())) return false;
+    if (!(await this.#waitForCredit())) return false;
     this.#target.item(item);
     return true;
   }
@@ -163,12 +163,12 @@ class IteratorPump implements Pump {
     if (this.#stopped) return;
     this.#stopped = true;
     this.#target.fail(error);
-    this.credited();
+    this.onCreditAvailable();
     this.#release();
   }
 
   /** Resolves true when there is credit, or false if the pump has stopped. */
-  async #hasCredit(): Promise<boolean> {
+  async #waitForCredit(): Promise<boolean> {
     while (!this.#stopped && this.#target.credit === 0) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
@@ -201,12 +201,12 @@ class IteratorPump implements Pump {
 class CreditPump implements Pump, CreditRequest<unknown> {
   readonly #target: PumpTarget;
   /** Items that arrived while the link was full. Never more than were requested. */
-  readonly #waiting: unknown[] = [];
+  readonly #bufferedItems: unknown[] = [];
   /** Number of items that were requested from the producer and have not arrived. */
   #requested = 0;
   #listener: ((count: number) => void) | undefined;
   #stopped = false;
-  /** True once the producer has completed. The target completes when `#waiting` is empty too. */
+  /** True once the producer has completed. The target completes when `#bufferedItems` is empty too. */
   #completed = false;
 
   constructor(source: CreditSource<unknown>, target: PumpTarget) {
@@ -224,21 +224,23 @@ class CreditPump implements Pump, CreditRequest<unknown> {
 
   onCredit(listener: (count: number) => void): void {
     this.#listener = listener;
-    this.credited();
+    this.onCreditAvailable();
   }
 
-  credited(): void {
-    while (!this.#stopped && this.#waiting.length > 0 && this.#target.credit > 0) this.#send(this.#waiting.shift());
+  onCreditAvailable(): void {
+    while (!this.#stopped && this.#bufferedItems.length > 0 && this.#target.credit > 0) {
+      this.#send(this.#bufferedItems.shift());
+    }
     if (this.#stopped) return;
-    if (this.#completed && this.#waiting.length === 0) {
+    if (this.#completed && this.#bufferedItems.length === 0) {
       this.#finish();
       return;
     }
-    const more = this.#target.credit - this.#requested;
-    if (more <= 0 || this.#completed || this.#listener === undefined) return;
-    this.#requested += more;
+    const newCredit = this.#target.credit - this.#requested;
+    if (newCredit <= 0 || this.#completed || this.#listener === undefined) return;
+    this.#requested += newCredit;
     try {
-      this.#listener(more);
+      this.#listener(newCredit);
     } catch (error) {
       this.fail(error);
     }
@@ -251,13 +253,13 @@ class CreditPump implements Pump, CreditRequest<unknown> {
       return;
     }
     this.#requested -= 1;
-    if (this.#waiting.length === 0 && this.#target.credit > 0) this.#send(item);
-    else this.#waiting.push(item);
+    if (this.#bufferedItems.length === 0 && this.#target.credit > 0) this.#send(item);
+    else this.#bufferedItems.push(item);
   }
 
   complete(): void {
     this.#completed = true;
-    if (!this.#stopped && this.#waiting.length === 0) this.#finish();
+    if (!this.#stopped && this.#bufferedItems.length === 0) this.#finish();
   }
 
   fail(error: unknown): void {
@@ -268,7 +270,7 @@ class CreditPump implements Pump, CreditRequest<unknown> {
 
   stop(): void {
     this.#stopped = true;
-    this.#waiting.length = 0;
+    this.#bufferedItems.length = 0;
   }
 
   #finish(): void {
@@ -302,9 +304,9 @@ class LossyPump implements Pump {
    * Channel input that was emitted before the first credit; `undefined` afterwards. It is then processed as if it had
    * just been emitted, which matches the behaviour with a local handler.
    */
-  #early: unknown[] | undefined;
+  #itemsBeforeFirstCredit: unknown[] | undefined;
   /** Set when the source has ended. Ends the target once the queue is empty. */
-  #end: (() => void) | undefined;
+  #endTarget: (() => void) | undefined;
   readonly #queueMax: number;
   /**
    * Extra queue capacity beyond `#queueMax`, for the items that a source emits inside `subscribe`, as `from(rows)`
@@ -319,35 +321,35 @@ class LossyPump implements Pump {
     this.#queueMax = lossy.policy === 'latest' ? 1 : lossy.queueMax;
     this.#extraCapacity = extraCapacityMax;
     this.#queue = new BoundedQueue(this.#queueMax + extraCapacityMax);
-    if (target.isInput === true && target.credit === 0) this.#early = [];
+    if (target.isInput === true && target.credit === 0) this.#itemsBeforeFirstCredit = [];
     this.#subscription = this.#subscribe(lossy.source);
-    this.#extraCapacity = Math.min(extraCapacityMax, this.#queue.size + (this.#early?.length ?? 0));
+    this.#extraCapacity = Math.min(extraCapacityMax, this.#queue.size + (this.#itemsBeforeFirstCredit?.length ?? 0));
     // The source may have ended the call inside `subscribe`, when there was no subscription to end yet.
     if (this.#stopped) this.#subscription.unsubscribe();
   }
 
-  credited(): void {
-    if (this.#early !== undefined && this.#target.credit === 0) return;
-    this.#takeEarly();
+  onCreditAvailable(): void {
+    if (this.#itemsBeforeFirstCredit !== undefined && this.#target.credit === 0) return;
+    this.#replayEarlyItems();
     while (!this.#stopped && this.#queue.size > 0 && this.#target.credit > 0) this.#send(this.#queue.shift());
     // `#subscription` is still unset during `subscribe`, when the extra capacity must not shrink yet.
     if (this.#subscription !== undefined) this.#extraCapacity = Math.min(this.#extraCapacity, this.#queue.size);
-    if (!this.#stopped && this.#end !== undefined && this.#queue.size === 0) {
+    if (!this.#stopped && this.#endTarget !== undefined && this.#queue.size === 0) {
       this.#stopped = true;
-      this.#end();
+      this.#endTarget();
     }
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#early = undefined;
+    this.#itemsBeforeFirstCredit = undefined;
     this.#queue.clear();
     this.#subscription?.unsubscribe();
   }
 
   #subscribe(source: Observable<unknown>): Subscription {
     return source.subscribe({
-      next: (item) => this.#take(item),
+      next: (item) => this.#acceptItem(item),
       error: (error: unknown) =>
         this.#target.isInput === true ? this.#fail(error) : this.#endWith(() => this.#target.fail(error)),
       complete: () => this.#endWith(() => this.#target.complete()),
@@ -355,21 +357,21 @@ class LossyPump implements Pump {
   }
 
   #endWith(end: () => void): void {
-    this.#end = end;
-    this.credited();
+    this.#endTarget = end;
+    this.onCreditAvailable();
   }
 
-  #takeEarly(): void {
-    const early = this.#early;
+  #replayEarlyItems(): void {
+    const early = this.#itemsBeforeFirstCredit;
     if (early === undefined) return;
-    this.#early = undefined;
-    for (const item of early) this.#take(item);
+    this.#itemsBeforeFirstCredit = undefined;
+    for (const item of early) this.#acceptItem(item);
   }
 
-  #take(item: unknown): void {
+  #acceptItem(item: unknown): void {
     if (this.#stopped) return;
-    if (this.#early !== undefined) {
-      if (this.#early.push(item) === earlyItemsMax) this.#takeEarly();
+    if (this.#itemsBeforeFirstCredit !== undefined) {
+      if (this.#itemsBeforeFirstCredit.push(item) === earlyItemsMax) this.#replayEarlyItems();
     } else if (this.#queue.size === 0 && this.#target.credit > 0) this.#send(item);
     else if (this.#queue.size < this.#queueMax + this.#extraCapacity) this.#queue.push(item);
     else this.#overflow(item);

@@ -33,39 +33,39 @@ export function isRawValue(codec: Codec, value: unknown): value is Uint8Array {
 
 /** Returns a result of `encode` to its codec's pool, at most once. Nothing may read it afterwards. */
 export function releaseData(codec: Codec, data: Uint8Array): void {
-  if (codec instanceof RawCodec) codec.sent.release(data);
+  if (codec instanceof RawCodec) codec.sendBuffers.release(data);
   else if (codec instanceof LinkCodec) codec.release(data);
 }
 
 class RawCodec implements Codec {
   readonly name = 'application/octet-stream';
-  readonly sent = new InputCopies();
-  readonly #received = new ByteBlock();
+  readonly sendBuffers = new InputCopies();
+  readonly #receiveBlock = new ByteBlock();
   /**
    * The payload view that the last copy came from. A connection reuses its view for all payloads, so with
    * `#chunkNumber` it identifies a chunk: the bytes of one read from the connection, which usually contain many
    * payloads.
    */
-  #view: PayloadView | undefined;
+  #lastPayloadView: PayloadView | undefined;
   #chunkNumber = 0;
   /** Start of the range of that chunk that has been copied into the block, up to `#copiedEnd`. */
   #copiedStart = 0;
   #copiedEnd = 0;
   /** Offset to add to a position in the chunk to get its position in the block. */
-  #shift = 0;
+  #blockOffset = 0;
 
   encode(value: unknown): Uint8Array {
-    if (isBytes(value)) return this.sent.copy(value);
+    if (isBytes(value)) return this.sendBuffers.copy(value);
     if (value === undefined) return emptyBytes;
     throw new ClusterError('invalid-value', 'a raw method takes and returns a Uint8Array');
   }
 
   decode(bytes: Uint8Array): Uint8Array {
-    this.#view = undefined;
+    this.#lastPayloadView = undefined;
     const { length } = bytes;
     // Not `slice`, which does not copy a Buffer.
     if (length > sharedBytesMax) return new Uint8Array(bytes);
-    return this.#received.view(this.#received.add(bytes, 0, length, length), length);
+    return this.#receiveBlock.view(this.#receiveBlock.add(bytes, 0, length, length), length);
   }
 
   /**
@@ -79,22 +79,22 @@ class RawCodec implements Codec {
       gcTrigger.count(end - start);
       return bytes.slice(start, end);
     }
-    const block = this.#received;
+    const block = this.#receiveBlock;
     // The payload does not lie in the current chunk, so there is nothing to copy ahead.
     if (bytes !== payload.chunk) {
-      this.#view = undefined;
+      this.#lastPayloadView = undefined;
       return block.view(block.add(bytes, start, end, end), end - start);
     }
-    const isSame = payload === this.#view && payload.chunkNumber === this.#chunkNumber;
-    if (isSame && start >= this.#copiedStart && end <= this.#copiedEnd) {
-      return block.view(this.#shift + start, end - start);
+    const isSameChunk = payload === this.#lastPayloadView && payload.chunkNumber === this.#chunkNumber;
+    if (isSameChunk && start >= this.#copiedStart && end <= this.#copiedEnd) {
+      return block.view(this.#blockOffset + start, end - start);
     }
-    this.#view = payload;
+    this.#lastPayloadView = payload;
     this.#chunkNumber = payload.chunkNumber;
-    const at = block.add(bytes, start, end, isSame ? bytes.length : end);
+    const at = block.add(bytes, start, end, isSameChunk ? bytes.length : end);
     this.#copiedStart = start;
     this.#copiedEnd = start + block.used - at;
-    this.#shift = at - start;
+    this.#blockOffset = at - start;
     return block.view(at, end - start);
   }
 }

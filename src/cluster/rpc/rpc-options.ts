@@ -10,15 +10,15 @@ import type { ClientInterceptor, Select, ServerInterceptor } from './service-typ
 // `Infinity` would remove a limit, and an infinite time cannot be sent to a peer.
 const fromZero = { min: 0, max: Number.MAX_SAFE_INTEGER };
 const fromOne = { min: 1, max: Number.MAX_SAFE_INTEGER };
-const pause = { min: 0, hasFractions: true };
+const pauseRange = { min: 0, hasFractions: true };
 
 const retryFields = fields({
   /** Number of attempts, including the first. 1 disables retries. @defaultValue 4 */
   attempts: number(fromOne),
   /** Delay before the first retry. It doubles with each retry. @defaultValue 20ms */
-  backoffMs: duration(pause),
+  backoffMs: duration(pauseRange),
   /** Maximum delay before a retry. @defaultValue 1s */
-  backoffMaxMs: duration(pause),
+  backoffMaxMs: duration(pauseRange),
   /** Limits retries to a percentage of calls, so that retries cannot make an overload much worse. @defaultValue 20 */
   budgetPercent: number(fromZero),
   /** Maximum number of retries that can accumulate as unused budget. @defaultValue 64 */
@@ -26,16 +26,18 @@ const retryFields = fields({
   /** The older name of `attempts`. */
   attemptsMax: number({ ...fromOne, isOld: true }),
   /** The older name of `backoff`. */
-  baseMs: duration({ ...pause, isOld: true }),
+  baseMs: duration({ ...pauseRange, isOld: true }),
   /** The older name of `backoffMax`. */
-  delayMaxMs: duration({ ...pause, isOld: true }),
+  delayMaxMs: duration({ ...pauseRange, isOld: true }),
 });
 
 /** How failed calls are repeated. It has no defaults, because a client takes those of its node. */
 export const callRetryField = converted(retryFields, ({ attempts, backoffMs, backoffMaxMs, ...others }) => {
   const renamed = withoutUndefined({ attemptsMax: attempts, baseMs: backoffMs, delayMaxMs: backoffMaxMs });
-  const twice = Object.keys(renamed).find((name) => name in others);
-  if (twice !== undefined) throw new Error(`${twice} is the older name of a field that is given too; give only one`);
+  const duplicateName = Object.keys(renamed).find((name) => name in others);
+  if (duplicateName !== undefined) {
+    throw new Error(`${duplicateName} is the older name of a field that is given too; give only one`);
+  }
   const retry: Partial<RetryOptions> = { ...others, ...renamed };
   return retry;
 });
@@ -43,13 +45,13 @@ export const callRetryField = converted(retryFields, ({ attempts, backoffMs, bac
 const breakerFields = fields(
   {
     /** Length of the period in which failures are counted. */
-    windowMs: duration({ ...pause, defaultValue: breakerDefaults.windowMs }),
+    windowMs: duration({ ...pauseRange, defaultValue: breakerDefaults.windowMs }),
     /** Minimum number of calls in a window before the circuit breaker can open. */
     callsMin: number({ ...fromZero, defaultValue: breakerDefaults.callsMin }),
     /** Percentage of failed calls that opens the circuit breaker. */
     failurePercent: number({ ...fromZero, defaultValue: breakerDefaults.failurePercent }),
     /** How long the circuit breaker stays open before it allows a trial call. */
-    openMs: duration({ ...pause, defaultValue: breakerDefaults.openMs }),
+    openMs: duration({ ...pauseRange, defaultValue: breakerDefaults.openMs }),
   },
   { defaultValue: {} },
 );

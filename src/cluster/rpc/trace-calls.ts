@@ -24,7 +24,7 @@ export function traceCalls(tracer?: Tracer): CallTracing {
   return {
     clientInterceptors: [
       (call, next) => {
-        const work: Work = { service: call.service, method: call.method, kind: CLIENT };
+        const work: SpanSubject = { service: call.service, method: call.method, kind: CLIENT };
         if (call.kind !== 'stream' && call.kind !== 'channel') return inSpan(tracing, work, () => next(call));
         // The key tells the call not to capture the current trace, because `TracedStream` starts a span for each read.
         const items = api.context.with(api.context.active().setValue(tracedReadsKey, true), () => next(call));
@@ -42,33 +42,33 @@ interface Tracing {
   readonly tracer: Tracer;
 }
 
-interface Work {
+interface SpanSubject {
   readonly service: string;
   readonly method: string;
   readonly kind: SpanKind;
 }
 
-function spansOf({ api, tracer }: Tracing, work: Work): SpanMaker {
+function spansOf({ api, tracer }: Tracing, work: SpanSubject): SpanMaker {
   return {
     start: () => tracer.startSpan(nameOf(work), optionsOf(work)),
     end: (span, error) => {
       if (error === undefined) span.end();
-      else fail(api, span, error);
+      else endWithError(api, span, error);
     },
   };
 }
 
-function nameOf({ service, method }: Work): string {
+function nameOf({ service, method }: SpanSubject): string {
   return `${service}/${method}`;
 }
 
 /** The attributes of OpenTelemetry's semantic conventions for RPC. `rpc.system` and `rpc.service` are the names before they were stable. */
-function optionsOf(work: Work): SpanOptions {
+function optionsOf(work: SpanSubject): SpanOptions {
   const names = { 'rpc.system.name': 'scalebus', 'rpc.method': nameOf(work) };
   return { kind: work.kind, attributes: { ...names, 'rpc.system': 'scalebus', 'rpc.service': work.service } };
 }
 
-function inSpan({ api, tracer }: Tracing, work: Work, run: () => unknown): unknown {
+function inSpan({ api, tracer }: Tracing, work: SpanSubject, run: () => unknown): unknown {
   return tracer.startActiveSpan(nameOf(work), optionsOf(work), (span) => {
     try {
       const result = run();
@@ -82,18 +82,18 @@ function inSpan({ api, tracer }: Tracing, work: Work, run: () => unknown): unkno
           return value;
         },
         (error: unknown) => {
-          fail(api, span, error);
+          endWithError(api, span, error);
           throw error;
         },
       );
     } catch (error) {
-      fail(api, span, error);
+      endWithError(api, span, error);
       throw error;
     }
   });
 }
 
-function fail(api: TraceApi, span: Span, error: unknown): void {
+function endWithError(api: TraceApi, span: Span, error: unknown): void {
   const message = errorText(error);
   span.recordException(error instanceof Error ? error : message);
   span.setAttribute('error.type', typeOf(error));

@@ -30,9 +30,11 @@ export class TracedStream implements RpcStream<unknown> {
   }
 
   [Symbol.asyncIterator](): AsyncIterator<unknown, undefined> {
-    const { run, end } = this.#open();
+    const { run, end } = this.#startSpan();
     const items = run(() => this.#inner[Symbol.asyncIterator]());
-    const settle = async (step: Promise<IteratorResult<unknown>>): Promise<IteratorResult<unknown, undefined>> => {
+    const endSpanWhenDone = async (
+      step: Promise<IteratorResult<unknown>>,
+    ): Promise<IteratorResult<unknown, undefined>> => {
       try {
         const result = await step;
         if (result.done !== true) return result;
@@ -44,13 +46,13 @@ export class TracedStream implements RpcStream<unknown> {
       }
     };
     return {
-      next: async () => settle(items.next()),
-      return: async () => settle(items.return?.() ?? Promise.resolve({ done: true, value: undefined })),
+      next: async () => endSpanWhenDone(items.next()),
+      return: async () => endSpanWhenDone(items.return?.() ?? Promise.resolve({ done: true, value: undefined })),
     };
   }
 
   async drain(concurrency: number, project: (item: unknown) => unknown): Promise<void> {
-    const { run, end } = this.#open();
+    const { run, end } = this.#startSpan();
     try {
       await run(() => this.#inner.drain(concurrency, project));
       end();
@@ -67,7 +69,7 @@ export class TracedStream implements RpcStream<unknown> {
 
   toObservable(): Observable<unknown> {
     return new Observable((subscriber) => {
-      const { run, end } = this.#open();
+      const { run, end } = this.#startSpan();
       const observer = {
         next: (item: unknown) => subscriber.next(item),
         error: (error: unknown) => {
@@ -88,7 +90,7 @@ export class TracedStream implements RpcStream<unknown> {
   }
 
   /** Starts a span. `run` runs work inside of it, and ends it when the work throws. Only the first `end` counts. */
-  #open(): { run: <T>(work: () => T) => T; end: (error?: unknown) => void } {
+  #startSpan(): { run: <T>(work: () => T) => T; end: (error?: unknown) => void } {
     const { context, trace } = this.#api;
     const parent = this.#parent ?? context.active();
     const span = context.with(parent, () => this.#maker.start());

@@ -10,43 +10,43 @@ import type { Clock, MonotonicMs } from '../../base/clock.js';
  */
 export class TurnClock {
   readonly #clock: Clock;
-  #at: MonotonicMs;
-  #runAt = 0;
-  /** Remaining uses of the cached reading `#at`. At 0, the next `now` reads the real clock. */
+  #cachedNow: MonotonicMs;
+  #runStartedAt = 0;
+  /** Remaining uses of the cached reading `#cachedNow`. At 0, the next `now` reads the real clock. */
   #usesLeft = 0;
-  #readings = 0;
+  #readingCount = 0;
   /** True while the microtask that invalidates the reading is queued. */
   #isInvalidationQueued = false;
-  /** Ring buffer of the last `staleMax` readings that became stale. `#staleBy` has by how much, at the same index. */
-  readonly #staleAt: number[] = [];
-  readonly #staleBy: number[] = [];
-  #staleNext = 0;
+  /** Ring buffer of the last `staleReadingsMax` readings that became stale. `#staleByMs` has by how much, at the same index. */
+  readonly #staleReadings: number[] = [];
+  readonly #staleByMs: number[] = [];
+  #nextStaleIndex = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#at = clock.now();
+    this.#cachedNow = clock.now();
   }
 
   /** The time of the current reading. It never goes back and is never later than the real time. */
   now(): MonotonicMs {
     if (this.#usesLeft === 0) return this.#read();
     this.#usesLeft -= 1;
-    return this.#at;
+    return this.#cachedNow;
   }
 
   /** The last reading, however old it is. */
   get last(): MonotonicMs {
-    return this.#at;
+    return this.#cachedNow;
   }
 
   /** Time from the first reading of this run of microtasks to the latest one. */
   get runMs(): number {
-    return this.#at - this.#runAt;
+    return this.#cachedNow - this.#runStartedAt;
   }
 
   /** Sequence number of the current reading, or 0 if the next `now` takes a new one. */
   get reading(): number {
-    return this.#usesLeft === 0 ? 0 : this.#readings;
+    return this.#usesLeft === 0 ? 0 : this.#readingCount;
   }
 
   /**
@@ -55,22 +55,22 @@ export class TurnClock {
    */
   staleMs(at: number): number {
     // Sums of times have rounding errors, which are much smaller than this.
-    const index = this.#staleAt.findIndex((known) => Math.abs(known - at) < 0.001);
-    return this.#staleBy[index] ?? 0;
+    const index = this.#staleReadings.findIndex((reading) => Math.abs(reading - at) < 0.001);
+    return this.#staleByMs[index] ?? 0;
   }
 
   #read(): MonotonicMs {
     const now = this.#clock.now();
     if (this.#isInvalidationQueued) this.#recordIfStale(now);
-    this.#at = now;
+    this.#cachedNow = now;
     this.#usesLeft = usesMax;
-    this.#readings += 1;
+    this.#readingCount += 1;
     if (!this.#isInvalidationQueued) {
       this.#isInvalidationQueued = true;
-      this.#runAt = now;
-      void settled.then(this.#invalidate);
+      this.#runStartedAt = now;
+      void resolvedPromise.then(this.#invalidate);
     }
-    return this.#at;
+    return this.#cachedNow;
   }
 
   readonly #invalidate = (): void => {
@@ -80,18 +80,18 @@ export class TurnClock {
   };
 
   #recordIfStale(now: MonotonicMs): void {
-    const staleMs = now - this.#at;
+    const staleMs = now - this.#cachedNow;
     if (staleMs < staleMsMin) return;
-    this.#staleAt[this.#staleNext] = this.#at;
-    this.#staleBy[this.#staleNext] = staleMs;
-    this.#staleNext = (this.#staleNext + 1) % staleMax;
+    this.#staleReadings[this.#nextStaleIndex] = this.#cachedNow;
+    this.#staleByMs[this.#nextStaleIndex] = staleMs;
+    this.#nextStaleIndex = (this.#nextStaleIndex + 1) % staleReadingsMax;
   }
 }
 
 const usesMax = 15;
-const settled = Promise.resolve();
+const resolvedPromise = Promise.resolve();
 
 /** Smallest staleness that is recorded. It equals the precision of the timer wheel for deadlines. */
 const staleMsMin = 10;
 /** Size of the ring of stale readings. At 10 ms or more each, they cover more than the default timeout of 10 s. */
-const staleMax = 1024;
+const staleReadingsMax = 1024;

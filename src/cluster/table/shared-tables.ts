@@ -44,7 +44,7 @@ export class SharedTables implements Tables, Startable {
   readonly partName: string = 'tables';
   readonly #deps: SharedTablesDeps;
   readonly #machine: TableMachine;
-  readonly #opened = new Map<string, OpenTable>();
+  readonly #openTables = new Map<string, OpenTable>();
   /** Channels of each peer link that is up, by link id. */
   readonly #channels = new Map<number, Channels>();
   /** Pending `whenHeld` callbacks, which wait until all peers have acknowledged a revision. */
@@ -63,20 +63,20 @@ export class SharedTables implements Tables, Startable {
     this.#effects = {
       sendRows: (link, message) => this.#channels.get(link)?.rows?.next(emptyBytes, message),
       sendResponse: (link, message) => this.#channels.get(link)?.answers?.next(emptyBytes, message),
-      changed: (table, change) => this.#opened.get(table)?.listeners.tell(change),
-      heldMoved: () => this.#checkLater(),
+      changed: (table, change) => this.#openTables.get(table)?.listeners.tell(change),
+      heldMoved: () => this.#checkWaitersLater(),
       wake: () => this.#pumpLater(),
       broken: (link) => this.#closeMalformed(link),
     };
   }
 
   open(name: string): SharedTable {
-    assert(!this.#opened.has(name), `no other table ${name}`);
+    assert(!this.#openTables.has(name), `no other table ${name}`);
     this.#machine.open(name, this.#effects);
     const listeners = new Listeners<TableChange>();
-    const detach = this.#unlisten.length > 0 ? this.#attach(name) : undefined;
-    this.#opened.set(name, { listeners, detach });
-    return this.#view(name, listeners);
+    const detach = this.#unlisten.length > 0 ? this.#attachDigest(name) : undefined;
+    this.#openTables.set(name, { listeners, detach });
+    return this.#createTableHandle(name, listeners);
   }
 
   start(): Promise<void> {
@@ -93,7 +93,7 @@ export class SharedTables implements Tables, Startable {
     for (const member of membership.members()) {
       if (member.name !== links.self.name) this.#machine.memberSeen(member, this.#effects);
     }
-    for (const [name, opened] of this.#opened) opened.detach ??= this.#attach(name);
+    for (const [name, opened] of this.#openTables) opened.detach ??= this.#attachDigest(name);
     for (const link of links.links()) this.#linkUp(link);
     return Promise.resolve();
   }
@@ -101,7 +101,7 @@ export class SharedTables implements Tables, Startable {
   stop(): Promise<void> {
     for (const unlisten of this.#unlisten) unlisten();
     this.#unlisten = [];
-    for (const opened of this.#opened.values()) {
+    for (const opened of this.#openTables.values()) {
       opened.detach?.();
       opened.detach = undefined;
     }
@@ -114,7 +114,7 @@ export class SharedTables implements Tables, Startable {
     return Promise.resolve();
   }
 
-  #view(name: string, listeners: Listeners<TableChange>): SharedTable {
+  #createTableHandle(name: string, listeners: Listeners<TableChange>): SharedTable {
     const machine = this.#machine;
     const effects = this.#effects;
     return {
@@ -129,7 +129,7 @@ export class SharedTables implements Tables, Startable {
       whenHeld: (revision, done) => {
         const waiter = { table: name, revision, done };
         this.#waiters.add(waiter);
-        this.#checkLater();
+        this.#checkWaitersLater();
         return () => this.#waiters.delete(waiter);
       },
     };
@@ -138,7 +138,7 @@ export class SharedTables implements Tables, Startable {
   /**
    * Lets gossip carry the table's revision and hash: `own` supplies this node's, and `heard` receives those of others.
    */
-  #attach(name: string): Unlisten {
+  #attachDigest(name: string): Unlisten {
     return this.#deps.membership.attachDigest(name, {
       own: () => this.#machine.digest(name),
       heard: (node, digest) => {
@@ -156,8 +156,8 @@ export class SharedTables implements Tables, Startable {
   /** Sets up the channels of a link, once. Returns `undefined` if the link is down, or does not lead to a member. */
   #linkUp(link: Link): Channels | undefined {
     if (link.peer.role !== 'peer' || !link.up) return undefined;
-    const known = this.#channels.get(link.id);
-    if (known !== undefined) return known;
+    const existing = this.#channels.get(link.id);
+    if (existing !== undefined) return existing;
     const channels: Channels = { link, rows: undefined, answers: undefined };
     this.#channels.set(link.id, channels);
     this.#machine.linkUp(link.id, link.peer, this.#effects);
@@ -178,7 +178,7 @@ export class SharedTables implements Tables, Startable {
     const sink = {
       onNext: (payload: PayloadView): void => {
         this.#machine.receiveResponse(link.id, toReader(payload), this.#effects);
-        refill.taken(channels.rows);
+        refill.recordMessage(channels.rows);
       },
       onComplete: (): void => undefined,
       onFail: (): void => {
@@ -221,11 +221,11 @@ export class SharedTables implements Tables, Startable {
     const { id } = stream.link;
     const refill = new CreditRefill();
     stream.request(creditWindow);
-    this.#machine.readable(id, this.#effects);
+    this.#machine.peerChannelOpened(id, this.#effects);
     return {
       onNext: (payload) => {
         this.#machine.receiveRows(id, toReader(payload), this.#effects);
-        refill.taken(stream);
+        refill.recordMessage(stream);
       },
       onComplete: () => stream.complete(),
       onFail: () => undefined,
@@ -247,12 +247,12 @@ export class SharedTables implements Tables, Startable {
     });
   }
 
-  #checkLater(): void {
+  #checkWaitersLater(): void {
     if (this.#isCheckScheduled || this.#waiters.size === 0) return;
     this.#isCheckScheduled = true;
     this.#deps.clock.afterTurn(() => {
       this.#isCheckScheduled = false;
-      const done = [...this.#waiters].filter((one) => this.#machine.isAcknowledged(one.table, one.revision));
+      const done = [...this.#waiters].filter((waiter) => this.#machine.isAcknowledged(waiter.table, waiter.revision));
       for (const waiter of done) if (this.#waiters.delete(waiter)) waiter.done();
     });
   }
@@ -268,10 +268,10 @@ export class SharedTables implements Tables, Startable {
 
   #updateMetrics(): void {
     for (const [reason, total] of Object.entries(this.#machine.counts)) {
-      const more = Number(total) - (this.#reportedCounts[reason] ?? 0);
-      if (more === 0) continue;
+      const increase = Number(total) - (this.#reportedCounts[reason] ?? 0);
+      if (increase === 0) continue;
       this.#reportedCounts[reason] = Number(total);
-      tableMetrics.events.in(this.#deps.metrics, { reason }).add(more);
+      tableMetrics.events.in(this.#deps.metrics, { reason }).add(increase);
     }
   }
 }
@@ -306,13 +306,13 @@ interface Waiter {
 
 /** Counts the messages received on a stream, and grants new credit when half of the window is used. */
 class CreditRefill {
-  #taken = 0;
+  #receivedCount = 0;
 
-  taken(stream: Stream | undefined): void {
-    this.#taken += 1;
-    if (this.#taken < creditWindow / 2) return;
-    stream?.request(this.#taken);
-    this.#taken = 0;
+  recordMessage(stream: Stream | undefined): void {
+    this.#receivedCount += 1;
+    if (this.#receivedCount < creditWindow / 2) return;
+    stream?.request(this.#receivedCount);
+    this.#receivedCount = 0;
   }
 }
 

@@ -55,8 +55,8 @@ export async function changePassword(
   // A hash would be stored unchanged, with whatever cost parameters it specifies.
   if (isPasswordHash(password)) throw new ClusterError('invalid-options', 'give a password, not its hash');
   // `from` is the client's address, for the limit on wrong passwords.
-  const known = await guard.checkPassword(name, old, from);
-  if (known?.user.account !== name) throw new ClusterError('unauthorized', 'the old password is wrong');
+  const verified = await guard.checkPassword(name, old, from);
+  if (verified?.user.account !== name) throw new ClusterError('unauthorized', 'the old password is wrong');
   if (caller.mustChangePassword && password === old) {
     throw new ClusterError('invalid-options', 'give another password than the old one');
   }

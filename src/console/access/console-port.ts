@@ -45,16 +45,16 @@ export class ConsolePort {
 
   /** Limits the connections of the console's own server. */
   watch(server: Server, connectionsMax: number): void {
-    let open = 0;
+    let openCount = 0;
     const count = (change: number): void => {
-      open += change;
-      server.keepAliveTimeout = 2 * open > connectionsMax ? crowdedKeepAliveMs : keepAliveMs;
+      openCount += change;
+      server.keepAliveTimeout = 2 * openCount > connectionsMax ? crowdedKeepAliveMs : keepAliveMs;
     };
     server.on('connection', (socket: Socket) => {
       // At the limit, try to make room by dropping an unauthenticated connection.
-      if (open >= connectionsMax && !this.#unauthenticated.makeSpace(hostOf(socket))) return void socket.destroy();
+      if (openCount >= connectionsMax && !this.#unauthenticated.makeSpace(hostOf(socket))) return void socket.destroy();
       count(1);
-      this.#enter(socket, hostOf(socket), requestMs);
+      this.#trackUnauthenticated(socket, hostOf(socket), requestMs);
       socket.once('close', () => {
         count(-1);
         // Not a login: this only removes the entry of the closed connection.
@@ -72,7 +72,7 @@ export class ConsolePort {
       // Health probes and proxies send unauthenticated requests on one connection for hours, so each response restarts
       // the timeout.
       response.once('finish', () => {
-        if (this.#entries.has(socket) && !socket.destroyed) this.#enter(socket, client, keepAliveMs);
+        if (this.#entries.has(socket) && !socket.destroyed) this.#trackUnauthenticated(socket, client, keepAliveMs);
       });
     });
     // WebSocket clients log in later, and have a limit of their own.
@@ -90,10 +90,10 @@ export class ConsolePort {
     return findForwardedHost(hostOf(socket), headers['x-forwarded-for'], this.#proxies);
   }
 
-  #enter(socket: Socket, remote: string, timeoutMs: number): void {
-    const before = socket.bytesRead;
+  #trackUnauthenticated(socket: Socket, remote: string, timeoutMs: number): void {
+    const bytesReadAtStart = socket.bytesRead;
     this.#entries.get(socket)?.leave();
-    const countBytes = (): number => socket.bytesRead - before;
+    const countBytes = (): number => socket.bytesRead - bytesReadAtStart;
     const entry = this.#unauthenticated.enter({ remote, drop: () => socket.destroy(), countBytes }, timeoutMs);
     if (entry === undefined) socket.destroy();
     else this.#entries.set(socket, entry);

@@ -110,7 +110,7 @@ export class OidcLogin {
    * older releases.
    */
   toSession({ name, groups }: OidcUser, token: string): SessionUser {
-    return { user: { name }, groups, proof: this.#prove(token) };
+    return { user: { name }, groups, proof: this.#computeProof(token) };
   }
 
   /**
@@ -118,17 +118,19 @@ export class OidcLogin {
    * session of another provider.
    */
   resume({ user: { name }, groups = [], proof }: SessionUser, token: string): Caller | undefined {
-    const isOurs = proof !== undefined && this.#parts.secrets.isEqual(proof, this.#prove(token));
-    return isOurs ? this.#toCaller({ name, groups }) : undefined;
+    const isFromThisProvider = proof !== undefined && this.#parts.secrets.isEqual(proof, this.#computeProof(token));
+    return isFromThisProvider ? this.#toCaller({ name, groups }) : undefined;
   }
 
-  #prove(token: string): Uint8Array {
+  #computeProof(token: string): Uint8Array {
     const { issuer, clientId, rolesClaim } = this.settings;
     return this.#parts.secrets.hmac(textToBytes(JSON.stringify([issuer, clientId, rolesClaim])), textToBytes(token));
   }
 
   #toCaller({ name, groups }: OidcUser, info: LoginInfo = {}): Caller | undefined {
-    const roles = Object.entries(this.settings.roles).flatMap(([group, own]) => (groups.includes(group) ? own : []));
+    const roles = Object.entries(this.settings.roles).flatMap(([group, groupRoles]) =>
+      groups.includes(group) ? groupRoles : [],
+    );
     return roles.length === 0 ? undefined : new Caller({ name }, this.#parts.access, { ...info, roles });
   }
 }

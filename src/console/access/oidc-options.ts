@@ -4,10 +4,10 @@ import { isLoopbackHost } from '../../base/address.js';
 import { clientTls } from '../../io/tls/tls-fields.js';
 
 /** A URL that is HTTPS or loopback, because authorization codes and cookies are sent to it. */
-const safeUrl = converted(text(), (given) => {
-  const url = URL.canParse(given) ? new URL(given) : undefined;
+const safeUrl = converted(text(), (urlText) => {
+  const url = URL.canParse(urlText) ? new URL(urlText) : undefined;
   const isLocal = url?.protocol === 'http:' && isLoopbackHost(url.hostname.replace(/^\[(.*)\]$/, '$1'));
-  if (url?.protocol === 'https:' || isLocal) return given;
+  if (url?.protocol === 'https:' || isLocal) return urlText;
   throw new Error('give a URL with https://; http:// is only for this machine');
 });
 

@@ -43,9 +43,9 @@ export async function discoverProvider(settings: OidcSettings, skewMs: number): 
   const { issuer, clientId, clientSecret, scope } = settings;
   const tls = { ...withoutUndefined({ ca: settings.ca }), ...settings.tls };
   const send = createFetch(toConnectTls({ ...tls, ...(await readCertificates(tls)) }));
-  const login = clientSecret === undefined ? client.None() : client.ClientSecretBasic(clientSecret);
+  const clientAuth = clientSecret === undefined ? client.None() : client.ClientSecretBasic(clientSecret);
   const metadata = { [client.clockSkew]: Math.round(skewMs / 1000) };
-  const config = await client.discovery(new URL(issuer), clientId, metadata, login, {
+  const config = await client.discovery(new URL(issuer), clientId, metadata, clientAuth, {
     timeout: timeoutSeconds,
     execute: [client.enableNonRepudiationChecks],
     [client.customFetch]: send,

@@ -32,12 +32,12 @@ export function createFetch(tls: ConnectTls): (url: string, options: FetchOption
         throw new ClusterError('too-large', `${url} sends more than ${responseBytesMax} bytes`);
       }
     }
-    const lines = Object.entries(response.headersDistinct).flatMap(([name, values = []]) =>
+    const headerPairs = Object.entries(response.headersDistinct).flatMap(([name, values = []]) =>
       values.map((value): [string, string] => [name, value]),
     );
     return new Response(bytes.length === 0 ? null : bytes.view().slice(), {
       status: response.statusCode ?? 502,
-      headers: lines,
+      headers: headerPairs,
     });
   };
 }

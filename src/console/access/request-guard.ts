@@ -87,8 +87,10 @@ export class RequestGuard {
    * response to send. Rejects with `overloaded` after too many wrong passwords or tokens.
    */
   async admit(request: ConsoleRequest): Promise<Caller | PlainResponse> {
-    const found = this.checkSource(request) ?? (await this.findCaller(request)) ?? loginChallenge(request);
-    return (found instanceof Caller ? this.checkTenant(found.account) : undefined) ?? found;
+    const callerOrRefusal = this.checkSource(request) ?? (await this.findCaller(request)) ?? loginChallenge(request);
+    return (
+      (callerOrRefusal instanceof Caller ? this.checkTenant(callerOrRefusal.account) : undefined) ?? callerOrRefusal
+    );
   }
 
   /** Returns a 403 response if the account belongs to a tenant that is not active. */
@@ -103,27 +105,32 @@ export class RequestGuard {
   /** Returns a 403 response for pages of unlisted origins and, if no login is configured, for other machines. */
   checkSource(request: ConsoleRequest): PlainResponse | undefined {
     const isListed = findCorsOrigin(request, this.#parts.corsOrigins) !== undefined;
-    const foreign = isListed ? undefined : findCrossSiteError(request);
-    if (foreign !== undefined) return refusal(403, foreign);
+    const crossSiteError = isListed ? undefined : findCrossSiteError(request);
+    if (crossSiteError !== undefined) return refusal(403, crossSiteError);
     return this.#parts.needsLogin() ? undefined : checkLocal(request);
   }
 
   /**
    * Authenticates a request that has passed `checkSource`.
    *
-   * `before` is the current caller of an open connection. If this node knows that its login has ended, the method
+   * `currentCaller` is the current caller of an open connection. If this node knows that its login has ended, the method
    * returns `undefined` without a remote call or a password hash, and the old secret is not counted as a failed
    * attempt. It also returns `undefined` if the credentials now identify someone else, because everything that is open
-   * on the connection was authorized for `before`.
+   * on the connection was authorized for `currentCaller`.
    */
-  async findCaller(request: ConsoleRequest, before?: Caller): Promise<Caller | undefined> {
-    if (before !== undefined && this.#hasEnded(before)) return undefined;
-    const { user, ...origin } = await this.#findUser(request);
+  async findCaller(request: ConsoleRequest, currentCaller?: Caller): Promise<Caller | undefined> {
+    if (currentCaller !== undefined && this.#hasEnded(currentCaller)) return undefined;
+    const { user, ...loginSource } = await this.#findUser(request);
     if (user === undefined) return undefined;
     const caller = user instanceof Caller ? user : new Caller(user, this.#parts.access);
     if (!mayUseConsole(this.#parts.access, caller.account)) return undefined;
-    if (before !== undefined && !(before.isSame(caller) && before.token?.id === caller.token?.id)) return undefined;
-    this.#loginSources.set(caller, origin);
+    if (
+      currentCaller !== undefined &&
+      !(currentCaller.isSame(caller) && currentCaller.token?.id === caller.token?.id)
+    ) {
+      return undefined;
+    }
+    this.#loginSources.set(caller, loginSource);
     return caller;
   }
 
@@ -174,7 +181,7 @@ export class RequestGuard {
       { way: 'console', remote: from, account: name },
       () => this.#withTimeout(logins.check(name, password)),
       {
-        isRight: (known) => known !== undefined,
+        isRight: (user) => user !== undefined,
         held: () => {
           throw new ClusterError('overloaded', 'too many wrong passwords: wait a minute');
         },
@@ -189,28 +196,28 @@ export class RequestGuard {
     const { needsLogin, authenticate, cookies, oidc } = this.#parts;
     if (!needsLogin()) return { user: localUser };
     const { headers, from } = request;
-    const found = authenticate && (await this.#withTimeout(Promise.resolve({ headers, from }).then(authenticate)));
-    if (isUser(found)) return { user: found, source: 'hook' };
+    const hookUser = authenticate && (await this.#withTimeout(Promise.resolve({ headers, from }).then(authenticate)));
+    if (isUser(hookUser)) return { user: hookUser, source: 'hook' };
     const token = readBearer(request);
     if (token !== undefined && (isApiToken(token) || oidc !== undefined)) {
       return { user: await this.#checkToken(token, request) };
     }
-    const given = readCredentials(request);
-    if (given === undefined) return { ...(await cookies.find(request)), source: 'cookie' };
-    const known = await this.checkPassword(given.name, given.password, from);
+    const credentials = readCredentials(request);
+    if (credentials === undefined) return { ...(await cookies.find(request)), source: 'cookie' };
+    const verified = await this.checkPassword(credentials.name, credentials.password, from);
     // `key` is the stored password hash. A user without one was verified by the application's login function.
-    return known?.key === undefined
-      ? { user: known?.user, source: 'hook' }
-      : { user: known.user, hasEnded: known.hasEnded };
+    return verified?.key === undefined
+      ? { user: verified?.user, source: 'hook' }
+      : { user: verified.user, hasEnded: verified.hasEnded };
   }
 
   #checkToken(token: string, request: ConsoleRequest): Promise<Caller | undefined> {
     const { guesses, tokens, oidc } = this.#parts;
-    const source = isApiToken(token) ? tokens : (oidc ?? tokens);
+    const verifier = isApiToken(token) ? tokens : (oidc ?? tokens);
     this.#warnOfClearText(request);
     return guesses.guard(
-      { way: 'console', remote: request.from, account: source.nameOf(token), secret: textToBytes(token) },
-      () => this.#withTimeout(source.check(token)),
+      { way: 'console', remote: request.from, account: verifier.nameOf(token), secret: textToBytes(token) },
+      () => this.#withTimeout(verifier.check(token)),
       {
         isRight: (caller) => caller !== undefined,
         held: (isExpired) => {

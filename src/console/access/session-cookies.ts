@@ -102,15 +102,15 @@ export class SessionCookies {
     const { token, home } = cookie;
     const loggedOut = sessions.signalOf(token);
     // The local record of a logout comes first, because the node that stores the session may have missed it.
-    const found = loggedOut.cancelled ? undefined : await this.#findSession(cookie);
+    const session = loggedOut.cancelled ? undefined : await this.#findSession(cookie);
     // A password session (`proof` ties it to the password) is checked against its account, which may still be loading.
-    if (found?.user.account !== undefined && found.proof !== undefined) await logins.waitForUser(found.user.name);
-    if (found === undefined || loggedOut.cancelled) return undefined;
-    this.#verified.set(token, { home, user: found.user.name });
+    if (session?.user.account !== undefined && session.proof !== undefined) await logins.waitForUser(session.user.name);
+    if (session === undefined || loggedOut.cancelled) return undefined;
+    this.#verified.set(token, { home, user: session.user.name });
     // Rebuilds the user from the session, or returns `undefined` if the login is no longer valid. Only OIDC sessions
     // have `groups`.
     const resume = (): CookieLogin['user'] | undefined =>
-      found.groups === undefined ? logins.resume(found, token) : oidc?.resume(found, token);
+      session.groups === undefined ? logins.resume(session, token) : oidc?.resume(session, token);
     const user = resume();
     return user && { user, hasEnded: () => loggedOut.cancelled || resume() === undefined };
   }
@@ -128,10 +128,10 @@ export class SessionCookies {
     const header = toCookie(request, '', 0);
     const cookie = readCookie(request);
     if (cookie === undefined) return { header, user: undefined };
-    const seen = this.#verified.get(cookie.token);
-    if (seen?.home !== cookie.home) return { header, ...(await this.#endUnverified(cookie)) };
+    const verified = this.#verified.get(cookie.token);
+    if (verified?.home !== cookie.home) return { header, ...(await this.#endUnverified(cookie)) };
     this.#verified.delete(cookie.token);
-    return { header, user: seen.user, failure: await this.#endEverywhere(cookie) };
+    return { header, user: verified.user, failure: await this.#endEverywhere(cookie) };
   }
 
   /**
@@ -140,23 +140,23 @@ export class SessionCookies {
    */
   async #endUnverified(cookie: Cookie): Promise<Omit<Logout, 'header'>> {
     const { clock } = this.#parts;
-    const finding = this.#findSession(cookie);
-    let [first] = await Promise.allSettled([within(clock, lookupWaitMs, finding)]);
+    const lookup = this.#findSession(cookie);
+    let [lookupResult] = await Promise.allSettled([within(clock, lookupWaitMs, lookup)]);
     // If the lookup is slow or fails, broadcast without verification. Above the rate limit, wait for the lookup
     // instead.
-    if (first.status === 'rejected' && !this.#unverifiedLogouts.take(clock.now())) {
-      [first] = await Promise.allSettled([finding]);
-      if (first.status === 'rejected') {
+    if (lookupResult.status === 'rejected' && !this.#unverifiedLogouts.take(clock.now())) {
+      [lookupResult] = await Promise.allSettled([lookup]);
+      if (lookupResult.status === 'rejected') {
         const message = `node ${cookie.home} keeps the session and does not respond. To end the session, change your password`;
-        return { user: undefined, failure: new ClusterError('unavailable', message, { cause: first.reason }) };
+        return { user: undefined, failure: new ClusterError('unavailable', message, { cause: lookupResult.reason }) };
       }
     }
     // The session does not exist, so there is nothing to end.
-    if (first.status === 'fulfilled' && first.value === undefined) return { user: undefined };
+    if (lookupResult.status === 'fulfilled' && lookupResult.value === undefined) return { user: undefined };
     const failure = await this.#endEverywhere(cookie);
     // The storing node has responded neither to the lookup nor to the logout, so do not wait for the user's name.
-    if (failure !== undefined && first.status === 'rejected') return { user: undefined, failure };
-    const [found] = await Promise.allSettled([finding]);
+    if (failure !== undefined && lookupResult.status === 'rejected') return { user: undefined, failure };
+    const [found] = await Promise.allSettled([lookup]);
     return { user: found.status === 'fulfilled' ? found.value?.user.name : undefined, failure };
   }
 

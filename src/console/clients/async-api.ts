@@ -16,7 +16,7 @@ export function describeEvents(
   const channels: Record<string, unknown> = {};
   const operations: Record<string, unknown> = {};
   const schemas: Record<string, unknown> = {};
-  const taken = new Set<string>();
+  const usedNames = new Set<string>();
   for (const { topic, description, payload } of [...events.values()].toSorted((left, right) =>
     left.topic < right.topic ? -1 : 1,
   )) {
@@ -26,17 +26,17 @@ export function describeEvents(
       ({ right }) => caller.allows('view', 'cluster') || caller.allows(right, topic.replaceAll(/[{}]/g, '%')),
     );
     if (allowed.length === 0) continue;
-    const name = takeName(taken, topic);
-    const names = Array.from(topic.matchAll(/\{([^}]+)\}/g), ([, one]) => [one, {}]);
+    const name = takeName(usedNames, topic);
+    const parameters = Array.from(topic.matchAll(/\{([^}]+)\}/g), ([, one]) => [one, {}]);
     const messages = { [name]: { name, payload: addSchema(schemas, name, payload) } };
     channels[name] = {
       address: topic,
       description,
       messages,
-      ...(names.length > 0 && { parameters: Object.fromEntries(names) }),
+      ...(parameters.length > 0 && { parameters: Object.fromEntries(parameters) }),
     };
     for (const { action } of allowed) {
-      operations[takeName(taken, `${action} ${name}`)] = { action, channel: { $ref: `#/channels/${name}` } };
+      operations[takeName(usedNames, `${action} ${name}`)] = { action, channel: { $ref: `#/channels/${name}` } };
     }
   }
   const missingNote =

@@ -49,7 +49,7 @@ export function* prepareLongValue(message: unknown, text: string): Sliced<void> 
 }
 
 /** Returns the JSON of an event message before and after its value. */
-export function toEventEnds(id: number, { topic, headers, source, captures }: BusEvent): JsonAffixes {
+export function toEventAffixes(id: number, { topic, headers, source, captures }: BusEvent): JsonAffixes {
   const before = `{"type":"event","id":${id},"value":{"topic":${toJson(topic)},"value":`;
   return [before, `,${toJson({ headers, source, captures }).slice(1)}}`];
 }
@@ -85,7 +85,7 @@ export class LongValues {
   readonly #serializations: Serialization[] = [];
   #extraBytes = 0;
   /** Values that were rejected for their size, so that each is measured only once. */
-  readonly #refused = new WeakSet<object>();
+  readonly #oversizedValues = new WeakSet<object>();
 
   constructor(clock: Clock) {
     this.#queue = new SliceQueue(clock);
@@ -109,7 +109,7 @@ export class LongValues {
     const isLong = typeof value === 'string' ? value.length > longStringLength : findDecodedSize(value) !== undefined;
     const serialization = isLong ? (this.#findSerialization(event, reader) ?? this.#begin(event)) : undefined;
     if (serialization === undefined || serialization === noCapacity) return serialization;
-    return this.#read(serialization, reader, toEventEnds(id, event), hasCapacity);
+    return this.#buildMessage(serialization, reader, toEventAffixes(id, event), hasCapacity);
   }
 
   /**
@@ -126,13 +126,13 @@ export class LongValues {
   #begin(event: BusEvent): Serialization | typeof noCapacity | undefined {
     const { value } = event;
     const isObject = typeof value === 'object' && value !== null;
-    if (isObject && this.#serializations.length >= valuesMax && this.#refused.has(value)) return noCapacity;
+    if (isObject && this.#serializations.length >= valuesMax && this.#oversizedValues.has(value)) return noCapacity;
     if (findShortJson(value) !== undefined) return undefined;
     const capacity = extraBytesMax - this.#extraBytes;
     // `toLiveBytes` estimates the heap size, including byte arrays, and stops counting soon after `capacity`.
     const bytes = this.#serializations.length < valuesMax ? 0 : toLiveBytes(value, capacity, true);
     if (bytes > capacity) {
-      if (isObject) this.#refused.add(value);
+      if (isObject) this.#oversizedValues.add(value);
       return noCapacity;
     }
     function* write(): Sliced<Uint8Array> {
@@ -146,17 +146,17 @@ export class LongValues {
     return serialization;
   }
 
-  async #read(
+  async #buildMessage(
     serialization: Serialization,
     reader: object,
-    ends: JsonAffixes,
+    affixes: JsonAffixes,
     hasCapacity: () => boolean,
   ): Promise<Uint8Array> {
     serialization.readers.add(reader);
     serialization.waitingCount += 1;
     try {
       const json = await serialization.json;
-      return await this.#queue.run(joinMessage(json, ends, hasCapacity));
+      return await this.#queue.run(joinMessage(json, affixes, hasCapacity));
     } finally {
       serialization.waitingCount -= 1;
       if (serialization.waitingCount === 0) {

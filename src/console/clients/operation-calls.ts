@@ -25,7 +25,7 @@ export interface OperationCallParts {
  * `unauthorized`.
  */
 export function findOperationCall(
-  { node: own, clock, operations }: OperationCallParts,
+  { node: consoleNode, clock, operations }: OperationCallParts,
   caller: Caller,
   { service, method, input, options }: ServiceCall,
 ): AllowedCall | undefined {
@@ -36,15 +36,15 @@ export function findOperationCall(
   // `deviceScope` is the set of devices to which the caller is restricted. The output is filtered by the scope at the
   // start of the call, so the call must end if the scope changes.
   const scope = String(caller.deviceScope);
-  const check = (now: Caller): void => {
-    operation.admit({}, now);
-    if (String(now.deviceScope) === scope) return;
+  const check = (currentCaller: Caller): void => {
+    operation.admit({}, currentCaller);
+    if (String(currentCaller.deviceScope) === scope) return;
     throw new ClusterError('unauthorized', 'the devices permission has changed: try again');
   };
   check(caller);
-  const node = caller.tenant === undefined ? own : toTenantNode(own, caller.tenant, operations);
+  const node = caller.tenant === undefined ? consoleNode : toTenantNode(consoleNode, caller.tenant, operations);
   const isStream = wire.method.kind === 'stream';
-  const run = (given: InvokeOptions, expectsStream: boolean): unknown => {
+  const run = (invokeOptions: InvokeOptions, expectsStream: boolean): unknown => {
     if (expectsStream !== isStream) {
       throw new ClusterError('invalid-options', `${method} is ${isStream ? 'a' : 'no'} stream`, { ran: false });
     }
@@ -52,18 +52,18 @@ export function findOperationCall(
       node,
       clock,
       caller,
-      options: () => given,
+      options: () => invokeOptions,
       // Charges the items that the operation buffers to the user's memory quota.
-      holdItems: () => given.holdItems?.(),
+      holdItems: () => invokeOptions.holdItems?.(),
       body: () => input,
       // Direct access to a feature's API requires the cluster key, which a WebSocket client does not have.
       api: () => {
         throw needsKey(`${service}/${method}`);
       },
-      invoke: (other, value, defaults) => callWire(node.rpc, other, value, { ...defaults, ...given }),
-      call: (value) => callWire(node.rpc, wire, value, given),
+      invoke: (other, value, defaults) => callWire(node.rpc, other, value, { ...defaults, ...invokeOptions }),
+      call: (value) => callWire(node.rpc, wire, value, invokeOptions),
       // The header lets the other node also count the items against this user.
-      items: (value) => follow(node.rpc, wire, value, { ...given, headers: { 'scalebus-user': caller.name } }),
+      items: (value) => follow(node.rpc, wire, value, { ...invokeOptions, headers: { 'scalebus-user': caller.name } }),
     });
   };
   return {

@@ -35,15 +35,15 @@ export interface AllowedCall {
 export function allowCall({ rpc }: ConsoleNode, caller: Caller, call: ServiceCall): AllowedCall {
   const { service, method } = call;
   caller.require('call', service);
-  const known = rpc
+  const description = rpc
     .instances(service)
     .map((one) => one.service.methods[method])
     .find((one) => one !== undefined);
-  const input = known?.raw === true ? toBytes(call.input) : call.input;
+  const input = description?.raw === true ? toBytes(call.input) : call.input;
   const options = { ...call.options, headers: { ...call.options.headers, 'scalebus-user': caller.name } };
   return {
-    isStream: known?.kind === 'stream',
-    check: (now) => now.require('call', service),
+    isStream: description?.kind === 'stream',
+    check: (currentCaller) => currentCaller.require('call', service),
     once: () => rpc.invoke(service, method, input, options),
     async *items(cancel) {
       for await (const item of rpc.invokeStream(service, method, input, { ...options, cancel })) {

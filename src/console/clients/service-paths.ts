@@ -27,26 +27,26 @@ export function describeServices(
       .map(({ service }) => service)
       .filter(({ name }) => caller.allows('call', name)),
   );
-  const known = new Map(
+  const methodSchemas = new Map(
     answers.flatMap(({ answer }) => answer.methods).map((one) => [`${one.service} ${one.version} ${one.method}`, one]),
   );
   const paths: Record<string, Record<string, unknown>> = {};
   const schemas: Record<string, unknown> = {};
-  const taken = new Set<string>();
+  const usedNames = new Set<string>();
   for (const { name, version, methods } of services) {
     const takesKey = takesKeyHeader(node, name);
     for (const [method, description] of Object.entries(methods).filter(([, { kind }]) => kind !== 'channel')) {
-      const operationId = takeName(taken, `call ${name} ${method}`);
-      const sent = known.get(`${name} ${version} ${method}`);
+      const operationId = takeName(usedNames, `call ${name} ${method}`);
+      const reportedSchemas = methodSchemas.get(`${name} ${version} ${method}`);
       // A `raw` method takes and returns bytes, which HTTP clients send as base64.
-      const found = description.raw ? { input: bytes, output: bytes } : sent;
-      const input = addSchema(schemas, `${operationId}Input`, found?.input ?? unknownSchema);
-      const output = addSchema(schemas, `${operationId}Output`, found?.output ?? unknownSchema);
-      const errors = (sent?.errors ?? []).map((error) => ({
+      const effectiveSchemas = description.raw ? { input: bytesSchema, output: bytesSchema } : reportedSchemas;
+      const input = addSchema(schemas, `${operationId}Input`, effectiveSchemas?.input ?? unknownSchema);
+      const output = addSchema(schemas, `${operationId}Output`, effectiveSchemas?.output ?? unknownSchema);
+      const errors = (reportedSchemas?.errors ?? []).map((error) => ({
         code: error.code,
         status: error.status,
         description: error.description,
-        data: addSchema(schemas, takeName(taken, `${operationId} ${error.code} data`), error.data),
+        data: addSchema(schemas, takeName(usedNames, `${operationId} ${error.code} data`), error.data),
       }));
       const head = { operationId, tags: [name], summary: `${method} of ${name} ${version}` };
       paths[`/api/services/${name}/${method}`] = {
@@ -71,7 +71,7 @@ function describeMethod(
   output: object,
   errors: readonly ErrorSchema[],
 ): object {
-  const done =
+  const successResponse =
     kind === 'stream'
       ? {
           description: 'An event `item` for each item, and then `end` or `failed`',
@@ -96,18 +96,18 @@ function describeMethod(
       ...(kind === 'call' && takesKey ? [keyParameter] : []),
     ],
     requestBody: { content: jsonOf(input) },
-    responses: { 200: done, ...describeFailures(kind, errors) },
+    responses: { 200: successResponse, ...describeFailures(kind, errors) },
   };
 }
 
 function describeFailures(kind: MethodKind, errors: readonly ErrorSchema[]): object {
   const entries = Object.entries(failures).map(([status, text]) => {
-    const own = errors.filter((error) => String(error.status) === status);
-    if (own.length === 0) return [status, { description: text, content: jsonOf(anyError) }];
+    const declaredErrors = errors.filter((error) => String(error.status) === status);
+    if (declaredErrors.length === 0) return [status, { description: text, content: jsonOf(anyError) }];
     // The status 200 has already been sent when the handler of a stream fails.
     const where = kind === 'stream' ? ', in the event `failed`' : '';
-    const description = `${text}. Declared errors${where}: ${own.map(({ code }) => code).join(', ')}`;
-    return [status, { description, content: jsonOf({ anyOf: [...own.map(describeError), anyError] }) }];
+    const description = `${text}. Declared errors${where}: ${declaredErrors.map(({ code }) => code).join(', ')}`;
+    return [status, { description, content: jsonOf({ anyOf: [...declaredErrors.map(describeError), anyError] }) }];
   });
   return Object.fromEntries(entries);
 }
@@ -129,7 +129,7 @@ const keyParameter = {
   schema: { type: 'string', minLength: 1, maxLength: 255 },
 };
 
-const bytes = {
+const bytesSchema = {
   type: 'object',
   properties: { base64: { type: 'string', contentEncoding: 'base64' } },
   required: ['base64'],

@@ -100,7 +100,7 @@ export class SocketConnection {
   /** Called once the login has succeeded, so that the listener stops counting the connection as unauthenticated. */
   readonly #onAdmitted: () => void;
   /** Counts this connection's unsent bytes against the limit of the node, which may terminate the socket. */
-  readonly #reader: SlowReader;
+  readonly #unsentBytesTracker: SlowReader;
   readonly #outbox: SocketOutbox;
   /** The upgrade request. The credentials of the `hello` message are added to it for all login checks. */
   #request: ConsoleRequest;
@@ -108,7 +108,7 @@ export class SocketConnection {
   /** Result of the latest login check. Undefined before the login. */
   #caller: Caller | undefined;
   /** Counts the resources of this connection against its user's quotas. Undefined before the login. */
-  #holding: Holding | undefined;
+  #quotaUsage: Holding | undefined;
   #session: SocketSession | undefined;
   #cancelTick: CancelTimer;
   #unlisten: Unlisten | undefined;
@@ -139,7 +139,7 @@ export class SocketConnection {
     this.#socket = socket;
     this.#request = request;
     this.#onAdmitted = onAdmitted;
-    this.#reader = new SlowReader(parts.unread, () => this.#terminate());
+    this.#unsentBytesTracker = new SlowReader(parts.unread, () => this.#terminate());
     this.#outbox = new SocketOutbox(findWriteTimeSlice(parts.clock), {
       write: (text) => {
         const isBehind = socket.bufferedAmount > 0;
@@ -162,32 +162,32 @@ export class SocketConnection {
     const cost = firstMessageCost + Math.min(bytes.length, helloLengthMax);
     this.#hasReceivedMessage = true;
     if (!isFirst && this.#session === undefined) this.end(new ClusterError('protocol', helloFirstMessage));
-    else if (!isFirst || firstMessages.take(cost)) this.#take(bytes);
-    else void firstMessages.runLater(cost, () => this.#take(bytes));
+    else if (!isFirst || firstMessages.take(cost)) this.#readOrThrottle(bytes);
+    else void firstMessages.runLater(cost, () => this.#readOrThrottle(bytes));
   }
 
-  #take(bytes: Uint8Array): void {
-    if (this.#throttled.length === 0 && this.#takeTurn()) return this.#read(bytes);
+  #readOrThrottle(bytes: Uint8Array): void {
+    if (this.#throttled.length === 0 && this.#chargeTenant()) return this.#read(bytes);
     this.#throttled.push(bytes);
     this.#socket.pause();
   }
 
   /**
-   * Counts one message against the tenant's share. Returns false if the share is used up, and `#onTurn` is then called
+   * Counts one message against the tenant's share. Returns false if the share is used up, and `#onTenantTurn` is then called
    * later.
    */
-  #takeTurn(): boolean {
+  #chargeTenant(): boolean {
     const tenant = this.#caller?.tenant;
     if (tenant === undefined || this.#phase === 'ended') return true;
     const turns = tenantTurnsOf(this.#parts.clock);
-    const isUsedUp = turns.isUsedUp(tenant);
-    if (isUsedUp) turns.wait(tenant, this.#onTurn);
+    const isUsedUp = turns.mustWait(tenant);
+    if (isUsedUp) turns.wait(tenant, this.#onTenantTurn);
     else turns.count(tenant, 1);
     return !isUsedUp;
   }
 
-  readonly #onTurn = (): void => {
-    for (let next = this.#throttled[0]; next !== undefined && this.#takeTurn(); next = this.#throttled[0]) {
+  readonly #onTenantTurn = (): void => {
+    for (let next = this.#throttled[0]; next !== undefined && this.#chargeTenant(); next = this.#throttled[0]) {
       this.#read(next);
       this.#throttled.shift();
     }
@@ -205,7 +205,7 @@ export class SocketConnection {
         throw new ClusterError('too-large', `the first message has more than ${helloLengthMax} characters`);
       }
       const frame = finishNow(SocketFrame.read(text));
-      if (this.#caller !== undefined && !this.#fitsTurn(frame)) this.#defer(this.#caller, bytes);
+      if (this.#caller !== undefined && !this.#chargeExpansions(frame)) this.#defer(this.#caller, bytes);
       else if (this.#session !== undefined) this.#session.take(frame);
       else if (frame.type === 'hello' && this.#phase === 'new') {
         this.#phase = 'greeted';
@@ -218,7 +218,7 @@ export class SocketConnection {
   }
 
   /** Counts the patterns of a subscription against the `expansions` budget. Returns false if it must be deferred. */
-  #fitsTurn(frame: SocketFrame): boolean {
+  #chargeExpansions(frame: SocketFrame): boolean {
     const count = countExpansions(frame);
     return count === 0 || this.#parts.expansions.take(count);
   }
@@ -235,13 +235,13 @@ export class SocketConnection {
 
   /** Updates the count of unsent bytes. Call it after the socket has written something by itself, such as a pong. */
   countUnread(): void {
-    this.#reader.count(this.#countWaitingBytes() + this.#queuedCount * queuedCost);
+    this.#unsentBytesTracker.count(this.#countWaitingBytes() + this.#queuedCount * queuedCost);
   }
 
   #countQueued(change: 1 | -1): void {
     this.#queuedCount += change;
     // The number of connections stays the same. Only their heap bytes change.
-    this.#holding?.add('connections', 0, change * queuedCost);
+    this.#quotaUsage?.add('connections', 0, change * queuedCost);
   }
 
   /** Handles the close of the socket. Messages that were already received are still handled before the session ends. */
@@ -249,7 +249,7 @@ export class SocketConnection {
     this.#isClosed = true;
     this.#isOutputClosed = true;
     this.#outbox.clear();
-    this.#reader.end();
+    this.#unsentBytesTracker.end();
     this.#resumeIfDrained();
   }
 
@@ -276,7 +276,7 @@ export class SocketConnection {
     this.#cancelTick();
     this.#unlisten?.();
     this.#session?.close();
-    this.#holding?.close();
+    this.#quotaUsage?.close();
   }
 
   /** Sends the reason to the client, and closes the connection. */
@@ -317,31 +317,33 @@ export class SocketConnection {
       : ['unauthorized', 'the user, password or token is missing or wrong'];
   }
 
-  #admit(first: Caller, id: number): void {
+  #admit(initialCaller: Caller, id: number): void {
     const { usage, guard } = this.#parts;
-    if (guard.checkTenant(first.account) !== undefined) {
-      return this.end(new ClusterError('unauthorized', `tenant ${first.tenant} is suspended: ask the operator`));
+    if (guard.checkTenant(initialCaller.account) !== undefined) {
+      return this.end(
+        new ClusterError('unauthorized', `tenant ${initialCaller.tenant} is suspended: ask the operator`),
+      );
     }
-    const refusal = usage.findRefusal(first.principal, 'connections');
+    const refusal = usage.findRefusal(initialCaller.principal, 'connections');
     if (refusal !== undefined) return this.end(new ClusterError('overloaded', refusal.why));
-    this.#holding = usage.open(first.principal);
-    this.#holding.add('connections', 1, heapCosts.connection + toObjectBytes(this.#request.headers));
-    this.#holding.allowClosing((why) => this.#closeForHeap(why));
+    this.#quotaUsage = usage.open(initialCaller.principal);
+    this.#quotaUsage.add('connections', 1, heapCosts.connection + toObjectBytes(this.#request.headers));
+    this.#quotaUsage.allowClosing((why) => this.#closeForHeap(why));
     this.#session = new SocketSession({
       ...this.#parts,
-      holding: this.#holding,
+      holding: this.#quotaUsage,
       from: this.#request.from,
-      caller: () => this.#caller ?? first,
+      caller: () => this.#caller ?? initialCaller,
       send: (message) => this.#send(message),
       sendEvent: (subscription, afterId) => this.#sendEvent(subscription, afterId),
-      sendLater: (text, standIn) => this.#outbox.sendLater(text, toJson(standIn)),
+      sendLater: (text, fallback) => this.#outbox.sendLater(text, toJson(fallback)),
       longValues: this.#parts.longMessages.values,
       isFull: () => (this.#wasFull ||= this.#isOutputClosed || this.#countWaitingBytes() > this.#findFullBytes()),
       hasCapacity: () => this.#hasCapacity(),
     });
-    this.#follow(first);
+    this.#watchLogin(initialCaller);
     this.#onAdmitted();
-    this.#send({ type: 'result', id, value: { version: 1, node: this.#parts.node.name, user: first.name } });
+    this.#send({ type: 'result', id, value: { version: 1, node: this.#parts.node.name, user: initialCaller.name } });
   }
 
   /**
@@ -353,11 +355,11 @@ export class SocketConnection {
     this.end(new ClusterError('overloaded', why));
   }
 
-  #follow(caller: Caller): void {
+  #watchLogin(caller: Caller): void {
     this.#caller = caller;
     this.#unlisten?.();
     this.#unlisten = this.#parts.guard.follow(this.#request, caller, () =>
-      this.#checkLogin((found) => this.#follow(found)),
+      this.#checkLogin((found) => this.#watchLogin(found)),
     );
   }
 
@@ -379,7 +381,7 @@ export class SocketConnection {
   #terminate(): void {
     this.#isOutputClosed = true;
     this.#outbox.clear();
-    this.#reader.end();
+    this.#unsentBytesTracker.end();
     this.#socket.terminate();
   }
 
@@ -422,7 +424,7 @@ export class SocketConnection {
         // A browser responds to a ping frame even in a sleeping tab, but its page only sees messages, so both are sent.
         this.#socket.ping();
         this.#send({ type: 'ping' });
-        void this.#checkLogin((caller) => this.#follow(caller));
+        void this.#checkLogin((caller) => this.#watchLogin(caller));
       }
     });
   }

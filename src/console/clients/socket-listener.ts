@@ -39,10 +39,10 @@ const unauthenticatedMax = 500;
  */
 export class SocketListener {
   readonly #parts: SocketParts & ConnectionParts;
-  readonly #open = new Set<SocketConnection>();
+  readonly #connections = new Set<SocketConnection>();
   readonly #unauthenticated: UnauthenticatedLimit;
   readonly #gauge: Gauge;
-  readonly #reading: ReadTimeSlice;
+  readonly #readTimeSlice: ReadTimeSlice;
   /** Emits one message of a client per turn of the event loop, so that a fast client does not delay the others. */
   readonly #server = new WebSocketServer({
     noServer: true,
@@ -66,27 +66,28 @@ export class SocketListener {
       streamItems: new TurnBudget(parts.clock, 65_536),
       dropped: consoleMetrics.socketDropped.in(metrics),
     };
-    this.#reading = new ReadTimeSlice(parts.clock, deviceReading.readingMsMax);
+    this.#readTimeSlice = new ReadTimeSlice(parts.clock, deviceReading.readingMsMax);
     this.#unauthenticated = new UnauthenticatedLimit(parts, { port: 'console', connectionsMax: unauthenticatedMax });
     this.#gauge = consoleMetrics.sockets.in(metrics);
   }
 
   upgrade(message: IncomingMessage, socket: Duplex, head: Uint8Array): void {
     const request = toRequest(message, new CancelSource(), this.#parts.port.findClient(message));
-    const found = this.#findRefusal(request);
-    const entry = found === undefined ? this.#enter(message, request.from) : undefined;
-    if (entry !== undefined) {
-      if (socket.destroyed) entry.leave();
-      socket.once('close', () => entry.leave());
+    const requestRefusal = this.#findRefusal(request);
+    const unauthenticatedEntry =
+      requestRefusal === undefined ? this.#trackUnauthenticated(message, request.from) : undefined;
+    if (unauthenticatedEntry !== undefined) {
+      if (socket.destroyed) unauthenticatedEntry.leave();
+      socket.once('close', () => unauthenticatedEntry.leave());
       // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- ws only gives these bytes back to the socket
-      const rest = head as Parameters<WebSocketServer['handleUpgrade']>[2];
-      this.#server.handleUpgrade(message, socket, rest, (client) => {
-        limitFrames(client, this.#reading);
-        this.#accept(client, request, entry);
+      const headBytes = head as Parameters<WebSocketServer['handleUpgrade']>[2];
+      this.#server.handleUpgrade(message, socket, headBytes, (client) => {
+        limitFrames(client, this.#readTimeSlice);
+        this.#accept(client, request, unauthenticatedEntry);
       });
       return;
     }
-    const refused = found ?? refusal(503, 'too many WebSocket clients');
+    const refused = requestRefusal ?? refusal(503, 'too many WebSocket clients');
     socket.write(
       `HTTP/1.1 ${refused.status} ${STATUS_CODES[refused.status]}\r\nconnection: close\r\ncontent-type: ${refused.type}\r\n\r\n`,
     );
@@ -95,15 +96,15 @@ export class SocketListener {
 
   stop(): void {
     this.#server.close();
-    for (const connection of this.#open) connection.end(new ClusterError('stopped', 'the node stops'));
+    for (const connection of this.#connections) connection.end(new ClusterError('stopped', 'the node stops'));
   }
 
   /**
    * Counts a new connection as unauthenticated, until its login or close calls `leave`. If the listener is full,
    * another unauthenticated connection is dropped to make space. Returns `undefined` if there is no space.
    */
-  #enter({ socket }: IncomingMessage, remote: string): UnauthenticatedConnection | undefined {
-    if (this.#open.size >= this.#parts.socketsMax && !this.#unauthenticated.makeSpace(remote)) return undefined;
+  #trackUnauthenticated({ socket }: IncomingMessage, remote: string): UnauthenticatedConnection | undefined {
+    if (this.#connections.size >= this.#parts.socketsMax && !this.#unauthenticated.makeSpace(remote)) return undefined;
     const before = socket.bytesRead;
     return this.#unauthenticated.enter({
       remote,
@@ -134,15 +135,15 @@ export class SocketListener {
 
   #accept(client: WebSocket, request: ConsoleRequest, entry: UnauthenticatedConnection): void {
     const connection = new SocketConnection(this.#parts, client, request, () => entry.leave());
-    this.#gauge.set(this.#open.add(connection).size);
+    this.#gauge.set(this.#connections.add(connection).size);
     client.on('message', (data: Uint8Array) => connection.onMessage(data));
     client.on('ping', () => connection.countUnread());
     client.on('pong', () => connection.onPong());
     client.on('error', (error) => connection.end(ClusterError.from(error, 'protocol')));
     client.on('close', () => {
       connection.onClosed();
-      this.#open.delete(connection);
-      this.#gauge.set(this.#open.size);
+      this.#connections.delete(connection);
+      this.#gauge.set(this.#connections.size);
     });
   }
 }

@@ -38,7 +38,7 @@ interface FanOut {
   readonly length: number;
 }
 
-const shortLength = 1024;
+const shortMessageLengthMax = 1024;
 const linesPerEntry = 32;
 /**
  * Bounds of the number of short messages that are written to a socket while it is behind. Each costs some heap objects
@@ -73,17 +73,17 @@ export class SocketOutbox {
   #repeats = 0;
   #waitingLength = 0;
   /** Number of short messages written since the socket's buffer was last empty. */
-  #unwritten = 0;
+  #bufferedShortCount = 0;
   /**
-   * Limit of `#unwritten`. It doubles whenever the client drains a full window. It must be able to grow, because a TLS
+   * Limit of `#bufferedShortCount`. It doubles whenever the client drains a full window. It must be able to grow, because a TLS
    * socket reports buffered data until the end of each turn of the event loop, however fast its client reads.
    */
   #window = windowMin;
   /** Number of writes whose `onWritten` is outstanding. */
   #pendingWrites = 0;
   /** The callback of `finish`, until the queue is empty. */
-  #afterLast: (() => void) | undefined;
-  /** True while `#takeTurn` is registered with the time slice. */
+  #onDrained: (() => void) | undefined;
+  /** True while `#writeStep` is registered with the time slice. */
   #isTurnScheduled = false;
   /**
    * Number of entries that the current turn may still write. Later messages wait for the next turn, so that other
@@ -103,9 +103,9 @@ export class SocketOutbox {
 
   send(text: SocketMessage): void {
     this.#timeSlice.count(text.length);
-    if (typeof text === 'string' && text.length <= shortLength) this.#addLine(text);
+    if (typeof text === 'string' && text.length <= shortMessageLengthMax) this.#addLine(text);
     else this.#add({ text, state: 'ready' });
-    this.#proceed();
+    this.#scheduleWrites();
   }
 
   /**
@@ -116,7 +116,7 @@ export class SocketOutbox {
   sendEvent(id: number, afterId: string): boolean {
     this.#repeats = afterId === this.#afterId ? this.#repeats + 1 : 0;
     this.#afterId = afterId;
-    if (this.#repeats < linesPerEntry || afterId.length > shortLength) {
+    if (this.#repeats < linesPerEntry || afterId.length > shortMessageLengthMax) {
       this.send(toEventMessage(id, afterId));
       return true;
     }
@@ -126,7 +126,7 @@ export class SocketOutbox {
     fanOut.ids.push(id);
     this.#waitingLength += fanOut.length;
     this.#timeSlice.count(fanOut.length);
-    if (!hasCapacity) this.#proceed();
+    if (!hasCapacity) this.#scheduleWrites();
     return !hasCapacity;
   }
 
@@ -136,11 +136,11 @@ export class SocketOutbox {
    */
   sendLater(text: Promise<SocketMessage>, fallback: string): void {
     const entry: QueueEntry = { text: fallback, state: 'due' };
-    const fill = (given: SocketMessage): void => {
+    const fill = (message: SocketMessage): void => {
       if (entry.state !== 'due' || !this.#entries.has(entry)) return;
-      this.#waitingLength += given.length - fallback.length;
-      [entry.text, entry.state] = [given, 'ready'];
-      this.#proceed();
+      this.#waitingLength += message.length - fallback.length;
+      [entry.text, entry.state] = [message, 'ready'];
+      this.#scheduleWrites();
     };
     this.#add(entry);
     text.then(fill, () => fill(fallback));
@@ -148,27 +148,27 @@ export class SocketOutbox {
 
   onWritten(): void {
     this.#pendingWrites -= 1;
-    this.#proceed();
+    this.#scheduleWrites();
   }
 
   /** Schedules the writing of the queue, and immediately writes any excess over `waitingMax`. */
-  readonly #proceed = (): void => {
+  readonly #scheduleWrites = (): void => {
     if (!this.#isTurnScheduled && this.#canWrite()) {
       this.#isTurnScheduled = true;
-      this.#timeSlice.write(this.#takeTurn);
+      this.#timeSlice.write(this.#writeStep);
     }
     while (this.#waitingLength > this.#socket.waitingMax() && this.#canWrite()) this.#writeNext();
   };
 
   /**
-   * Replaces pending messages with their fallbacks, and calls `afterLast` once all messages have been passed to the
+   * Replaces pending messages with their fallbacks, and calls `onDrained` once all messages have been passed to the
    * socket.
    */
-  finish(afterLast: () => void): void {
-    if (this.#waitingLength === 0) return afterLast();
-    this.#afterLast = afterLast;
+  finish(onDrained: () => void): void {
+    if (this.#waitingLength === 0) return onDrained();
+    this.#onDrained = onDrained;
     for (const entry of this.#entries) if (entry.state === 'due') entry.state = 'ready';
-    this.#proceed();
+    this.#scheduleWrites();
   }
 
   /** Drops all queued messages. */
@@ -180,21 +180,21 @@ export class SocketOutbox {
   }
 
   /** Writes one entry when the time slice calls it. Returns true if it should be called again for the next entry. */
-  readonly #takeTurn = (): boolean => {
+  readonly #writeStep = (): boolean => {
     // A new turn may write the entries that are queued now, plus one step for `#lines`.
     if (this.#stepsLeft === 0) this.#stepsLeft = this.#entries.size + 1;
     if (this.#canWrite()) this.#writeNext();
     this.#stepsLeft = this.#canWrite() ? this.#stepsLeft - 1 : 0;
     if (this.#stepsLeft > 0) return true;
     this.#isTurnScheduled = false;
-    if (this.#canWrite()) this.#timeSlice.writeLater(this.#proceed);
+    if (this.#canWrite()) this.#timeSlice.writeLater(this.#scheduleWrites);
     return false;
   };
 
   #canWrite(): boolean {
     if (this.#waitingLength === 0) return false;
     // Pause while the window is full, but only if a pending write will call `onWritten` and resume the queue.
-    if (this.#unwritten >= this.#window && this.#pendingWrites > 0 && this.#socket.isBehind()) return false;
+    if (this.#bufferedShortCount >= this.#window && this.#pendingWrites > 0 && this.#socket.isBehind()) return false;
     const [first] = this.#entries;
     return first?.state !== 'due';
   }
@@ -231,9 +231,9 @@ export class SocketOutbox {
   #writeNext(): void {
     this.#writeFirst();
     if (this.#waitingLength > 0) return;
-    const afterLast = this.#afterLast;
-    this.#afterLast = undefined;
-    afterLast?.();
+    const onDrained = this.#onDrained;
+    this.#onDrained = undefined;
+    onDrained?.();
   }
 
   #writeFirst(): void {
@@ -264,10 +264,10 @@ export class SocketOutbox {
 
   #write(text: SocketMessage): void {
     if (!this.#socket.isBehind()) {
-      if (this.#unwritten >= this.#window) this.#window = Math.min(2 * this.#window, windowMax);
-      this.#unwritten = 0;
+      if (this.#bufferedShortCount >= this.#window) this.#window = Math.min(2 * this.#window, windowMax);
+      this.#bufferedShortCount = 0;
     }
-    if (text.length <= shortLength) this.#unwritten += 1;
+    if (text.length <= shortMessageLengthMax) this.#bufferedShortCount += 1;
     this.#pendingWrites += 1;
     this.#socket.write(text);
   }

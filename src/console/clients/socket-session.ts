@@ -10,7 +10,7 @@ import type { Counter } from '../../io/metrics/api.js';
 import type { AuditLog } from '../../host/audit-log.js';
 import type { Caller } from '../../node/logins/caller.js';
 import { errorToBody } from '../../host/operations/live.js';
-import { type LongValues, noCapacity, toEventEnds } from './long-values.js';
+import { type LongValues, noCapacity, toEventAffixes } from './long-values.js';
 import { findOperationCall, type OperationCallParts } from './operation-calls.js';
 import { allowCall, type AllowedCall } from './service-calls.js';
 import type { SocketFrame } from './socket-frame.js';
@@ -74,7 +74,7 @@ const operationsMax = 1000;
  * A subscription whose patterns expand to more alternatives than this, on average, may be deferred to a later turn of
  * the event loop. A pattern with alternatives, such as `/{a,b}/x`, expands to one pattern for each combination.
  */
-const promptAlternativesMax = 8;
+const immediateAlternativesMax = 8;
 const initialCredit = 64;
 
 /**
@@ -97,7 +97,7 @@ export class SocketSession {
    */
   readonly #gaps = new Map<number, number | undefined>();
   /** Number of expanded patterns in all open subscriptions. */
-  #patterns = 0;
+  #patternCount = 0;
 
   constructor(parts: SessionParts) {
     this.#parts = parts;
@@ -105,12 +105,12 @@ export class SocketSession {
 
   /** Handles one message of the client. Throws `protocol` if its id is in use. */
   take(frame: SocketFrame): void {
-    const open = this.#operations.get(frame.id);
-    if (frame.type === 'cancel') open?.end.cancel('the client has cancelled');
+    const operation = this.#operations.get(frame.id);
+    if (frame.type === 'cancel') operation?.end.cancel('the client has cancelled');
     else if (frame.type === 'more') {
-      if (open !== undefined) open.credit += frame.findCount('count') ?? 1;
-      open?.wake?.();
-    } else if (open === undefined) void this.#respond(frame);
+      if (operation !== undefined) operation.credit += frame.findCount('count') ?? 1;
+      operation?.wake?.();
+    } else if (operation === undefined) void this.#respond(frame);
     else throw new ClusterError('protocol', `the id ${frame.id} is in use`);
   }
 
@@ -135,7 +135,7 @@ export class SocketSession {
       this.#gaps.delete(id);
       operation.wake?.();
     });
-    let result = 'done';
+    let auditResult = 'done';
     try {
       const value = await this.#run(frame, operation);
       const written = end.cancelled ? '' : writeResponseToSend(this.#parts.clock, { type: 'result', id, value });
@@ -144,18 +144,18 @@ export class SocketSession {
       if (type === 'subscribe') return;
     } catch (cause) {
       const error = errorToBody(cause);
-      result = error.code;
+      auditResult = error.code;
       if (!end.cancelled) send({ type: 'error', id, error });
     }
     end.cancel('it has ended');
-    this.#record(frame, result);
+    this.#audit(frame, auditResult);
   }
 
   get #bus(): BusApi {
     return toTenantBus(this.#parts.node.bus, this.#parts.caller().tenant);
   }
 
-  #record(frame: SocketFrame, result: string): void {
+  #audit(frame: SocketFrame, result: string): void {
     const { audit, caller, from } = this.#parts;
     const names = ['topic', 'service', 'method']
       .map((name) => frame.value(name))
@@ -175,7 +175,7 @@ export class SocketSession {
     throwRefusal(usage.takeMessage(principal, needsSize ? frame.countBytes() : 0));
     // Charge the message's memory to the user until the operation ends.
     if (type !== 'publish') operation.end.listen(usage.openRequest(principal, frame.findHeapBytes()));
-    if (type === 'call' || type === 'keyed-call') return this.#allow(frame, operation).once();
+    if (type === 'call' || type === 'keyed-call') return this.#authorizeCall(frame, operation).once();
     if (type === 'stream') return this.#stream(frame, operation);
     if (type !== 'publish' && type !== 'request') {
       throw optionError('type', 'give subscribe, publish, request, call, stream, more or cancel', type);
@@ -184,18 +184,20 @@ export class SocketSession {
     const topic = normalizeTopic(frame.string('topic'));
     caller().require(type, topic);
     const value = frame.data('value');
-    const given = withoutSystemHeaders(frame.headers(), 'client');
+    const clientHeaders = withoutSystemHeaders(frame.headers(), 'client');
     // "Signing" adds system headers that the client cannot set itself: the user of a request, or the account whose
     // quota is charged for a retained event.
     const headers =
-      type === 'request' ? signRequest(topic, given, caller().name, principal.scope) : signEvent(given, principal);
+      type === 'request'
+        ? signRequest(topic, clientHeaders, caller().name, principal.scope)
+        : signEvent(clientHeaders, principal);
     const options = withoutUndefined({ headers, key: frame.findString('key') });
     if (type === 'publish') return this.#bus.publish(topic, value, options);
     const timeoutMs = frame.findCount('timeoutMs') ?? 10_000;
     return this.#bus.request(topic, value, { ...options, timeoutMs, cancel: operation.end }).then(toPlain);
   }
 
-  #allow(frame: SocketFrame, { end }: Operation): AllowedCall {
+  #authorizeCall(frame: SocketFrame, { end }: Operation): AllowedCall {
     const options = withoutUndefined({
       node: frame.findString('node'),
       timeoutMs: frame.findCount('timeoutMs'),
@@ -218,7 +220,7 @@ export class SocketSession {
   async #stream(frame: SocketFrame, operation: Operation): Promise<void> {
     const { send, isFull, caller, clock, streamItems } = this.#parts;
     const { end } = operation;
-    const call = this.#allow(frame, operation);
+    const call = this.#authorizeCall(frame, operation);
     for await (const value of call.items(end)) {
       // Serialize before checking the capacity, because the socket may fill up in the meantime.
       const written = writeJsonToSend(clock, { type: 'item', id: frame.id, value });
@@ -241,13 +243,13 @@ export class SocketSession {
     const { holding, caller } = this.#parts;
     // A list that is already too long is not expanded. The quota for patterns is called `filters`, as in MQTT.
     const count = patterns.length > patternsMax ? patterns.length : countPatterns(patterns);
-    if (this.#patterns + count > patternsMax) throw tooMany(`${patternsMax} patterns`);
+    if (this.#patternCount + count > patternsMax) throw tooMany(`${patternsMax} patterns`);
     const bytes = weighPatterns(patterns);
     throwRefusal(holding.usage.findRefusal(caller().principal, 'filters', count));
-    this.#patterns += count;
+    this.#patternCount += count;
     holding.add('filters', count, bytes);
     end.listen(() => {
-      this.#patterns -= count;
+      this.#patternCount -= count;
       holding.add('filters', -count, -bytes);
     });
     for (const pattern of patterns) caller().principal.requirePattern(pattern);
@@ -298,22 +300,22 @@ export class SocketSession {
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
       longValues.short.store(event, text);
-      longValues.written.store(event, reader, text, () => toEventEnds(id, event));
+      longValues.written.store(event, reader, text, () => toEventAffixes(id, event));
       return send(text);
     }
     if (typeof json !== 'string') {
       json.catch(() => dropped.add(1));
       return sendLater(json, { type: 'gap', id, count: 1 });
     }
-    const [before, after] = toEventEnds(id, event);
+    const [before, after] = toEventAffixes(id, event);
     send(before + json + after);
   }
 
   #recordGap(id: number, count: number | undefined): void {
     if (!this.#operations.has(id)) return;
     this.#parts.dropped.add(count ?? 0);
-    const before = this.#gaps.has(id) ? this.#gaps.get(id) : 0;
-    this.#gaps.set(id, before === undefined || count === undefined ? undefined : before + count);
+    const previousCount = this.#gaps.has(id) ? this.#gaps.get(id) : 0;
+    this.#gaps.set(id, previousCount === undefined || count === undefined ? undefined : previousCount + count);
     if (!this.#parts.isFull()) this.#sendGaps();
   }
 
@@ -330,7 +332,7 @@ export function countExpansions(frame: SocketFrame): number {
   try {
     const patterns = frame.strings('topic');
     const count = patterns.length > patternsMax ? 0 : countPatterns(patterns);
-    return count > patterns.length * promptAlternativesMax ? count : 0;
+    return count > patterns.length * immediateAlternativesMax ? count : 0;
   } catch {
     // The session reports this error when it handles the message.
     return 0;

@@ -44,9 +44,9 @@ export class FleetDay {
 
   /** Adds a minute, unless that minute is already present with at least as many figures. */
   add(figures: FleetFigures): void {
-    const known = this.#minutes.get(minuteOfDay(figures));
-    if (known?.atMs === figures.atMs && Object.keys(known).length >= Object.keys(figures).length) return;
-    if (known !== undefined) this.#unstored.delete(known);
+    const existing = this.#minutes.get(minuteOfDay(figures));
+    if (existing?.atMs === figures.atMs && Object.keys(existing).length >= Object.keys(figures).length) return;
+    if (existing !== undefined) this.#unstored.delete(existing);
     this.#minutes.set(minuteOfDay(figures), figures);
     if (this.#store !== undefined) this.#unstored.add(figures);
   }
@@ -99,9 +99,9 @@ function minuteOfDay({ atMs }: FleetFigures): number {
 }
 
 function toFigures(stored: unknown): FleetFigures {
-  const known = figureNames.map((name) => [name, readField(stored, name)] as const);
+  const entries = figureNames.map((name) => [name, readField(stored, name)] as const);
   return {
     atMs: Number(readField(stored, 'atMs')),
-    ...Object.fromEntries(known.filter(([, value]) => typeof value === 'number')),
+    ...Object.fromEntries(entries.filter(([, value]) => typeof value === 'number')),
   };
 }

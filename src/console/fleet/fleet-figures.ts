@@ -56,11 +56,15 @@ export const figureNames: readonly Figure[] = areas.map(([figure]) => figure);
  * omitted if any node's value is missing, because it would look like a loss of devices.
  */
 export function roundToFigures(round: Round, before: Round | undefined): FleetFigures {
-  const shareOf = (figure: Figure, node: string, own: NodeFigures): number | undefined =>
-    figure === 'reports' ? before && findRate(own, before.nodes.get(node), round.nowMs - before.nowMs) : own[figure];
+  const valueOfNode = (figure: Figure, node: string, nodeFigures: NodeFigures): number | undefined =>
+    figure === 'reports'
+      ? before && findRate(nodeFigures, before.nodes.get(node), round.nowMs - before.nowMs)
+      : nodeFigures[figure];
   const sums = figureNames.flatMap((figure) => {
     let sum = 0;
-    for (const [node, own] of round.nodes) sum += (own && shareOf(figure, node, own)) ?? Number.NaN;
+    for (const [node, nodeFigures] of round.nodes) {
+      sum += (nodeFigures && valueOfNode(figure, node, nodeFigures)) ?? Number.NaN;
+    }
     return Number.isNaN(sum) ? [] : [[figure, Math.round(100 * sum) / 100] as const];
   });
   return { atMs: round.atMs, ...Object.fromEntries(sums) };
@@ -70,24 +74,24 @@ export function roundToFigures(round: Round, before: Round | undefined): FleetFi
  * Returns a node's reports per second. `reports` counts since the node's start, and `upMs` is its uptime. Returns
  * `undefined` without a baseline, or if the node has restarted.
  */
-function findRate(own: NodeFigures, before: NodeFigures | undefined, elapsedMs: number): number | undefined {
+function findRate(current: NodeFigures, before: NodeFigures | undefined, elapsedMs: number): number | undefined {
   // The node has started since the previous round, so all its reports fall into this interval.
-  if (own.upMs < elapsedMs) return (1000 * own.reports) / elapsedMs;
-  if (before === undefined || own.upMs <= before.upMs || own.reports < before.reports) return undefined;
-  return (1000 * (own.reports - before.reports)) / (own.upMs - before.upMs);
+  if (current.upMs < elapsedMs) return (1000 * current.reports) / elapsedMs;
+  if (before === undefined || current.upMs <= before.upMs || current.reports < before.reports) return undefined;
+  return (1000 * (current.reports - before.reports)) / (current.upMs - before.upMs);
 }
 
 /**
  * Returns the figures that a caller may see. A caller that is restricted to some devices gets no sum over all devices.
  */
 export function figuresOf(caller: PermissionHolder): readonly Figure[] {
-  const isWhole = (area: AdminArea): boolean =>
+  const seesWholeArea = (area: AdminArea): boolean =>
     caller.deviceScope === undefined || area === 'bridges' || area === 'streams';
-  return areas.filter(([, area]) => caller.allows('view', area) && isWhole(area)).map(([figure]) => figure);
+  return areas.filter(([, area]) => caller.allows('view', area) && seesWholeArea(area)).map(([figure]) => figure);
 }
 
 /** Returns only `atMs` and the figures in `names`. */
 export function pickFigures(figures: FleetFigures, names: readonly Figure[]): FleetFigures {
-  const known = names.filter((name) => name in figures).map((name) => [name, figures[name]] as const);
-  return { atMs: figures.atMs, ...Object.fromEntries(known) };
+  const entries = names.filter((name) => name in figures).map((name) => [name, figures[name]] as const);
+  return { atMs: figures.atMs, ...Object.fromEntries(entries) };
 }

@@ -38,12 +38,12 @@ export class FleetRecord {
   readonly #day: FleetDay;
   readonly #cancel: CancelTimer;
   /** The round of the previous minute, as the baseline for rates. Undefined while this node does not record. */
-  #recorded: Round | undefined;
+  #lastRecordedRound: Round | undefined;
   /** The latest round that was fetched for a viewer. */
-  #viewed: Round | undefined;
+  #lastViewedRound: Round | undefined;
   #current: { readonly untilMs: number; readonly figures: Promise<FleetFigures> } | undefined;
   /** Wall time up to which the minutes of the other consoles have been copied. */
-  #copiedMs = 0;
+  #copiedUntilMs = 0;
   #copying: Promise<void> | undefined;
   #isStopped = false;
 
@@ -76,28 +76,28 @@ export class FleetRecord {
   }
 
   async #fetchCurrent(): Promise<FleetFigures> {
-    const earlier = [this.#viewed, this.#recorded];
+    const earlier = [this.#lastViewedRound, this.#lastRecordedRound];
     const round = await fetchFigures(this.#rpc, this.#node.parts);
     // The baseline of a rate must be old enough to give a stable value, and recent enough to give a current one.
-    const isUseful = ({ nowMs }: Round): boolean =>
+    const isUsableBaseline = ({ nowMs }: Round): boolean =>
       round.nowMs - nowMs >= cacheMs / 2 && round.nowMs - nowMs < 1.5 * minuteMs;
-    this.#viewed = round;
-    return roundToFigures(round, earlier.filter((one) => one !== undefined).find(isUseful));
+    this.#lastViewedRound = round;
+    return roundToFigures(round, earlier.filter((one) => one !== undefined).find(isUsableBaseline));
   }
 
   async #record(): Promise<void> {
-    const before = this.#recorded;
-    this.#recorded = undefined;
+    const previousRound = this.#lastRecordedRound;
+    this.#lastRecordedRound = undefined;
     if (!this.#findRecorders().includes(this.#node.name)) return;
     const round = await fetchFigures(this.#rpc, this.#node.parts);
     // This node has just become a recorder, so it first fetches the earlier minutes.
-    if (before === undefined) await this.#copy();
+    if (previousRound === undefined) await this.#copy();
     if (this.#isStopped) return;
-    this.#recorded = round;
+    this.#lastRecordedRound = round;
     const atMs = Math.round(round.atMs / minuteMs) * minuteMs;
     // Record zeros after the last node with devices has gone, but nothing in a cluster that never had one.
-    if (round.nodes.size > 0 || this.#day.list(atMs).some(hasWork)) {
-      this.#day.add({ ...roundToFigures(round, before), atMs });
+    if (round.nodes.size > 0 || this.#day.list(atMs).some(hasNonZeroFigure)) {
+      this.#day.add({ ...roundToFigures(round, previousRound), atMs });
     }
     if (atMs % storePeriodMs === 0) this.#day.store();
   }
@@ -114,7 +114,7 @@ export class FleetRecord {
 
   async #copyFromOthers(): Promise<void> {
     const { clock, logger } = this.#node.parts;
-    const [afterMs, startMs] = [this.#copiedMs, clock.wallMs()];
+    const [afterMs, startMs] = [this.#copiedUntilMs, clock.wallMs()];
     // Query `recordersMax` other consoles even if this node is a recorder. It may have just replaced a former recorder,
     // which can be the only console that has the history.
     const others = nodesOf(this.#rpc, minutes.service)
@@ -130,7 +130,7 @@ export class FleetRecord {
     // Advance only if every console has returned something, because one that has just started may not have copied the
     // history yet. Stay three minutes behind, because the newest minutes may not be recorded yet.
     const isComplete = results.length > 0 && results.every((one) => one.status === 'fulfilled' && one.value.length > 0);
-    if (isComplete) this.#copiedMs = startMs - 3 * minuteMs;
+    if (isComplete) this.#copiedUntilMs = startMs - 3 * minuteMs;
   }
 
   #stop(): void {
@@ -140,6 +140,6 @@ export class FleetRecord {
   }
 }
 
-function hasWork(figures: FleetFigures): boolean {
+function hasNonZeroFigure(figures: FleetFigures): boolean {
   return figureNames.some((name) => (figures[name] ?? 0) > 0);
 }

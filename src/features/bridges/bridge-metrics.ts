@@ -49,20 +49,20 @@ const bridgeMetrics = {
  * move with the queue to other nodes.
  */
 export function exportBridgeMetrics({ metrics, clock }: HostParts, report: () => NodeReport): () => void {
-  let shown = new Map<string, GaugeReading>();
-  const show = (all: readonly GaugeReading[]): void => {
+  let exported = new Map<string, GaugeReading>();
+  const exportGauges = (all: readonly GaugeReading[]): void => {
     const next = new Map(all.map((series) => [JSON.stringify([series.name, series.labels]), series]));
-    for (const [key, { name, help, labels }] of shown) {
+    for (const [key, { name, help, labels }] of exported) {
       if (next.has(key)) continue;
       metrics.gauge(name, help, labels).set(0);
       metrics.forget?.(name, labels);
     }
     for (const { name, help, labels, value } of all) metrics.gauge(name, help, labels).set(value);
-    shown = next;
+    exported = next;
   };
   const counters = new CounterMetrics({ metrics, clock }, () => {
     const current = report();
-    show(toSeries(current));
+    exportGauges(toSeries(current));
     const { filtered, looped, missed } = current.intake;
     const labels = { bridge: current.name };
     return [
@@ -72,7 +72,7 @@ export function exportBridgeMetrics({ metrics, clock }: HostParts, report: () =>
   });
   return () => {
     counters.stop();
-    show([]);
+    exportGauges([]);
   };
 }
 

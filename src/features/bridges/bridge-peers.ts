@@ -70,8 +70,8 @@ export function sendLocally({ intake }: RunningBridge, { topic, value, options, 
   return intake.send(normalizeTopic(topic), value, options, isKept === true);
 }
 
-function sendsTo({ file }: RunningBridge, place: string): boolean {
-  return file.place === place && file.forwards.length > 0;
+function sendsTo({ file }: RunningBridge, serverId: string): boolean {
+  return file.place === serverId && file.forwards.length > 0;
 }
 
 async function readLocalRetained(
@@ -128,8 +128,8 @@ export class BridgePeers implements OtherBridges {
         skip: () => run('skip'),
         send: (message) => sendLocally(bridge, message),
         receipts: (receipts) => bridge.intake.onReceipts(receipts),
-        queues: (place) =>
-          sendsTo(bridge, place) ? Array.from(bridge.runners.values(), (runner) => runner.queueState()) : undefined,
+        queues: (serverId) =>
+          sendsTo(bridge, serverId) ? Array.from(bridge.runners.values(), (runner) => runner.queueState()) : undefined,
         retained: (query, { signal }) => readLocalRetained(bridge, query, signal),
         flush: (waitMs) => bridge.intake.flush(waitMs),
         awaitSent: (waitMs) =>
@@ -149,19 +149,19 @@ export class BridgePeers implements OtherBridges {
   }
 
   /** Lists the bridges that may send to a server. One that does not run on this node cannot be ruled out. */
-  names(place: string): readonly string[] {
+  names(serverId: string): readonly string[] {
     return [...new Set(this.#rpc.instances(peersContract).map(({ id }) => id))].filter((name) => {
-      const here = this.#localBridges.get(name);
-      return here === undefined || sendsTo(here, place);
+      const localBridge = this.#localBridges.get(name);
+      return localBridge === undefined || sendsTo(localBridge, serverId);
     });
   }
 
-  async queues(name: string, place: string): Promise<QueueResponses> {
+  async queues(name: string, serverId: string): Promise<QueueResponses> {
     const responses = await Promise.allSettled(
       this.#rpc
         .instances(peersContract)
         .filter(({ id }) => id === name)
-        .map(({ node }) => this.#client.queues(place, { node, instanceId: name, timeoutMs: 2000 })),
+        .map(({ node }) => this.#client.queues(serverId, { node, instanceId: name, timeoutMs: 2000 })),
     );
     const lists = responses.flatMap((response) =>
       response.status === 'fulfilled' && response.value ? [response.value] : [],
@@ -215,9 +215,9 @@ export class BridgePeers implements OtherBridges {
     const flushes = await Promise.allSettled(nodes.map((node) => this.#client.flush(waitMs, { ...options, node })));
     const isQueued = flushes.every((flush) => flush.status === 'fulfilled' && flush.value);
     const responsive = nodes.filter((_, index) => flushes[index]?.status === 'fulfilled');
-    const current = new Set(nodesOf(this.#rpc, peersContract, 'awaitPassing'));
+    const nodesWithAwaitPassing = new Set(nodesOf(this.#rpc, peersContract, 'awaitPassing'));
     const awaitNode = async (node: string): Promise<readonly SentState[]> => {
-      if (current.has(node)) return this.#client.awaitPassing(waitMs, { ...options, node });
+      if (nodesWithAwaitPassing.has(node)) return this.#client.awaitPassing(waitMs, { ...options, node });
       const times = await this.#client.awaitSent(waitMs, { ...options, node });
       return times.map((untilMs) => ({ untilMs, waitingKeys: [] }));
     };

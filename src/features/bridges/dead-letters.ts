@@ -71,7 +71,7 @@ export class DeadLetters {
    * position, such as `next` of each group, is the id of the stream and a sequence. If the id differs from that of the
    * current stream, reading begins at the start.
    */
-  async *read([known, position]: Progress['replay']): AsyncGenerator<{
+  async *read([streamId, position]: Progress['replay']): AsyncGenerator<{
     readonly letters: readonly StreamEvent[];
     readonly next: Progress['replay'];
   }> {
@@ -80,7 +80,10 @@ export class DeadLetters {
     const stream = await queues.open(this.name);
     const { id = '', next: end = 0 } = await stream.info();
     const letters: StreamEvent[] = [];
-    for await (const letter of stream.read({ from: id === known ? { sequence: position } : 'start', untilNow: true })) {
+    for await (const letter of stream.read({
+      from: id === streamId ? { sequence: position } : 'start',
+      untilNow: true,
+    })) {
       if (letter.sequence >= end) break;
       letters.push({
         ...letter,

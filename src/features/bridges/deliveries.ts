@@ -15,8 +15,8 @@ const errorCacheMs = 1000;
  */
 export class Deliveries {
   readonly #parts: BridgeParts;
-  readonly #awaited = new Map<string, Pending>();
-  #cachedError: { readonly atMs: number; readonly trouble: Promise<string | undefined> } | undefined;
+  readonly #pendingById = new Map<string, Pending>();
+  #cachedError: { readonly atMs: number; readonly writeError: Promise<string | undefined> } | undefined;
 
   constructor(parts: BridgeParts) {
     this.#parts = parts;
@@ -29,33 +29,35 @@ export class Deliveries {
   async wait(id: string, stored: Promise<unknown> | undefined, timeoutMs: number): Promise<void> {
     const { clock, name } = this.#parts;
     const delivered = new Pending();
-    this.#awaited.set(id, delivered);
+    this.#pendingById.set(id, delivered);
     stored?.catch(delivered.reject);
     const isInTime = await endsInTime(clock, timeoutMs, delivered.promise).finally(() => {
       // A retry may now be waiting under the same id.
-      if (this.#awaited.get(id) === delivered) this.#awaited.delete(id);
+      if (this.#pendingById.get(id) === delivered) this.#pendingById.delete(id);
     });
     if (isInTime) return;
     const writeError = await this.#fetchWriteError();
-    const late = `bridge ${name} still has the message, but it was not delivered within ${timeoutMs} ms`;
+    const timeoutMessage = `bridge ${name} still has the message, but it was not delivered within ${timeoutMs} ms`;
     throw new ClusterError(
       'deadline-exceeded',
-      writeError === undefined ? late : `${late}; it cannot write: ${writeError}`,
+      writeError === undefined ? timeoutMessage : `${timeoutMessage}; it cannot write: ${writeError}`,
     );
   }
 
   onReceipts(receipts: readonly Receipt[]): void {
     for (const [id, failure] of receipts) {
-      if (failure === undefined) this.#awaited.get(id)?.resolve();
+      if (failure === undefined) this.#pendingById.get(id)?.resolve();
       else {
-        this.#awaited.get(id)?.reject(new ClusterError('rejected', `the message went to the dead letters: ${failure}`));
+        this.#pendingById
+          .get(id)
+          ?.reject(new ClusterError('rejected', `the message went to the dead letters: ${failure}`));
       }
     }
   }
 
   /** Rejects all waiters, because no more receipts will come. */
   abandon(): void {
-    for (const awaited of this.#awaited.values()) {
+    for (const awaited of this.#pendingById.values()) {
       awaited.reject(new ClusterError('stopped', 'the bridge has stopped before the delivery'));
     }
   }
@@ -67,8 +69,8 @@ export class Deliveries {
         logger.debug('a node did not learn why a bridge has not delivered', { bridge, error });
         return undefined;
       });
-      this.#cachedError = { atMs: clock.now(), trouble: writeError };
+      this.#cachedError = { atMs: clock.now(), writeError };
     }
-    return this.#cachedError.trouble;
+    return this.#cachedError.writeError;
   }
 }

@@ -21,7 +21,7 @@ export function createFileTools(
   isApplied: boolean,
   warn?: (warning: string) => void,
 ): FieldTools {
-  const language = (captures: readonly string[]): Language => {
+  const createLanguage = (captures: readonly string[]): Language => {
     const expressions = new ExpressionCompiler(
       { captures: [...new Set(captures)], functions, clock, warn },
       throwError,
@@ -29,22 +29,22 @@ export function createFileTools(
     const templates = new TemplateCompiler(expressions, throwError);
     return {
       expression: (text) =>
-        Object.assign(must(expressions.compile(toPlaced(text)), 'an expression'), {
+        Object.assign(must(expressions.compile(toSourceText(text)), 'an expression'), {
           inSlices: expressions.toSliced(text),
         }),
-      condition: (text) => must(expressions.compileCondition(toPlaced(text)), 'a condition'),
-      text: (text) => must(templates.compileText(toPlaced(text)), 'a template'),
-      topic: (text) => must(templates.compileTopic(toPlaced(text)), 'a topic'),
+      condition: (text) => must(expressions.compileCondition(toSourceText(text)), 'a condition'),
+      text: (text) => must(templates.compileText(toSourceText(text)), 'a template'),
+      topic: (text) => must(templates.compileTopic(toSourceText(text)), 'a topic'),
     };
   };
-  return { language, secrets: new SecretRedactor(isApplied ? limitedSource : anySource) };
+  return { language: createLanguage, secrets: new SecretRedactor(isApplied ? limitedSource : anySource) };
 }
 
 const throwError: ReportError = (_place, expected, found) => {
   throw new Error(`expected ${expected}, found ${found}`);
 };
 
-function toPlaced(text: string): SourceText {
+function toSourceText(text: string): SourceText {
   return { text, place: (offset) => ({ line: 1, column: offset + 1 }) };
 }
 
@@ -68,8 +68,8 @@ const limitedSource: SecretSource = (kind, name) => {
     if (!name.startsWith('BRIDGE_')) throw new Error('a resource reads only variables that begin with BRIDGE_');
     return anySource(kind, name);
   }
-  const given = process.env['SCALEBUS_BRIDGE_SECRETS'] ?? '';
-  const directory = resolve(given === '' ? '/run/secrets/bridges' : given);
+  const configuredDirectory = process.env['SCALEBUS_BRIDGE_SECRETS'] ?? '';
+  const directory = resolve(configuredDirectory === '' ? '/run/secrets/bridges' : configuredDirectory);
   const path = resolve(directory, name);
   if (!path.startsWith(directory + sep)) {
     throw new Error(

@@ -77,11 +77,11 @@ const topicsMax = 100_000;
 export class Forwards {
   readonly #forwards: readonly Forward[];
   readonly #matchesByTopic = new Map<string, readonly Match[]>();
-  readonly #amongAll: string;
+  readonly #fallbackAmong: string;
   readonly #findPast: ReturnType<typeof readPastForwards> | undefined;
 
   constructor(forwards: readonly Forward[], past?: readonly PastForwards[]) {
-    this.#amongAll = `${fallbackOf(forwards)}:${joinTraits(forwards)}`;
+    this.#fallbackAmong = `${fallbackOf(forwards)}:${joinTraits(forwards)}`;
     this.#findPast = past && readPastForwards(past);
     this.#forwards = forwards;
   }
@@ -95,7 +95,7 @@ export class Forwards {
     if (matches.length > 0 || !isSent) return matches;
     const route = fallbackOf(this.#forwards);
     const forward = this.#forwards[route];
-    return forward === undefined ? [] : [{ route, forward, captures: {}, among: this.#amongAll }];
+    return forward === undefined ? [] : [{ route, forward, captures: {}, among: this.#fallbackAmong }];
   }
 
   /**
@@ -119,17 +119,17 @@ export class Forwards {
   toMessage(record: StreamEvent, origin: string): BridgeMessage | Sliced<BridgeMessage> {
     const mark = readRouteMark(record.headers);
     const { kind, index } = mark;
-    const { match, isWhereNew } = this.#follow(record, mark);
+    const { match, isWhereNew } = this.#findCurrentForward(record, mark);
     const { sequence, timeMs } = record;
     const id =
-      (kind === 'sent' ? findGivenId(record.headers, index) : undefined) ??
+      (kind === 'sent' ? findSenderId(record.headers, index) : undefined) ??
       record.id ??
       `${origin}-${timeMs}-${sequence}`;
     const { forward } = match;
     // A record of an earlier release may have been queued under a version of the file that is no longer known, so its
-    // condition is checked again. Not if the condition reads the current time (`asksTime`), because its result may have
+    // condition is checked again. Not if the condition reads the current time (`isWhereTimeDependent`), because its result may have
     // changed for that reason alone.
-    const needsWhereCheck = isWhereNew || (mark.among === undefined && !forward.asksTime);
+    const needsWhereCheck = isWhereNew || (mark.among === undefined && !forward.isWhereTimeDependent);
     const mapping = { record, match, id, origin, isUnasked: needsWhereCheck };
     if (isLongToMap(forward, record.value)) return mapInSlices(mapping);
     const message = beginMessage(mapping, decodeValue(forward, record.value));
@@ -150,13 +150,13 @@ export class Forwards {
    * Finds the current version of a record's forward. `isWhereNew` is true if its condition has changed since the record
    * was queued.
    */
-  #follow({ topic, sequence }: StreamEvent, mark: RouteMark): { match: Match; isWhereNew: boolean } {
+  #findCurrentForward({ topic, sequence }: StreamEvent, mark: RouteMark): { match: Match; isWhereNew: boolean } {
     const among = mark.among ?? this.#amongOf(topic, sequence, mark);
     const current = this.match(topic, mark.kind === 'sent')[mark.index];
     if (current?.among === among) return { match: current, isWhereNew: false };
     const [list = '', fallback] = among.split(':').toReversed();
-    const before = list.split(',');
-    const place = fallback === undefined ? mark.index : Number(fallback);
+    const oldFingerprints = list.split(',');
+    const oldIndex = fallback === undefined ? mark.index : Number(fallback);
     const matches = this.match(topic, false);
     const candidates =
       fallback === undefined
@@ -164,12 +164,12 @@ export class Forwards {
         : this.#forwards.map(
             (forward, route) => matches.find((each) => each.route === route) ?? { route, forward, captures: {}, among },
           );
-    const after = candidates.map(({ forward }) => forward.traits);
-    const match = candidates[followRoute(before, place, after) ?? -1];
+    const newFingerprints = candidates.map(({ forward }) => forward.traits);
+    const match = candidates[followRoute(oldFingerprints, oldIndex, newFingerprints) ?? -1];
     if (match === undefined) {
       throw new Error('its forward was removed, or has changed too much: put it back as it was, and replay');
     }
-    return { match, isWhereNew: !hasSameWhere(before[place] ?? '', match.forward.traits) };
+    return { match, isWhereNew: !hasSameWhere(oldFingerprints[oldIndex] ?? '', match.forward.traits) };
   }
 
   #computeMatches(topic: string): readonly Match[] {
@@ -212,13 +212,13 @@ export function keyOf(forward: Forward, event: BusEvent): string {
  * Returns the id that the sender chose. Each forward needs a distinct id, or a server would drop the second message as
  * a duplicate.
  */
-function findGivenId(headers: StringMap, index: number): string | undefined {
+function findSenderId(headers: StringMap, index: number): string | undefined {
   const id = headers[idHeader];
   return id === undefined || index === 0 ? id : `${id}#${index + 1}`;
 }
 
 /** Payload size below which the heap size of the value is not worth measuring. */
-const weighedBytesMin = 512;
+const measuredBytesMin = 512;
 
 /**
  * Estimates the memory that a message holds besides its payload: the value of its record, the decoded value, and the
@@ -229,7 +229,7 @@ export function estimateRetainedBytes(
   { event, value, payload }: BridgeMessage,
 ): number {
   if (value === stored && event.value === stored) {
-    return payload.length < weighedBytesMin || stored instanceof Uint8Array ? 0 : toHeapBytes(stored);
+    return payload.length < measuredBytesMin || stored instanceof Uint8Array ? 0 : toHeapBytes(stored);
   }
   const decodedBytes = event.value === stored ? 0 : toHeapBytes(event.value);
   return toHeapBytes(stored) + decodedBytes + (value === event.value ? 0 : toHeapBytes(value));
@@ -314,18 +314,18 @@ function* addLongPayload(message: BridgeMessage): Sliced<BridgeMessage> {
 
 function addressOf(match: Match, event: BusEvent, origin: string): Address {
   const { forward, address } = match;
-  const given = event.headers;
-  const isKnown = address !== undefined && forward.isFixedByTopic;
-  if (isKnown && forward.headers.length === 0 && isSame(address.given, given)) return address;
-  const topic = isKnown ? address.topic : forward.topic(event);
-  const headers = withoutHeaders(given, [fromHeader, backHeader, idHeader, traceTopicHeader, metaHeader]);
+  const eventHeaders = event.headers;
+  const isCacheValid = address !== undefined && forward.isFixedByTopic;
+  if (isCacheValid && forward.headers.length === 0 && haveSameEntries(address.given, eventHeaders)) return address;
+  const topic = isCacheValid ? address.topic : forward.topic(event);
+  const headers = withoutHeaders(eventHeaders, [fromHeader, backHeader, idHeader, traceTopicHeader, metaHeader]);
   for (const [name, read] of forward.headers) headers[name] = read(event);
-  headers[viaHeader] = [...readHops(given), loopMark(origin, topic)].join(',');
-  match.address = { given, topic, key: isKnown ? address.key : keyOf(forward, event), headers };
+  headers[viaHeader] = [...readHops(eventHeaders), loopMark(origin, topic)].join(',');
+  match.address = { given: eventHeaders, topic, key: isCacheValid ? address.key : keyOf(forward, event), headers };
   return match.address;
 }
 
-function isSame(left: StringMap, right: StringMap): boolean {
+function haveSameEntries(left: StringMap, right: StringMap): boolean {
   if (left === right) return true;
   for (const name in left) if (left[name] !== right[name]) return false;
   for (const name in right) if (left[name] === undefined) return false;

@@ -24,7 +24,7 @@ interface Arrival {
   readonly keptId?: string;
 }
 
-const byBus: Arrival = {};
+const busArrival: Arrival = {};
 /**
  * Maximum time that a durable rule output waits for the queue. It is below the deadline of a call from another node.
  */
@@ -52,7 +52,7 @@ export class Intake {
   #forwards = new Forwards([]);
   #subscription: BusSubscription | undefined;
   /** This node's registration of the bridge as a sink. */
-  #claim: Claim | undefined;
+  #sinkRegistration: Claim | undefined;
 
   constructor(file: BridgeFile, parts: BridgeParts) {
     this.#file = file;
@@ -74,7 +74,7 @@ export class Intake {
     const { bus, logger, name, claims } = this.#parts;
     const group = `bridge-${name}-${file.intake}`;
     this.#subscription?.update(patterns);
-    this.#subscription ??= bus.subscribe(patterns, (event) => this.#onEvent(event, byBus), {
+    this.#subscription ??= bus.subscribe(patterns, (event) => this.#onEvent(event, busArrival), {
       id: `bridge ${name}`,
       group: { name: group, strategy: file.intake },
       concurrencyMax: 1_000_000,
@@ -87,22 +87,22 @@ export class Intake {
     // (the only one with `endState`) must not use one: it serves queries and removals by the position of its queue, and
     // would not see those reports.
     const takesBacklog = file.endState === undefined || undefined;
-    this.#claim = claims?.claim({ kind: 'bridge', name, patterns, group, take, takesBacklog });
+    this.#sinkRegistration = claims?.claim({ kind: 'bridge', name, patterns, group, take, takesBacklog });
     await this.#subscription.ready({ scope: 'cluster', timeoutMs: 2000 }).catch((error: unknown) => {
       logger.info('a node does not know a new bridge yet', { bridge: name, error });
     });
     // Wait until the other nodes know the sink.
-    await this.#claim?.known();
+    await this.#sinkRegistration?.known();
   }
 
   /** Withdraws this node's sink, so that reports no longer wait for it. */
   async withdraw(): Promise<void> {
-    await this.#claim?.withdraw();
+    await this.#sinkRegistration?.withdraw();
   }
 
   /** Like `withdraw`, for a bridge that other nodes are about to start: reports keep waiting for it. */
   handOver(): void {
-    this.#claim?.handOver();
+    this.#sinkRegistration?.handOver();
   }
 
   /**
@@ -118,15 +118,17 @@ export class Intake {
     if (options.id === undefined) Reflect.deleteProperty(headers, idHeader);
     else headers[idHeader] = options.id;
     const event = { topic, value, headers, source: self, captures: {} };
-    if (isDurable) return void (await this.#take(event, { sent: options, keptId: options.id ?? this.#parts.newId() }));
-    const taken = this.#take(event, { sent: options });
+    if (isDurable) {
+      return void (await this.#enqueue(event, { sent: options, keptId: options.id ?? this.#parts.newId() }));
+    }
+    const acknowledged = this.#enqueue(event, { sent: options });
     // The wait for a receipt has its own deadline.
-    if (this.#file.ack === 'delivered') await taken;
-    else if (taken !== undefined) {
+    if (this.#file.ack === 'delivered') await acknowledged;
+    else if (acknowledged !== undefined) {
       await within(
         clock,
         this.#file.ackTimeoutMs,
-        taken,
+        acknowledged,
         `bridge ${name} still has the message, but it was not ${this.#file.ack}`,
       );
     }
@@ -145,7 +147,7 @@ export class Intake {
   async stop(): Promise<void> {
     const { clock, logger, intake, name: bridge } = this.#parts;
     this.#subscription?.stop();
-    this.#claim?.release();
+    this.#sinkRegistration?.release();
     this.#echoes.stop();
     await within(clock, 3000, Promise.all(this.#writers.map((writer) => writer.drained()))).catch(() => {
       logger.error('a bridge stops with messages that have not reached its queue', { bridge, count: intake.arriving });
@@ -161,12 +163,12 @@ export class Intake {
   /** Takes an event, unless this bridge has itself received it from the server and published it on this topic. */
   #onEvent(event: BusEvent, arrival: Arrival): Promise<unknown> | undefined {
     const from = event.headers[fromHeader];
-    if (from === undefined || from !== loopMark(this.#parts.name, event.topic)) return this.#take(event, arrival);
+    if (from === undefined || from !== loopMark(this.#parts.name, event.topic)) return this.#enqueue(event, arrival);
     this.#parts.intake.looped += 1;
     return undefined;
   }
 
-  #take(event: BusEvent, arrival: Arrival): Promise<unknown> | undefined {
+  #enqueue(event: BusEvent, arrival: Arrival): Promise<unknown> | undefined {
     if (readHops(event.headers).length >= this.#file.hopsMax) {
       const { intake, log, name: bridge } = this.#parts;
       intake.looped += 1;
@@ -176,41 +178,51 @@ export class Intake {
       });
       return undefined;
     }
-    let all: Promise<unknown> | undefined;
+    let allAcknowledged: Promise<unknown> | undefined;
     let index = 0;
     for (const match of this.#forwards.match(event.topic, arrival.sent !== undefined)) {
-      const one = this.#takeOne(event, match, index, arrival);
-      all = all === undefined ? one : Promise.all([all, one]);
+      const acknowledged = this.#enqueueForForward(event, match, index, arrival);
+      allAcknowledged = allAcknowledged === undefined ? acknowledged : Promise.all([allAcknowledged, acknowledged]);
       index += 1;
     }
-    return all;
+    return allAcknowledged;
   }
 
-  #takeOne(event: BusEvent, match: Match, index: number, { sent, keptId }: Arrival): Promise<unknown> | undefined {
+  #enqueueForForward(
+    event: BusEvent,
+    match: Match,
+    index: number,
+    { sent, keptId }: Arrival,
+  ): Promise<unknown> | undefined {
     const { queues, newId } = this.#parts;
     const { topic, source } = event;
     try {
-      const mayRepeat = keptId !== undefined;
-      const id = mayRepeat ? `${keptId}-${index}` : newId();
+      const mayBeRetried = keptId !== undefined;
+      const id = mayBeRetried ? `${keptId}-${index}` : newId();
       if (this.#isFilteredOut(event, match, id, sent !== undefined)) return undefined;
       const key = sent?.key;
       const { parts } = this.#file;
       const part = parts === 1 ? 0 : hashText(key ?? findKey(event, match, id)) % parts;
-      const isReport = mayRepeat && sent === undefined;
-      const waits = !isReport && this.#file.ack === 'delivered';
+      const isReport = mayBeRetried && sent === undefined;
+      const awaitsDelivery = !isReport && this.#file.ack === 'delivered';
       const kind = sent === undefined ? 'event' : 'sent';
       // The route mark tells the sender of the queue to which forward the record belongs, and which node waits for its
       // receipt.
-      const mark = routeMarkToString({ kind, index, waiter: waits ? this.#parts.self : '', among: match.among });
+      const mark = routeMarkToString({
+        kind,
+        index,
+        waiter: awaitsDelivery ? this.#parts.self : '',
+        among: match.among,
+      });
       // A report's order header has no meaning outside the cluster. A route mark that a publisher has set is replaced.
       const { [orderHeader]: _order, ...headers }: Record<string, string> = event.headers;
       headers[routeHeader] = mark;
       const value = queues.encode(event.value);
       const head = { source, id, key, headers, edge: undefined, missed: undefined };
-      const stored = this.#writerOf(part).write({ topic, value, head }, mayRepeat);
+      const stored = this.#writerOf(part).write({ topic, value, head }, mayBeRetried);
       // A report is acknowledged once it is stored, regardless of `ack`, because a retry would get no second receipt.
       if (isReport) return stored;
-      return mayRepeat ? this.#acknowledgeDurable(id, stored) : this.#acknowledge(id, stored);
+      return mayBeRetried ? this.#acknowledgeDurable(id, stored) : this.#acknowledge(id, stored);
     } catch (error) {
       this.#recordMissed(1, `${topic}: ${errorText(error)}`);
       const clusterError = ClusterError.from(error, 'invalid-value');

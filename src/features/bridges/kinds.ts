@@ -34,8 +34,10 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
     // Reports whether a new version lowers the retention of the queue, and so may delete queued messages.
     findLoss: ({ before, after }) => {
       if (after === undefined) return undefined;
-      const known = before ? readQueue(before) : host.find(streams)?.streams.definitionOf(`bridge.${after.name}`);
-      return known && findRetentionLoss(known, readQueue(after), 'queued messages');
+      const currentQueue = before
+        ? readQueue(before)
+        : host.find(streams)?.streams.definitionOf(`bridge.${after.name}`);
+      return currentQueue && findRetentionLoss(currentQueue, readQueue(after), 'queued messages');
     },
     start: async (document) => {
       await run(document);
@@ -67,10 +69,10 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
  */
 function readQueue(document: ResourceDocument): BridgeFile['queue'] {
   const name = findSpelling('queue', Object.keys(document.fields)) ?? 'queue';
-  const [own, sourceTexts] = [document.fields, document.texts].map((all) => ({ queue: all[name] ?? {} }));
+  const [queueField, sourceTexts] = [document.fields, document.texts].map((all) => ({ queue: all[name] ?? {} }));
   const { queue } = readFields(fields({ queue: deliveryFields.shape.queue }), {
     ...document,
-    fields: { ...own },
+    fields: { ...queueField },
     texts: { ...sourceTexts },
   });
   const { bytes, messages: events, age: ageMs, whenFull } = queue;
@@ -96,11 +98,11 @@ function checkReplication(host: FeatureHost, document: ResourceDocument, { queue
   const { copies = 1, strict = false } = queue;
   if ((copies === 1 && !strict) || !selectsNodes(document)) return;
   const dataNodes = host.find(streams)?.directory.dataNodes() ?? [];
-  const [earlier] = findMissingCapability(dataNodes, ({ isCurrent }) => isCurrent);
-  if (earlier === undefined) return;
+  const [outdatedNode] = findMissingCapability(dataNodes, ({ isCurrent }) => isCurrent);
+  if (outdatedNode === undefined) return;
   throw new ClusterError(
     'invalid-options',
-    `nodes: a queue with two replicas or more can move to node ${earlier}, which has an earlier release; update it, or remove this field`,
+    `nodes: a queue with two replicas or more can move to node ${outdatedNode}, which has an earlier release; update it, or remove this field`,
   );
 }
 

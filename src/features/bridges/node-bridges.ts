@@ -55,7 +55,7 @@ export class NodeBridges {
     const peers = new BridgePeers(node);
     this.peers = peers;
     this.#deps = deps;
-    this.#shared = createShared(deps, peers);
+    this.#shared = createBridgeDeps(deps, peers);
     node.rpc.register(
       bridgesContract,
       {
@@ -102,11 +102,11 @@ export class NodeBridges {
     const { node } = this.#deps;
     await this.#stopping.get(file.name);
     checkRunning(node);
-    const known = this.#running.get(file.name);
+    const existing = this.#running.get(file.name);
     try {
-      await (known?.bridge ?? this.#add(file)).use(file);
+      await (existing?.bridge ?? this.#add(file)).use(file);
     } catch (error) {
-      if (known === undefined) await this.stop(file.name);
+      if (existing === undefined) await this.stop(file.name);
       throw error;
     }
   }
@@ -120,8 +120,8 @@ export class NodeBridges {
     if (reason === 'moved') intake?.handOver();
     // A bridge is registered as a sink, for which the acknowledgements of device reports wait. Deleting it removes that
     // registration for all nodes, and otherwise only this node's is withdrawn.
-    const unlisted = reason === 'deleted' ? this.#shared.claims?.remove('bridge', name) : intake?.withdraw();
-    await Promise.all([unlisted, this.stop(name)]);
+    const sinkRemoved = reason === 'deleted' ? this.#shared.claims?.remove('bridge', name) : intake?.withdraw();
+    await Promise.all([sinkRemoved, this.stop(name)]);
   }
 
   /** Stops a bridge. Does nothing if it does not run here. */
@@ -161,16 +161,18 @@ export class NodeBridges {
   #add(file: BridgeFile): RunningBridge {
     const { parts } = this.#deps.node;
     const bridge = new RunningBridge(file, this.#shared);
-    const withdraw = this.peers.register(bridge);
-    const hide = parts.metrics === noMetrics ? undefined : exportBridgeMetrics(parts, () => bridge.report());
-    const hideLags = lagsOf(this.#deps.node).add(() => Array.from(bridge.runners.values(), (runner) => runner.lag()));
+    const unregister = this.peers.register(bridge);
+    const stopMetrics = parts.metrics === noMetrics ? undefined : exportBridgeMetrics(parts, () => bridge.report());
+    const stopLagReports = lagsOf(this.#deps.node).add(() =>
+      Array.from(bridge.runners.values(), (runner) => runner.lag()),
+    );
     const unwatch = watchBridgeCertificates(parts.clock, bridge);
     const stop = async (): Promise<void> => {
       unwatch();
-      hideLags();
+      stopLagReports();
       await bridge.stop();
-      hide?.();
-      withdraw();
+      stopMetrics?.();
+      unregister();
     };
     this.#running.set(file.name, { bridge, stop });
     return bridge;
@@ -194,7 +196,7 @@ function watchStartup(node: HostNode): () => boolean {
     node.startup.parts().every(({ state }) => state !== 'starting');
 }
 
-function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: BridgePeers): BridgeDeps {
+function createBridgeDeps({ node, streams, secrets }: NodeBridgesDeps, peers: BridgePeers): BridgeDeps {
   const { clock, random, logger, deviceConnections } = node.parts;
   // The prefix of message ids is random, because many clusters with the same node names may send to one server.
   const prefix = `${Array.from(secrets.randomBytes(12), (byte) => (byte % 36).toString(36)).join('')}-`;

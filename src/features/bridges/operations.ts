@@ -19,12 +19,17 @@ import { bridgeToLine, bridgeToLines, testToLine } from './commands/bridge-lines
 const absent = { code: 'not-found', text: 'no node runs a bridge; add one with scalebus apply' } as const;
 const service = { name: 'scalebus.bridges', version: '1.0.0', absent } as const;
 const list = defineWire(service, 'list', call<BridgePage, readonly BridgeInfo[]>(idempotent));
-const one = {
+const singleBridge = {
   input: fields({ name: required('the bridge') }),
   // Converts the input to the argument of the method, which is only the name.
   send: ({ name }: { readonly name: string }) => name,
 };
-const change = { ...one, right: ['manage', 'bridges'], audit: ['name'], recorded: { isBare: true } } as const;
+const bridgeChange = {
+  ...singleBridge,
+  right: ['manage', 'bridges'],
+  audit: ['name'],
+  recorded: { isBare: true },
+} as const;
 
 /** The operations on bridges, for the command line and the HTTP API. */
 export const operations = [
@@ -40,11 +45,11 @@ export const operations = [
   defineCommand({
     usage: 'bridge ls',
     summary: 'list the bridges with their counters',
-    run: async ({ call: ask, nodesOf, print, hint }) => {
+    run: async ({ call: callMethod, nodesOf, print, hint }) => {
       if ((await nodesOf(service)).length === 0) return hint(absent.text);
       const limit = 100;
       const pages = eachPage(async (after) => {
-        const rows = await ask(list, { after, limit });
+        const rows = await callMethod(list, { after, limit });
         if (after === '' && rows.length === 0) hint(absent.text);
         return { rows, next: rows[limit - 1]?.name };
       });
@@ -53,7 +58,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...one,
+    ...singleBridge,
     summary: 'show the counters, parts and servers of a bridge',
     wire: defineWire(service, 'info', call<string, BridgeInfo>(idempotent)),
     http: 'GET /api/bridges/info',
@@ -63,17 +68,17 @@ export const operations = [
   defineCommand({
     usage: 'bridge test <file>',
     summary: 'test the connection to each server of the bridges in a file, without writing anything',
-    run: async ({ call: ask, print, variable, timeoutMs }, { file }) => {
+    run: async ({ call: callMethod, print, variable, timeoutMs }, { file }) => {
       const { readResourceFiles } = await import('../../state/resources/api/resource-files.js');
       const sources = await readResourceFiles([file], variable('SCALEBUS_CODE_KEY'));
-      const results = await ask(test, sources, { timeoutMs: Math.max(timeoutMs, 30_000) });
+      const results = await callMethod(test, sources, { timeoutMs: Math.max(timeoutMs, 30_000) });
       for (const result of results) print(result, testToLine(result));
       const failed = results.filter(({ isReached }) => !isReached).length;
       if (failed > 0) throw new ClusterError('remote', `${failed} of ${results.length} servers have failed the test`);
     },
   }),
   defineOperation({
-    ...change,
+    ...bridgeChange,
     summary: 'disconnect a bridge; its queue keeps filling',
     wire: defineWire(service, 'pause', call<string>(idempotent)),
     http: 'POST /api/bridges/pause',
@@ -83,7 +88,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...change,
+    ...bridgeChange,
     summary: 'reconnect a paused bridge',
     wire: defineWire(service, 'resume', call<string>(idempotent)),
     http: 'POST /api/bridges/resume',
@@ -93,7 +98,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...change,
+    ...bridgeChange,
     summary: 'retry the dead letters of a bridge',
     wire: defineWire(service, 'replay', call<string, number>()),
     http: 'POST /api/bridges/replay',
@@ -103,7 +108,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...change,
+    ...bridgeChange,
     summary: 'move the oldest failing message of a bridge to the dead letters',
     wire: defineWire(service, 'skip', call<string, number>()),
     http: 'POST /api/bridges/skip',

@@ -69,8 +69,10 @@ const tlsFields = fields({
 });
 
 /** The TLS options. A certificate or key may be specified under its current name or under NanoMQ's, but not both. */
-const tls = converted(tlsFields, (given) => {
-  if (!((given.ca && given.cacertfile) ?? (given.cert && given.certfile) ?? (given.key && given.keyfile))) return given;
+const tls = converted(tlsFields, (options) => {
+  if (!((options.ca && options.cacertfile) ?? (options.cert && options.certfile) ?? (options.key && options.keyfile))) {
+    return options;
+  }
   throw new Error('give ca, cert and key without cacertfile, certfile and keyfile');
 });
 
@@ -84,13 +86,13 @@ export const loginFields = fields({
   tls: either([boolean(), tls], { aliases: ['ssl'] }),
 });
 
-const ownServer = fields({
+const serverWithLogin = fields({
   /** The address of this server. */
   server: serverAddress,
   ...loginFields.shape,
 });
 
-const servers = list(either([serverAddress, ownServer], { expected: 'an address, such as tcp://broker:1883' }), {
+const servers = list(either([serverAddress, serverWithLogin], { expected: 'an address, such as tcp://broker:1883' }), {
   single: true,
 });
 
@@ -267,12 +269,12 @@ export const bridgeResource = fields({
   ...connectorFields.shape,
 });
 
-function join(groups: readonly Group[]): Shape {
+function mergeShapes(groups: readonly Group[]): Shape {
   return Object.fromEntries(groups.flatMap(({ shape }) => Object.entries(shape)));
 }
 
-function toList(groups: readonly Group[]): Field {
-  return list(either([anyString, fields(join(groups))]), { single: true });
+function toRouteList(groups: readonly Group[]): Field {
+  return list(either([anyString, fields(mergeShapes(groups))]), { single: true });
 }
 
 /** The fields of a bridge of one built-in type. */
@@ -281,8 +283,8 @@ export function bridgeFieldsOf(type: string): Group {
   return fields({
     type: bridgeResource.shape.type,
     ...serverFields.shape,
-    forwards: toList([forwardFields, ...forward]),
-    ...(subscription && { subscription: toList([subscriptionFields, ...subscription]) }),
-    ...join([...top, deliveryFields]),
+    forwards: toRouteList([forwardFields, ...forward]),
+    ...(subscription && { subscription: toRouteList([subscriptionFields, ...subscription]) }),
+    ...mergeShapes([...top, deliveryFields]),
   });
 }

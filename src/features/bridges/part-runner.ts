@@ -14,7 +14,7 @@ import { DeadLetters } from './dead-letters.js';
 import type { ConnectorStateOwner } from './connector-state.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Receiver } from './receiver.js';
-import type { FoundLag } from '../../host/lags.js';
+import type { PartialLag } from '../../host/lags.js';
 import { findRetainedOfOthers } from './retained-of-others.js';
 import { Sender } from './sender.js';
 import { ServerLinks } from './server-links.js';
@@ -78,7 +78,7 @@ export class PartRunner {
   /** The index of this part within the bridge. */
   readonly #part: number;
   /** The dependencies that the classes of one bridge share. They are unrelated to `#part`. */
-  readonly #parts: BridgeParts;
+  readonly #deps: BridgeParts;
   readonly #deadLetters: DeadLetters;
   readonly #sender: Sender;
   readonly #receiver: Receiver;
@@ -110,15 +110,15 @@ export class PartRunner {
   /** Starts the part immediately. */
   constructor(
     file: BridgeFile,
-    parts: BridgeParts,
+    deps: BridgeParts,
     { part, leader }: { readonly part: number; readonly leader: QueueLeader },
     progress: Progress,
   ) {
-    const { clock, self } = parts;
+    const { clock, self } = deps;
     this.file = file;
     this.leader = leader;
     this.#part = part;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#progress = progress;
     const owner: ConnectorStateOwner = {
       queue: file.queue,
@@ -132,9 +132,9 @@ export class PartRunner {
     file.endState?.load(progress.endState, owner, progress.endStateAt !== progress.delivered);
     // `progress.node` is the last holder of the lease, or '' if there has been none.
     this.#leaseFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + checkIntervalMs;
-    const dead = new DeadLetters(queueName(file.name, part), file.queue, parts);
+    const dead = new DeadLetters(queueName(file.name, part), file.queue, deps);
     this.#deadLetters = dead;
-    this.#receiver = new Receiver(file, parts, dead, progress.origin);
+    this.#receiver = new Receiver(file, deps, dead, progress.origin);
     this.#alarm = new Alarm(clock, () => this.#check());
     const findLinks = (): ServerLinks | undefined => (this.#hasLease() ? this.#links : undefined);
     const onProgress = (): void => {
@@ -142,7 +142,7 @@ export class PartRunner {
       this.#progressListeners.tell();
       this.#alarm.set(clock.now() + Math.min(checkIntervalMs, saveDelayMs + this.#openSpans / spansPerMs));
     };
-    this.#sender = new Sender(file, { ...parts, leader, dead, findLinks, onProgress }, progress);
+    this.#sender = new Sender(file, { ...deps, leader, dead, findLinks, onProgress }, progress);
     this.#check();
   }
 
@@ -151,7 +151,7 @@ export class PartRunner {
     const error = this.#findWriteError();
     return {
       part: this.#part,
-      node: this.#parts.self,
+      node: this.#deps.self,
       state: this.#state(),
       ...(error === undefined ? {} : { trouble: error }),
       queue: queueName(this.file.name, this.#part),
@@ -167,7 +167,7 @@ export class PartRunner {
     };
   }
 
-  lag(): FoundLag {
+  lag(): PartialLag {
     const { window } = this.#sender;
     const { waiting, inFlight } = window.counters(this.leader.log.end);
     const findOldestMs = (): number | Promise<number> => this.leader.findAgeMs(window.findOldest(new Set()));
@@ -176,13 +176,13 @@ export class PartRunner {
 
   /** The reason why the part cannot write, if that has lasted for `errorGraceMs`. */
   get lastingWriteError(): string | undefined {
-    return this.#parts.clock.now() - this.#lastHealthyMs < errorGraceMs ? undefined : this.#findWriteError();
+    return this.#deps.clock.now() - this.#lastHealthyMs < errorGraceMs ? undefined : this.#findWriteError();
   }
 
   queueState(): QueueState {
     const { sendTimeoutMs, failover } = this.file;
     return {
-      node: this.#parts.self,
+      node: this.#deps.self,
       part: this.#part,
       oldest: oldestOf(this.#sender.window.progress()),
       end: this.leader.log.end,
@@ -196,17 +196,17 @@ export class PartRunner {
    * put on hold are ignored.
    */
   async awaitSent(timeoutMs: number, ignoresWaitingKeys: boolean): Promise<SentState> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const { end } = this.leader.log;
     const { window } = this.#sender;
     const excludedKeys = (): ReadonlySet<string> => (ignoresWaitingKeys ? window.waitingKeys : new Set());
     const waitMs = this.#isPaused || this.lastingWriteError !== undefined ? 0 : timeoutMs;
     const listen = (listener: () => void): Unlisten => this.#progressListeners.add(listener);
     await waitUntil(clock, waitMs, () => window.findOldest(excludedKeys()) >= end, listen);
-    const waiting = excludedKeys();
+    const excluded = excludedKeys();
     const [from, waitingKeys] = [
-      window.findOldest(waiting),
-      [...new Set([...waiting, ...(this.file.endState?.keys ?? [])])],
+      window.findOldest(excluded),
+      [...new Set([...excluded, ...(this.file.endState?.keys ?? [])])],
     ];
     if (from >= end) return { untilMs: Infinity, waitingKeys };
     const reader = this.leader.read(from);
@@ -268,12 +268,12 @@ export class PartRunner {
     this.#receiver.stop();
     this.#deadLetters.stop();
     if (this.#isLeader()) {
-      await within(this.#parts.clock, drainMs, this.#save()).catch((error: unknown) => this.#warnUnsaved(error));
+      await within(this.#deps.clock, drainMs, this.#save()).catch((error: unknown) => this.#warnUnsaved(error));
     }
   }
 
   async #replayGroup(letters: readonly StreamEvent[]): Promise<void> {
-    const { queues, name } = this.#parts;
+    const { queues, name } = this.#deps;
     const records = letters
       .filter((letter) => !isReceived(letter))
       .map(({ topic, source, id = '', key, headers, value }) => ({
@@ -304,7 +304,7 @@ export class PartRunner {
 
   #updateWarning(): void {
     // `concerns` holds the warnings that `scalebus status` shows.
-    const { clock, concerns, name } = this.#parts;
+    const { clock, concerns, name } = this.#deps;
     if (this.#findWriteError() === undefined) this.#lastHealthyMs = clock.now();
     const writeError = this.lastingWriteError;
     if (writeError === undefined || !this.#hasBacklog) return this.#clearWarning?.();
@@ -319,7 +319,7 @@ export class PartRunner {
 
   /** Runs periodically and soon after any progress. A strict queue is saved even if unchanged, to renew the lease. */
   #check(): void {
-    this.#alarm.set(this.#parts.clock.now() + checkIntervalMs);
+    this.#alarm.set(this.#deps.clock.now() + checkIntervalMs);
     this.#sender.skip(this.leader.log.first, 'queue-limit');
     this.#connectOrClose();
     this.#updateWarning();
@@ -332,29 +332,32 @@ export class PartRunner {
 
   /** Saves the progress, and then trims the finished records from the queue and renews the lease. */
   async #save(): Promise<void> {
-    const { clock, self } = this.#parts;
+    const { clock, self } = this.#deps;
     const beganMs = clock.now();
     if (beganMs >= this.#leaseFromMs) this.#progress = { ...this.#progress, node: self };
-    const sending = this.#sender.window.progress();
+    const sendProgress = this.#sender.window.progress();
     const { endState } = this.file;
-    this.#openSpans = sending.open.length + (endState?.keys.length ?? 0);
+    this.#openSpans = sendProgress.open.length + (endState?.keys.length ?? 0);
     // `open` has the ranges `[first, next)` of unfinished records before the send `position`.
-    const needed = sending.open[0]?.[0] ?? sending.position;
+    const firstUnfinished = sendProgress.open[0]?.[0] ?? sendProgress.position;
     // Remember earlier versions of the forwarding rules for as long as records that were queued under them remain.
-    const past = notePastForwards(this.#progress.past ?? [], this.file.forwards, { needed, end: this.leader.log.next });
-    const stored = endState?.toStored();
-    const endStateAt = stored === undefined ? undefined : sending.delivered;
-    const progress = { ...this.#progress, ...sending, past, endState: stored, endStateAt };
+    const past = notePastForwards(this.#progress.past ?? [], this.file.forwards, {
+      needed: firstUnfinished,
+      end: this.leader.log.next,
+    });
+    const connectorState = endState?.toStored();
+    const endStateAt = connectorState === undefined ? undefined : sendProgress.delivered;
+    const progress = { ...this.#progress, ...sendProgress, past, endState: connectorState, endStateAt };
     this.#isChanged = false;
     try {
       await this.leader.saveProgress(progressToBytes(progress));
     } catch (error) {
       // The queue itself may have filled the disk. Then there is no space for the position until the delivered records are gone.
-      if (readField(error, 'code') === 'disk-full' && this.#isLeader()) this.leader.log.trim(needed);
+      if (readField(error, 'code') === 'disk-full' && this.#isLeader()) this.leader.log.trim(firstUnfinished);
       throw error;
     }
     if (!this.#isLeader()) return;
-    this.leader.log.trim(needed);
+    this.leader.log.trim(firstUnfinished);
     if (beganMs >= this.#leaseFromMs) this.#leaseUntilMs = beganMs + leaseMs;
     this.#connectOrClose();
     this.#sender.run();
@@ -363,7 +366,7 @@ export class PartRunner {
   #warnUnsaved(error: unknown): void {
     this.#isChanged = true;
     if (this.#isLeader()) {
-      this.#parts.log.warn('a bridge cannot store its position, so it may repeat messages', {
+      this.#deps.log.warn('a bridge cannot store its position, so it may repeat messages', {
         bridge: this.file.name,
         error,
       });
@@ -381,26 +384,26 @@ export class PartRunner {
   }
 
   get #isPaused(): boolean {
-    return this.#progress.paused || this.#parts.isIsolated === true;
+    return this.#progress.paused || this.#deps.isIsolated === true;
   }
 
   #connect(): ServerLinks {
     const { file } = this;
     const receives = file.subscriptions.length > 0 && this.#part < file.parts;
-    return new ServerLinks(file, this.#parts, {
+    return new ServerLinks(file, this.#deps, {
       part: this.#part,
       origin: this.#progress.origin,
       deliver: receives ? (batch) => this.#receiver.deliver(batch) : undefined,
       findRetained: (selector, cancel) => this.#findRetained(selector, cancel),
       onRepeated: (count) => this.#sender.window.countRepeated(count),
       onOpen: () => this.#sender.run(),
-      onClosed: () => this.#sender.window.recall(),
+      onClosed: () => this.#sender.window.requeueInFlight(),
     });
   }
 
   #backlog(): Backlog {
     const progress = (): SendProgress => this.#sender.window.progress();
-    return { file: this.file, parts: this.#parts, leader: this.leader, past: this.#progress.past, progress };
+    return { file: this.file, parts: this.#deps, leader: this.leader, past: this.#progress.past, progress };
   }
 
   /**
@@ -412,21 +415,21 @@ export class PartRunner {
     // `place` identifies the MQTT server, so that other bridges to the same server can be found.
     const { place } = file;
     const { filters } = selector;
-    const [own, others] = await Promise.all([
+    const [ofThisQueue, ofOtherBridges] = await Promise.all([
       file.forwards.length === 0 ? undefined : findWaitingRetained(this.#backlog(), selector, cancel),
       place === undefined || filters === undefined
         ? []
-        : findRetainedOfOthers({ file, parts: this.#parts, place, filters, cancel }),
+        : findRetainedOfOthers({ file, parts: this.#deps, place, filters, cancel }),
     ]);
-    return joinWaiting(own === undefined ? others : [own, ...others]);
+    return joinWaiting(ofThisQueue === undefined ? ofOtherBridges : [ofThisQueue, ...ofOtherBridges]);
   }
 
   #isLeader(): boolean {
-    return this.#parts.queues.findLeader(queueName(this.file.name, this.#part)) === this.leader;
+    return this.#deps.queues.findLeader(queueName(this.file.name, this.#part)) === this.leader;
   }
 
   #hasLease(): boolean {
-    return !this.leader.isStrict || this.#parts.clock.now() < this.#leaseUntilMs;
+    return !this.leader.isStrict || this.#deps.clock.now() < this.#leaseUntilMs;
   }
 
   #state(): BridgeState {

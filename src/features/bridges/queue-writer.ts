@@ -22,10 +22,10 @@ const refusalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['disk-full', 'd
  */
 export class QueueWriter {
   readonly #stream: string;
-  readonly #parts: BridgeParts;
+  readonly #deps: BridgeParts;
   readonly #queue: AppendQueue;
-  #count = 0;
-  #bytes = 0;
+  #waitingCount = 0;
+  #waitingBytes = 0;
   /**
    * Number of waiting records up to and including the last one that the stream may already have. While it is above 0,
    * appends must check for duplicate ids.
@@ -38,7 +38,7 @@ export class QueueWriter {
 
   constructor(stream: string, parts: BridgeParts) {
     this.#stream = stream;
-    this.#parts = parts;
+    this.#deps = parts;
     this.#queue = parts.queues.createAppendQueue(stream, (records, send) => this.#store(records, send));
   }
 
@@ -49,17 +49,17 @@ export class QueueWriter {
   write(record: NewRecord, mayRepeat = false): Promise<unknown> {
     // `intake` has the counters that all writers of the bridge share on this node: `arriving` counts the records that
     // wait in memory, and `missed` those that a queue has rejected.
-    const { intake } = this.#parts;
-    if (intake.arriving >= waitingMax || this.#bytes >= waitingBytesMax) {
+    const { intake } = this.#deps;
+    if (intake.arriving >= waitingMax || this.#waitingBytes >= waitingBytesMax) {
       throw new ClusterError(
         'overloaded',
         `${intake.arriving} messages wait for the queue ${this.#stream}: check its node and its disk`,
       );
     }
     intake.arriving += 1;
-    this.#count += 1;
-    this.#bytes += record.value.length;
-    if (mayRepeat) this.#possibleDuplicates = this.#count;
+    this.#waitingCount += 1;
+    this.#waitingBytes += record.value.length;
+    if (mayRepeat) this.#possibleDuplicates = this.#waitingCount;
     this.#newest = this.#queue.append(record);
     return this.#newest;
   }
@@ -83,11 +83,11 @@ export class QueueWriter {
   }
 
   async #store(records: readonly NewRecord[], send: () => Promise<Results>): Promise<Results> {
-    const { intake, log, name: bridge } = this.#parts;
+    const { intake, log, name: bridge } = this.#deps;
     const results = await this.#retry(records, send);
     const refusals = resultsToErrors(results);
-    for (const { value } of records) this.#bytes -= value.length;
-    this.#count -= records.length;
+    for (const { value } of records) this.#waitingBytes -= value.length;
+    this.#waitingCount -= records.length;
     this.#possibleDuplicates = Math.max(0, this.#possibleDuplicates - records.length);
     intake.arriving -= records.length;
     intake.missed += refusals.length;
@@ -101,7 +101,7 @@ export class QueueWriter {
 
   #updateDiskWarning(refusals: readonly ClusterError[]): void {
     // `concerns` holds the warnings that `scalebus status` shows.
-    const { concerns, name } = this.#parts;
+    const { concerns, name } = this.#deps;
     const diskError = refusals.find(({ code }) => code === 'disk-full' || code === 'disk-failed');
     if (diskError === undefined || this.#isStopped) return this.#clearWarning?.();
     this.#clearWarning = concerns.raise({
@@ -114,12 +114,12 @@ export class QueueWriter {
   }
 
   async #retry(records: readonly NewRecord[], send: () => Promise<Results>): Promise<Results> {
-    const { queues, clock, log, name: bridge } = this.#parts;
+    const { queues, clock, log, name: bridge } = this.#deps;
     const refuseAll = (error: unknown): Results =>
       records.map(() => ({ error: ClusterError.from(error, 'unavailable') }));
     // Retry every 200 ms until this writer is stopped. `retryWhile` then returns `undefined`.
-    const plan = { budget: 'bridges', pause: 200, isWanted: () => !this.#isStopped };
-    const ended = await retryWhile(clock, plan, async (attempt) => {
+    const retryPolicy = { budget: 'bridges', pause: 200, isWanted: () => !this.#isStopped };
+    const finalResults = await retryWhile(clock, retryPolicy, async (attempt) => {
       // `appendNew` skips the check for duplicate ids, which is only safe if no earlier attempt can have stored a
       // record.
       const isNew = attempt === 1 && this.#possibleDuplicates === 0;
@@ -134,7 +134,7 @@ export class QueueWriter {
       }
       throw transientError;
     });
-    return ended ?? refuseAll(new ClusterError('stopped', `bridge ${bridge} has stopped`));
+    return finalResults ?? refuseAll(new ClusterError('stopped', `bridge ${bridge} has stopped`));
   }
 }
 

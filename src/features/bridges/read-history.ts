@@ -19,7 +19,7 @@ export async function* readHistory(
     );
   }
   const errors: string[] = [];
-  let hasBegun = false;
+  let hasYielded = false;
   for (const entry of file.servers) {
     const cancel = new CancelSource();
     try {
@@ -29,13 +29,13 @@ export async function* readHistory(
       for (;;) {
         const next = await within(clock, sendTimeoutMs, points.next());
         if (next.done === true) return;
-        hasBegun = true;
+        hasYielded = true;
         yield next.value;
       }
     } catch (error) {
       errors.push(`${entry.label}: ${file.secrets.describe(error)}`);
       // Another server would start from the beginning, and so repeat the points that were already yielded.
-      if (hasBegun) break;
+      if (hasYielded) break;
     } finally {
       cancel.cancel();
     }

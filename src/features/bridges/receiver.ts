@@ -63,7 +63,7 @@ const topicHeader = 'scalebus-remote-topic';
  */
 export class Receiver {
   readonly #file: BridgeFile;
-  readonly #parts: BridgeParts;
+  readonly #deps: BridgeParts;
   readonly #deadLetters: DeadLetters;
   /**
    * The id of this bridge in the headers of the messages that it sends, by which it recognises them if they come back.
@@ -75,7 +75,7 @@ export class Receiver {
 
   constructor(file: BridgeFile, parts: BridgeParts, dead: DeadLetters, origin: string) {
     this.#file = file;
-    this.#parts = parts;
+    this.#deps = parts;
     this.#deadLetters = dead;
     this.#origin = origin;
   }
@@ -87,14 +87,15 @@ export class Receiver {
 
   /** Publishes dead letters again. A letter whose subscription is gone stays a dead letter. */
   async replay(letters: readonly StreamEvent[]): Promise<void> {
-    const after = this.#file.subscriptions.map(({ traits }) => traits);
+    const currentFingerprints = this.#file.subscriptions.map(({ traits }) => traits);
     const batch: ReceivedMessage[] = [];
     for (const letter of letters) {
       const { headers, value, key } = letter;
       // The bridge may have been edited since the letter was stored. `among` lists the fingerprints (`traits`) that its
       // routes had then, and `index` is the letter's position in that list.
       const { index, among } = readRouteMark(headers);
-      const route = among === undefined || index < 0 ? index : followRoute(among.split(','), index, after);
+      const route =
+        among === undefined || index < 0 ? index : followRoute(among.split(','), index, currentFingerprints);
       if (route === undefined) {
         await this.#deadLetters.add(
           letter,
@@ -119,14 +120,14 @@ export class Receiver {
 
   async #deliverAll(batch: readonly ReceivedMessage[]): Promise<void> {
     for (let start = 0; start < batch.length; start += concurrencyMax) {
-      while (!this.#isStopped && !this.#parts.canPublish()) await sleep(this.#parts.clock, 100);
+      while (!this.#isStopped && !this.#deps.canPublish()) await sleep(this.#deps.clock, 100);
       this.#checkRunning();
-      await Promise.all(batch.slice(start, start + concurrencyMax).map((message) => this.#take(message)));
+      await Promise.all(batch.slice(start, start + concurrencyMax).map((message) => this.#processMessage(message)));
     }
   }
 
-  async #take(message: ReceivedMessage): Promise<void> {
-    const { received } = this.#parts;
+  async #processMessage(message: ReceivedMessage): Promise<void> {
+    const { received } = this.#deps;
     const { topic, headers = {} } = message;
     // Only the bridge's own id header is deduplicated. Ids that servers assign could collide between two servers of the
     // list.
@@ -149,7 +150,7 @@ export class Receiver {
 
   /** Maps a message and publishes it. `unheard` means that it was published, but had no subscriber. */
   async #publish(route: Route, message: ReceivedMessage): Promise<'filtered' | 'published' | 'unheard'> {
-    const { self, name } = this.#parts;
+    const { self, name } = this.#deps;
     const { payload, key, unreadable } = message;
     if (unreadable !== undefined) throw new ClusterError('damaged', unreadable);
     const headers = headersOf(message);
@@ -166,12 +167,12 @@ export class Receiver {
     // These two headers prevent loops: this bridge does not forward the event, and no bridge sends it back to the
     // server and topic that it came from.
     headers[fromHeader] = loopMark(name, topic);
-    const place = this.#findPlace(route);
-    if (place !== undefined) headers[backHeader] = backMark(place, message.topic, topic);
-    const plain = topic.startsWith('/mqtt/') ? payload : decoded;
-    const value = route.value === undefined ? plain : route.value(event);
+    const sourceServer = this.#findSourceServer(route);
+    if (sourceServer !== undefined) headers[backHeader] = backMark(sourceServer, message.topic, topic);
+    const defaultValue = topic.startsWith('/mqtt/') ? payload : decoded;
+    const value = route.value === undefined ? defaultValue : route.value(event);
     const options = key === undefined ? { headers } : { headers, key };
-    const { sinks } = this.#parts;
+    const { sinks } = this.#deps;
     if (sinks !== undefined && this.#file.ack !== 'received') {
       return (await this.#publishDurably(sinks, { topic, value, options })) > 0 ? 'published' : 'unheard';
     }
@@ -183,7 +184,7 @@ export class Receiver {
    * Returns the id of the server (`place`) to which no bridge may send this route's messages back. Returns `undefined`
    * if they may go back, because the route's own condition or mapping may be meant to end the loop.
    */
-  #findPlace(route: Route): string | undefined {
+  #findSourceServer(route: Route): string | undefined {
     return mayEndOwnLoop(route) ? undefined : this.#file.place;
   }
 
@@ -192,7 +193,7 @@ export class Receiver {
    * dead letter. Returns the number of receivers.
    */
   async #publishDurably(sinks: DurablePublisher, { topic, value, options }: Draft): Promise<number> {
-    const { clock, newId } = this.#parts;
+    const { clock, newId } = this.#deps;
     const { ackTimeoutMs: timeoutMs, sending } = this.#file;
     const id = newId();
     for (let attempt = 0; ; attempt += 1) {
@@ -209,7 +210,7 @@ export class Receiver {
    * would have to wait.
    */
   async #publishConfirmed(topic: string, value: unknown, options: PublishOptions): Promise<Receipt> {
-    const { bus, clock } = this.#parts;
+    const { bus, clock } = this.#deps;
     const { ack, ackTimeoutMs, sending } = this.#file;
     if (ack === 'received') return bus.publish(topic, value, options);
     for (let attempt = 1; ; attempt += 1) {
@@ -232,12 +233,12 @@ export class Receiver {
   }
 
   async #deadLetter(message: ReceivedMessage, error: unknown): Promise<void> {
-    const { self, name, received } = this.#parts;
+    const { self, name, received } = this.#deps;
     const { key, route, topic, payload } = message;
     // The message may have failed because of its headers, so only copy those that fit.
     let bytes = 0;
     const fitting = Object.entries(headersOf(message))
-      .filter((pair) => pair.every(fits) && (bytes += utf8Length(pair.join(''))) <= letterHeadersBytesMax)
+      .filter((pair) => pair.every(fitsInHeader) && (bytes += utf8Length(pair.join(''))) <= letterHeadersBytesMax)
       .slice(0, headersMax - 1);
     // A truncated or unreadable message gets the route index -1, so a replay does not publish it.
     const isTruncated = payload.length > letterBytesMax;
@@ -256,7 +257,7 @@ export class Receiver {
       headers,
     };
     await this.#deadLetters.add(
-      key !== undefined && fits(key) ? { ...letter, key } : letter,
+      key !== undefined && fitsInHeader(key) ? { ...letter, key } : letter,
       this.#file.secrets.describe(error) +
         (isTruncated ? `; only the beginning of its ${payload.length} bytes is kept` : ''),
     );
@@ -284,6 +285,6 @@ function headersOf({ id, headers }: ReceivedMessage): Record<string, string> {
   return all;
 }
 
-function fits(text: string): boolean {
+function fitsInHeader(text: string): boolean {
   return utf8Length(text) <= headersBytesMax;
 }

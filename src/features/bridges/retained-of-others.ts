@@ -37,8 +37,8 @@ export async function findRetainedOfOthers(requester: Requester): Promise<readon
 
 async function queryBridge(requester: Requester, name: string): Promise<readonly WaitingRetained[]> {
   // A queue has unsent messages if its `oldest` unfinished sequence is before its `end`.
-  const busy = (await findQueues(requester, name)).filter(({ oldest, end }) => oldest < end);
-  const found = await Promise.all(busy.map((queue) => queryQueue(requester, name, queue)));
+  const nonEmptyQueues = (await findQueues(requester, name)).filter(({ oldest, end }) => oldest < end);
+  const found = await Promise.all(nonEmptyQueues.map((queue) => queryQueue(requester, name, queue)));
   return found.filter((waiting) => waiting !== undefined);
 }
 
@@ -53,12 +53,12 @@ async function findQueues(requester: Requester, name: string): Promise<readonly 
   for (;;) {
     // `isSender` is true once any node has confirmed that this bridge sends to the same server.
     const { states, isSender, errors } = await others.queues(name, place);
-    let missing = 0;
-    while (states.some(({ part }) => part === missing)) missing += 1;
+    let firstMissingPart = 0;
+    while (states.some(({ part }) => part === firstMissingPart)) firstMissingPart += 1;
     const failure = isSender ? undefined : errors.find((error) => readField(error, 'code') !== 'not-found');
     if (failure !== undefined) warnQueryFailed(requester, name, failure);
     // Done if the bridge is irrelevant, or if no queue exists beyond those that have reported.
-    if (!isSender || !queues.has(queueName(name, missing)) || cancel.cancelled) return states;
+    if (!isSender || !queues.has(queueName(name, firstMissingPart)) || cancel.cancelled) return states;
     // `not-found` comes from an earlier release, which does not have this method.
     if (clock.now() >= untilMs || errors.some((error) => readField(error, 'code') === 'not-found')) {
       warnQueryFailed(requester, name, errors[0] ?? 'a part of it is offline');

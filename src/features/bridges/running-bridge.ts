@@ -28,11 +28,11 @@ export class RunningBridge {
   readonly intake: Intake;
   readonly runners: Map<number, PartRunner> = new Map();
   /** The dependencies and counters that the classes of this bridge share. Unrelated to the bridge's parts. */
-  readonly #parts: BridgeParts;
+  readonly #deps: BridgeParts;
   readonly #alarm: Alarm;
   readonly #unlisten: Unlisten;
   /** For each part, the function that withdraws this node as a preferred leader. */
-  readonly #preferences: (() => void)[] = [];
+  readonly #withdrawPreferences: (() => void)[] = [];
   #file: BridgeFile;
   /** The latest reconciliation of the queues and runners. Reconciliations run one at a time. */
   #reconciling: Promise<unknown> = Promise.resolve();
@@ -42,13 +42,13 @@ export class RunningBridge {
   constructor(file: BridgeFile, deps: BridgeDeps) {
     const { logger, clock, queues } = deps;
     this.#file = file;
-    this.#parts = {
+    this.#deps = {
       ...deps,
       name: file.name,
       log: new LimitedLog(logger, clock),
       ...createNodeCounters(),
     };
-    this.intake = new Intake(file, this.#parts);
+    this.intake = new Intake(file, this.#deps);
     this.#alarm = new Alarm(clock, () => void this.#reconcile());
     this.#unlisten = queues.listen(() => this.#alarm.set(clock.now()));
   }
@@ -59,7 +59,7 @@ export class RunningBridge {
 
   /** Starts the first version of the file, or switches to a new one. */
   async use(file: BridgeFile): Promise<void> {
-    const { queues, name } = this.#parts;
+    const { queues, name } = this.#deps;
     if (queues.dataNodes().length === 0 && !queues.has(queueName(name, 0))) {
       throw new ClusterError(
         'unavailable',
@@ -72,7 +72,7 @@ export class RunningBridge {
 
   report(): NodeReport {
     const { name, type, parts: count } = this.#file;
-    const { intake, received } = this.#parts;
+    const { intake, received } = this.#deps;
     return {
       name,
       type,
@@ -91,7 +91,7 @@ export class RunningBridge {
     this.#clearWarning?.();
     await Promise.all([...this.runners.values()].map((runner) => runner.stop()));
     this.runners.clear();
-    for (const withdraw of this.#preferences.splice(0)) withdraw();
+    for (const withdraw of this.#withdrawPreferences.splice(0)) withdraw();
     this.intake.abandon();
   }
 
@@ -102,16 +102,20 @@ export class RunningBridge {
 
   async #reconcileAll(): Promise<void> {
     // `concerns` holds the warnings that `scalebus status` shows.
-    const { queues, clock, concerns, log, name } = this.#parts;
+    const { queues, clock, concerns, log, name } = this.#deps;
     // Queues left over from a version with more parts are still drained.
-    let length = Math.max(this.#file.parts - 1, ...this.runners.keys()) + 1;
-    while (queues.has(queueName(name, length))) length += 1;
-    while (!this.#isStopped && this.#preferences.length < length) {
-      this.#preferences.push(this.#parts.preferAsLeader(queueName(name, this.#preferences.length)));
+    let partCount = Math.max(this.#file.parts - 1, ...this.runners.keys()) + 1;
+    while (queues.has(queueName(name, partCount))) partCount += 1;
+    while (!this.#isStopped && this.#withdrawPreferences.length < partCount) {
+      this.#withdrawPreferences.push(this.#deps.preferAsLeader(queueName(name, this.#withdrawPreferences.length)));
     }
-    const made = await Promise.allSettled(Array.from({ length: this.#file.parts }, (_, part) => this.#makeQueue(part)));
-    const reconciled = await Promise.allSettled(Array.from({ length }, (_, part) => this.#reconcilePart(part)));
-    const failed = [...made, ...reconciled].find((result) => result.status === 'rejected');
+    const created = await Promise.allSettled(
+      Array.from({ length: this.#file.parts }, (_, part) => this.#createQueue(part)),
+    );
+    const reconciled = await Promise.allSettled(
+      Array.from({ length: partCount }, (_, part) => this.#reconcilePart(part)),
+    );
+    const failed = [...created, ...reconciled].find((result) => result.status === 'rejected');
     if (failed === undefined || this.#isStopped) return this.#clearWarning?.();
     this.#clearWarning = concerns.raise({
       check: 'bridge',
@@ -128,8 +132,8 @@ export class RunningBridge {
    * Creates the queue of a part if it is missing. Each part prefers a different node, which spreads the parts over the
    * cluster.
    */
-  async #makeQueue(part: number): Promise<void> {
-    const { queues, clock, self, name } = this.#parts;
+  async #createQueue(part: number): Promise<void> {
+    const { queues, clock, self, name } = this.#deps;
     const stream = queueName(name, part);
     const isNeeded = (): boolean => !this.#isStopped && !queues.has(stream);
     const nodes = queues.dataNodes();
@@ -141,7 +145,7 @@ export class RunningBridge {
 
   /** Ensures that a part has a runner with the current file exactly if this node leads its queue. */
   async #reconcilePart(part: number): Promise<void> {
-    const { queues, name } = this.#parts;
+    const { queues, name } = this.#deps;
     const file = this.#file;
     const stream = queueName(name, part);
     const findLeader = (): QueueLeader | undefined => (this.#isStopped ? undefined : queues.findLeader(stream));
@@ -153,12 +157,12 @@ export class RunningBridge {
     const leader = findLeader();
     if (leader === undefined) return;
     const progress = await this.#loadProgress(leader);
-    if (leader === findLeader()) this.runners.set(part, new PartRunner(file, this.#parts, { part, leader }, progress));
+    if (leader === findLeader()) this.runners.set(part, new PartRunner(file, this.#deps, { part, leader }, progress));
   }
 
   /** Loads how far the queue has been sent. Progress that belongs to an earlier stream of the same name is ignored. */
   async #loadProgress(leader: QueueLeader): Promise<Progress> {
-    const { queues, name } = this.#parts;
+    const { queues, name } = this.#deps;
     const bytes = leader.loadProgress();
     const stored = bytes === undefined ? undefined : bytesToProgress(bytes);
     if (stored?.queue === leader.log.id) return fitProgress(stored, leader.log.next);

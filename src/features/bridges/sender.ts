@@ -45,7 +45,7 @@ const retryDelayMs = 2000;
 export class Sender {
   readonly window: SendWindow<Outgoing>;
   readonly #file: BridgeFile;
-  readonly #parts: SenderParts;
+  readonly #deps: SenderParts;
   /** The bridge's forwarding rules, which map a record to a message for the server. */
   readonly #forwards: Forwards;
   /** The id of this bridge in the headers of its messages, by which it recognises them if they come back. */
@@ -57,7 +57,7 @@ export class Sender {
 
   constructor(file: BridgeFile, parts: SenderParts, progress: Progress) {
     this.#file = file;
-    this.#parts = parts;
+    this.#deps = parts;
     this.#origin = progress.origin;
     this.#forwards = new Forwards(file.forwards, progress.past);
     this.window = new SendWindow(file.sending, progress);
@@ -67,7 +67,7 @@ export class Sender {
   /** Sends the batches that are due, and reads more records if the window has capacity. */
   run(): void {
     const { window } = this;
-    const { clock, findLinks, onProgress } = this.#parts;
+    const { clock, findLinks, onProgress } = this.#deps;
     const links = findLinks();
     if (links === undefined || links.batchesMax === 0) return;
     while (window.batchesInFlight < links.batchesMax) {
@@ -79,7 +79,7 @@ export class Sender {
       onProgress();
       links.send(
         batch.map(({ message }) => must(message, 'the message of a batch')),
-        (failures) => this.#settle(batch, failures),
+        (failures) => this.#handleResponse(batch, failures),
       );
     }
     if (window.hasCapacity && !this.#isReading) void this.#read();
@@ -87,7 +87,7 @@ export class Sender {
 
   /** Skips the records before `next`, which the queue no longer has, and counts them as dropped. */
   skip(next: number, reason: 'queue-limit' | 'damaged'): void {
-    const { log, name: bridge, onProgress } = this.#parts;
+    const { log, name: bridge, onProgress } = this.#deps;
     const count = this.window.skip(next, reason);
     if (count === 0) return;
     log.warn('the queue of a bridge has lost messages before they were sent', { bridge, count, reason });
@@ -110,7 +110,7 @@ export class Sender {
     reason: BridgeDropReason,
     text: string,
   ): Promise<void> {
-    const { dead, self: source } = this.#parts;
+    const { dead, self: source } = this.#deps;
     // The route header lets a replay find the forwarding rule again. `among` has the fingerprints of the rules, and the
     // empty `waiter` means that no node waits for a receipt.
     const among = this.#forwards.match(message.topic, true)[0]?.among;
@@ -122,7 +122,7 @@ export class Sender {
   /** Counts messages that were dropped after the connector had confirmed them. */
   countDropped(reason: BridgeDropReason, count: number): void {
     this.window.countDropped(reason, count);
-    this.#parts.onProgress();
+    this.#deps.onProgress();
   }
 
   stop(): void {
@@ -132,20 +132,20 @@ export class Sender {
   }
 
   async #read(): Promise<void> {
-    const { leader, clock, log, name: bridge } = this.#parts;
+    const { leader, clock, log, name: bridge } = this.#deps;
     this.#isReading = true;
     try {
-      // `window.wanted` is the sequence of the next record that the window expects.
-      const chunk = await (this.#reader ??= leader.read(this.window.wanted)).next();
+      // `window.expectedSequence` is the sequence of the next record that the window expects.
+      const chunk = await (this.#reader ??= leader.read(this.window.expectedSequence)).next();
       if (chunk === undefined || this.#isStopped) return;
       const nowMs = clock.now();
       for (const entry of chunk) {
         if (!('sequence' in entry)) {
           // The entry is a gap: records that were removed from the queue, or are corrupt.
           this.skip(Math.max(entry.to, entry.from + 1), entry.reason === 'removed' ? 'queue-limit' : 'damaged');
-        } else if (entry.sequence >= this.window.wanted) {
-          const writing = this.#take(nowMs, entry);
-          if (writing !== undefined && !(await writing)) return;
+        } else if (entry.sequence >= this.window.expectedSequence) {
+          const mapping = this.#mapAndAdd(nowMs, entry);
+          if (mapping !== undefined && !(await mapping)) return;
         }
       }
     } catch (error) {
@@ -163,10 +163,10 @@ export class Sender {
    * Maps a record and adds it to the window. For a large value, returns a promise, which resolves with false if the
    * sender has stopped in the meantime.
    */
-  #take(nowMs: number, record: StreamEvent): Promise<boolean> | undefined {
+  #mapAndAdd(nowMs: number, record: StreamEvent): Promise<boolean> | undefined {
     try {
       const message = this.#forwards.toMessage(record, this.#origin);
-      if (!('payload' in message)) return this.#takeLong(record, message);
+      if (!('payload' in message)) return this.#mapAndAddLarge(record, message);
       this.#add(nowMs, record, message);
     } catch (error) {
       this.#addUnmappable(nowMs, record, error);
@@ -174,10 +174,10 @@ export class Sender {
     return undefined;
   }
 
-  async #takeLong(record: StreamEvent, mapping: Sliced<BridgeMessage>): Promise<boolean> {
-    const { clock } = this.#parts;
+  async #mapAndAddLarge(record: StreamEvent, mapping: Sliced<BridgeMessage>): Promise<boolean> {
+    const { clock } = this.#deps;
     // The queue may reach its limit and drop the record in the meantime.
-    const isNeeded = (): boolean => !this.#isStopped && record.sequence >= this.window.wanted;
+    const isNeeded = (): boolean => !this.#isStopped && record.sequence >= this.window.expectedSequence;
     try {
       const message = await findCodecQueue(clock).run(mapping);
       if (isNeeded()) this.#add(clock.now(), record, message);
@@ -224,8 +224,8 @@ export class Sender {
   /**
    * Applies the server's response to a batch. Throws if the server is to blame for the failures, which closes the link.
    */
-  #settle(batch: readonly Outgoing[], failures: readonly BridgeFailure[]): void {
-    const { clock, log, name: bridge, onProgress } = this.#parts;
+  #handleResponse(batch: readonly Outgoing[], failures: readonly BridgeFailure[]): void {
+    const { clock, log, name: bridge, onProgress } = this.#deps;
     const retry = failures.find(({ kind }) => kind === 'retry');
     if (retry !== undefined) {
       log.warn('a server cannot take a message of a bridge now', {
@@ -235,7 +235,7 @@ export class Sender {
     }
     // Only messages that are still in the stage `sent` need a receipt. One that an operator has skipped already got it.
     const awaited = this.#file.ack === 'delivered' ? batch.filter(({ stage }) => stage === 'sent') : [];
-    for (const givenUp of this.window.settle(clock.now(), batch, failures)) void this.#deadLetter(givenUp);
+    for (const dropped of this.window.settle(clock.now(), batch, failures)) void this.#deadLetter(dropped);
     if (awaited.length > 0) this.#sendReceipts(awaited.filter(({ stage }) => stage === 'finished'));
     onProgress();
     const serverError = this.window.takeFailoverError();
@@ -244,7 +244,7 @@ export class Sender {
   }
 
   async #deadLetter({ item, reason, text }: DroppedMessage<Outgoing>): Promise<void> {
-    const { dead, clock, log, name: bridge, onProgress } = this.#parts;
+    const { dead, clock, log, name: bridge, onProgress } = this.#deps;
     const failure = `${reason}: ${this.#file.secrets.describe(text)}`;
     const isNeeded = (): boolean => !this.#isStopped && item.stage !== 'finished';
     const onRetry = (error: unknown): void =>
@@ -260,7 +260,7 @@ export class Sender {
 
   /** Reports the delivery, or the `failure`, of each message to the node on which its publisher waits (`waiter`). */
   #sendReceipts(items: readonly Outgoing[], failure?: string): void {
-    const { sendReceipts, logger, name: bridge } = this.#parts;
+    const { sendReceipts, logger, name: bridge } = this.#deps;
     const byNode = new Map<string, Receipt[]>();
     for (const { record } of items) {
       const { waiter } = readRouteMark(record.headers);

@@ -25,7 +25,7 @@ import type { BridgeFile } from './file/read-bridge.js';
  * The part of a bridge (one queue with its connection) that uses the link. `origin` distinguishes the bridge from those
  * of other clusters.
  */
-export interface LinkUser {
+export interface LinkOwner {
   readonly part: number;
   readonly origin: string;
   /** Undefined if the part has no subscriptions. */
@@ -47,12 +47,12 @@ interface Wait {
 }
 
 /**
- * One link to a server, from the start of connecting until it closes. `working` has its sends and deliveries in flight.
+ * One link to a server, from the start of connecting until it closes. `inFlight` has its sends and deliveries in flight.
  */
 interface Attempt extends Wait {
   readonly server: number;
   readonly cancel: CancelSource;
-  readonly working: Set<Promise<unknown>>;
+  readonly inFlight: Set<Promise<unknown>>;
   link?: BridgeLink;
   isLeaving?: boolean;
   hasSent?: boolean;
@@ -82,8 +82,8 @@ function findRetryAfterMs(cause: unknown): number {
 export class ServerLinks {
   readonly failover: Failover;
   readonly #file: BridgeFile;
-  readonly #parts: BridgeParts;
-  readonly #user: LinkUser;
+  readonly #deps: BridgeParts;
+  readonly #owner: LinkOwner;
   readonly #alarm: Alarm;
   readonly #log: LimitedLog;
   readonly #staleSessions: StaleSessions;
@@ -101,14 +101,14 @@ export class ServerLinks {
   #lastError: string | undefined;
 
   /** Starts connecting immediately. */
-  constructor(file: BridgeFile, parts: BridgeParts, user: LinkUser) {
+  constructor(file: BridgeFile, parts: BridgeParts, user: LinkOwner) {
     this.#file = file;
-    this.#parts = parts;
-    this.#user = user;
+    this.#deps = parts;
+    this.#owner = user;
     this.failover = new Failover(file.servers.length, file.failover, parts.random);
     this.#log = new LimitedLog(parts.logger, parts.clock, 2 * file.servers.length);
     this.#serialize = file.connector.probesInTurn === true ? createSerializer() : (task) => task();
-    this.#staleSessions = new StaleSessions(file, parts, (...given) => this.#endSession(...given), this.#serialize);
+    this.#staleSessions = new StaleSessions(file, parts, (...args) => this.#endSession(...args), this.#serialize);
     this.#alarm = new Alarm(parts.clock, () => this.#tick());
     this.#tick();
   }
@@ -134,7 +134,7 @@ export class ServerLinks {
     const send = async (): Promise<void> => {
       attempt.hasSent = true;
       const sent = link.send(batch);
-      const { bus, name } = this.#parts;
+      const { bus, name } = this.#deps;
       const response =
         link.hasDeadlines === true ? sent : this.#within(this.#file.sendTimeoutMs, sent, attempt, 'no answer');
       const failures = await (bus.tracing === undefined ? response : traceBatch(bus.tracing, name, batch, response));
@@ -145,7 +145,7 @@ export class ServerLinks {
       this.#failedSenders = 0;
       this.#lastError = undefined;
     };
-    this.#watch(attempt, send());
+    this.#track(attempt, send());
   }
 
   /** Closes the link. Work in flight gets `drainMs` to finish. */
@@ -157,55 +157,59 @@ export class ServerLinks {
 
   #tick(): void {
     if (this.#stopped.cancelled) return;
-    this.failover.tick(this.#parts.clock.now(), this.#effects);
+    this.failover.tick(this.#deps.clock.now(), this.#effects);
     this.#alarm.set(this.failover.nextMs);
   }
 
   async #connect(server: number): Promise<void> {
-    const { clock, logger } = this.#parts;
-    const attempt: Attempt = { server, cancel: new CancelSource(), working: new Set() };
+    const { clock, logger } = this.#deps;
+    const attempt: Attempt = { server, cancel: new CancelSource(), inFlight: new Set() };
     this.#attempt = attempt;
     const open = async (): Promise<void> => {
       const context = this.#context(attempt.cancel, (error) => this.#fail(attempt, error), attempt);
-      attempt.link = await this.#file.connector.connect(await this.#open(server), context);
+      attempt.link = await this.#file.connector.connect(await this.#resolveServer(server), context);
       if (this.#attempt !== attempt) await this.#close(attempt);
     };
     await this.#within(this.#file.connectTimeoutMs, open(), attempt, 'no connection').catch((error: unknown) =>
       this.#fail(attempt, error),
     );
     if (this.#attempt !== attempt || attempt.isLeaving === true) return;
-    logger.info('a bridge is connected', this.#describe(server));
+    logger.info('a bridge is connected', this.#logFields(server));
     if (this.#failedSenders === 0) this.#lastError = undefined;
     this.failover.connected(clock.now());
     this.#tick();
     this.#receive(attempt).catch((error: unknown) => this.#fail(attempt, error));
-    this.#user.onOpen();
+    this.#owner.onOpen();
     if (this.#file.connector.endSession !== undefined) void this.#staleSessions.use(server, attempt.cancel);
   }
 
   /** Ends the bridge's session on a server that it no longer uses. Resolves with true if there was one. */
-  async #endSession(left: number, active: number, cancel: CancelToken): Promise<boolean> {
+  async #endSession(previous: number, active: number, cancel: CancelToken): Promise<boolean> {
     const context = this.#context(cancel, () => undefined);
     return (
-      (await this.#file.connector.endSession?.(await this.#open(left), await this.#open(active), context)) === true
+      (await this.#file.connector.endSession?.(
+        await this.#resolveServer(previous),
+        await this.#resolveServer(active),
+        context,
+      )) === true
     );
   }
 
   async #receive(attempt: Attempt): Promise<void> {
-    const { deliver } = this.#user;
+    const { deliver } = this.#owner;
     if (deliver === undefined) return;
     await attempt.link?.receive?.((batch) => {
       const delivered = deliver(batch);
-      this.#watch(attempt, delivered);
+      this.#track(attempt, delivered);
       return delivered;
     });
   }
 
   /** Tracks work in flight, and fails the attempt if the work rejects. */
-  #watch(attempt: Attempt, work: Promise<unknown>): void {
-    attempt.working.add(work);
+  #track(attempt: Attempt, work: Promise<unknown>): void {
+    attempt.inFlight.add(work);
     work.then(
-      () => attempt.working.delete(work),
+      () => attempt.inFlight.delete(work),
       (error: unknown) => this.#fail(attempt, error),
     );
   }
@@ -215,18 +219,18 @@ export class ServerLinks {
     this.#attempt = undefined;
     const error = this.#file.secrets.describe(cause);
     this.#log.warn('a server of a bridge has failed; the messages stay in the queue', {
-      ...this.#describe(attempt.server),
+      ...this.#logFields(attempt.server),
       error,
     });
     this.#lastError = error;
     if (attempt.hasSent === true) this.#failedSenders += 1;
     // `Failover` retries a server immediately if its link was open for a while. A server that timed out, or that keeps
     // failing its batches, must not get that retry just because it was slow to fail.
-    const isSilent = this.#failedSenders > 1 || readField(cause, 'code') === 'deadline-exceeded';
-    this.failover.failed(this.#parts.clock.now(), error, isSilent, findRetryAfterMs(cause));
+    const isUnresponsive = this.#failedSenders > 1 || readField(cause, 'code') === 'deadline-exceeded';
+    this.failover.failed(this.#deps.clock.now(), error, isUnresponsive, findRetryAfterMs(cause));
     attempt.cancel.cancel();
     void this.#close(attempt);
-    this.#user.onClosed();
+    this.#owner.onClosed();
     this.#tick();
   }
 
@@ -236,10 +240,10 @@ export class ServerLinks {
     if (attempt === undefined) return;
     attempt.isLeaving = true;
     // Batches that do not finish in time are sent again.
-    if (drainMs > 0) await Promise.allSettled([within(this.#parts.clock, drainMs, Promise.all(attempt.working))]);
+    if (drainMs > 0) await Promise.allSettled([within(this.#deps.clock, drainMs, Promise.all(attempt.inFlight))]);
     if (this.#attempt !== attempt) return;
     this.#attempt = undefined;
-    this.#user.onClosed();
+    this.#owner.onClosed();
     await this.#close(attempt);
     this.failover.left();
     this.#tick();
@@ -247,10 +251,10 @@ export class ServerLinks {
 
   async #close({ link, cancel, server }: Attempt): Promise<void> {
     try {
-      if (link !== undefined) await within(this.#parts.clock, closeMs, link.close());
+      if (link !== undefined) await within(this.#deps.clock, closeMs, link.close());
     } catch (error) {
-      this.#parts.logger.debug('a link of a bridge did not close gracefully', {
-        ...this.#describe(server),
+      this.#deps.logger.debug('a link of a bridge did not close gracefully', {
+        ...this.#logFields(server),
         error: this.#file.secrets.describe(error),
       });
     }
@@ -259,12 +263,12 @@ export class ServerLinks {
 
   async #probe(index: number): Promise<void> {
     const { connector, connectTimeoutMs, secrets } = this.#file;
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const cancel = new CancelSource();
     const unlisten = this.#stopped.listen(() => cancel.cancel());
     const wait: Wait = {};
     const probe = async (): Promise<undefined> => {
-      const server = await this.#open(index);
+      const server = await this.#resolveServer(index);
       const context = this.#context(cancel, () => undefined, wait);
       await (connector.probe?.(server, context) ?? (await connector.connect(server, context)).close());
     };
@@ -278,34 +282,34 @@ export class ServerLinks {
   }
 
   /** Resolves the address, credentials and TLS options of a server. It does not connect. */
-  #open(index: number): Promise<BridgeServer> {
+  #resolveServer(index: number): Promise<BridgeServer> {
     const entry = must(this.#file.servers[index], 'a server of the list');
     return entry.open(this.#file.tlsSchemes.includes(entry.scheme));
   }
 
   /**
-   * Limits the duration of `work`. `missing` begins the timeout error, unless the connector has described what it waits
+   * Limits the duration of `work`. `defaultMessage` begins the timeout error, unless the connector has described what it waits
    * for.
    */
-  #within<Value>(timeoutMs: number, work: Promise<Value>, wait: Wait, missing: string): Promise<Value> {
-    return within(this.#parts.clock, timeoutMs, work, () => {
+  #within<Value>(timeoutMs: number, work: Promise<Value>, wait: Wait, defaultMessage: string): Promise<Value> {
+    return within(this.#deps.clock, timeoutMs, work, () => {
       const limit = `within ${timeoutMs} ms`;
-      const text = wait.words === undefined ? `${missing} ${limit}` : `no answer ${limit}: ${wait.words}`;
+      const text = wait.words === undefined ? `${defaultMessage} ${limit}` : `no answer ${limit}: ${wait.words}`;
       return new ClusterError('deadline-exceeded', text);
     });
   }
 
   #context(cancel: CancelToken, onLost: BridgeContext['onLost'], wait: Wait = {}): BridgeContext {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     const { parts, connectTimeoutMs, sendTimeoutMs } = this.#file;
-    const { part, origin, onRepeated } = this.#user;
+    const { part, origin, onRepeated } = this.#owner;
     const dial: BridgeContext['dial'] = async (server, port) => {
-      const connection = await this.#parts.dial(server, port, connectTimeoutMs);
+      const connection = await this.#deps.dial(server, port, connectTimeoutMs);
       cancel.listen(() => connection.destroy());
       if (cancel.cancelled) throw new ClusterError('cancelled', 'the connection is no longer needed');
       return connection;
     };
-    const findRetained: BridgeContext['findRetained'] = (selector) => this.#user.findRetained(selector, cancel);
+    const findRetained: BridgeContext['findRetained'] = (selector) => this.#owner.findRetained(selector, cancel);
     const onWait = (description: string): void => void (wait.words = description);
     return {
       clock,
@@ -324,7 +328,7 @@ export class ServerLinks {
     };
   }
 
-  #describe(server: number): Record<string, unknown> {
-    return { bridge: this.#file.name, part: this.#user.part, server: this.#file.servers[server]?.label };
+  #logFields(server: number): Record<string, unknown> {
+    return { bridge: this.#file.name, part: this.#owner.part, server: this.#file.servers[server]?.label };
   }
 }

@@ -20,22 +20,22 @@ const probesBetween = 12;
  */
 export class StaleSessions {
   readonly #file: BridgeFile;
-  readonly #parts: BridgeParts;
+  readonly #deps: BridgeParts;
   readonly #endSession: EndSession;
   readonly #serialize: Serializer;
   /**
    * Servers that may still have a session. Initially all, because it is unknown where an earlier process was connected.
    */
-  readonly #open: Set<number>;
+  readonly #serversWithSession: Set<number>;
   /** Servers that this process has connected to. The first failure to end a session there is logged as a warning. */
   readonly #used = new Set<number>();
 
   constructor(file: BridgeFile, parts: BridgeParts, end: EndSession, serialize: Serializer) {
     this.#file = file;
-    this.#parts = parts;
+    this.#deps = parts;
     this.#endSession = end;
     this.#serialize = serialize;
-    this.#open = new Set(file.servers.keys());
+    this.#serversWithSession = new Set(file.servers.keys());
   }
 
   /**
@@ -43,35 +43,39 @@ export class StaleSessions {
    * Higher-ranked servers keep their sessions, because the bridge returns to them for the messages that it has missed.
    */
   async use(active: number, cancel: CancelToken): Promise<void> {
-    this.#open.add(active);
+    this.#serversWithSession.add(active);
     this.#used.add(active);
-    const listLeft = (): readonly number[] => [...this.#open].filter((server) => server > active);
+    const listStale = (): readonly number[] => [...this.#serversWithSession].filter((server) => server > active);
     while (!cancel.cancelled) {
-      await this.#tryEach(listLeft(), active, cancel);
-      if (listLeft().length === 0) return;
-      await waitFor(this.#parts.clock, probesBetween * this.#file.failover.probeMs, (end) => cancel.listen(end));
+      await this.#tryEach(listStale(), active, cancel);
+      if (listStale().length === 0) return;
+      await waitFor(this.#deps.clock, probesBetween * this.#file.failover.probeMs, (end) => cancel.listen(end));
     }
   }
 
   async #tryEach(servers: readonly number[], active: number, link: CancelToken): Promise<void> {
     for (const server of servers) {
-      await this.#serialize(async () => (link.cancelled ? undefined : this.#try(server, active, link)));
+      await this.#serialize(async () => (link.cancelled ? undefined : this.#tryEndSession(server, active, link)));
     }
   }
 
-  async #try(left: number, active: number, link: CancelToken): Promise<void> {
-    const { clock, logger, name: bridge } = this.#parts;
+  async #tryEndSession(stale: number, active: number, link: CancelToken): Promise<void> {
+    const { clock, logger, name: bridge } = this.#deps;
     const { servers, connectTimeoutMs, secrets } = this.#file;
-    const logFields = { bridge, server: servers[left]?.label };
+    const logFields = { bridge, server: servers[stale]?.label };
     const cancel = new CancelSource();
     const unlisten = link.listen(() => cancel.cancel());
     try {
-      const wasThere = await within(clock, connectionsMax * connectTimeoutMs, this.#endSession(left, active, cancel));
-      if (!link.cancelled) this.#open.delete(left);
-      if (wasThere) logger.info('a bridge has ended its session at a backup server', logFields);
+      const hadSession = await within(
+        clock,
+        connectionsMax * connectTimeoutMs,
+        this.#endSession(stale, active, cancel),
+      );
+      if (!link.cancelled) this.#serversWithSession.delete(stale);
+      if (hadSession) logger.info('a bridge has ended its session at a backup server', logFields);
     } catch (error) {
       // A backup that is down and was not in use is not worth a warning.
-      const level = !link.cancelled && this.#used.delete(left) ? 'warn' : 'debug';
+      const level = !link.cancelled && this.#used.delete(stale) ? 'warn' : 'debug';
       logger[level]('a bridge cannot end its session at a backup server, and retries; old messages wait there', {
         ...logFields,
         error: secrets.describe(error),

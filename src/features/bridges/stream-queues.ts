@@ -25,8 +25,8 @@ export function createQueues(streams: NodeStreams): Queues {
     open: (name) => streams.open(name),
     has: (name) => streams.definitionOf(name) !== undefined,
     define: async (name, definition) => {
-      const own = local?.definitionOf(name);
-      if (own === undefined) await streams.define(name, definition, { exact: true });
+      const localDefinition = local?.definitionOf(name);
+      if (localDefinition === undefined) await streams.define(name, definition, { exact: true });
       else if (!streams.hasDefinition(name, definition)) await streams.update(name, definition);
     },
     dataNodes: () =>
@@ -43,9 +43,9 @@ export function createQueues(streams: NodeStreams): Queues {
       }),
     encode: (value) => codec.encode(value),
     createAppendQueue: (name, store) => streams.createAppendQueue(name, store),
-    appendNew: (name, records, elsewhere = () => streams.hostOf(name).append(name, records)) => {
+    appendNew: (name, records, appendRemotely = () => streams.hostOf(name).append(name, records)) => {
       const hosted = local?.findHosted(name);
-      return hosted === undefined ? elsewhere() : writeLocally(hosted, records);
+      return hosted === undefined ? appendRemotely() : writeLocally(hosted, records);
     },
   };
 }

@@ -150,12 +150,12 @@ async function findMessage(clock: Clock, forwards: Forwards, record: StreamEvent
 export async function untilSent(wait: Wait, cancel: CancelToken): Promise<void> {
   const { parts, last, findOldest, standstillMs } = wait;
   const { clock, log, name: bridge } = parts;
-  let [oldest, movedMs] = [0, clock.now()];
+  let [oldest, lastProgressMs] = [0, clock.now()];
   while (!cancel.cancelled) {
-    const now = await findOldest();
-    if (now > last) return;
-    if (now > oldest) [oldest, movedMs] = [now, clock.now()];
-    if (clock.now() - movedMs > standstillMs) {
+    const currentOldest = await findOldest();
+    if (currentOldest > last) return;
+    if (currentOldest > oldest) [oldest, lastProgressMs] = [currentOldest, clock.now()];
+    if (clock.now() - lastProgressMs > standstillMs) {
       log.warn('a bridge subscribes although its retained messages still wait, so older ones may replace them', {
         bridge,
       });

@@ -13,29 +13,29 @@ const periodMs = 60_000;
 export function watchBridgeCertificates(clock: Clock, bridge: { readonly file: BridgeFile }): Unlisten {
   let validities: readonly Validity[] = [];
   let failures: readonly unknown[] = [];
-  let parsed = '';
+  let lastPem = '';
   const read = async (): Promise<void> => {
     const { name: owner, servers } = bridge.file;
     const results = await Promise.allSettled(servers.map((server) => server.readTls()));
     failures = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
-    const all = results.flatMap((result) => (result.status === 'fulfilled' ? (result.value ?? []) : []));
-    const text = all.flatMap(({ cert, ca }) => [cert, ca]).join();
-    if (text === parsed) return;
-    parsed = text;
+    const tlsOptions = results.flatMap((result) => (result.status === 'fulfilled' ? (result.value ?? []) : []));
+    const pem = tlsOptions.flatMap(({ cert, ca }) => [cert, ca]).join();
+    if (pem === lastPem) return;
+    lastPem = pem;
     validities = Array.from(
-      all.flatMap((tls) => readValidities(tls)),
-      (one) => ({ ...one, name: `${one.name} of bridge ${owner}` }),
+      tlsOptions.flatMap((tls) => readValidities(tls)),
+      (validity) => ({ ...validity, name: `${validity.name} of bridge ${owner}` }),
     );
   };
   void read();
   const cancel = onGrid(clock, periodMs, () => void read());
-  const forget = registerCertificates(
+  const unregister = registerCertificates(
     clock,
     () => validities,
     () => failures,
   );
   return () => {
     cancel();
-    forget();
+    unregister();
   };
 }

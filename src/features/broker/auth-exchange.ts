@@ -46,8 +46,8 @@ export class AuthExchange {
   /** Handles the client's next AUTH. Returns false if the packet does not continue this exchange. */
   onAuth({ code, properties }: ReasonPacket): boolean {
     const { method } = this.#deps;
-    const isNext = this.#state === 'waiting' && code === codes.continueAuthentication;
-    if (!isNext || properties.authMethod !== method) return false;
+    const isExpected = this.#state === 'waiting' && code === codes.continueAuthentication;
+    if (!isExpected || properties.authMethod !== method) return false;
     void this.#step(properties.authData);
     return true;
   }

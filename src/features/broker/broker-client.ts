@@ -83,7 +83,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   #cancelExpiry: CancelTimer | undefined;
   #unlisten: Unlisten | undefined;
   /** The client's session. Undefined until `open`. */
-  #entry: SessionEntry | undefined;
+  #sessionEntry: SessionEntry | undefined;
   /** The dependencies that `#incoming` and `#requests` share. */
   #partDeps: ClientPartDeps | undefined;
   #incoming: IncomingMessages | undefined;
@@ -138,7 +138,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   /** The client's Receive Maximum, less the session's messages in flight. */
   get commandsMax(): number {
-    return this.#deps.terms.receiveMax - (this.#entry?.session.sentCount ?? 0);
+    return this.#deps.terms.receiveMax - (this.#sessionEntry?.session.sentCount ?? 0);
   }
 
   get isFull(): boolean {
@@ -151,7 +151,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   get hasBacklog(): boolean {
     const { connection, context } = this.#deps;
-    return connection.hasBacklog || (this.#entry !== undefined && context.unfinished.has(this.#entry.session));
+    return (
+      connection.hasBacklog || (this.#sessionEntry !== undefined && context.unfinished.has(this.#sessionEntry.session))
+    );
   }
 
   get hasWill(): boolean {
@@ -164,7 +166,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
    */
   keepDevicesOnline(): (() => void) | undefined {
     // A persistent session shows that the client id is stable, and a subscription to commands claims the device again.
-    const isRecognized = this.#entry?.isStored === true || this.#device?.takesCommands === true;
+    const isRecognized = this.#sessionEntry?.isStored === true || this.#device?.takesCommands === true;
     return isRecognized ? this.#device?.postponeEnd() : undefined;
   }
 
@@ -173,7 +175,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   isSubscribed(topic: string): boolean {
-    const subscriptions = [...(this.#entry?.session.subscriptions.values() ?? [])];
+    const subscriptions = [...(this.#sessionEntry?.session.subscriptions.values() ?? [])];
     return subscriptions.some(({ filter, group }) => group === undefined && matchesFilter(filter, topic));
   }
 
@@ -181,7 +183,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   open(entry: SessionEntry): void {
     const { context, principal, untilMs } = this.#deps;
     const { session } = entry;
-    this.#entry = entry;
+    this.#sessionEntry = entry;
     session.attach(this, context.clock.now());
     context.onClient('connected', this);
     // The login or the deny list may have changed while the session was being opened.
@@ -201,7 +203,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     // Packet types 4 to 7 are acknowledgements. They are exempt from the rate limit, because the client does not
     // control their number.
     if (result === 'stop' || (type >= 4 && type <= 7)) return result;
-    const waitMs = this.#spend(bytes.length);
+    const waitMs = this.#chargeRate(bytes.length);
     if (waitMs === 0) return result;
     const { clock, reports } = this.#deps.context;
     reports.add('throttled', this.clientId, 'it sends more than packetsPerSecondMax, bytesPerSecondMax or a quota');
@@ -213,7 +215,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   /** Charges a packet to the rate limits of this connection. Returns how many milliseconds to pause. */
-  #spend(bytes: number): number {
+  #chargeRate(bytes: number): number {
     if (this.#rate === undefined) return 0;
     const now = this.#deps.context.clock.now();
     this.#rate.packets.spend(1, now);
@@ -227,7 +229,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
    */
   #createPartDeps(): ClientPartDeps {
     const { context, terms, principal } = this.#deps;
-    const entry = this.#entry;
+    const entry = this.#sessionEntry;
     assert(entry !== undefined, 'a session before the first packet');
     return {
       context,
@@ -285,7 +287,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (packet.kind === 'unsubscribe') return this.#openRequests().unsubscribe(packet);
     if (packet.kind === 'pingreq') return this.send(pingresp);
     if ('packetId' in packet) return this.#onAcknowledgement(packet);
-    return this.#onReason(packet);
+    return this.#onAuthOrDisconnect(packet);
   }
 
   /** Receives the start of a packet that exceeds the size limit. */
@@ -303,7 +305,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   onDrain(): void {
-    this.#entry?.session.proceed(this.#deps.context.clock.now());
+    this.#sessionEntry?.session.proceed(this.#deps.context.clock.now());
     this.#requests?.proceed();
   }
 
@@ -322,7 +324,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   /** The client as a member of shared subscriptions, or `undefined` if it has none. */
   get member(): GroupMember | undefined {
-    const entry = this.#entry;
+    const entry = this.#sessionEntry;
     if (entry?.hasGroups !== true) return undefined;
     const { subscriptions } = entry.session;
     return { principal: this.#deps.principal, subscriptions, unsubscribe: (text) => entry.unsubscribe(text) };
@@ -365,7 +367,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     // `late` is set if this node has learned of the change with a delay, so this login may be newer than the change. In
     // that case the node that owns the stored session decides whether the session ends.
     const mayBeNew = late?.isCheckedHere === false;
-    if (!keepsSessions && !mayBeNew && this.#entry !== undefined) this.#entry.session.expiryMs = 0;
+    if (!keepsSessions && !mayBeNew && this.#sessionEntry !== undefined) this.#sessionEntry.session.expiryMs = 0;
     this.#end({ code: codes.notAuthorized, why, how: 'end', dropsWill: true });
   }
 
@@ -374,16 +376,18 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const { terms, mount } = this.#deps;
     const { message, qos, packetId, retain } = delivery;
     if (mount?.has(message.topic) === false) return false;
-    const own = terms.level === 5 ? this.#ownProperties(delivery) : undefined;
-    const omitTopic = own?.topicAlias !== undefined && own.isAliasKnown;
-    const seen = mount === undefined ? message : mount.unmount(message);
-    const fields = { qos, packetId, dup, retain, own: own?.properties, omitTopic };
+    const clientProperties = terms.level === 5 ? this.#findClientProperties(delivery) : undefined;
+    const omitTopic = clientProperties?.topicAlias !== undefined && clientProperties.isAliasKnown;
+    const unmounted = mount === undefined ? message : mount.unmount(message);
+    const fields = { qos, packetId, dup, retain, own: clientProperties?.properties, omitTopic };
     // A large packet is split into a prefix for this client and a tail that all subscribers share.
-    const parts = splitPublish(terms.level, seen, fields, message);
+    const parts = splitPublish(terms.level, unmounted, fields, message);
     const isSent =
-      parts === undefined ? this.#sendIfItFits(writePublish(terms.level, seen, fields)) : this.#sendIfItFits(...parts);
+      parts === undefined
+        ? this.#sendIfItFits(writePublish(terms.level, unmounted, fields))
+        : this.#sendIfItFits(...parts);
     if (!isSent) {
-      if (own?.topicAlias !== undefined && !omitTopic) this.#aliases?.forget(message.topic);
+      if (clientProperties?.topicAlias !== undefined && !omitTopic) this.#aliases?.forget(message.topic);
       return false;
     }
     this.#countSent(message.payload.length, dup);
@@ -416,7 +420,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
    * Returns the properties that are specific to this client, or `undefined` if there are none, so that the encoded
    * packet can be shared.
    */
-  #ownProperties({ message, subscriptionIds }: Delivery): OwnProperties | undefined {
+  #findClientProperties({ message, subscriptionIds }: Delivery): ClientProperties | undefined {
     const { expiresAt, templates, topic } = message;
     // `templates` are encoded packets that several clients share. An alias would prevent that sharing.
     const alias = templates === undefined ? this.#aliases?.find(topic) : undefined;
@@ -445,7 +449,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     } else if (this.#acknowledgeToSession(packet)) {
       if (this.#device?.proceed() === true) this.onDrain();
       else this.#requests?.proceed();
-    } else if (this.#entry?.session.hasSent(packetId) === true) {
+    } else if (this.#sessionEntry?.session.hasSent(packetId) === true) {
       return this.violate(
         codes.protocolError,
         `${kind.toUpperCase()} does not fit the message with its packet identifier`,
@@ -459,14 +463,14 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   /** Passes an acknowledgement to the session. Returns false if the session does not expect it. */
   #acknowledgeToSession({ kind, packetId, code }: AcknowledgePacket): boolean {
-    const session = this.#entry?.session;
+    const session = this.#sessionEntry?.session;
     const now = this.#deps.context.clock.now();
     if (session === undefined) return false;
     if (kind === 'puback') return session.onPuback(packetId, code, now);
     return kind === 'pubrec' ? session.onPubrec(packetId, code, now) : session.onPubcomp(packetId, now);
   }
 
-  #onReason(packet: ReasonPacket): 'more' | 'stop' {
+  #onAuthOrDisconnect(packet: ReasonPacket): 'more' | 'stop' {
     return packet.kind === 'auth' ? this.#onAuth(packet) : this.#onDisconnect(packet);
   }
 
@@ -508,7 +512,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   #onDisconnect({ code, properties }: ReasonPacket): 'stop' {
     const { terms, context } = this.#deps;
-    const session = this.#entry?.session;
+    const session = this.#sessionEntry?.session;
     if (properties.sessionExpiry !== undefined && session !== undefined) {
       if (terms.expiryMs === 0 && properties.sessionExpiry > 0) {
         return this.violate(codes.protocolError, 'DISCONNECT prolongs a session that ends with its connection');
@@ -548,8 +552,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (this.#isClosed) return;
     this.#isClosed = true;
     const { connection, context, connect, willPairs, terms } = this.#deps;
-    const last = writeDisconnect(terms, code, why, properties);
-    if (last !== undefined) connection.send(last);
+    const disconnectPacket = writeDisconnect(terms, code, why, properties);
+    if (disconnectPacket !== undefined) connection.send(disconnectPacket);
     if (how === 'end') connection.end();
     else if (how === 'destroy') connection.destroy();
     this.#endWaits();
@@ -559,11 +563,11 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     // The second argument says that the client has disconnected normally.
     this.#device?.end(code, dropsWill && code === undefined, will);
     context.onClient('disconnected', this);
-    if (this.#entry !== undefined) context.leaveSession(this.#entry, why, keepsWill);
+    if (this.#sessionEntry !== undefined) context.leaveSession(this.#sessionEntry, why, keepsWill);
   }
 }
 
-interface OwnProperties {
+interface ClientProperties {
   readonly properties: Properties;
   readonly topicAlias: number | undefined;
   readonly isAliasKnown: boolean;

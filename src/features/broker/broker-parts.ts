@@ -42,11 +42,11 @@ interface PartsDeps extends BrokerClusterDeps {
 /** Creates the parts, connects them with each other, and joins the cluster. */
 export function startBrokerParts(deps: PartsDeps): BrokerParts {
   const { clock, random, limits, counters, reports, bus, isAlone } = deps;
-  const { events, sysEvents } = createEvents(deps, () => ({ cluster, busRoutes, shared }));
+  const { events, sysEvents } = createEvents(deps, () => ({ cluster, busRoutes, shared: sharedRoutes }));
   // Sessions are partitioned into slots. A slot stores jobs, such as a will to publish, and sends notices to the nodes
   // of its clients. `text` is the full filter of a shared subscription.
   const cluster: BrokerCluster = new BrokerCluster(deps, {
-    chooseMember: (text, message, except) => shared.choose(text, message, [except]),
+    chooseMember: (text, message, except) => sharedRoutes.choose(text, message, [except]),
     runJob: (job) => routes.runJob(job),
     onNotice: (notice) => sessions.onNotice(notice),
     connectionsOf: (slot) => sessions.connectionsOf(slot),
@@ -96,16 +96,16 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     // reason codes, so `resends` makes their clients resend for a limited time.
     publish: (message, level) =>
       level === 5 ? routes.publish(message) : resends.mapOutcome(message, routes.publish(message)),
-    share: (text, message, tried) => void shared.route(text, message, tried),
+    share: (text, message, tried) => void sharedRoutes.route(text, message, tried),
   });
-  const shared = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, reports });
+  const sharedRoutes = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, reports });
   const direct = new DirectTopics({ bus, clock, reports, routes: cluster.routes, p2p: limits.p2p });
   const routes = new MessageRoutes({
     ...deps,
     queueQos0: limits.queueQos0,
     cluster,
     busRoutes,
-    shared,
+    shared: sharedRoutes,
     resends,
     events,
     direct,

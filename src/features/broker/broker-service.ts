@@ -31,26 +31,28 @@ export function serveBroker(node: HostNode, broker: Broker, closePorts: () => Pr
   const evacuation = new Evacuation(node, broker, closePorts);
   const evacuate: Evacuate = (extraMs) => evacuation.run(extraMs);
   evacuationsOf(node).add(evacuate);
-  const changed = new ChangedAccounts(node.parts.access, node.parts.clock);
+  const changedAccounts = new ChangedAccounts(node.parts.access, node.parts.clock);
   // `findRights` is set if the account has lost a permission.
   const unlisten = broker.onRevoked((user, { findRights }) => {
-    if (findRights !== undefined) changed.add(user);
+    if (findRights !== undefined) changedAccounts.add(user);
   });
   const removeCheck = addReadinessCheck(node.startup, () =>
     evacuation.hasBegun ? 'mqtt broker: it moves its clients to other nodes' : broker.findOutage(),
   );
   // If this node cannot store messages, disconnect the clients that wait for an acknowledgement, so they try another.
   const unlistenOutages = nodeSinksOf(node).onOutage(() => broker.releasePublishers());
-  const handlers = { ...createHandlers(broker, changed), ...createMoveHandlers(node, broker, evacuation) };
-  let known = new Map<string, string | undefined>();
+  const handlers = { ...createHandlers(broker, changedAccounts), ...createMoveHandlers(node, broker, evacuation) };
+  let addressesByBroker = new Map<string, string | undefined>();
   // The address is not known yet. `advertise` replaces this registration with one that has it.
   let registration = node.rpc.register(brokerContract, handlers, { id: 'starting' });
   const instances = node.rpc.instances$(brokerContract).subscribe(() => {
     const others = node.rpc.instances(brokerContract).filter((instance) => instance.node !== node.name);
-    const before = known;
-    known = new Map(others.map((instance) => [instance.node, instance.tags['address']]));
-    broker.setBrokers(known);
-    for (const other of known.keys()) if (!before.has(other)) void fetchChangedAccounts(node, other, broker, changed);
+    const before = addressesByBroker;
+    addressesByBroker = new Map(others.map((instance) => [instance.node, instance.tags['address']]));
+    broker.setBrokers(addressesByBroker);
+    for (const other of addressesByBroker.keys()) {
+      if (!before.has(other)) void fetchChangedAccounts(node, other, broker, changedAccounts);
+    }
   });
   return {
     advertise: (address) => {
@@ -116,7 +118,8 @@ function createHandlers({ admin }: Broker, changed: ChangedAccounts): Omit<Handl
       )) {
         const { user, remote, level, at } = connection;
         const info = { node: connection.node, remote, version: versions[level] ?? '', connectedAt: at };
-        const reports = clientId === '' ? [] : (await admin.reports(clientId)).map((one) => withoutUndefined(one));
+        const reports =
+          clientId === '' ? [] : (await admin.reports(clientId)).map((report) => withoutUndefined(report));
         yield {
           ...session,
           connected: isConnected,

@@ -53,7 +53,7 @@ export type OnOpened = (opened: SessionEntry | number) => boolean;
 
 interface Connection {
   /** The `open` command that was sent to the slot. */
-  opening: OpenCommand;
+  openCommand: OpenCommand;
   readonly client: SessionClient;
   /** The open session. Until it is open, a buffer for the notices from its slot. */
   entry: SessionEntry | ConnectionNotice[];
@@ -120,21 +120,21 @@ export class BrokerSessions {
       expiryMs,
       will: request.will && toWillRecord(request.will, clientId),
     };
-    const connection: Connection = { opening, client, entry: [], isAbandoned: false };
-    this.#post(connection, request, onOpened);
+    const connection: Connection = { openCommand: opening, client, entry: [], isAbandoned: false };
+    this.#sendOpen(connection, request, onOpened);
     return () => {
       connection.isAbandoned = true;
-      this.#endWait(connection.opening.connection.id);
+      this.#endWait(connection.openCommand.connection.id);
     };
   }
 
-  #post(connection: Connection, request: OpenSessionRequest, onOpened: OnOpened): void {
+  #sendOpen(connection: Connection, request: OpenSessionRequest, onOpened: OnOpened): void {
     const { cluster } = this.#deps;
-    const [{ opening }, { asked }] = [connection, request];
-    const slot = cluster.slotOf(opening.clientId);
-    this.#byId.set(opening.connection.id, connection);
-    this.#bySlot[slot]?.add(opening);
-    cluster.outbox.post([slot], opening, (response) => {
+    const [{ openCommand }, { asked }] = [connection, request];
+    const slot = cluster.slotOf(openCommand.clientId);
+    this.#byId.set(openCommand.connection.id, connection);
+    this.#bySlot[slot]?.add(openCommand);
+    cluster.outbox.post([slot], openCommand, (response) => {
       const proceed = (isPrepared: boolean): void =>
         this.#awaitWill(connection, isPrepared ? response : { kind: 'done', code: codes.unavailable }, onOpened);
       // `takenOver` means that the id has a connection on another node. An `opened` session whose client has an
@@ -152,7 +152,7 @@ export class BrokerSessions {
    */
   async #takeOver(connection: Connection, request: OpenSessionRequest, onOpened: OnOpened): Promise<void> {
     const { cluster, clock } = this.#deps;
-    const { opening } = connection;
+    const { openCommand } = connection;
     const untilMs = clock.now() + hangUpMsMax;
     for (let turn = 0; !connection.isAbandoned && clock.now() < untilMs; turn += 1) {
       if (turn >= hangUpTurns && request.isClosing?.() !== true) break;
@@ -164,10 +164,10 @@ export class BrokerSessions {
     // connections, and the slot orders a disconnect for each id that it has not recorded.
     connection.entry = [];
     if (connection.isAbandoned || !this.#mayWait) return this.#onOpened(connection, done(codes.unavailable), onOpened);
-    this.#byId.delete(opening.connection.id);
-    this.#bySlot[cluster.slotOf(opening.clientId)]?.delete(opening);
-    connection.opening = { ...opening, connection: { ...opening.connection, id: cluster.nextId() } };
-    this.#post(connection, request, onOpened);
+    this.#byId.delete(openCommand.connection.id);
+    this.#bySlot[cluster.slotOf(openCommand.clientId)]?.delete(openCommand);
+    connection.openCommand = { ...openCommand, connection: { ...openCommand.connection, id: cluster.nextId() } };
+    this.#sendOpen(connection, request, onOpened);
   }
 
   /** Called when the broker stops. From then on, sessions do not wait for other nodes. */
@@ -181,7 +181,7 @@ export class BrokerSessions {
    * reconnects in time.
    */
   leave(entry: SessionEntry, reason: string, keepsWill: boolean): void {
-    const opening = this.#byId.get(entry.connection)?.opening;
+    const opening = this.#byId.get(entry.connection)?.openCommand;
     if (opening === undefined) return;
     // Flush the client's messages that wait for a batch (`pace`), so that the will does not overtake them.
     this.#deps.pace?.hurry(opening.clientId);
@@ -256,7 +256,7 @@ export class BrokerSessions {
         );
       }
     } else if (connection !== undefined) {
-      if (notice.why === 'taken-over') this.#onTakenOver(connection.opening);
+      if (notice.why === 'taken-over') this.#onTakenOver(connection.openCommand);
       const { code, text } = disconnectReasons[notice.why];
       connection.client.close(code, text);
     }
@@ -297,7 +297,7 @@ export class BrokerSessions {
     const {
       clientId,
       connection: { id },
-    } = connection.opening;
+    } = connection.openCommand;
     if (response.kind !== 'opened' || connection.isAbandoned) return this.#awaitFilters(connection, response, onOpened);
     const endWait = this.#deps.cluster.wills.wait(clientId, (isDone) => {
       this.#waits.delete(id);
@@ -313,7 +313,7 @@ export class BrokerSessions {
    * for.
    */
   #awaitFilters(connection: Connection, response: SlotResponse, onOpened: OnOpened): void {
-    const { id } = connection.opening.connection;
+    const { id } = connection.openCommand.connection;
     const subscriptions =
       response.kind === 'opened' && this.#mayWait && !connection.isAbandoned ? response.subscriptions : [];
     if (response.kind === 'opened' && response.subscriptions.length > unslicedFiltersMax) {
@@ -333,32 +333,36 @@ export class BrokerSessions {
    * ending, which does not need its remaining filters.
    */
   #resumeLarge(connection: Connection, response: Extract<SlotResponse, { kind: 'opened' }>, onOpened: OnOpened): void {
-    const { opening, client } = connection;
-    const entry = new SessionEntry(this.#deps, opening, client, { ...response, subscriptions: [] });
-    const use = (): void => {
-      this.#waits.delete(opening.connection.id);
+    const { openCommand, client } = connection;
+    const entry = new SessionEntry(this.#deps, openCommand, client, { ...response, subscriptions: [] });
+    const finish = (): void => {
+      this.#waits.delete(openCommand.connection.id);
       this.#onOpened(connection, response, onOpened, entry);
     };
-    if (!this.#mayWait || connection.isAbandoned) return use();
-    const endWait = this.#deps.busRoutes.resume(response.subscriptions, (one) => entry.restore(one), use);
-    this.#waits.set(opening.connection.id, endWait);
+    if (!this.#mayWait || connection.isAbandoned) return finish();
+    const endWait = this.#deps.busRoutes.resume(
+      response.subscriptions,
+      (subscription) => entry.restore(subscription),
+      finish,
+    );
+    this.#waits.set(openCommand.connection.id, endWait);
   }
 
   #onOpened(connection: Connection, response: SlotResponse, onOpened: OnOpened, resumed?: SessionEntry): void {
-    const { opening, client, entry: early } = connection;
+    const { openCommand, client, entry: bufferedNotices } = connection;
     if (response.kind === 'opened') {
-      const entry = resumed ?? new SessionEntry(this.#deps, opening, client, response);
+      const entry = resumed ?? new SessionEntry(this.#deps, openCommand, client, response);
       connection.entry = entry;
       // Do not delay the first messages for batching: a client that connects once per message waits for each one.
-      this.#deps.pace?.hurry(opening.clientId);
-      this.#deps.events.publish('online', opening, { sessionPresent: entry.isPresent });
+      this.#deps.pace?.hurry(openCommand.clientId);
+      this.#deps.events.publish('online', openCommand, { sessionPresent: entry.isPresent });
       if (!onOpened(entry)) this.leave(entry, 'the connection ended before CONNACK', false);
     } else {
       // After a timeout, the slot may still record the connection.
-      this.#close(opening, opening.expiryMs, false);
+      this.#close(openCommand, openCommand.expiryMs, false);
       onOpened(response.kind === 'done' ? response.code : codes.unavailable);
     }
-    if (Array.isArray(early)) for (const notice of early) this.onNotice(notice);
+    if (Array.isArray(bufferedNotices)) for (const notice of bufferedNotices) this.onNotice(notice);
   }
 
   #close(opening: OpenCommand, expiryMs: number, keepsWill: boolean): void {

@@ -11,7 +11,10 @@ import type { ResolvedLogin } from './logins/login-options.js';
 import { mqttBrokerFields, type MqttBrokerOptions, type mqttListenerFields } from './options.js';
 
 type Options = Resolved<typeof mqttBrokerFields>;
-type OwnAccess = Pick<Resolved<typeof mqttListenerFields>, 'logins' | 'allowAnonymous' | 'aclFile' | 'authorizer'>;
+type ListenerAccessOptions = Pick<
+  Resolved<typeof mqttListenerFields>,
+  'logins' | 'allowAnonymous' | 'aclFile' | 'authorizer'
+>;
 
 /** The authentication and authorization of one listener. */
 export interface ListenerAccess extends Pick<Options, 'authMethods' | 'aclFile' | 'authorizer'> {
@@ -51,9 +54,9 @@ export function resolveBrokerSettings(given: MqttBrokerOptions): BrokerSettings 
 
 function resolveListeners(options: Options): BrokerSettings['listeners'] {
   const { listen = ['127.0.0.1:1883'], tls } = options;
-  const listeners = listen.map((given) => {
-    const own = typeof given === 'string' ? { url: given } : given;
-    return { ...resolveListener(own, tls), access: resolveAccess(own, options) };
+  const listeners = listen.map((entry) => {
+    const listenerOptions = typeof entry === 'string' ? { url: entry } : entry;
+    return { ...resolveListener(listenerOptions, tls), access: resolveAccess(listenerOptions, options) };
   });
   // If only some listeners verify users, a client of the others must not be able to claim one of those names.
   const isMixed = listeners.some(({ access }) => hasLogins(access));
@@ -76,24 +79,29 @@ const anonymous = { kind: 'anonymous' } as const;
  * A listener uses either its own logins or those of the broker, never a mix. The same applies to its ACL file and
  * authorizer.
  */
-function resolveAccess(own: OwnAccess & { readonly url: string }, options: Options): ListenerAccess {
-  const entry: Partial<Options> = (own.logins ?? own.allowAnonymous) === undefined ? options : own;
-  const { aclFile, authorizer } = (own.aclFile ?? own.authorizer) === undefined ? options : own;
-  const { authenticate, authMethods, allowAnonymous } = entry;
-  const logins = [...(authenticate === undefined ? [] : [authenticate]), ...(entry.logins ?? [])];
+function resolveAccess(
+  listenerOptions: ListenerAccessOptions & { readonly url: string },
+  options: Options,
+): ListenerAccess {
+  const loginOptions: Partial<Options> =
+    (listenerOptions.logins ?? listenerOptions.allowAnonymous) === undefined ? options : listenerOptions;
+  const { aclFile, authorizer } =
+    (listenerOptions.aclFile ?? listenerOptions.authorizer) === undefined ? options : listenerOptions;
+  const { authenticate, authMethods, allowAnonymous } = loginOptions;
+  const logins = [...(authenticate === undefined ? [] : [authenticate]), ...(loginOptions.logins ?? [])];
   for (const login of logins) checkLogin(login);
-  const isOpen = !hasLogins({ logins, ...withoutUndefined({ authMethods }) });
-  if (allowAnonymous === false) checkClosed(own.url, isOpen, logins);
+  const needsNoLogin = !hasLogins({ logins, ...withoutUndefined({ authMethods }) });
+  if (allowAnonymous === false) checkAnonymousForbidden(listenerOptions.url, needsNoLogin, logins);
   return {
     ...withoutUndefined({ authMethods, aclFile, authorizer }),
-    logins: allowAnonymous === true && !isOpen ? [...logins, anonymous] : logins,
+    logins: allowAnonymous === true && !needsNoLogin ? [...logins, anonymous] : logins,
     ignoresNames: false,
-    isLocalOnly: isOpen && allowAnonymous !== true && options.insecure !== true,
+    isLocalOnly: needsNoLogin && allowAnonymous !== true && options.insecure !== true,
   };
 }
 
 /** Throws if `allowAnonymous: false` contradicts the logins of a listener. */
-function checkClosed(url: string, isOpen: boolean, logins: readonly ResolvedLogin[]): void {
+function checkAnonymousForbidden(url: string, isOpen: boolean, logins: readonly ResolvedLogin[]): void {
   if (isOpen) {
     throw new ClusterError('invalid-options', `option allowAnonymous: nobody could connect to ${url}; give logins`);
   }

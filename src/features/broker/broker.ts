@@ -93,7 +93,7 @@ export class Broker implements PacketOwner {
   readonly #context: BrokerContext;
   readonly #parts: BrokerParts;
   /** How sessions are replicated. _Strict_ sessions never have two owners, and are unavailable without a majority. */
-  readonly #keeping: SessionReplication;
+  readonly #replication: SessionReplication;
   readonly #sysTopics: SysTopics;
   readonly #clients = new Set<ConnectedClient>();
   /** Closed connections whose buffered packets are not processed yet. */
@@ -116,13 +116,13 @@ export class Broker implements PacketOwner {
     const log = new LimitedLog(logger, clock);
     this.logins = new LoginQueue(clock, deps.connectTimeoutMs);
     this.#removeHealthCheck = deps.concerns.addCheck(() => this.logins.findWarnings(), 'broker');
-    this.#keeping = toSessionReplication(limits, deps.copies);
+    this.#replication = toSessionReplication(limits, deps.copies);
     const users =
       deps.users ??
       // `usual` sets the default quotas.
       new UserQuotas(new Usage({ clock }), { usual: limits.quotas, verifiesUsers: deps.gate.verifiesUsers });
     const reports = new ClientReports(deps);
-    this.#parts = startBrokerParts({ ...deps, log, reports, users, keeping: this.#keeping });
+    this.#parts = startBrokerParts({ ...deps, log, reports, users, keeping: this.#replication });
     const { cluster, retained, busRoutes } = this.#parts;
     this.admin = new BrokerAdmin(cluster, retained);
     this.mover = new ClientMover(clock, cluster.peers, this.#clients);
@@ -223,7 +223,7 @@ export class Broker implements PacketOwner {
    * only be started after this one.
    */
   whenReady(): Promise<void> {
-    if (this.#keeping.strict) return this.#whenReadyOrLate();
+    if (this.#replication.strict) return this.#whenReadyOrTimeout();
     const text = 'the MQTT broker cannot reach the other brokers; check the nodes with scalebus members';
     return within(this.#deps.clock, 60_000, this.#parts.cluster.ready, () => new ClusterError('unavailable', text));
   }
@@ -261,7 +261,7 @@ export class Broker implements PacketOwner {
    * Waits for readiness for at most `strictStartMs`. After that, it resolves anyway and warns until the broker is
    * ready.
    */
-  async #whenReadyOrLate(): Promise<void> {
+  async #whenReadyOrTimeout(): Promise<void> {
     const { clock, logger } = this.#deps;
     const { ready } = this.#parts.cluster;
     const warnAtMs = after(clock.now(), startGraceMs);

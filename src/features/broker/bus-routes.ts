@@ -30,7 +30,7 @@ import type { ClientReports } from './client-reports.js';
 import type { Outcome } from './cluster/outcome.js';
 import { eventToMessage, intakeGroup, messageToOptions, withMessageId, withPublisher } from './api/event-message.js';
 import { Interest } from './interest.js';
-import { type Taken, WaitingEvents, withoutQueue } from './waiting-events.js';
+import { type ConversionResult, WaitingEvents, withoutQueue } from './waiting-events.js';
 import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine/topic-map.js';
 
 export interface BusRoutesDeps {
@@ -94,7 +94,7 @@ export class BusRoutes {
    * Number of local clients that got `#current`, minus the broker's own subscription, which the bus counts as a
    * receiver too.
    */
-  #reached = 0;
+  #localReceivers = 0;
   /**
    * Maps a confirmation to its reason code, so that messages that share a confirmation also share one outcome promise.
    */
@@ -139,7 +139,7 @@ export class BusRoutes {
     if (busTopic === undefined || findRecipient(topic, p2p) !== undefined) return false;
     if (durablePublisher?.isNeeded(busTopic) === true) return false;
     return (
-      bus.forwarding?.audience.isEmpty(busTopic, intake, this.#interest.subscription) === true &&
+      bus.forwarding?.audience.isEmpty(busTopic, ignoredReceivers, this.#interest.subscription) === true &&
       !this.#router.has(topic)
     );
   }
@@ -152,29 +152,29 @@ export class BusRoutes {
    */
   publish(message: Message, id: string | undefined, waitMs?: number): Outcome {
     const busTopic = findBusTopic(message.topic);
-    const plain = messageToOptions(message, this.#deps.clock.now());
+    const baseOptions = messageToOptions(message, this.#deps.clock.now());
     if (busTopic === undefined) return codes.topicInvalid;
-    if (plain === undefined) return codes.quota;
-    const options = this.#deps.publisherHeader ? withPublisher(plain, message) : plain;
+    if (baseOptions === undefined) return codes.quota;
+    const options = this.#deps.publisherHeader ? withPublisher(baseOptions, message) : baseOptions;
     this.#current = message;
     this.#currentTopic = busTopic;
-    this.#reached = 0;
+    this.#localReceivers = 0;
     try {
       const { durablePublisher, confirm } = this.#deps;
       if (durablePublisher !== undefined && this.#needsSinks(durablePublisher, message, busTopic)) {
-        const own =
+        const sinkOptions =
           id === undefined
             ? { lingers: mayLinger(durablePublisher, message), ...options }
             : { ...withMessageId(options, id, message.publisher), id };
         return this.#awaitSinks(
           message,
-          durablePublisher.keep(busTopic, message.payload, { ...own, level: confirm, waitMs }),
+          durablePublisher.keep(busTopic, message.payload, { ...sinkOptions, level: confirm, waitMs }),
         );
       }
       if (id === undefined) return this.#send(busTopic, message, options, message.qos > 0);
-      const named = withMessageId(options, id, message.publisher);
-      if (waitMs !== undefined) return this.#send(busTopic, message, named, true);
-      return this.#sendAlone(busTopic, message, named, willConfirmation);
+      const optionsWithId = withMessageId(options, id, message.publisher);
+      if (waitMs !== undefined) return this.#send(busTopic, message, optionsWithId, true);
+      return this.#sendIndividually(busTopic, message, optionsWithId, willConfirmation);
     } catch (error) {
       return toCode(error);
     } finally {
@@ -223,10 +223,10 @@ export class BusRoutes {
       return undefined;
     }
     for (const filter of filters) this.#interest.add(filter);
-    let isOver = false;
+    let isDone = false;
     const end = (): void => {
-      if (isOver) return;
-      isOver = true;
+      if (isDone) return;
+      isDone = true;
       cancelTimer();
       onReady();
       for (const filter of filters) this.#interest.delete(filter);
@@ -246,7 +246,7 @@ export class BusRoutes {
     onReady: () => void,
   ): () => void {
     let endWait: (() => void) | undefined;
-    const drop = this.#slices.add(
+    const cancelSlices = this.#slices.add(
       visitFilters(items, add, () => {
         // One filter is enough, because the wait covers all filters that were added so far.
         endWait = this.prepare(
@@ -256,7 +256,7 @@ export class BusRoutes {
       }),
     );
     return () => {
-      drop();
+      cancelSlices();
       (endWait ?? onReady)();
     };
   }
@@ -266,16 +266,16 @@ export class BusRoutes {
    * time slices.
    */
   unsubscribeAll(session: ClientSession): void {
-    this.#slices.add(this.#forget(this.#router.retire(session)));
+    this.#slices.add(this.#removeFilters(this.#router.retire(session)));
   }
 
-  *#forget(filters: Iterable<string>): Sliced<void> {
-    const isFull = countSteps(sliceSteps);
+  *#removeFilters(filters: Iterable<string>): Sliced<void> {
+    const isSliceUsedUp = countSteps(sliceSteps);
     for (const filter of filters) {
       if (this.#isStopped) return;
       this.#deps.onFilter(filter, -1);
       this.#interest.delete(filter);
-      if (isFull(stepsOf(filter))) yield;
+      if (isSliceUsedUp(stepsOf(filter))) yield;
     }
   }
 
@@ -290,7 +290,7 @@ export class BusRoutes {
    * none.
    */
   whenTaken(): Promise<void> | undefined {
-    return this.#waiting.whenTaken();
+    return this.#waiting.whenDrained();
   }
 
   stop(): void {
@@ -311,11 +311,13 @@ export class BusRoutes {
         ? undefined
         : bus.forwarding?.publish(busTopic, message.payload, options, isConfirmed);
     if (sent === undefined) {
-      return this.#sendAlone(busTopic, message, options, isConfirmed ? defaultConfirmation : undefined);
+      return this.#sendIndividually(busTopic, message, options, isConfirmed ? defaultConfirmation : undefined);
     }
     // `missing` resolves with the number of nodes that did not confirm. It is undefined if there is nothing to wait
     // for.
-    if (sent.missing === undefined) return sent.reached + this.#reached > 0 ? codes.success : codes.noSubscribers;
+    if (sent.missing === undefined) {
+      return sent.reached + this.#localReceivers > 0 ? codes.success : codes.noSubscribers;
+    }
     let outcome = this.#outcomes.get(sent.missing);
     if (outcome === undefined) {
       outcome = sent.missing.then((count) => {
@@ -329,7 +331,7 @@ export class BusRoutes {
 
   async #awaitSinks(message: Message, storing: Promise<KeepOutcome>): Promise<number> {
     // Local delivery has already happened. Save its count before the next message resets it.
-    const reached = this.#reached;
+    const reached = this.#localReceivers;
     const outcome = await storing;
     if (outcome.kind !== 'kept') return outcome.kind === 'retry' ? codes.busy : toRefusal(outcome.error);
     this.#reportUnconfirmed(message, outcome.missing);
@@ -340,29 +342,32 @@ export class BusRoutes {
    * The general path, without `bus.forwarding`. The message gets a confirmation of its own, unless `confirmation` is
    * undefined.
    */
-  #sendAlone(
+  #sendIndividually(
     busTopic: string,
     message: Message,
     options: PublishOptions,
     confirmation: ConfirmOptions | undefined,
   ): Outcome {
     const { bus, isAlone } = this.#deps;
-    const waits = message.qos > 0 && this.#deps.confirm === 'handled';
-    if (confirmation === undefined || (!waits && (isAlone() || bus.staysLocal?.(busTopic, options) === true))) {
-      return receiptToCode(bus.publish(busTopic, message.payload, options), this.#reached);
+    const awaitsHandlers = message.qos > 0 && this.#deps.confirm === 'handled';
+    if (
+      confirmation === undefined ||
+      (!awaitsHandlers && (isAlone() || bus.staysLocal?.(busTopic, options) === true))
+    ) {
+      return receiptToCode(bus.publish(busTopic, message.payload, options), this.#localReceivers);
     }
     const confirmed = bus.publishConfirmed(
       busTopic,
       message.payload,
-      confirmation === defaultConfirmation && !waits
+      confirmation === defaultConfirmation && !awaitsHandlers
         ? options
-        : { ...options, ...(waits ? handledConfirmation : confirmation) },
+        : { ...options, ...(awaitsHandlers ? handledConfirmation : confirmation) },
     );
     // Local delivery has already happened. Save its count before the next message resets it.
-    const reached = this.#reached;
+    const reached = this.#localReceivers;
     return confirmed.then((report) => {
       this.#reportUnconfirmed(message, report.missing.length);
-      return (waits ? findFailure(report) : undefined) ?? receiptToCode(report, reached);
+      return (awaitsHandlers ? findFailure(report) : undefined) ?? receiptToCode(report, reached);
     }, toCode);
   }
 
@@ -373,12 +378,12 @@ export class BusRoutes {
   }
 
   /** Delivers a bus event to the local clients. Returns a promise only if the event has to wait for its conversion. */
-  #onEvent(event: BusEvent): Taken | undefined {
+  #onEvent(event: BusEvent): ConversionResult | undefined {
     const now = this.#deps.clock.now();
     const id = event.headers['mqtt-id'];
-    const own = this.#findOwn(event);
-    if (own !== undefined) {
-      this.#route(own, id, now);
+    const ownMessage = this.#findOwnMessage(event);
+    if (ownMessage !== undefined) {
+      this.#route(ownMessage, id, now);
       return undefined;
     }
     const topic = this.#findTopic(event);
@@ -388,18 +393,18 @@ export class BusRoutes {
     return undefined;
   }
 
-  #routeLater(event: BusEvent, topic: string, id: string | undefined): Taken {
+  #routeLater(event: BusEvent, topic: string, id: string | undefined): ConversionResult {
     return this.#waiting.add(event, topic, (message) => this.#route(message, id, this.#deps.clock.now()));
   }
 
   #route(message: Message, id: string | undefined, now: MonotonicMs): void {
-    if (id !== undefined && this.#isRepeated(`${id} ${message.topic}`)) return;
+    if (id !== undefined && this.#checkDuplicate(`${id} ${message.topic}`)) return;
     if (message.retain) this.#deps.onRetained(message.topic);
     const reached = this.#router.route(message, now);
-    if (message === this.#current) this.#reached += reached - 1;
+    if (message === this.#current) this.#localReceivers += reached - 1;
   }
 
-  #onIntake(event: BusEvent): Taken | undefined {
+  #onIntake(event: BusEvent): ConversionResult | undefined {
     const { clock, reports, onProgramMessage } = this.#deps;
     const topic = this.#findTopic(event);
     if (topic === undefined) {
@@ -410,7 +415,7 @@ export class BusRoutes {
   }
 
   /** Returns the original message if this broker is publishing the event right now. */
-  #findOwn({ value, topic }: BusEvent): Message | undefined {
+  #findOwnMessage({ value, topic }: BusEvent): Message | undefined {
     const current = this.#current;
     return value === current?.payload && topic === this.#currentTopic ? current : undefined;
   }
@@ -434,7 +439,7 @@ export class BusRoutes {
     return topic;
   }
 
-  #isRepeated(id: string): boolean {
+  #checkDuplicate(id: string): boolean {
     if (this.#ids.has(id)) return true;
     this.#ids.set(id, true);
     return false;
@@ -455,16 +460,16 @@ function* visitFilters<Item extends { readonly filter: string }>(
   visit: (item: Item) => void,
   done: () => void,
 ): Sliced<void> {
-  const isFull = countSteps(sliceSteps);
+  const isSliceUsedUp = countSteps(sliceSteps);
   for (const item of items) {
     visit(item);
-    if (isFull(stepsOf(item.filter))) yield;
+    if (isSliceUsedUp(stepsOf(item.filter))) yield;
   }
   done();
 }
 
 /** The receivers that `hasNoSubscribers` does not count. */
-const intake = { groups: [intakeGroup], subscriptions: [] };
+const ignoredReceivers = { groups: [intakeGroup], subscriptions: [] };
 const topicsMax = 10_000;
 const idsMax = 20_000;
 

@@ -30,7 +30,7 @@ export async function callLogin(
   if (readField(result, 'kind') === 'next') return nextLogin;
   // Only a built-in login can create a `Principal`, so this result is trusted.
   if (isAdmitted(result)) return result;
-  return isAdmission(result) ? guard(result, attempt, logger) : refuse(result, attempt, logger);
+  return isAdmission(result) ? guardPermissions(result, attempt, logger) : refuse(result, attempt, logger);
 }
 
 function isAdmitted(result: unknown): result is Admitted {
@@ -47,8 +47,11 @@ export async function callExchange(
   const result = await callHook(() => exchange(data), attempt, logger);
   if (isContinuation(result)) return result;
   if (!isAdmission(result)) return refuse(result, attempt, logger);
-  const last: unknown = Reflect.get(result, 'data');
-  return { ...guard(result, attempt, logger), ...(last instanceof Uint8Array ? { data: last } : {}) };
+  const finalData: unknown = Reflect.get(result, 'data');
+  return {
+    ...guardPermissions(result, attempt, logger),
+    ...(finalData instanceof Uint8Array ? { data: finalData } : {}),
+  };
 }
 
 /** Returns the result of a hook. If the hook throws, logs the error and returns `failed`. */
@@ -75,7 +78,7 @@ function refuse(result: unknown, { clientId, remote }: ConnectAttempt, logger: P
 }
 
 /** Wraps the permission functions of an admission, so that an exception denies access and does not end the process. */
-function guard(
+function guardPermissions(
   admission: BrokerAdmission,
   { clientId, remote }: ConnectAttempt,
   logger: Pick<Logger, 'error'>,

@@ -41,11 +41,11 @@ export class ClientEvents {
     const tenant = findTenant(clusterId);
     const clientId = toOwnName(clusterId);
     const root = busRootOf(tenant);
-    const whole = topicSegment(clientId);
+    const fullSegment = topicSegment(clientId);
     // A long id is truncated in the topic. The event's value has the full id.
     const segment =
-      whole.length <= topicLengthMax - 32 - root.length
-        ? whole
+      fullSegment.length <= topicLengthMax - 32 - root.length
+        ? fullSegment
         : topicSegment(Array.from(clientId).slice(0, 64).join(''));
     const { filter } = details;
     if (event === 'online' || event === 'offline') {

@@ -85,7 +85,7 @@ export class ClientHandshake implements PacketHandlers {
   /** Cancels the opening of the session. Set only while that is in progress. */
   #abandon: (() => void) | undefined;
   /** Releases this connection from the quota of its user. */
-  #endCount: (() => void) | undefined;
+  #releaseQuota: (() => void) | undefined;
   /** Resolves when this connection has ended. Created only if the client reconnects while it has a backlog. */
   #ended: Pending | undefined;
   #hasHungUp = false;
@@ -154,8 +154,8 @@ export class ClientHandshake implements PacketHandlers {
       if (this.#closed.get(toClosedKey(client)) === this) this.#closed.delete(toClosedKey(client));
       client.onClosed();
     }
-    this.#endCount?.();
-    this.#endCount = undefined;
+    this.#releaseQuota?.();
+    this.#releaseQuota = undefined;
     this.#ended?.resolve();
   }
 
@@ -242,18 +242,20 @@ export class ClientHandshake implements PacketHandlers {
    * Applies the mount point to the will, and has the authorizer check its topic if there is one. Later steps see the
    * mounted topic.
    */
-  #onVerdict(given: ConnectPacket, admission: Verdict, authProperties: Properties = noProperties): void {
+  #onVerdict(original: ConnectPacket, admission: Verdict, authProperties: Properties = noProperties): void {
     const tenant = admission.kind === 'admitted' ? admission.principal.scope.tenant?.name : undefined;
     this.#mount = TopicMount.find(tenant, this.#context.mountPoint, this.#context.limits.delayed);
-    const connect = this.#mount?.mountWill(given) ?? given;
+    const connect = this.#mount?.mountWill(original) ?? original;
     const permissions = admission.kind === 'admitted' ? admission.asked : undefined;
     const prepared = connect.will && permissions?.preparePublish(connect.will);
-    if (prepared === undefined) return this.#decide(connect, admission, authProperties);
-    void prepared.then((isPrepared) => this.#decide(connect, isPrepared ? admission : unavailable, authProperties));
+    if (prepared === undefined) return this.#admitOrRefuse(connect, admission, authProperties);
+    void prepared.then((isPrepared) =>
+      this.#admitOrRefuse(connect, isPrepared ? admission : unavailable, authProperties),
+    );
   }
 
   /** Refuses the client, or admits it if its tenant, will and client id are allowed. */
-  #decide(connect: ConnectPacket, admission: Verdict, authProperties: Properties): void {
+  #admitOrRefuse(connect: ConnectPacket, admission: Verdict, authProperties: Properties): void {
     // The connection may have closed during authentication. It must then not take over the session of a connected
     // client.
     if (this.#connection.closed) return this.#endLogin();
@@ -288,20 +290,20 @@ export class ClientHandshake implements PacketHandlers {
   #admitAfterBacklog(connect: ConnectPacket, admitted: Admitted, authProperties: Properties): void {
     const clientId = toClusterName(admitted.principal.scope.tenant?.name, this.#clientId);
     const key = toClosedKey({ user: connect.user, clientId });
-    const earlier = this.#closed.get(key);
+    const previous = this.#closed.get(key);
     // This may end the previous connection synchronously, so the map is checked again below.
-    if (earlier !== undefined) earlier.#buffering?.endWait();
-    if (earlier === undefined || !this.#closed.has(key)) return this.#admit(connect, admitted, authProperties);
+    if (previous !== undefined) previous.#buffering?.endWait();
+    if (previous === undefined || !this.#closed.has(key)) return this.#admit(connect, admitted, authProperties);
     const admitLater = (): void => {
       if (this.#connection.closed) return this.#endLogin();
-      (earlier.#buffering ?? earlier.#connection).dropBacklog();
+      (previous.#buffering ?? previous.#connection).dropBacklog();
       this.#admit(connect, admitted, authProperties);
     };
-    earlier.#ended ??= new Pending();
-    void endsInTime(this.#context.clock, earlierBacklogMs, earlier.#ended.promise).then(admitLater);
+    previous.#ended ??= new Pending();
+    void endsInTime(this.#context.clock, earlierBacklogMs, previous.#ended.promise).then(admitLater);
   }
 
-  /** Removes a will that the client may not leave. Wills that cause a refusal were handled by `#decide`. */
+  /** Removes a will that the client may not leave. Wills that cause a refusal were handled by `#admitOrRefuse`. */
   #dropForbiddenWill(connect: ConnectPacket, principal: Principal): ConnectPacket {
     const { will } = connect;
     const { limits, reports } = this.#context;
@@ -312,8 +314,8 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   /** Negotiates the limits of the connection (its terms), charges the quotas, opens the session and sends CONNACK. */
-  #admit(given: ConnectPacket, { principal, untilMs, asked }: Admitted, authProperties: Properties): void {
-    const connect = this.#dropForbiddenWill(given, principal);
+  #admit(original: ConnectPacket, { principal, untilMs, asked }: Admitted, authProperties: Properties): void {
+    const connect = this.#dropForbiddenWill(original, principal);
     const context = this.#context;
     const connection = this.#connection;
     const { limits, packetBytesMax } = context;
@@ -323,15 +325,15 @@ export class ClientHandshake implements PacketHandlers {
     // A client without any permission gets a separate session, which ends with its connection.
     const hasSession = principal.allows('mqtt-session', clientId);
     const terms = findTerms(connect, hasSession ? limits : { ...limits, sessionExpiryMaxMs: 0 });
-    const drawn = connect.clientId === '' ? this.#clientId : undefined;
-    const offer = { limits, packetBytesMax, assignedClientId: drawn };
+    const generatedId = connect.clientId === '' ? this.#clientId : undefined;
+    const offer = { limits, packetBytesMax, assignedClientId: generatedId };
     const properties = level === 5 ? { ...connackProperties(connect, terms, offer), ...authProperties } : noProperties;
     const size = writeConnack(level, { sessionPresent: true, code: 0, properties })?.length ?? 0;
     if (size > terms.packetBytesMax) {
       this.#refuse(connect, codes.tooLarge, 'it accepts no packet as large as its CONNACK');
       return;
     }
-    const holding = this.#count(connect, tenant);
+    const holding = this.#chargeQuota(connect, tenant);
     if (holding === undefined) return;
     const throttle = MessageThrottle.find({ context, holding, clientId, tenant });
     const buffering = (asked ?? throttle) && this.#createBuffering(asked, throttle, level, holding);
@@ -431,7 +433,7 @@ export class ClientHandshake implements PacketHandlers {
     this.#buffering?.open({
       handlers: client,
       subscriptions: () => subscriptions.values(),
-      onRulings: this.#context.forgetReaders,
+      onFiltersAuthorized: this.#context.forgetReaders,
       onFailure: () => client.close(codes.busy, 'its permissions cannot be checked now'),
     });
   }
@@ -451,19 +453,23 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   /** Counts the connection against its user's quotas. Above a limit, refuses it and returns `undefined`. */
-  #count(connect: ConnectPacket, tenant: string | undefined): Holding | undefined {
+  #chargeQuota(connect: ConnectPacket, tenant: string | undefined): Holding | undefined {
     const { users } = this.#context;
     const payer = users.payerOf(connect.user, tenant);
-    const counted =
+    const quotaResult =
       users.usage.findSizeRefusal(payer, connect.will?.payload.length ?? 0) ?? users.connect(payer, this.#clientId);
-    if ('why' in counted) {
+    if ('why' in quotaResult) {
       // MQTT 3.1.1 cannot mark a refusal as temporary, and many clients would not retry.
-      this.#refuse(connect, counted.limit === 'heap' && connect.level < 5 ? codes.busy : codes.quota, counted.why);
+      this.#refuse(
+        connect,
+        quotaResult.limit === 'heap' && connect.level < 5 ? codes.busy : codes.quota,
+        quotaResult.why,
+      );
       return undefined;
     }
-    this.#endCount = () => counted.end();
-    counted.holding.add('connections', 0, findConnectCost(connect));
-    return counted.holding;
+    this.#releaseQuota = () => quotaResult.end();
+    quotaResult.holding.add('connections', 0, findConnectCost(connect));
+    return quotaResult.holding;
   }
 
   #refuse(client: RefusedClient, code: number, why: string): void {
@@ -491,8 +497,8 @@ interface RefusedClient {
  * devices use it as their id, so both forms must mean the same client.
  */
 function toOwnClientId({ clientId, user = '' }: ConnectPacket): string {
-  const own = toOwnName(clientId);
-  return own !== '' && findTenant(clientId) === findTenant(user) ? own : clientId;
+  const idWithoutTenant = toOwnName(clientId);
+  return idWithoutTenant !== '' && findTenant(clientId) === findTenant(user) ? idWithoutTenant : clientId;
 }
 
 /**
@@ -501,9 +507,9 @@ function toOwnClientId({ clientId, user = '' }: ConnectPacket): string {
  * tenant.
  */
 function claimsTenant(
-  { clientId, user: given }: ConnectPacket,
+  { clientId, user: claimedUser }: ConnectPacket,
   ownId: string,
-  { user = given, principal }: Admitted,
+  { user = claimedUser, principal }: Admitted,
 ): boolean {
   const tenant = principal.scope.tenant?.name;
   if (findTenant(ownId) !== undefined || (findTenant(clientId) ?? tenant) !== tenant) return true;

@@ -87,9 +87,9 @@ export class IncomingMessages {
   /** The most recent unresolved outcome, and the messages that share it. */
   #awaited: { readonly outcome: Promise<number>; readonly answers: AwaitedAck[] } | undefined;
   /** True while a QoS 0 message waits for its outcome, which pauses reading. */
-  #isHeld = false;
+  #isWaitingForQos0 = false;
   /** Resolves when the last message that waits for the device directory has been published or refused. */
-  #lastTurn: Promise<unknown> | undefined;
+  #lastOrderedPublish: Promise<unknown> | undefined;
   /** The last topic that passed validation. Most clients publish on the same topic repeatedly. */
   #validTopic: string | undefined;
   /**
@@ -112,7 +112,11 @@ export class IncomingMessages {
   get isFull(): boolean {
     const { limits, waiting } = this.#deps.context;
     const pending = this.#pending?.length ?? 0;
-    return this.#isHeld || pending > limits.inFlightMax || (pending > busyInFlightMax && waiting.count > waitingMax);
+    return (
+      this.#isWaitingForQos0 ||
+      pending > limits.inFlightMax ||
+      (pending > busyInFlightMax && waiting.count > waitingMax)
+    );
   }
 
   /** Whether an acknowledgement is waiting for its message to be stored. */
@@ -140,19 +144,21 @@ export class IncomingMessages {
     if (qos > 0 && terms.level === 5 && this.#openQos2Count >= context.limits.inFlightMax) {
       return client.violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
     }
-    if (qos === 2 && !this.#openIncoming(packetId)) return 'stop';
-    this.#count(packet.payload.length);
-    return error === undefined ? this.#take(packet, topic) : this.#refuse(packet, codes.topicInvalid, topic);
+    if (qos === 2 && !this.#openQos2(packetId)) return 'stop';
+    this.#countMessage(packet.payload.length);
+    return error === undefined
+      ? this.#authorizeAndAccept(packet, topic)
+      : this.#refuse(packet, codes.topicInvalid, topic);
   }
 
-  #count(bytes: number): void {
+  #countMessage(bytes: number): void {
     const { context, holding } = this.#deps;
     context.counters.messagesIn += 1;
     context.traffic.payloadIn += bytes;
     holding.meter?.countIn(bytes);
   }
 
-  #take(packet: PublishPacket, topic: string): 'more' | 'wait' {
+  #authorizeAndAccept(packet: PublishPacket, topic: string): 'more' | 'wait' {
     if (this.#deps.context.limits.delayed && isDelayedTopic(topic)) return this.#delay(packet, topic);
     const refusal = this.#findRefusal(packet, topic, this.#deps.device);
     if (refusal !== undefined) return this.#refuse(packet, refusal, topic);
@@ -163,7 +169,7 @@ export class IncomingMessages {
    * Records a QoS 2 message that awaits PUBREL. An MQTT 3.1.1 client may leave any number open, so the heap guard
    * limits them. Returns false if the client was disconnected.
    */
-  #openIncoming(packetId: number): boolean {
+  #openQos2(packetId: number): boolean {
     const { session, context, holding } = this.#deps;
     if (this.#openQos2Count >= context.limits.inFlightMax && !holding.usage.hasCapacityToRetain(holding.payer.owner)) {
       this.#closeForHeap();
@@ -197,18 +203,18 @@ export class IncomingMessages {
   }
 
   /** Handles a message on `$delayed/…`. Permissions and limits apply to the topic on which it will be published. */
-  #delay(packet: PublishPacket, whole: string): 'more' | 'wait' {
+  #delay(packet: PublishPacket, delayedTopic: string): 'more' | 'wait' {
     const { context, entry } = this.#deps;
     const { packetId } = packet;
-    const delayed = findDelayedTopic(whole, context.clock.wallMs());
-    if (delayed === undefined) return this.#refuse(packet, codes.topicInvalid, whole);
+    const delayed = findDelayedTopic(delayedTopic, context.clock.wallMs());
+    if (delayed === undefined) return this.#refuse(packet, codes.topicInvalid, delayedTopic);
     // A client that may not have a session is not trusted to leave messages behind.
-    if (!this.#deps.principal.hasAny('mqtt-session')) return this.#refuse(packet, codes.notAuthorized, whole);
+    if (!this.#deps.principal.hasAny('mqtt-session')) return this.#refuse(packet, codes.notAuthorized, delayedTopic);
     const { topic, delayMs } = delayed;
     const outcome =
       this.#findRefusal(packet, topic) ?? entry.delay(this.#toMessage(packet, topic, true), delayMs, packetId);
-    if (typeof outcome === 'number') return this.#refuse(packet, outcome, whole);
-    this.#respondLater(this.#createAck(packet, whole, false), this.#freeIfRefused(packet, outcome));
+    if (typeof outcome === 'number') return this.#refuse(packet, outcome, delayedTopic);
+    this.#respondLater(this.#createAck(packet, delayedTopic, false), this.#freeIfRefused(packet, outcome));
     return this.isFull ? 'wait' : 'more';
   }
 
@@ -217,7 +223,7 @@ export class IncomingMessages {
    * is still waiting.
    */
   get #mustSerialize(): boolean {
-    return this.#deps.device?.isChecking === true || this.#lastTurn !== undefined;
+    return this.#deps.device?.isChecking === true || this.#lastOrderedPublish !== undefined;
   }
 
   /** Publishes a device's message to the subscribers of its topic too, and combines that outcome with the gateway's. */
@@ -249,12 +255,12 @@ export class IncomingMessages {
       return { outcome, published: isRefused ? codes.noSubscribers : entry.publish(message, packetId) };
     };
     // The message of a tenant also waits for that tenant's time slice of the CPU.
-    const turn = Promise.all([decoded, this.#lastTurn]).then(([outcome]) =>
+    const turn = Promise.all([decoded, this.#lastOrderedPublish]).then(([outcome]) =>
       tenantTurnsOf(context.clock).admit(device?.tenant, () => publish(outcome)),
     );
-    this.#lastTurn = turn;
+    this.#lastOrderedPublish = turn;
     const { outcome, published } = await turn;
-    if (this.#lastTurn === turn) this.#lastTurn = undefined;
+    if (this.#lastOrderedPublish === turn) this.#lastOrderedPublish = undefined;
     return joinOutcomes(outcome, await published, terms);
   }
 
@@ -280,7 +286,7 @@ export class IncomingMessages {
     if (publish === undefined) return client.violate(codes.tooLarge, 'a packet is too large');
     const { topic, qos, packetId } = publish;
     context.counters.messagesIn += 1;
-    if (qos === 2 && !session.hasIncoming(packetId) && !this.#openIncoming(packetId)) return 'stop';
+    if (qos === 2 && !session.hasIncoming(packetId) && !this.#openQos2(packetId)) return 'stop';
     this.#report(topic, codes.tooLarge);
     this.#respond(qos, packetId, 0);
     return 'more';
@@ -383,7 +389,7 @@ export class IncomingMessages {
       topic,
       retain,
       isPlain,
-      cameAt: this.#deps.context.clock.now(),
+      arrivedAt: this.#deps.context.clock.now(),
       timing: this.#takeTiming(),
     };
   }
@@ -400,10 +406,10 @@ export class IncomingMessages {
    */
   #checkTimeout(): void {
     const { context, client } = this.#deps;
-    const cameAt = this.#pending?.[0]?.cameAt;
+    const arrivedAt = this.#pending?.[0]?.arrivedAt;
     this.#cancelTimeout = undefined;
-    if (cameAt === undefined) return;
-    const dueAt = after(cameAt, Math.max(acknowledgeMsMax, context.devices?.acknowledgeTimeoutMs ?? 0));
+    if (arrivedAt === undefined) return;
+    const dueAt = after(arrivedAt, Math.max(acknowledgeMsMax, context.devices?.acknowledgeTimeoutMs ?? 0));
     if (context.clock.now() >= dueAt) {
       client.close(codes.busy, 'its message was not stored in time; it must send it again');
       return;
@@ -421,8 +427,8 @@ export class IncomingMessages {
    */
   #respondLater(ack: AwaitedAck, outcome: Promise<number>): void {
     this.#deps.context.waiting.count += 1;
-    this.#deps.context.logins.noteArrival(ack.cameAt);
-    if (ack.qos === 0) this.#hold();
+    this.#deps.context.logins.noteArrival(ack.arrivedAt);
+    if (ack.qos === 0) this.#beginQos0Wait();
     else if (this.#pending === undefined) this.#pending = [ack];
     else this.#pending.push(ack);
     if (this.#cancelTimeout === undefined) this.#checkTimeout();
@@ -435,25 +441,25 @@ export class IncomingMessages {
     void outcome.then((code) => this.#onOutcome(acks, code));
   }
 
-  #hold(): void {
-    this.#isHeld = true;
+  #beginQos0Wait(): void {
+    this.#isWaitingForQos0 = true;
     this.#deps.context.unfinished.add(this.#deps.session);
   }
 
   /** Ends the wait of a QoS 0 message. Returns false if the broker has stopped and has already reported the message. */
-  #release(): boolean {
-    this.#isHeld = false;
+  #endQos0Wait(): boolean {
+    this.#isWaitingForQos0 = false;
     return this.#deps.context.unfinished.delete(this.#deps.session);
   }
 
   #onOutcome(acks: readonly AwaitedAck[], code: number): void {
     this.#deps.context.waiting.count -= acks.length;
-    const cameAt = acks[0]?.cameAt;
-    if (cameAt !== undefined) this.#deps.context.logins.noteOutcome(cameAt);
+    const arrivedAt = acks[0]?.arrivedAt;
+    if (arrivedAt !== undefined) this.#deps.context.logins.noteOutcome(arrivedAt);
     if (this.#awaited?.answers === acks) this.#awaited = undefined;
     for (const ack of acks) {
       ack.code = code;
-      if (ack.qos === 0 && !this.#release()) continue;
+      if (ack.qos === 0 && !this.#endQos0Wait()) continue;
       if (ack.isPlain) this.#deps.device?.onPlainMessage(ack, code);
       if (code >= 0x80) this.#report(ack.topic, code);
     }
@@ -484,15 +490,15 @@ export class IncomingMessages {
     }
     timing?.end();
     // Only MQTT 5 has reason codes.
-    const known = terms.level === 5 ? code : 0;
-    if (code === codes.quota && known === 0) {
+    const sentCode = terms.level === 5 ? code : 0;
+    if (code === codes.quota && sentCode === 0) {
       this.#deps.holding.usage.reportLoss(`${session.clientId} is above a limit, and MQTT 3.1.1 cannot refuse`);
     }
     // After a refusal the client sends no PUBREL (4.3.3).
-    if (qos === 2 && known >= 0x80 && session.closeIncoming(packetId)) this.#closeQos2();
+    if (qos === 2 && sentCode >= 0x80 && session.closeIncoming(packetId)) this.#closeQos2();
     const kind = qos === 1 ? 'puback' : 'pubrec';
     client.send(
-      known < 0x80 ? writeAcknowledgement(kind, packetId, known) : writeRefusal(terms, kind, packetId, known),
+      sentCode < 0x80 ? writeAcknowledgement(kind, packetId, sentCode) : writeRefusal(terms, kind, packetId, sentCode),
     );
   }
 
@@ -524,12 +530,12 @@ interface PendingAck {
   /** The reason code. Undefined until the outcome is known. */
   code: number | undefined;
   /** Arrival time. Missing if the code was known immediately, and such an entry is never first in the queue. */
-  readonly cameAt?: MonotonicMs;
+  readonly arrivedAt?: MonotonicMs;
   readonly timing: Timing | undefined;
 }
 
 interface AwaitedAck extends PendingAck {
-  readonly cameAt: MonotonicMs;
+  readonly arrivedAt: MonotonicMs;
   readonly topic: string;
   readonly retain: boolean;
   /** True if the message was not for the device gateway. */

@@ -20,21 +20,21 @@ export class Interest {
   /** For each entry of `depths`, the number of filters that need each pattern. */
   readonly #counts = depths.map(() => new Map<string, number>());
   /** Index in `depths` of the patterns that the subscription uses. */
-  #depthAt = 0;
+  #depthIndex = 0;
   /**
    * Whether the other nodes know the patterns: `undefined` if they do, a promise while that is being confirmed, or
    * `'unasked'` before that has begun.
    */
-  #known: Promise<void> | 'unasked' | undefined;
+  #confirmation: Promise<void> | 'unasked' | undefined;
   #subscription: BusSubscription | undefined;
   /** The complete filters, with which other nodes narrow what they send to this subscription. */
   #exactPatterns: RequestedPatterns | undefined;
   /** The confirmation that starts after this turn of the event loop. All changes in the turn share it. */
   #nextConfirmation: Promise<void> | undefined;
   /** Filters whose removal is deferred. Until then, they only attract messages that no client gets. */
-  readonly #unneeded: string[] = [];
+  readonly #deferredDeletes: string[] = [];
   #deletesLeft = deletesPerTurn;
-  #cancelPause: CancelTimer | undefined;
+  #cancelDeleteTimer: CancelTimer | undefined;
   /** Number of changes to the subscription in this turn of the event loop. */
   #updates = 0;
 
@@ -45,7 +45,7 @@ export class Interest {
   }
 
   get patterns(): readonly string[] {
-    return [...(this.#counts[this.#depthAt]?.keys() ?? [])];
+    return [...(this.#counts[this.#depthIndex]?.keys() ?? [])];
   }
 
   /** The bus subscription. Undefined while no client has a filter. */
@@ -55,21 +55,23 @@ export class Interest {
 
   add(filter: string): void {
     // Remove one deferred filter for each new one, so that the deferred list cannot grow faster than it drains.
-    this.#deleteUnneeded(1);
+    this.#deleteDeferred(1);
     /** Index in `depths` of the filter's widest new pattern, or -1 if none is new. All narrower ones are new too. */
-    let newAt = -1;
+    let widestNewIndex = -1;
     for (const [at, levels] of depths.entries()) {
       const counts = this.#counts[at];
       const pattern = toWidePattern(filter, levels);
       const count = counts?.get(pattern) ?? 0;
       counts?.set(pattern, count + 1);
-      if (count === 0) newAt = at;
+      if (count === 0) widestNewIndex = at;
     }
-    const isNew = newAt >= this.#depthAt;
-    while ((this.#counts[this.#depthAt]?.size ?? 0) > patternsMax) this.#depthAt += 1;
-    if (isNew) this.#change(newAt === widestAt);
+    const isNew = widestNewIndex >= this.#depthIndex;
+    while ((this.#counts[this.#depthIndex]?.size ?? 0) > patternsMax) this.#depthIndex += 1;
+    if (isNew) this.#onPatternsChanged(widestNewIndex === widestIndex);
     // If the other nodes have something new to learn, the next `whenKnown` must wait for a new confirmation.
-    if (this.#exactPatterns?.add(filterToPattern(filter)) ?? isNew) this.#known = this.#nextConfirmation ?? 'unasked';
+    if (this.#exactPatterns?.add(filterToPattern(filter)) ?? isNew) {
+      this.#confirmation = this.#nextConfirmation ?? 'unasked';
+    }
   }
 
   /** Removes a filter. A client may remove thousands together, so removals above `deletesPerTurn` are deferred. */
@@ -79,40 +81,40 @@ export class Interest {
       this.#deleteNow(filter);
       return;
     }
-    this.#unneeded.push(filter);
-    this.#cancelPause ??= this.#pause();
+    this.#deferredDeletes.push(filter);
+    this.#cancelDeleteTimer ??= this.#scheduleDeferredDeletes();
   }
 
-  #pause(): CancelTimer {
+  #scheduleDeferredDeletes(): CancelTimer {
     return this.#clock.setTimer(after(this.#clock.now(), 1), () => {
-      this.#deletesLeft = deletesPerTurn - this.#deleteUnneeded(deletesPerTurn);
-      this.#cancelPause = this.#unneeded.length > 0 ? this.#pause() : undefined;
+      this.#deletesLeft = deletesPerTurn - this.#deleteDeferred(deletesPerTurn);
+      this.#cancelDeleteTimer = this.#deferredDeletes.length > 0 ? this.#scheduleDeferredDeletes() : undefined;
     });
   }
 
-  #deleteUnneeded(count: number): number {
-    const filters = this.#unneeded.splice(-count);
+  #deleteDeferred(count: number): number {
+    const filters = this.#deferredDeletes.splice(-count);
     for (const filter of filters) this.#deleteNow(filter);
     return filters.length;
   }
 
   #deleteNow(filter: string): void {
     this.#exactPatterns?.delete(filterToPattern(filter));
-    let isGone = false;
+    let hasChanged = false;
     for (const [at, levels] of depths.entries()) {
       const counts = this.#counts[at];
       const pattern = toWidePattern(filter, levels);
       const count = counts?.get(pattern) ?? 0;
       if (count > 1) counts?.set(pattern, count - 1);
-      else if (counts?.delete(pattern) === true && at === this.#depthAt) isGone = true;
+      else if (counts?.delete(pattern) === true && at === this.#depthIndex) hasChanged = true;
     }
     // Hysteresis at half the limit, so that one client that comes and goes does not change the depth each time.
-    const finer = this.#counts[this.#depthAt - 1];
+    const finer = this.#counts[this.#depthIndex - 1];
     if (finer !== undefined && finer.size < patternsMax / 2) {
-      this.#depthAt -= 1;
-      isGone = true;
+      this.#depthIndex -= 1;
+      hasChanged = true;
     }
-    if (isGone) this.#change(false);
+    if (hasChanged) this.#onPatternsChanged(false);
   }
 
   /**
@@ -120,24 +122,24 @@ export class Interest {
    * them later.
    */
   whenKnown(): Promise<void> | undefined {
-    if (this.#known !== 'unasked') return this.#known;
+    if (this.#confirmation !== 'unasked') return this.#confirmation;
     const end = (): void => {
-      if (this.#known === known) this.#known = undefined;
+      if (this.#confirmation === confirmation) this.#confirmation = undefined;
     };
-    const known = new Promise<void>((resolve) => {
+    const confirmation = new Promise<void>((resolve) => {
       this.#clock.afterTurn(() => {
         this.#nextConfirmation = undefined;
         resolve(this.#subscription?.ready({ scope: 'cluster', timeoutMs: readyMs }));
       });
     }).then(end, end);
-    this.#nextConfirmation = known;
-    this.#known = known;
-    return known;
+    this.#nextConfirmation = confirmation;
+    this.#confirmation = confirmation;
+    return confirmation;
   }
 
   stop(): void {
-    this.#cancelPause?.();
-    this.#unneeded.length = 0;
+    this.#cancelDeleteTimer?.();
+    this.#deferredDeletes.length = 0;
     this.#updates = 0;
     this.#unsubscribe();
   }
@@ -152,12 +154,12 @@ export class Interest {
    * the widest patterns until the turn of the event loop ends. `isNewRoot` is true if one of those widest patterns is
    * new.
    */
-  #change(isNewRoot: boolean): void {
+  #onPatternsChanged(isNewRoot: boolean): void {
     if (this.#updates === 0) this.#clock.afterTurn(() => this.#endTurn());
     this.#updates += 1;
     if (this.#updates <= updatesPerTurn) this.#update(this.patterns);
     else if (this.#updates === updatesPerTurn + 1 || isNewRoot) {
-      this.#update([...(this.#counts[widestAt]?.keys() ?? [])]);
+      this.#update([...(this.#counts[widestIndex]?.keys() ?? [])]);
     }
   }
 
@@ -187,7 +189,7 @@ function toWidePattern(filter: string, levels: number): string {
 
 /** Possible numbers of filter levels in a pattern, from the narrowest to the widest. */
 const depths = [4, 2, 1, 0] as const;
-const widestAt = depths.length - 1;
+const widestIndex = depths.length - 1;
 
 const updatesPerTurn = 16;
 

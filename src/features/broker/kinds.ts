@@ -44,8 +44,8 @@ export function createKinds(
 /** The kind `mqtt-gateway`. Its fields are the options of `createMqttGateway`. */
 export function createGatewayKind(node: HostNode, { codeKey, protocol }: ListenerResources): ResourceKind {
   return createListenerKind(node, async (document, variables) => {
-    const given = readFields(mqttGatewayResource, document, variables);
-    const options = withoutUndefined({ protocol, ...(await withCode(given, node, document, codeKey)) });
+    const values = readFields(mqttGatewayResource, document, variables);
+    const options = withoutUndefined({ protocol, ...(await importCodeFields(values, node, document, codeKey)) });
     return {
       addresses: [toMqttAddress(createMqttGateway(node, options).address)],
       open: () => start(createMqttGateway(node, options)),
@@ -56,8 +56,8 @@ export function createGatewayKind(node: HostNode, { codeKey, protocol }: Listene
 /** The kind `mqtt-broker`. Its fields are the options of `createMqttBroker`, and `protocol` for its devices. */
 export function createBrokerKind(node: HostNode, resources: ListenerResources): ResourceKind {
   return createListenerKind(node, async (document, variables) => {
-    const given = readFields(mqttBrokerResource, document, variables);
-    const { protocol, ...options } = await withCode(given, node, document, resources.codeKey);
+    const values = readFields(mqttBrokerResource, document, variables);
+    const { protocol, ...options } = await importCodeFields(values, node, document, resources.codeKey);
     // Naming a `protocol` enables devices, unless the field `devices` says otherwise.
     const devices = options['devices'] ?? protocol !== undefined;
     if (devices === true || typeof devices === 'object') {
@@ -81,13 +81,13 @@ function readFields(group: Group, document: ResourceDocument, variables: Variabl
  * Returns the options with `protocol` and `authenticate` replaced by the exports of the modules that they name.
  * `codeKey` is the secret that a node needs to run code from resources.
  */
-async function withCode(
-  given: Options,
+async function importCodeFields(
+  values: Options,
   node: HostNode,
   document: ResourceDocument,
   codeKey: string | undefined,
 ): Promise<Options> {
-  const options = { ...given };
+  const options = { ...values };
   if ('protocol' in options) options['protocol'] = await protocolOfDocument(document, node.parts.clock, codeKey);
   const field = 'authenticate';
   if (field in options) {
@@ -102,7 +102,7 @@ async function withCode(
  * Starts a broker from a resource. The broker reads ACL and password files by path, so attached files are written to a
  * private temporary directory.
  */
-async function openBroker(node: HostNode, given: Options, { fields, texts, files }: ResourceDocument): Promise<Close> {
+async function openBroker(node: HostNode, values: Options, { fields, texts, files }: ResourceDocument): Promise<Close> {
   let directory: string | undefined;
   const withPath = async (options: Options, field: string): Promise<Options> => {
     const name = String(options[field]);
@@ -113,38 +113,38 @@ async function openBroker(node: HostNode, given: Options, { fields, texts, files
     await writeFile(path, base64ToBytes(file.base64));
     return { ...options, [field]: path };
   };
-  const remove = async (): Promise<void> =>
+  const removeDirectory = async (): Promise<void> =>
     directory === undefined ? undefined : rm(directory, { recursive: true, force: true });
   /**
-   * Resolves the attached files in the options of the broker or of one listener. `written` holds two versions of that
+   * Resolves the attached files in the options of the broker or of one listener. `documentVersions` holds two versions of that
    * part of the document: first with the contents of the files inserted, and then as typed, with their names.
    */
-  const withFiles = async (options: Options, written: readonly unknown[]): Promise<Options> => {
+  const withFiles = async (options: Options, documentVersions: readonly unknown[]): Promise<Options> => {
     const result = { ...(await withPath(options, 'aclFile')) };
     const itemOf = (field: string, index: number): readonly unknown[] =>
-      written.map((all) => [readAnySpelling(all, field)].flat()[index]);
+      documentVersions.map((all) => [readAnySpelling(all, field)].flat()[index]);
     if (Array.isArray(options['logins'])) {
       const logins: Options[] = [...options['logins']];
       for (const [index, login] of logins.entries()) {
         // `readAnySpelling` accepts a field name in camelCase or snake_case.
-        const [content, typed] = itemOf('logins', index).map((one) => readAnySpelling(one, 'secret'));
+        const [content, fileName] = itemOf('logins', index).map((one) => readAnySpelling(one, 'secret'));
         // Tokens are signed with the whole file, including its trailing line break.
-        logins[index] = files.has(String(typed)) ? { ...login, secret: content } : await withPath(login, 'file');
+        logins[index] = files.has(String(fileName)) ? { ...login, secret: content } : await withPath(login, 'file');
       }
       result['logins'] = logins;
     }
     if (options['listen'] === undefined) return result;
     const listen: unknown[] = [];
-    for (const [index, one] of [options['listen']].flat().entries()) {
-      listen.push(isRecord(one) ? await withFiles(one, itemOf('listen', index)) : one);
+    for (const [index, listener] of [options['listen']].flat().entries()) {
+      listen.push(isRecord(listener) ? await withFiles(listener, itemOf('listen', index)) : listener);
     }
     return { ...result, listen };
   };
   try {
-    const close = await start(createMqttBroker(node, await withFiles(given, [fields, texts])));
-    return () => close().then(remove);
+    const close = await start(createMqttBroker(node, await withFiles(values, [fields, texts])));
+    return () => close().then(removeDirectory);
   } catch (error) {
-    await remove();
+    await removeDirectory();
     throw error;
   }
 }
@@ -170,12 +170,12 @@ function createListenerKind(
     start: async (first) => {
       let plan = await toPlan(first, process.env);
       let close = await plan.open();
-      let refused: { readonly version: string; readonly error: unknown } | undefined;
+      let failedUpdate: { readonly version: string; readonly error: unknown } | undefined;
       const update = async (document: ResourceDocument): Promise<void> => {
         const version = JSON.stringify(document.fields);
         // Do not retry a version that has failed, because each attempt disconnects the clients.
-        if (refused?.version === version) throw refused.error;
-        refused = undefined;
+        if (failedUpdate?.version === version) throw failedUpdate.error;
+        failedUpdate = undefined;
         const next = await toPlan(document, process.env);
         await checkNewPorts(node, next, plan);
         await close();
@@ -184,7 +184,7 @@ function createListenerKind(
           plan = next;
         } catch (error) {
           close = await plan.open();
-          refused = { version, error };
+          failedUpdate = { version, error };
           throw error;
         }
       };
@@ -194,9 +194,9 @@ function createListenerKind(
 }
 
 /** Verifies that each new port can be opened, so that clients stay connected to the old ports if one cannot. */
-async function checkNewPorts({ parts }: HostNode, next: ListenerPlan, open: ListenerPlan): Promise<void> {
+async function checkNewPorts({ parts }: HostNode, next: ListenerPlan, current: ListenerPlan): Promise<void> {
   for (const address of next.addresses) {
-    if (address.port === 0 || open.addresses.some(({ port }) => port === address.port)) continue;
+    if (address.port === 0 || current.addresses.some(({ port }) => port === address.port)) continue;
     const probe = await parts.deviceConnections.listen(address, (connection) => connection.destroy());
     await probe.close();
   }
@@ -207,16 +207,16 @@ export const documentKinds: Record<string, DocumentKind> = {
   'mqtt-broker': {
     fields: mqttBrokerResource,
     check: async (document) => {
-      const { protocol: _protocol, ...options } = await readAlone(mqttBrokerResource, document);
+      const { protocol: _protocol, ...options } = await readWithoutNode(mqttBrokerResource, document);
       resolveBrokerSettings(options);
     },
   },
   'mqtt-gateway': {
     fields: mqttGatewayResource,
-    check: async (document) => void readMqttGateway(await readAlone(mqttGatewayResource, document)),
+    check: async (document) => void readMqttGateway(await readWithoutNode(mqttGatewayResource, document)),
   },
 };
 
-async function readAlone(group: Group, document: ResourceDocument): Promise<Options> {
+async function readWithoutNode(group: Group, document: ResourceDocument): Promise<Options> {
   return { ...readFields(group, document, undefined), ...(await readWithoutCode(document)) };
 }

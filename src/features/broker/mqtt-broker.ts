@@ -92,22 +92,22 @@ class BrokerOnNode implements MqttBroker {
   }
 
   async deny(rule: DenyRule): Promise<DenyReport> {
-    return this.#running().denials.deny(rule);
+    return this.#requireRunning().denials.deny(rule);
   }
 
   async allow(target: DenyTarget): Promise<DenyReport> {
-    return this.#running().denials.allow(target);
+    return this.#requireRunning().denials.allow(target);
   }
 
   denied(): readonly DenyRule[] {
-    return this.#running().gate.denyList.rules;
+    return this.#requireRunning().gate.denyList.rules;
   }
 
   async reload(): Promise<void> {
-    await this.#running().files.reload();
+    await this.#requireRunning().files.reload();
   }
 
-  #running(): OpenBroker {
+  #requireRunning(): OpenBroker {
     if (this.#stopping !== undefined) throw new ClusterError('stopped', 'the broker has stopped');
     if (this.#open === undefined) {
       throw new ClusterError('not-started', 'the broker does not run yet; await start() first');

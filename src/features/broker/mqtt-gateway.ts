@@ -29,24 +29,30 @@ export type MqttGateway = NodeGateway;
 /** Connects MQTT devices to a running node. Throws `invalid-options`, `insecure-address`, `not-started` or `stopped`. */
 export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = {}): MqttGateway {
   checkRunning(node);
-  const { listen, proxyProtocol, ...rest } = readMqttGateway(options);
+  const { listen, proxyProtocol, ...gatewayOptions } = readMqttGateway(options);
   const component: CreateComponent = async (parts) => {
     const { clock, random, logger, metrics } = parts;
     const connections =
-      proxyProtocol === undefined ? parts.deviceConnections : await behindProxies(parts, proxyProtocol, rest);
+      proxyProtocol === undefined
+        ? parts.deviceConnections
+        : await createProxyListener(parts, proxyProtocol, gatewayOptions);
     // The MQTT parser is loaded only by nodes with MQTT devices.
     const { GatewayServer } = await import('./gateway/gateway-server.js');
-    const check = rest.authenticate && openDeviceLogin(node, rest.authenticate);
+    const checkLogin = gatewayOptions.authenticate && openDeviceLogin(node, gatewayOptions.authenticate);
     // Limit the rate of failed logins, so that passwords cannot be guessed.
-    const limited = check && { authenticate: limitGuesses(guessesOf(node), 'mqtt', check) };
+    const rateLimitedLogin = checkLogin && { authenticate: limitGuesses(guessesOf(node), 'mqtt', checkLogin) };
     return new GatewayServer(
       { connections, clock, random: random.fork('mqtt'), logger, metrics },
-      { ...rest, ...limited, listen },
+      { ...gatewayOptions, ...rateLimitedLogin, listen },
     );
   };
-  const login = rest.authenticate === undefined ? 'none' : toListenerLogin(node, rest.authenticate);
-  return new GatewayOnNode(node, { ...rest, component }, listen, ({ host, port }) =>
-    showDeviceListener(node, { scheme: 'mqtt', host, port, logins: [login], needsCertificate: false }, rest.protocol),
+  const login = gatewayOptions.authenticate === undefined ? 'none' : toListenerLogin(node, gatewayOptions.authenticate);
+  return new GatewayOnNode(node, { ...gatewayOptions, component }, listen, ({ host, port }) =>
+    showDeviceListener(
+      node,
+      { scheme: 'mqtt', host, port, logins: [login], needsCertificate: false },
+      gatewayOptions.protocol,
+    ),
   );
 }
 
@@ -54,7 +60,7 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
  * Creates a listener that accepts only the load balancers in `proxies`, and reads their PROXY header. `unread` is the
  * node's shared limit for the send buffers of all clients.
  */
-async function behindProxies(
+async function createProxyListener(
   { clock, logger, metrics, unread }: HostParts,
   proxies: readonly string[],
   { connectTimeoutMs, connectingMax }: Resolved<typeof mqttGatewayLimits>,
@@ -69,9 +75,9 @@ async function behindProxies(
 
 /** Validates the options of a gateway, without opening anything. Throws `invalid-options` or `insecure-address`. */
 export function readMqttGateway(
-  given: MqttGatewayOptions,
+  input: MqttGatewayOptions,
 ): Omit<Resolved<typeof mqttGatewayFields>, 'listen'> & { readonly listen: Address } {
-  const checked = read(mqttGatewayFields, given, { of: 'createMqttGateway' });
+  const checked = read(mqttGatewayFields, input, { of: 'createMqttGateway' });
   const options = { ...checked, listen: toMqttAddress(checked.listen) };
   // Validate here too, so that the caller gets the error synchronously and not from `start`.
   resolveMqttOptions(options);

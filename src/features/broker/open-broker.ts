@@ -65,10 +65,10 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const files = new WatchedFiles(parts);
   onStop(() => files.stop());
   // The gates and the deny list are loaded before the broker exists, so their callbacks reach it through this variable.
-  let created: Broker | undefined;
-  const gates = await openGates(plan, files, () => created);
+  let createdBroker: Broker | undefined;
+  const gates = await openGates(plan, files, () => createdBroker);
   const gate = must(gates[0], 'a listener');
-  const denials = new SharedDenyList(node, gate.denyList, () => created?.enforceDenyList());
+  const denials = new SharedDenyList(node, gate.denyList, () => createdBroker?.enforceDenyList());
   onStop(await denials.start());
   const isAlone = watchAlone(plan);
   const users = new UserQuotas(usageOf(node), {
@@ -99,7 +99,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     devices: await openDevices(plan, users),
     isAlone,
   });
-  created = broker;
+  createdBroker = broker;
   const metrics = registerBrokerMetrics(plan, broker);
   const listeners: OpenListener[] = [];
   onStop(() => metrics.stop());
@@ -163,9 +163,9 @@ async function openDevices(
   { node, settings, onStop }: BrokerPlan,
   users: UserQuotas,
 ): Promise<BrokerDevices | undefined> {
-  const { devices: given = false } = settings.options;
-  if (given === false) return undefined;
-  const options: Omit<NodeGatewayOptions, 'component'> = given === true ? {} : given;
+  const { devices: devicesOption = false } = settings.options;
+  if (devicesOption === false) return undefined;
+  const options: Omit<NodeGatewayOptions, 'component'> = devicesOption === true ? {} : devicesOption;
   // Announce to all nodes which topics belong to devices, because their permission checks need that.
   onStop(offerTopics(node, options.protocol));
   let devices: BrokerDevices | undefined;

@@ -124,9 +124,9 @@ async function createLayers(listener: BrokerListener, deps: ListenerDeps): Promi
 }
 
 async function createTlsLayer(tls: MqttTls, { files, parts }: ListenerDeps): Promise<Layer> {
-  const secure = new TlsLayer(clientCertificates(tls), parts.clock);
-  await watchCertificates(files, tls, (certificates) => secure.use(certificates));
-  return secure.layer;
+  const tlsLayer = new TlsLayer(clientCertificates(tls), parts.clock);
+  await watchCertificates(files, tls, (certificates) => tlsLayer.use(certificates));
+  return tlsLayer.layer;
 }
 
 /** Removes the Unix socket file that a killed process has left behind. */

@@ -142,8 +142,8 @@ export const operations = [
     usage: 'client kick <id>',
     summary: 'disconnect a client; its will is published',
     flags: fields({ endsSession: flag('--end-session', 'also delete its subscriptions and its queue', toggle) }),
-    run: async ({ call: ask, terminal }, { id, endsSession }) => {
-      if (!(await ask(endsSession ? endSession : kick, id))) throw noSessionError(id);
+    run: async ({ call: callWire, terminal }, { id, endsSession }) => {
+      if (!(await callWire(endsSession ? endSession : kick, id))) throw noSessionError(id);
       terminal.note(`client ${id} is disconnected${endsSession ? ', and its session is deleted' : ''}`);
     },
   }),
@@ -161,8 +161,8 @@ export const operations = [
     usage: 'client rebalance',
     summary: 'spread the connected clients evenly over the nodes',
     flags: rebalanceInput,
-    run: async ({ call: ask, print }, { waitMs, withWills }) => {
-      const report = await ask(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + reportMs });
+    run: async ({ call: callWire, print }, { waitMs, withWills }) => {
+      const report = await callWire(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + reportMs });
       print(report, rebalanceToLines(report));
     },
   }),
@@ -202,7 +202,7 @@ export const operations = [
       const rule = withoutUndefined({
         by: input.by,
         value: input.value,
-        untilMs: findEnd(input),
+        untilMs: parseUntilMs(input),
         reason: input.reason,
       });
       printChange(work, 'denied', rule, await work.call(deny, rule));
@@ -218,8 +218,8 @@ export const operations = [
     cli: {
       usage: 'client allow <value>',
       flags: fields({ by }),
-      send: (given) => given,
-      show: (work, report, given) => printChange(work, 'allowed', given, report),
+      send: (input) => input,
+      show: (work, report, input) => printChange(work, 'allowed', input, report),
     },
   }),
   defineOperation({
@@ -302,10 +302,10 @@ async function findRebalancer(
   instances: () => Promise<readonly ServiceInstance[]>,
 ): Promise<readonly string[]> {
   const all = await instances();
-  const [old] = findMissingCapability(all, byMethod('rebalance'));
+  const [outdatedNode] = findMissingCapability(all, byMethod('rebalance'));
   const nodes = all.map(({ node }) => node).toSorted();
-  if (old === undefined) return nodes.slice(0, 1);
-  const text = `node ${old} runs a release that cannot rebalance clients; upgrade all brokers first`;
+  if (outdatedNode === undefined) return nodes.slice(0, 1);
+  const text = `node ${outdatedNode} runs a release that cannot rebalance clients; upgrade all brokers first`;
   throw new ClusterError('incompatible', text, { ran: false });
 }
 
@@ -336,7 +336,7 @@ async function sumRemoved(counts: AsyncIterable<number>): Promise<{ removed: num
 }
 
 /** The wall time at which a deny rule ends, from `--for` or `--until`. `undefined` means never. */
-function findEnd({ forMs, until }: { readonly forMs?: number; readonly until?: string }): number | undefined {
+function parseUntilMs({ forMs, until }: { readonly forMs?: number; readonly until?: string }): number | undefined {
   if (until === undefined) return forMs === undefined ? undefined : timeFromNow(forMs);
   const end = textToTime(until);
   if (end !== undefined && forMs === undefined) return end;

@@ -18,12 +18,12 @@ export class RetainedSender {
   readonly #entry: SessionEntry;
   readonly #onIdle: () => void;
   /** The subscriptions to serve, by filter string. The first one is in progress. */
-  readonly #pending = new Map<string, Subscription>();
+  readonly #pendingSubscriptions = new Map<string, Subscription>();
   #isRunning = false;
   /** Resolves the wait in `#whenReady`. */
   #wake: (() => void) | undefined;
   /** Set when the connection has ended: the number of messages that may still be queued in the session. */
-  #remaining: number | undefined;
+  #budgetAfterEnd: number | undefined;
 
   /** `onIdle` is called when all subscriptions have been served. */
   constructor(context: BrokerContext, entry: SessionEntry, onIdle: () => void) {
@@ -33,13 +33,13 @@ export class RetainedSender {
   }
 
   add(subscription: Subscription): void {
-    this.#pending.delete(subscription.text);
-    this.#pending.set(subscription.text, subscription);
+    this.#pendingSubscriptions.delete(subscription.text);
+    this.#pendingSubscriptions.set(subscription.text, subscription);
     if (!this.#isRunning) void this.#run();
   }
 
   delete(text: string): void {
-    this.#pending.delete(text);
+    this.#pendingSubscriptions.delete(text);
   }
 
   /** Resumes sending when the client may have capacity again. */
@@ -53,23 +53,25 @@ export class RetainedSender {
    * queue, and a clean session gets none.
    */
   end(): void {
-    this.#remaining = this.#entry.isStored ? Math.floor(this.#context.limits.queueMax / 2) : 0;
+    this.#budgetAfterEnd = this.#entry.isStored ? Math.floor(this.#context.limits.queueMax / 2) : 0;
     this.proceed();
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    const isFull = countSteps(filtersPerTurn);
-    for (const [text, subscription] of this.#pending) {
+    const shouldYield = countSteps(filtersPerTurn);
+    for (const [text, subscription] of this.#pendingSubscriptions) {
       try {
-        if (this.#remaining !== 0) await this.#send(subscription);
+        if (this.#budgetAfterEnd !== 0) await this.#send(subscription);
       } catch (error) {
         const why = `it did not get all retained messages: ${errorText(error)}`;
-        if (this.#remaining === undefined) this.#context.reports.add('unconfirmed', this.#entry.clientId, why, text);
+        if (this.#budgetAfterEnd === undefined) {
+          this.#context.reports.add('unconfirmed', this.#entry.clientId, why, text);
+        }
       }
       // The client may have subscribed to the same filter again meanwhile. That newer entry must stay.
-      if (this.#pending.get(text) === subscription) this.#pending.delete(text);
-      if (this.#remaining !== 0 && isFull()) await nextTurn(this.#context.clock);
+      if (this.#pendingSubscriptions.get(text) === subscription) this.#pendingSubscriptions.delete(text);
+      if (this.#budgetAfterEnd !== 0 && shouldYield()) await nextTurn(this.#context.clock);
     }
     this.#isRunning = false;
     this.#onIdle();
@@ -83,9 +85,9 @@ export class RetainedSender {
       // meanwhile.
       await this.#whenReady();
       for (const message of page) {
-        if (this.#remaining === 0 || this.#pending.get(text) !== subscription) return;
+        if (this.#budgetAfterEnd === 0 || this.#pendingSubscriptions.get(text) !== subscription) return;
         if (mayRead?.(message.topic) === false) continue;
-        if (this.#remaining !== undefined) this.#remaining -= 1;
+        if (this.#budgetAfterEnd !== undefined) this.#budgetAfterEnd -= 1;
         this.#entry.give(message, {
           qos: lesserQos(qos, message.qos),
           retain: true,
@@ -98,7 +100,7 @@ export class RetainedSender {
   }
 
   async #whenReady(): Promise<void> {
-    while (this.#remaining === undefined && !this.#entry.session.isReady) {
+    while (this.#budgetAfterEnd === undefined && !this.#entry.session.isReady) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });

@@ -87,13 +87,13 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   lastRevision = -1;
   isUnheard = false;
   readonly #deps: SessionDeps;
-  readonly #opening: OpenCommand;
+  readonly #openCommand: OpenCommand;
   readonly #client: SessionClient;
   /**
    * Counts how often each packet identifier was reused, from which `findMessageId` derives ids. Only set for a
    * persistent session in a cluster with strict replication.
    */
-  #uses: PacketUses | undefined;
+  #packetIdUses: PacketUses | undefined;
   #hasEnded = false;
   /** Number of shared subscriptions. */
   #groupCount = 0;
@@ -107,12 +107,12 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     opened: Extract<SlotResponse, { kind: 'opened' }>,
   ) {
     this.#deps = deps;
-    this.#opening = opening;
+    this.#openCommand = opening;
     this.#client = client;
     this.clientId = opening.clientId;
     this.connection = opening.connection.id;
     this.isPresent = opened.isPresent;
-    this.#uses = opened.uses;
+    this.#packetIdUses = opened.uses;
     this.session = opened.isStored
       ? this.#createRemote()
       : new Session(this.clientId, deps.observer, deps.limits, client.holding);
@@ -143,7 +143,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     if (message.qos < 2 || !this.isStored) {
       return unheard?.has(message, this) === true
         ? codes.noSubscribers
-        : publish(message, this.#opening.connection.level);
+        : publish(message, this.#openCommand.connection.level);
     }
     const refusal = cluster.outbox.isFull ? codes.busy : busRoutes.findRefusal(message);
     if (refusal !== undefined) return refusal;
@@ -158,7 +158,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
    * retransmissions. Returns `undefined` unless the session is persistent and replication is strict.
    */
   findMessageId(qos: number, packetId: number): string | undefined {
-    return qos === 2 && this.#uses !== undefined ? nameMessage(this.#uses, packetId) : undefined;
+    return qos === 2 && this.#packetIdUses !== undefined ? nameMessage(this.#packetIdUses, packetId) : undefined;
   }
 
   /**
@@ -183,7 +183,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     // The envelope is a message that wraps the delayed one with its due time. The slot stores it like a retained
     // message.
     const envelope = cluster.toBytes(
-      toEnvelope(inner, clock.wallMs() + delayMs, cluster.nextId(), this.#opening.account),
+      toEnvelope(inner, clock.wallMs() + delayMs, cluster.nextId(), this.#openCommand.account),
     );
     const request = cluster.request(
       clientId,
@@ -193,8 +193,8 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     );
     // MQTT 3.1.1 cannot refuse a message. The limit is temporary, so withhold the acknowledgement and let the client
     // resend.
-    const mustRepeat = this.#opening.connection.level < 5;
-    return request.then(responseToCode).then((code) => (code === codes.quota && mustRepeat ? codes.busy : code));
+    const cannotRefuse = this.#openCommand.connection.level < 5;
+    return request.then(responseToCode).then((code) => (code === codes.quota && cannotRefuse ? codes.busy : code));
   }
 
   /** Whether a message on this topic may be queued for a persistent session. */
@@ -222,7 +222,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     const { clientId, connection } = this;
     const { cluster } = this.#deps;
     if (cluster.outbox.isFull) return codes.busy;
-    this.#uses &&= countRelease(this.#uses, packetId);
+    this.#packetIdUses &&= countRelease(this.#packetIdUses, packetId);
     const released = cluster.request(clientId, { kind: 'release', clientId, connection, packetId });
     return released.then(responseToCode);
   }
@@ -232,9 +232,11 @@ export class SessionEntry implements ConnectionRef, LastTopic {
    * can. If it cannot be stored, the client is disconnected.
    */
   subscribe(subscription: Subscription): Promise<unknown> | undefined {
-    const onBus = this.#add(subscription);
+    const busSubscribed = this.#add(subscription);
     (this.#unannounced ??= []).push(subscription);
-    return this.isStored || subscription.group !== undefined ? Promise.all([onBus, this.#store(subscription)]) : onBus;
+    return this.isStored || subscription.group !== undefined
+      ? Promise.all([busSubscribed, this.#store(subscription)])
+      : busSubscribed;
   }
 
   get unannouncedCount(): number {
@@ -257,7 +259,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     const subscriptions = this.#unannounced?.splice(0, max) ?? [];
     if (this.#unannounced?.length === 0) this.#unannounced = undefined;
     for (const { text, qos } of subscriptions) {
-      this.#deps.events.publish('subscribed', this.#opening, { filter: text, qos });
+      this.#deps.events.publish('subscribed', this.#openCommand, { filter: text, qos });
     }
   }
 
@@ -270,7 +272,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     const subscription = this.session.subscriptions.get(text);
     if (subscription === undefined) return undefined;
     this.#remove(subscription);
-    this.#deps.events.publish('unsubscribed', this.#opening, { filter: text });
+    this.#deps.events.publish('unsubscribed', this.#openCommand, { filter: text });
     if (!this.isStored && subscription.group === undefined) return undefined;
     return this.#confirm(this.#deps.cluster.request(clientId, { kind: 'unsubscribe', clientId, connection, text }));
   }
@@ -303,7 +305,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
       this.#client.close(codes.unspecified, 'its session cannot be reached');
       return;
     }
-    void this.#confirm(this.#deps.cluster.request(this.clientId, { ...this.#opening, start: 'again' }));
+    void this.#confirm(this.#deps.cluster.request(this.clientId, { ...this.#openCommand, start: 'again' }));
     for (const subscription of this.session.subscriptions.values()) {
       if (subscription.group !== undefined) void this.#store(subscription);
     }
@@ -345,7 +347,10 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     const count = session.givenCount;
     const response = await cluster.request(clientId, { kind: 'list', clientId });
     if (this.#hasEnded) return;
-    if (response.kind !== 'clients' || (response.clients[0]?.queued ?? 0) > Math.min(limits.queueMax / 4, givenMax)) {
+    if (
+      response.kind !== 'clients' ||
+      (response.clients[0]?.queued ?? 0) > Math.min(limits.queueMax / 4, shortQueueMax)
+    ) {
       clock.setTimer(after(clock.now(), spaceCheckMs), () => void this.#awaitSpace(session));
       return;
     }
@@ -402,7 +407,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     if (response.code === codes.quota) {
       this.#client.close(codes.quota, 'the node of its session cannot store more');
     } else if (response.code >= 0x80) this.#client.close(codes.busy, 'its session could not be stored');
-    else if (response.route !== undefined) await this.#deps.cluster.spread(response.route);
+    else if (response.route !== undefined) await this.#deps.cluster.broadcastRoute(response.route);
   }
 
   #createRemote(): RemoteSession {
@@ -426,6 +431,6 @@ const spaceCheckMs = 100;
  * Upper bound of the queue length that `#awaitSpace` treats as short. A queue without a length limit may still have a
  * size limit.
  */
-const givenMax = 1000;
+const shortQueueMax = 1000;
 /** Maximum payload of a delayed message, so that it fits into one write of its slot with its envelope. */
 const delayedPayloadMax = 7 * 1024 * 1024;

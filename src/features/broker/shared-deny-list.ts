@@ -52,7 +52,7 @@ export class SharedDenyList {
       deny: (rule) => this.deny(rule),
       allow: (target) => this.allow(target),
       list: () => list.rules,
-      merge: (record) => this.#map.take([readDenyRecord(record)]),
+      merge: (record) => this.#map.mergeEntries([readDenyRecord(record)]),
       // `from` is the offset of a page. An empty first page tells the caller that the lists are equal.
       read: ({ digest, from }) =>
         from === 0 && digest === list.digest ? [] : list.records.slice(from, from + pageMax),
@@ -88,7 +88,7 @@ export class SharedDenyList {
     const { digest } = this.#list;
     for (let from = 0; ; from += pageMax) {
       const page = await client.read({ digest, from }, { node, timeoutMs });
-      await this.#map.take(page.map(readDenyRecord));
+      await this.#map.mergeEntries(page.map(readDenyRecord));
       if (page.length < pageMax) return;
     }
   }

@@ -12,8 +12,8 @@ export async function stopBroker(
 ): Promise<void> {
   const { clock } = context;
   // Wait until the bus events that are queued for the broker have been converted to MQTT messages, or refused.
-  const writing = busRoutes.whenTaken();
-  if (writing !== undefined) await writing;
+  const busDrained = busRoutes.whenTaken();
+  if (busDrained !== undefined) await busDrained;
   // Hand the sessions over before their clients reconnect to other brokers.
   if (cluster.peers.others.size > 0) await cluster.leave();
   await moveClients(cluster, clients, context, mover);
@@ -43,33 +43,33 @@ async function moveClients(
   { clock, limits, reports, unfinished }: BrokerContext,
   mover: ClientMover,
 ): Promise<void> {
-  const stepsMs = Math.min(limits.moveClientsMs, stepsMsMax);
-  const stepSize = Math.max(stepClientsMin, Math.ceil(clients.size / Math.max(1, stepsMs / stepMs)));
-  const staying = new Set<ConnectedClient>();
+  const spreadMs = Math.min(limits.moveClientsMs, spreadMsMax);
+  const stepSize = Math.max(stepClientsMin, Math.ceil(clients.size / Math.max(1, spreadMs / stepMs)));
+  const clientsWithBacklog = new Set<ConnectedClient>();
   const close = (client: ConnectedClient): void => {
-    staying.delete(client);
+    clientsWithBacklog.delete(client);
     mover.closeForStop(client);
   };
   const pause = async (durationMs: number): Promise<void> => {
     await sleep(clock, durationMs);
-    for (const client of staying) if (!client.hasBacklog) close(client);
+    for (const client of clientsWithBacklog) if (!client.hasBacklog) close(client);
   };
   let count = 0;
   for (const client of clients) {
-    if (client.hasBacklog) staying.add(client);
+    if (client.hasBacklog) clientsWithBacklog.add(client);
     else close(client);
     count += 1;
     if (count % stepSize === 0 && peers.others.size > 0) await pause(stepMs);
   }
   const untilMs = clock.now() + backlogMs;
-  while (staying.size + unfinished.size > 0 && clock.now() < untilMs) await pause(checkMs);
+  while (clientsWithBacklog.size + unfinished.size > 0 && clock.now() < untilMs) await pause(checkMs);
   for (const client of clients) close(client);
   for (const { clientId } of unfinished) reports.add('unconfirmed', clientId, 'it still waited at the shutdown');
   unfinished.clear();
 }
 
 /** Cap on `limits.moveClientsMs`, the time over which the disconnects are spread. */
-const stepsMsMax = 10_000;
+const spreadMsMax = 10_000;
 /** Pause between two steps of disconnects. */
 const stepMs = 100;
 /** Minimum number of clients per step, so that a broker with few clients stops quickly. */
@@ -77,7 +77,7 @@ const stepClientsMin = 50;
 /** Maximum wait for the outbox to deliver the `close` commands of the disconnected clients. */
 const lastCommandsMs = 1000;
 /**
- * Maximum wait for the backlogs of clients. Its sum with `stepsMsMax` and `lastCommandsMs` stays below
+ * Maximum wait for the backlogs of clients. Its sum with `spreadMsMax` and `lastCommandsMs` stays below
  * `moduleStopMsMax`.
  */
 const backlogMs = 2000;

@@ -14,7 +14,7 @@ import { SliceQueue } from '../../base/time/slices.js';
 import { sleep } from '../../base/time/waiting.js';
 
 /** A SUBSCRIBE in progress, with the results of the filters that are processed so far. */
-interface OpenRequest {
+interface PendingSubscribe {
   readonly packet: SubscribePacket;
   /** The SUBACK code of each processed filter: its granted QoS, or the reason code of its refusal. */
   readonly granted: number[];
@@ -73,7 +73,7 @@ export class SubscriptionRequests {
   }
 
   subscribe(packet: SubscribePacket): 'more' | 'wait' | 'stop' {
-    const request: OpenRequest = { packet, granted: [], added: [] };
+    const request: PendingSubscribe = { packet, granted: [], added: [] };
     if (packet.filters.length > chunkFiltersMax) {
       void this.#subscribeInChunks(request);
       return 'wait';
@@ -86,7 +86,7 @@ export class SubscriptionRequests {
    * Processes a long SUBSCRIBE. It yields to other clients between chunks, and also before the first, because decoding
    * the packet took long too.
    */
-  async #subscribeInChunks(request: OpenRequest): Promise<void> {
+  async #subscribeInChunks(request: PendingSubscribe): Promise<void> {
     const { context, entry } = this.#deps;
     const { clock } = context;
     this.isWaiting = true;
@@ -113,7 +113,7 @@ export class SubscriptionRequests {
     packet: { filters, properties },
     granted,
     added,
-  }: OpenRequest): readonly Promise<unknown>[] | 'stop' {
+  }: PendingSubscribe): readonly Promise<unknown>[] | 'stop' {
     const { entry, context, session, device, client } = this.#deps;
     const waits: Promise<unknown>[] = [];
     const filtersMax = findPacketFiltersMax(context.limits);
@@ -149,11 +149,13 @@ export class SubscriptionRequests {
     return waits;
   }
 
-  #sendSuback({ packet: { packetId }, granted, added }: OpenRequest): void {
+  #sendSuback({ packet: { packetId }, granted, added }: PendingSubscribe): void {
     // `terms` is what was negotiated at CONNECT, such as the protocol level.
     const { terms, entry, client } = this.#deps;
     client.send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
-    for (const one of added) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
+    for (const addition of added) {
+      this.#sendRetained(addition.subscription, addition.wanted.retainHandling, addition.isNew);
+    }
     entry.announce(chunkFiltersMax);
   }
 
@@ -248,9 +250,9 @@ export class SubscriptionRequests {
     if (!context.gate.mayJoin(this.#deps.user, group) || !principal.allows('mqtt-subscribe', { filter, group })) {
       return codes.notAuthorized;
     }
-    const isKnown = session.subscriptions.has(requested.filter);
-    if (!isKnown && session.subscriptions.size >= context.limits.subscriptionsMax) return codes.quota;
-    if (!isKnown && this.#deps.holding.findRefusal('filters', uncounted + 1) !== undefined) return codes.quota;
+    const isSubscribed = session.subscriptions.has(requested.filter);
+    if (!isSubscribed && session.subscriptions.size >= context.limits.subscriptionsMax) return codes.quota;
+    if (!isSubscribed && this.#deps.holding.findRefusal('filters', uncounted + 1) !== undefined) return codes.quota;
     // The client can be another MQTT broker that connects as a bridge. It must not get its own messages back, which
     // would loop, and it needs the retain flag to pass messages on as retained.
     const { qos, noLocal, retainAsPublished } =

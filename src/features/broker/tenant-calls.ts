@@ -25,10 +25,10 @@ export const clientsOfTenant: TenantCall<ListQuery, ShownClient> = {
     const clientId = findOwnName(tenant, client.clientId);
     if (clientId === undefined) return undefined;
     const subscriptions = client.subscriptions.map((filter) => stripTenantPrefixes(tenant, filter));
-    const reports = client.reports?.map((one) => ({
-      ...one,
-      why: stripTenantPrefixes(tenant, one.why),
-      ...(one.topic !== undefined && { topic: stripTenantPrefixes(tenant, one.topic) }),
+    const reports = client.reports?.map((report) => ({
+      ...report,
+      why: stripTenantPrefixes(tenant, report.why),
+      ...(report.topic !== undefined && { topic: stripTenantPrefixes(tenant, report.topic) }),
     }));
     return { ...client, clientId, subscriptions, ...(reports && { reports }) };
   },

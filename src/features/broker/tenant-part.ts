@@ -30,11 +30,11 @@ export function extend(host: FeatureHost): TenantPart {
  */
 async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantSearch): Promise<void> {
   // `shareTurns` returns a loop function that yields to the event loop now and then.
-  const visit = shareTurns(host.parts.clock);
+  const forEachSliced = shareTurns(host.parts.clock);
   // `role` manages which node owns each slot. The search is marked incomplete if some slot has no owner.
   reportUnowned(host, search, slots.role);
   for (const index of Array.from(slots.role.owned())) {
-    await visit(slots.role.records(index), ([key, value]) => {
+    await forEachSliced(slots.role.records(index), ([key, value]) => {
       const name = key.slice(1);
       if (key.startsWith(keyPrefixes.client)) {
         search.own('MQTT sessions', findTenant(name), () =>

@@ -11,7 +11,7 @@ export class TopicMount {
   readonly #tenant: string | undefined;
   readonly #root: string;
   /** The option `delayed`. If false, `$delayed/…` is an ordinary topic, and must get the prefix like any other. */
-  readonly #delays: boolean;
+  readonly #isDelayedEnabled: boolean;
 
   /** Creates a mount, or returns `undefined` if there is no prefix. */
   static find(tenant: string | undefined, mountPoint = '', delays = true): TopicMount | undefined {
@@ -19,7 +19,7 @@ export class TopicMount {
   }
 
   private constructor(tenant: string | undefined, mountPoint: string, delays: boolean) {
-    this.#delays = delays;
+    this.#isDelayedEnabled = delays;
     this.#tenant = tenant;
     this.#root = mqttRootOf(tenant) + mountPoint;
   }
@@ -45,7 +45,7 @@ export class TopicMount {
 
   /** Removes the prefix from a message for the client. Its topic must satisfy `has`. */
   unmount({ topic, payload, qos, retain, properties }: Message): Message {
-    const userProperties = properties?.userProperties?.map((one) => this.#toOwnProperty(one));
+    const userProperties = properties?.userProperties?.map((one) => this.#stripTenantFromSender(one));
     return new Message({
       topic: topic.slice(this.#root.length),
       payload,
@@ -58,7 +58,8 @@ export class TopicMount {
   /** Adds the prefix to a topic, after a leading `$delayed/{seconds}/`. */
   #toTopic(topic: string): string {
     // 0x24 is `$`. Checking it first spares ordinary topics the regular expression.
-    const delay = this.#delays && topic.charCodeAt(0) === 0x24 ? (/^\$delayed\/\d+\//.exec(topic)?.[0] ?? '') : '';
+    const delay =
+      this.#isDelayedEnabled && topic.charCodeAt(0) === 0x24 ? (/^\$delayed\/\d+\//.exec(topic)?.[0] ?? '') : '';
     return delay + this.#root + topic.slice(delay.length);
   }
 
@@ -69,7 +70,7 @@ export class TopicMount {
   }
 
   /** Removes the tenant from the user property `sender`, which the broker adds to direct messages. */
-  #toOwnProperty(property: UserProperty): UserProperty {
+  #stripTenantFromSender(property: UserProperty): UserProperty {
     const [name, value] = property;
     if (name !== 'sender' || this.#tenant === undefined) return property;
     return [name, findOwnName(this.#tenant, value) ?? value];

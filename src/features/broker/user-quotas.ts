@@ -49,8 +49,8 @@ export class UserQuotas implements SlotUsage {
    */
   connect(payer: Payer, clientId: string): { readonly holding: Holding; end(): void } | UsageRefusal {
     const key = payer.quotas.connectionsMax === undefined ? undefined : `${payer.owner}\0${clientId}`;
-    const replaces = key !== undefined && this.#connected.get(key) === 1;
-    const refusal = replaces ? undefined : this.usage.findRefusal(payer, 'connections');
+    const isTakeover = key !== undefined && this.#connected.get(key) === 1;
+    const refusal = isTakeover ? undefined : this.usage.findRefusal(payer, 'connections');
     if (refusal !== undefined) return refusal;
     const holding = this.usage.open(payer);
     holding.add('connections', 1, heapCosts.connection);

@@ -34,7 +34,7 @@ export interface WaitingEventsDeps {
 }
 
 /** A waiting event. Both bus subscriptions of a broker may receive it, and then share this entry. */
-interface Waiting {
+interface WaitingEvent {
   readonly event: BusEvent;
   /** The MQTT topic. */
   readonly topic: string;
@@ -44,23 +44,23 @@ interface Waiting {
   readonly bytes: number;
   readonly arrivedAt: MonotonicMs;
   /** The callbacks that get the message, one for each subscription that has received the event. */
-  readonly takes: Take[];
+  readonly handlers: MessageHandler[];
   /** The promise that `add` returns for this event. */
-  taken?: Taken;
+  taken?: ConversionResult;
 }
 
 /**
  * Resolves when the broker has the message, or with the reason for its refusal, which is already counted. Rejects if
  * the value cannot be serialized as JSON.
  */
-export type Taken = Promise<ClusterError | undefined>;
+export type ConversionResult = Promise<ClusterError | undefined>;
 
 /**
  * `long`: a large value that is serialized in time slices. `ready`: an event that is already encoded, and waits only to
  * preserve the order.
  */
 type Kind = 'long' | 'ready';
-type Take = (message: Message) => void;
+type MessageHandler = (message: Message) => void;
 
 /**
  * Converts bus events with large values to MQTT messages without blocking the event loop, by serializing their JSON in
@@ -72,12 +72,12 @@ type Take = (message: Message) => void;
  */
 export class WaitingEvents {
   readonly #deps: WaitingEventsDeps;
-  readonly #works: OrderedTaskQueue;
+  readonly #tasks: OrderedTaskQueue;
   /** The last waiting event of each topic. `#lastOfPublisher` is the same for each publisher. */
-  readonly #lastOfTopic = new Map<string, Waiting>();
-  readonly #lastOfPublisher = new Map<string, Waiting>();
+  readonly #lastOfTopic = new Map<string, WaitingEvent>();
+  readonly #lastOfPublisher = new Map<string, WaitingEvent>();
   /** Refused events, so that the second subscription gets the same refusal and it is counted once. */
-  readonly #refusals = new WeakMap<BusEvent, Taken>();
+  readonly #refusals = new WeakMap<BusEvent, ConversionResult>();
   readonly #bytes = { long: 0, ready: 0 };
   /**
    * Number of encoded events that may be converted before the next yield. Each new event adds one, so a slice also
@@ -88,29 +88,29 @@ export class WaitingEvents {
 
   constructor(deps: WaitingEventsDeps) {
     this.#deps = deps;
-    this.#works = new OrderedTaskQueue(new SliceQueue(deps.clock));
+    this.#tasks = new OrderedTaskQueue(new SliceQueue(deps.clock));
   }
 
   /** Whether an event must go through `add`. */
   mustWait(event: BusEvent): boolean {
-    if (this.#works.isEmpty) return isLong(event);
+    if (this.#tasks.isEmpty) return isLong(event);
     return this.#lastOfTopic.has(event.topic) || this.#lastOfPublisher.has(publisherOf(event)) || isLong(event);
   }
 
-  /** Queues an event, and later calls `take` with its MQTT message. */
-  add(event: BusEvent, topic: string, take: Take): Taken {
+  /** Queues an event, and later calls `handler` with its MQTT message. */
+  add(event: BusEvent, topic: string, handler: MessageHandler): ConversionResult {
     const last = this.#lastOfTopic.get(event.topic);
     // The broker's other subscription has just queued the same event.
     if (last?.event === event && last.taken !== undefined) {
-      last.takes.push(take);
+      last.handlers.push(handler);
       return last.taken;
     }
     const refusal = this.#refusals.get(event);
     if (refusal !== undefined) return refusal;
     const kind = isLong(event) ? 'long' : 'ready';
     const bytesMax = kind === 'long' ? shareOfHeap('longEventsOfEdges', readHeapLimit()) : readyBytesMax;
-    if (!isFromOtherCluster(event) || this.#bytes[kind] < bytesMax) return this.#hold(event, topic, kind, take);
-    const refused = Promise.resolve(this.#refuse(event, 'overloaded', tooManyWait));
+    if (!isFromOtherCluster(event) || this.#bytes[kind] < bytesMax) return this.#enqueue(event, topic, kind, handler);
+    const refused = Promise.resolve(this.#refuse(event, 'overloaded', tooManyWaitingMessage));
     this.#refusals.set(event, refused);
     return refused;
   }
@@ -119,45 +119,45 @@ export class WaitingEvents {
    * Resolves when the events that are now waiting have been converted or refused. Returns `undefined` if there are
    * none.
    */
-  whenTaken(): Promise<void> | undefined {
-    if (this.#works.isEmpty) return undefined;
-    return new Promise((resolve) => this.#works.add(callAfterPause(resolve), 0));
+  whenDrained(): Promise<void> | undefined {
+    if (this.#tasks.isEmpty) return undefined;
+    return new Promise((resolve) => this.#tasks.add(callAfterPause(resolve), 0));
   }
 
   /** Refuses all waiting events. */
   stop(): void {
     this.#isStopped = true;
-    this.#works.finish();
+    this.#tasks.finish();
   }
 
-  #hold(event: BusEvent, topic: string, kind: Kind, take: Take): Taken {
+  #enqueue(event: BusEvent, topic: string, kind: Kind, handler: MessageHandler): ConversionResult {
     // Encode it now, because a program may mutate its value after `publish`.
     const payload = kind === 'ready' ? valueToPayload(event.value) : undefined;
     const bytes = eventBytes + (payload?.length ?? toHeapBytes(event.value));
     const arrivedAt = this.#deps.clock.now();
-    const waiting: Waiting = { event, topic, kind, payload, bytes, arrivedAt, takes: [take] };
+    const waiting: WaitingEvent = { event, topic, kind, payload, bytes, arrivedAt, handlers: [handler] };
     this.#lastOfTopic.set(event.topic, waiting);
     this.#lastOfPublisher.set(publisherOf(event), waiting);
     this.#bytes[kind] += bytes;
     this.#messagesLeft += 1;
     waiting.taken = new Promise((resolve, reject) => {
-      this.#works.add(this.#convert(waiting, resolve, reject), kind === 'ready' ? bytes : 0);
+      this.#tasks.add(this.#convert(waiting, resolve, reject), kind === 'ready' ? bytes : 0);
     });
     return waiting.taken;
   }
 
   *#convert(
-    waiting: Waiting,
+    waiting: WaitingEvent,
     resolve: (refusal?: ClusterError) => void,
     reject: (error: unknown) => void,
   ): Sliced<void> {
     const { event } = waiting;
     try {
-      const payload = yield* this.#untilStop(event, this.#findPayload(waiting));
+      const payload = yield* this.#untilStop(event, this.#resolvePayload(waiting));
       if (payload instanceof ClusterError) resolve(payload);
       else {
         const message = eventToMessage(event, waiting.topic, waiting.arrivedAt, payload);
-        for (const take of waiting.takes) take(message);
+        for (const handler of waiting.handlers) handler(message);
         resolve();
       }
     } catch (error) {
@@ -179,7 +179,7 @@ export class WaitingEvents {
     return this.#refuse(event, 'stopped', 'the broker has stopped before it took a message of the bus');
   }
 
-  *#findPayload({ event, payload }: Waiting): Sliced<Uint8Array | ClusterError> {
+  *#resolvePayload({ event, payload }: WaitingEvent): Sliced<Uint8Array | ClusterError> {
     this.#messagesLeft -= 1;
     if (payload !== undefined && this.#messagesLeft > 0) return payload;
     yield;
@@ -193,7 +193,7 @@ export class WaitingEvents {
    * the following copy of the payload take long.
    */
   *#serialize(event: BusEvent): Sliced<Uint8Array | ClusterError> {
-    if (hasTooManyBytes(event.value, readHeapLimit())) return this.#refuse(event, 'too-large', tooManyBytes);
+    if (hasTooManyBytes(event.value, readHeapLimit())) return this.#refuse(event, 'too-large', tooManyBytesMessage);
     const payload = yield* stringifyInSlices(event.value);
     yield;
     return payload;
@@ -205,8 +205,8 @@ export class WaitingEvents {
   }
 }
 
-const tooManyBytes = 'an object of an edge has too many bytes for JSON: publish the bytes themselves';
-const tooManyWait = 'too many messages of edges wait for the JSON of long values: publish strings or bytes';
+const tooManyBytesMessage = 'an object of an edge has too many bytes for JSON: publish the bytes themselves';
+const tooManyWaitingMessage = 'too many messages of edges wait for the JSON of long values: publish strings or bytes';
 
 function isLong(event: BusEvent): boolean {
   const { value } = event;

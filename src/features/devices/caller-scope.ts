@@ -39,14 +39,17 @@ export function productsInScope<Model extends { readonly name: string }>(
 
 /** Parses labels given as `name=value`, and adds the caller's scope. */
 export function toFilter<Input extends { readonly label?: readonly string[] }>(
-  { label, ...rest }: Input,
+  { label, ...otherFields }: Input,
   caller: Requester,
 ): Scoped<Omit<Input, 'label'> & Pick<DeviceFilter, 'labels'>> {
-  const given = label?.map((pair) => pair.split(/=(.*)/s, 2));
-  if (given?.some(({ length }) => length < 2) === true) {
+  const labelPairs = label?.map((pair) => pair.split(/=(.*)/s, 2));
+  if (labelPairs?.some(({ length }) => length < 2) === true) {
     throw new ClusterError('invalid-options', 'give a label as name=value');
   }
-  return inScope({ ...rest, ...(given === undefined ? {} : { labels: Object.fromEntries(given) }) }, caller);
+  return inScope(
+    { ...otherFields, ...(labelPairs === undefined ? {} : { labels: Object.fromEntries(labelPairs) }) },
+    caller,
+  );
 }
 
 /**

@@ -24,48 +24,51 @@ export function devicesHandlers(
   remove: Devices['remove'],
   listeners: () => NodeListeners,
 ): ServiceHandlers<typeof devicesContract.methods> {
-  const allowed = async ({ device, scope }: DeviceInput): Promise<string> => {
+  const authorizeDevice = async ({ device, scope }: DeviceInput): Promise<string> => {
     checkFilter({ scope });
     if (scope === undefined || matches({ scope }, await devices.get(device))) return device;
     throw new ClusterError('unauthorized', `the account may not use device ${device}: add it to devices in its role`);
   };
-  const allowedTarget = async ({ target, scope }: Scoped<{ readonly target: string }>): Promise<string> => {
+  const authorizeTarget = async ({ target, scope }: Scoped<{ readonly target: string }>): Promise<string> => {
     checkFilter({ scope });
     // A target that is neither a label nor `product/*` is a single device.
     if (typeof target !== 'string' || !(isLabelSelector(target) || /^[^/]*\/\*$/.test(target))) {
-      return allowed({ device: target, scope });
+      return authorizeDevice({ device: target, scope });
     }
     if (covers(scope, target)) return target;
     throw new ClusterError('unauthorized', `the account may not use all of ${target}: add it to devices in its role`);
   };
   return {
     want: async ({ target, scope, values, ...options }) =>
-      devices.want(await allowedTarget({ target, scope }), values, options),
-    unwant: async (input) => devices.unwant(await allowedTarget(input)),
+      devices.want(await authorizeTarget({ target, scope }), values, options),
+    unwant: async (input) => devices.unwant(await authorizeTarget(input)),
     wanted: async ({ target, scope, tenant } = {}) => {
-      if (target !== undefined) return devices.wanted(await allowedTarget({ target, scope }));
+      if (target !== undefined) return devices.wanted(await authorizeTarget({ target, scope }));
       return (await devices.wanted(undefined, tenant)).filter((one) => covers(scope, one.target));
     },
     list: (query) => devices.list({ ...query }),
     count: (filter) => devices.count({ ...filter }),
     watch: (filter, { signal }) => devices.watch({ ...filter, signal }),
-    get: async (input) => devices.get(await allowed(input)),
+    get: async (input) => devices.get(await authorizeDevice(input)),
     read: async (input) =>
-      input.withOrders === true ? devices.readOrdered(await allowed(input)) : devices.read(await allowed(input)),
-    log: async (input) => devices.log(await allowed(input)),
-    history: async ({ device, scope, ...options }) => devices.history(await allowed({ device, scope }), options),
+      input.withOrders === true
+        ? devices.readOrdered(await authorizeDevice(input))
+        : devices.read(await authorizeDevice(input)),
+    log: async (input) => devices.log(await authorizeDevice(input)),
+    history: async ({ device, scope, ...options }) =>
+      devices.history(await authorizeDevice({ device, scope }), options),
     command: async ({ device, scope, name, input, ...options }, call) =>
-      devices.command(await allowed({ device, scope }), name, input, withCaller(options, call)),
+      devices.command(await authorizeDevice({ device, scope }), name, input, withCaller(options, call)),
     commandAll: ({ filter, scope, name, input, ...options }, call) => {
       checkFilter(filter);
       return devices.commandAll({ ...filter, scope }, name, input, withCaller(options, call));
     },
-    result: async (input, { signal }) => devices.result(await allowed(input), input.id, { signal }),
-    cancel: async (input) => devices.cancel(await allowed(input), input.id),
-    put: async (input) => devices.put(await allowed(input), input.entry),
-    tryPut: async (input) => devices.tryPut(await allowed(input), input.entry),
-    remove: async (input) => remove(await allowed(input), { history: input.history ?? false }),
-    kick: async (input) => devices.kick(await allowed(input)),
+    result: async (input, { signal }) => devices.result(await authorizeDevice(input), input.id, { signal }),
+    cancel: async (input) => devices.cancel(await authorizeDevice(input), input.id),
+    put: async (input) => devices.put(await authorizeDevice(input), input.entry),
+    tryPut: async (input) => devices.tryPut(await authorizeDevice(input), input.entry),
+    remove: async (input) => remove(await authorizeDevice(input), { history: input.history ?? false }),
+    kick: async (input) => devices.kick(await authorizeDevice(input)),
     listeners,
     products: () =>
       products
@@ -77,8 +80,8 @@ export function devicesHandlers(
 
 /** Whether a scope includes every device that a product or label target can ever match. */
 function covers(scope: readonly string[] | undefined, target: string): boolean {
-  const all = toClusterName(findTenant(target), '*');
-  return scope?.some((selector) => selector === '*' || selector === all || selector === target) ?? true;
+  const allOfTenant = toClusterName(findTenant(target), '*');
+  return scope?.some((selector) => selector === '*' || selector === allOfTenant || selector === target) ?? true;
 }
 
 /**

@@ -106,13 +106,13 @@ export function createFleetOperations({ list, read }: TableWires) {
       right: ['view', 'devices'],
       summary: 'list the addresses at which nodes accept MQTT devices',
       wire: listeners,
-      tenants: { input: unchanged, output: (own) => ({ listeners: own.listeners }) },
+      tenants: { input: unchanged, output: (result) => ({ listeners: result.listeners }) },
       http: 'GET /api/devices/listeners',
       answer: async (_input, { node: { rpc }, caller, options }): Promise<FleetListeners> => {
         const { answers } = await callEachNode(rpc, listeners, undefined, { ...options(), timeoutMs: readTimeoutMs });
         return {
-          listeners: answers.flatMap(({ node, answer: { listeners: own, ...rest } }) =>
-            own.map((one) => ({ ...one, ...rest, node })),
+          listeners: answers.flatMap(({ node, answer: { listeners: nodeListeners, ...nodeFields } }) =>
+            nodeListeners.map((listener) => ({ ...listener, ...nodeFields, node })),
           ),
           missing: nodesOf(rpc, service).filter((name) => !answers.some(({ node }) => node === name)),
           userPrefix: toClusterName(caller.tenant, ''),

@@ -19,13 +19,13 @@ import { finishNow, finishWithPauses } from '../../base/time/slices.js';
 import { createYield } from '../../base/time/turns.js';
 
 /** The fields of a product resource. Its name is the name of the resource, so that field is omitted. */
-const { name: _name, ...ownFields } = productFields.shape;
+const { name: _name, ...productResourceFields } = productFields.shape;
 /** Source length up to which a product is parsed synchronously. Longer ones are parsed with pauses. */
 const shortLengthMax = 8192;
 
 /** The fields and checks of the device resources that work without a node. */
 export const documentKinds: Readonly<Record<string, DocumentKind>> = {
-  product: { fields: group(ownFields), check: (document) => void finishNow(readProductDocument(document)) },
+  product: { fields: group(productResourceFields), check: (document) => void finishNow(readProductDocument(document)) },
   listener: {
     fields: listenerResource,
     check: async (document) => (await import('./listeners/listener-resource.js')).checkListenerOffline(document),
@@ -50,9 +50,9 @@ export function createKinds(
 /** The kind `product`. It starts before listeners, and is replaced in one step, so that no message passes unchecked. */
 function createProductKind(node: HostNode): ResourceKind {
   // Models that `check` has parsed, so that `start` and `update` need not parse them again.
-  const checked = new WeakMap<ResourceDocument, ProductModel>();
+  const parsedModels = new WeakMap<ResourceDocument, ProductModel>();
   const modelOf = (document: ResourceDocument): ProductModel => {
-    const model = checked.get(document) ?? finishNow(readProductDocument(document));
+    const model = parsedModels.get(document) ?? finishNow(readProductDocument(document));
     // Validate the provisioning secrets, which may refer to environment variables. That happens here rather than in
     // `check`, because the node that checks a document may not have the variables. A tenant gets no access to them.
     const provisioning = new DocumentField(document.fields, [], document.texts).part('provisioning');
@@ -62,9 +62,9 @@ function createProductKind(node: HostNode): ResourceKind {
   return {
     stage: 'settings',
     check: (document) => {
-      const keep = (model: ProductModel): void => void checked.set(document, model);
-      if (document.source.length <= shortLengthMax) return keep(finishNow(readProductDocument(document)));
-      return finishWithPauses(readProductDocument(document), createYield(node.parts.clock)).then(keep);
+      const cacheModel = (model: ProductModel): void => void parsedModels.set(document, model);
+      if (document.source.length <= shortLengthMax) return cacheModel(finishNow(readProductDocument(document)));
+      return finishWithPauses(readProductDocument(document), createYield(node.parts.clock)).then(cacheModel);
     },
     start: (first) => {
       let remove = addProducts(node, [modelOf(first)]);

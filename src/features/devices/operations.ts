@@ -258,14 +258,14 @@ export const operations = [
   defineCommand({
     usage: 'device info <device>',
     summary: 'show state, entry, latest values and log of product/id',
-    run: async (work, one) => {
+    run: async (work, target) => {
       const [info, values, entries] = await Promise.all([
-        work.call(get, one),
-        work.call(read, one),
-        work.call(log, one),
+        work.call(get, target),
+        work.call(read, target),
+        work.call(log, target),
       ]);
       // The device has no entry, was never connected to a node, and has no queued commands (`kept`).
-      if (!info.registered && info.node === undefined && info.kept === undefined) throw unknownDevice(one.device);
+      if (!info.registered && info.node === undefined && info.kept === undefined) throw unknownDevice(target.device);
       work.print({ ...info, ...values, log: entries }, infoToLines(info, values, entries).join('\n'));
     },
   }),
@@ -324,9 +324,20 @@ export const operations = [
     events: itemEvents,
     audit: ['product', 'parent', 'label', 'filter', 'name'],
     answer: (input, request) => {
-      const { product: given, parent, labels: chosenLabels, wanted: state, ...rest } = toFilter(input, request.caller);
-      const all = { product: given === '*' ? undefined : given, parent, labels: chosenLabels, wanted: state };
-      return followInScope(request, 'manage', commandAll, { ...rest, filter: withoutUndefined(all) });
+      const {
+        product: productName,
+        parent,
+        labels: chosenLabels,
+        wanted: state,
+        ...commandInput
+      } = toFilter(input, request.caller);
+      const deviceFilter = {
+        product: productName === '*' ? undefined : productName,
+        parent,
+        labels: chosenLabels,
+        wanted: state,
+      };
+      return followInScope(request, 'manage', commandAll, { ...commandInput, filter: withoutUndefined(deviceFilter) });
     },
     commands: ['device command'],
   }),
@@ -338,27 +349,27 @@ export const operations = [
       wait: flag('--wait <UNTIL>', 'when the command is done', choice(['replied', 'sent'])),
       keepMs: flag('--keep <DURATION>', 'how long to queue the command for an offline device, such as 1h', duration()),
     }),
-    run: async (work, { device: target, name, input, labels: given, wait, keepMs }) => {
+    run: async (work, { device: target, name, input, labels: labelFilter, wait, keepMs }) => {
       const { timeoutMs } = work;
       const ifOffline = keepMs === undefined ? undefined : ('keep' as const);
-      const sent = withoutUndefined({ name, input: work.toValue(input), timeoutMs, wait, ifOffline, keepMs });
+      const commandInput = withoutUndefined({ name, input: work.toValue(input), timeoutMs, wait, ifOffline, keepMs });
       if (target !== '*' && !target.endsWith('/*')) {
-        if (Object.keys(given).length > 0) {
+        if (Object.keys(labelFilter).length > 0) {
           throw new ClusterError('invalid-options', "with --label, give '*' or 'product/*' as the device");
         }
         // The call's timeout exceeds the command's, so that the command's own error arrives.
-        const result = await work.call(command, { device: target, ...sent }, { timeoutMs: timeoutMs + 15_000 });
+        const result = await work.call(command, { device: target, ...commandInput }, { timeoutMs: timeoutMs + 15_000 });
         return work.print(result, outcomeToText(result));
       }
-      const chosen = { ...(target === '*' ? {} : { product: target.slice(0, -2) }), labels: given };
-      let [all, failed] = [0, 0];
-      for await (const outcome of work.follow(commandAll, { filter: chosen, ...sent })) {
-        all += 1;
+      const deviceFilter = { ...(target === '*' ? {} : { product: target.slice(0, -2) }), labels: labelFilter };
+      let [total, failed] = [0, 0];
+      for await (const outcome of work.follow(commandAll, { filter: deviceFilter, ...commandInput })) {
+        total += 1;
         if (outcome.status === 'failed') failed += 1;
         work.print(outcome, escapeControls(`${outcome.device}  ${outcomeToText(outcome)}`));
       }
-      if (all === 0) throw new ClusterError('not-found', 'no device matches; see scalebus device ls');
-      if (failed > 0) throw new ClusterError('remote', `the command failed for ${failed} of ${all} devices`);
+      if (total === 0) throw new ClusterError('not-found', 'no device matches; see scalebus device ls');
+      if (failed > 0) throw new ClusterError('remote', `the command failed for ${failed} of ${total} devices`);
       return undefined;
     },
   }),
@@ -380,20 +391,20 @@ export const operations = [
   defineCommand({
     usage: 'device cancel <device> <command>',
     summary: 'cancel a queued command by name or id',
-    run: async (work, { device: name, command: given }) => {
+    run: async (work, { device: name, command: nameOrId }) => {
       const { kept = [] } = await work.call(get, { device: name });
-      const found = kept.findLast((one) => one.id === given || one.name === given);
-      if (found === undefined) {
+      const queued = kept.findLast((one) => one.id === nameOrId || one.name === nameOrId);
+      if (queued === undefined) {
         const others = kept.map((one) => one.name).join(', ') || 'none';
-        throw new ClusterError('not-found', `no command ${given} is kept for device ${name}; it has ${others}`);
+        throw new ClusterError('not-found', `no command ${nameOrId} is kept for device ${name}; it has ${others}`);
       }
       // `cancel` waits for an attempt in progress, which has its own timeout.
-      if (!(await work.call(cancel, { device: name, id: found.id }, { timeoutMs: work.timeoutMs + 30_000 }))) {
-        throw new ClusterError('conflict', `command ${given} has ended meanwhile, and the device may have got it`);
+      if (!(await work.call(cancel, { device: name, id: queued.id }, { timeoutMs: work.timeoutMs + 30_000 }))) {
+        throw new ClusterError('conflict', `command ${nameOrId} has ended meanwhile, and the device may have got it`);
       }
       work.print(
-        { device: name, id: found.id, cancelled: true },
-        escapeControls(`cancelled ${found.name} for ${name}`),
+        { device: name, id: queued.id, cancelled: true },
+        escapeControls(`cancelled ${queued.name} for ${name}`),
       );
     },
   }),
@@ -426,9 +437,9 @@ export const operations = [
         disable: flag('--disable', 'disconnect it and refuse its logins', toggle),
         enable: flag('--enable', 'let it log in again', toggle),
       }),
-      send: ({ device: name, secrets, disable, enable, ...rest }) => {
+      send: ({ device: name, secrets, disable, enable, ...entryFields }) => {
         const disabled = enable || disable ? { disabled: !enable } : {};
-        return { device: name, entry: { ...rest, secrets: readSecretPairs(secrets, 'secret'), ...disabled } };
+        return { device: name, entry: { ...entryFields, secrets: readSecretPairs(secrets, 'secret'), ...disabled } };
       },
       show: ({ print }, result, { device: name }) => print({ device: name, result }, `${name} ${result}`),
     },
@@ -444,9 +455,9 @@ export const operations = [
     http: 'POST /api/devices/kick',
     cli: {
       usage: 'device kick <device>',
-      show: ({ print }, wasOnline, one) => {
-        if (!wasOnline) throw new ClusterError('not-found', `device ${one.device} is not online`);
-        print({ ...one, kicked: true }, `disconnected ${one.device}`);
+      show: ({ print }, wasOnline, target) => {
+        if (!wasOnline) throw new ClusterError('not-found', `device ${target.device} is not online`);
+        print({ ...target, kicked: true }, `disconnected ${target.device}`);
       },
     },
   }),

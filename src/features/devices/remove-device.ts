@@ -14,12 +14,12 @@ export async function removeDevice(host: FeatureHost, device: DeviceName, option
   const withHistory = readField(options, 'history') ?? false;
   checkFlag('history', withHistory);
   // The store of the device's past readings, events and alarms.
-  const recorded = withHistory === true ? await loadRecorded(host) : undefined;
+  const history = withHistory === true ? await loadRecorded(host) : undefined;
   // The history is removed first, so that after a failure the device still exists for a retry. The second removal
   // deletes what it has reported meanwhile.
-  await recorded?.remove(name);
+  await history?.remove(name);
   const wasKnown = await directory.remove(name);
-  await recorded?.remove(name);
+  await history?.remove(name);
   return wasKnown;
 }
 

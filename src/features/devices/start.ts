@@ -60,7 +60,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const placement = await placementOf(node);
   const [bridgeHistoryOf] = await node.loadExtensions(bridgeHistory);
   checkUsable(node);
-  const events: Record<string, number> = {};
+  const eventCounts: Record<string, number> = {};
   const dataKeys = dataKeysOf(node);
   // The current members with their `epoch`, which changes when a node restarts.
   const members = new Map<string, number>();
@@ -69,7 +69,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     clock,
     random: parts.random.fork('devices'),
     logger,
-    count: (event) => void (events[event] = (events[event] ?? 0) + 1),
+    count: (event) => void (eventCounts[event] = (eventCounts[event] ?? 0) + 1),
     members,
     self: node,
     products: productsOf(node),
@@ -78,7 +78,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     notes: historyNotesOf(node),
     hold: messageHoldOf(node),
     dataKeys,
-    onPlainSecret: () => node.storage && dataKeys.notePlain(),
+    onPlainSecret: () => node.storage && dataKeys.warnOfPlainText(),
   };
   const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
   const durable = await openDurable(node, context, wire);
@@ -99,12 +99,17 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       must((await node.loadExtensions(desiredStateExtension))[0], 'the code of desired state'),
   });
   const learnVersions = createVersionLearner(node, devices);
-  const following = node.members$.subscribe(() => {
+  const membersSubscription = node.members$.subscribe(() => {
     learnVersions();
-    const now = node.members();
-    if (now.length === members.size && now.every(({ name, epoch }) => members.get(name) === epoch)) return;
+    const currentMembers = node.members();
+    if (
+      currentMembers.length === members.size &&
+      currentMembers.every(({ name, epoch }) => members.get(name) === epoch)
+    ) {
+      return;
+    }
     members.clear();
-    for (const { name, epoch } of now) members.set(name, epoch);
+    for (const { name, epoch } of currentMembers) members.set(name, epoch);
     devices.onMembersChanged();
   });
   // A new link also counts as a change: the peer may have considered this node gone, although the member list here
@@ -112,17 +117,17 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const unlisten = parts.links().listen(({ link }) => {
     if (members.has(link.peer.name)) devices.onMembersChanged();
   });
-  const ended = followEndedLogins(node, devices);
+  const endedLogins = followEndedLogins(node, devices);
   const unwatch = watchDesiredState(node, devices);
-  serveHolder(node, devices, ended);
+  serveHolder(node, devices, endedLogins);
   serveDevices(node, devices);
   const unlistenTenants = parts.access.whenTenants(() => devices.host.followTenants());
-  const metrics = registerMetrics(node, devices, events);
+  const metrics = registerMetrics(node, devices, eventCounts);
   const stop = async (): Promise<void> => {
     await devices.stop();
-    following.unsubscribe();
-    for (const end of [unlisten, unwatch, unlistenTenants]) end();
-    ended.stop();
+    membersSubscription.unsubscribe();
+    for (const unlistenOne of [unlisten, unwatch, unlistenTenants]) unlistenOne();
+    endedLogins.stop();
     metrics.stop();
   };
   return { directory: devices, stop };
@@ -152,10 +157,10 @@ function createVersionLearner(node: FeatureHost, { host: { held } }: NodeDevices
   const holders = new Holders(node);
   let queried = new Set<string>();
   return () => {
-    const before = queried;
+    const previouslyQueried = queried;
     queried = new Set(holders.listVersioned().filter((name) => name !== node.name));
     for (const name of queried) {
-      if (before.has(name)) continue;
+      if (previouslyQueried.has(name)) continue;
       holders.lastVersion(name).then(
         (version) => held.versions.see(version),
         (error: unknown) => {
@@ -189,9 +194,9 @@ function historySourcesOf(node: FeatureHost, bridgeHistoryOf: HistorySources['of
 }
 
 /** Loads the desired-state code if this node has stored desired state, or as soon as another node has it. */
-function watchDesiredState(node: FeatureHost, { desiredGate }: NodeDevices): Unlisten {
+function watchDesiredState(node: FeatureHost, { desiredLoader }: NodeDevices): Unlisten {
   // The promise can be ignored, because `open` reports failures itself.
-  const open = (): void => void desiredGate.open();
+  const open = (): void => void desiredLoader.open();
   if (node.storage !== undefined && hasStoredRole(node.storage.state, desiredRole)) open();
   return watchRole(node.clusterParts.placementTable, desiredRole, open);
 }
@@ -234,8 +239,8 @@ function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: Node
 }
 
 /** Registers the service through which other nodes reach the devices of this node. */
-function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins): void {
-  const { host, index, queries, desiredGate } = devices;
+function serveHolder(node: FeatureHost, devices: NodeDevices, endedLogins: EndedLogins): void {
+  const { host, index, queries, desiredLoader } = devices;
   // This is registered first, because a node that has only the holder service is taken for an earlier release.
   serveSecrets(node, devices);
   // `held` tracks the devices that are connected to this node.
@@ -246,9 +251,9 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
       command: ({ name, order }, context) => host.command(name, order, cancelOf(context)),
       relay: ({ name, order, route }, context) => host.relay(name, route, order, cancelOf(context)),
       evict: (eviction) => held.evict(eviction),
-      endedSince: (sinceMs) => ended.since(sinceMs),
+      endedSince: (sinceMs) => endedLogins.since(sinceMs),
       revoke: ({ name, reason, atMs, overlap }) => {
-        if (atMs !== undefined) ended.add({ name, reason, atMs, ...(overlap && { overlap }) });
+        if (atMs !== undefined) endedLogins.add({ name, reason, atMs, ...(overlap && { overlap }) });
         // A secret rotation revokes nothing now, but only when the old secret expires.
         if (overlap !== undefined) return host.overlaps.add(overlap);
         // The application on this node has set the secret, possibly from a hook that is checking this very login.
@@ -274,7 +279,7 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
       // A client at another node has sent or subscribed for a device that is connected here.
       visit: (visit) => host.visits.receive(visit),
       // Reloads the desired state.
-      refreshWishes: async () => (await desiredGate.open()).refresh(),
+      refreshWishes: async () => (await desiredLoader.open()).refresh(),
       list: (input) => queries.listOwned(input),
       count: (filter) => queries.countOwned(filter),
     },

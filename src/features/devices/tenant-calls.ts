@@ -22,8 +22,8 @@ export function toClusterDevice<Input extends DeviceInput>(input: Input, tenant:
 export const deviceOfTenant = { input: toClusterDevice, output: unchanged };
 
 /** Translates a tenant's filter or query. Its scope confines the directory to the tenant's devices. */
-export function toClusterQuery(given: Scoped<DeviceQuery> | undefined, tenant: string): Scoped<DeviceQuery> {
-  return { ...toClusterNames(given ?? {}, tenant), scope: toClusterScope(given ?? {}, tenant) };
+export function toClusterQuery(query: Scoped<DeviceQuery> | undefined, tenant: string): Scoped<DeviceQuery> {
+  return { ...toClusterNames(query ?? {}, tenant), scope: toClusterScope(query ?? {}, tenant) };
 }
 
 /** Translates a tenant's input for `commandAll`. */
@@ -69,8 +69,8 @@ export function findOwnRow<Row extends Pick<DeviceStatus, 'device'>>(row: Row, t
 
 /** Translates a page of `list` to the tenant's own names. */
 export function toOwnPage({ devices, next }: DevicePage, tenant: string): DevicePage {
-  const own = devices.flatMap((info) => findOwnRow(info, tenant) ?? []);
-  return next === undefined ? { devices: own } : { devices: own, next: toOwnName(next) };
+  const translated = devices.flatMap((info) => findOwnRow(info, tenant) ?? []);
+  return next === undefined ? { devices: translated } : { devices: translated, next: toOwnName(next) };
 }
 
 /** Translates the log of a device to the tenant's own names. */

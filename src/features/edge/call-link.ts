@@ -34,19 +34,19 @@ interface RegisteredService {
  */
 export class CallLink {
   readonly #parts: CallLinkParts;
-  readonly #made: MadeCalls;
-  readonly #served: ServedCalls;
+  readonly #outgoingCalls: MadeCalls;
+  readonly #incomingCalls: ServedCalls;
   readonly #registered = new Map<string, RegisteredService>();
   readonly #unlisten: Unlisten;
   /** JSON of the service list that was last sent to the other side. */
-  #offered = '[]';
+  #lastOfferJson = '[]';
   #isStopped = false;
 
   constructor(parts: CallLinkParts) {
     this.#parts = parts;
     const { rpc, send, principal } = parts;
-    this.#made = new MadeCalls(send);
-    this.#served = new ServedCalls({
+    this.#outgoingCalls = new MadeCalls(send);
+    this.#incomingCalls = new ServedCalls({
       rpc,
       send,
       quotas: parts.quotas,
@@ -54,8 +54,8 @@ export class CallLink {
       edge: principal?.name,
       isAllowed: (service) => this.#mayCross('call', service),
     });
-    this.#unlisten = rpc.listen(() => this.#offer());
-    this.#offer();
+    this.#unlisten = rpc.listen(() => this.#sendServiceList());
+    this.#sendServiceList();
   }
 
   /** Handles a message from the other side. */
@@ -63,31 +63,31 @@ export class CallLink {
     switch (message.kind) {
       case 'services':
         // Buffered messages are still read after `stop`, and nothing would unregister these services.
-        if (!this.#isStopped) this.#update(message.services);
+        if (!this.#isStopped) this.#syncProxies(message.services);
         break;
       case 'call':
-        void this.#served.serve(message);
+        void this.#incomingCalls.serve(message);
         break;
       case 'credit':
-        this.#served.addCredit(message.id, message.count);
+        this.#incomingCalls.addCredit(message.id, message.count);
         break;
       case 'cancel':
-        this.#served.cancel(message.id);
+        this.#incomingCalls.cancel(message.id);
         break;
       case 'answer':
       case 'item':
       case 'end':
       case 'refusal':
-        this.#made.receive(message);
+        this.#outgoingCalls.receive(message);
     }
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#unlisten();
-    this.#update([]);
-    this.#made.stop();
-    this.#served.stop();
+    this.#syncProxies([]);
+    this.#outgoingCalls.stop();
+    this.#incomingCalls.stop();
   }
 
   /**
@@ -102,7 +102,7 @@ export class CallLink {
    * Sends the list of services that the other side may call, if it has changed. Services that come from an edge link
    * are not passed on.
    */
-  #offer(): void {
+  #sendServiceList(): void {
     const services = new Map<string, ServiceDescription>();
     for (const instance of this.#parts.rpc.instances()) {
       const { service } = instance;
@@ -110,13 +110,13 @@ export class CallLink {
     }
     const list = [...services.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
     const text = JSON.stringify(list);
-    if (text === this.#offered) return;
-    this.#offered = text;
+    if (text === this.#lastOfferJson) return;
+    this.#lastOfferJson = text;
     this.#parts.send({ kind: 'services', services: list });
   }
 
   /** Registers and unregisters proxies, so that they match the other side's services that are allowed here. */
-  #update(services: readonly ServiceDescription[]): void {
+  #syncProxies(services: readonly ServiceDescription[]): void {
     const { register } = this.#parts;
     const allowed = new Map(services.filter(({ name }) => this.#mayCross('serve', name)).map((one) => [one.name, one]));
     for (const [name, { text, unregister }] of this.#registered) {
@@ -126,7 +126,7 @@ export class CallLink {
     }
     for (const [name, service] of allowed) {
       if (this.#registered.has(name)) continue;
-      this.#registered.set(name, { text: JSON.stringify(service), unregister: register(service, this.#made) });
+      this.#registered.set(name, { text: JSON.stringify(service), unregister: register(service, this.#outgoingCalls) });
     }
   }
 }

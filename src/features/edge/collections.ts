@@ -110,7 +110,7 @@ export class Collections {
     // `concerns` is where a follower raises the health warnings of the node.
     const { local, clock, logger, concerns } = this.#parts;
     const { target, isAtHub } = collection;
-    const source = isAtHub ? this.#hubSource(collection) : this.#ownSource(collection);
+    const source = isAtHub ? this.#hubSource(collection) : this.#localSource(collection);
     return new Follower({ source, target, local, clock, logger, concerns });
   }
 
@@ -123,7 +123,7 @@ export class Collections {
   }
 
   /** A source in this cluster. `hostOf` returns a client of the stream's leader. */
-  #ownSource({ target, stream, topics: patterns }: Collection): FollowedSource {
+  #localSource({ target, stream, topics: patterns }: Collection): FollowedSource {
     const { streams } = this.#parts;
     return {
       text: stream,

@@ -30,18 +30,18 @@ export interface EdgeAgentParts extends StoppageParts {
 }
 
 /** Backoff between attempts to reach the hub. */
-const redial: Backoff = { backoffMs: 500, backoffMaxMs: 10_000 };
+const redialBackoff: Backoff = { backoffMs: 500, backoffMaxMs: 10_000 };
 /**
  * Max duration of a failed dial attempt plus the backoff after it. The backoff is shortened to stay within it. Each
  * unresponsive address takes 5 s, so an attempt with more than three of them exceeds it by itself.
  */
-const roundMs = 15_000;
+const dialRoundMsMax = 15_000;
 /**
  * Backoff after losing a connection that worked. It starts short, because the hub node may simply have stopped, and
  * another one can accept the records immediately. It grows while connections end early, so that a fleet does not
  * overload a hub that responds and then fails.
  */
-const redialSoon: Backoff = { backoffMs: 100, backoffMaxMs: redial.backoffMaxMs };
+const quickRedialBackoff: Backoff = { backoffMs: 100, backoffMaxMs: redialBackoff.backoffMaxMs };
 /** A connection that has worked for this long resets the backoff. */
 const stableConnectionMs = 5000;
 /** Interval at which positions are persisted. A lost position only costs one request to the hub. */
@@ -82,9 +82,9 @@ export class EdgeAgent {
   /** Aborted when the streams of this edge change, which starts a new plan. */
   #planning: AbortController | undefined;
   /** Number of dial attempts scheduled since the hub last responded. */
-  #tries = 0;
+  #dialAttempts = 0;
   /** Number of working connections that were lost since the last one that lasted `stableConnectionMs`. */
-  #losses = 0;
+  #shortConnectionCount = 0;
   /** Time of the hub's first response on this connection. */
   #workingSinceMs: number | undefined;
   #isStopped = false;
@@ -121,23 +121,25 @@ export class EdgeAgent {
     if (upstreams.length > 0) return Promise.all(upstreams.map((upstream) => upstream.info()));
     // The stream has no transfer. If the hub has not yet decided whether it collects it, all its records count as
     // waiting.
-    const found = streams.undecided().includes(stream) ? streams.find(stream) : undefined;
-    if (found === undefined) return [];
+    const undecidedStream = streams.undecided().includes(stream) ? streams.find(stream) : undefined;
+    if (undecidedStream === undefined) return [];
     const unknownSinceMs = this.#unreachableSinceMs ?? clock.wallMs();
-    return [await describeLag(found, clock, { target: undefined, position: found.first, unknownSinceMs })];
+    return [
+      await describeLag(undecidedStream, clock, { target: undefined, position: undecidedStream.first, unknownSinceMs }),
+    ];
   }
 
   start(): void {
     const { memory, streams } = this.#parts;
     // Restore the transfers before retention runs, so that no record is deleted that the hub has not stored.
     for (const { wanted, log, position } of memory.load()) {
-      if (streams.find(wanted.stream)?.log === log) this.#add(wanted, position);
+      if (streams.find(wanted.stream)?.log === log) this.#addTransfer(wanted, position);
     }
     this.#unlisten = streams.listen(() => {
-      this.#endClosed();
+      this.#endTransfersOfClosedStreams();
       void this.#checkOffered();
     });
-    this.#saveLater();
+    this.#scheduleSave();
     this.#scheduleMetrics();
     void this.#connect();
   }
@@ -155,10 +157,10 @@ export class EdgeAgent {
   }
 
   /** Ends the transfers of closed streams. A reopened stream needs a new transfer, which the next plan starts. */
-  #endClosed(): void {
+  #endTransfersOfClosedStreams(): void {
     for (const [key, { wanted }] of this.#upstreams) {
       if (this.#parts.streams.find(wanted.stream) !== undefined) continue;
-      this.#end(key);
+      this.#endTransfer(key);
       this.#decided = this.#decided.filter(({ stream }) => stream !== wanted.stream);
       this.#planning?.abort();
     }
@@ -174,7 +176,7 @@ export class EdgeAgent {
 
   async #connect(): Promise<void> {
     const { dial, logger, clock } = this.#parts;
-    const fromMs = clock.now();
+    const startedMs = clock.now();
     try {
       const hub = await dial();
       if (this.#isStopped) {
@@ -187,7 +189,7 @@ export class EdgeAgent {
       logger.info('this edge lost its hub and dials again', { hub: hub.hub });
     } catch (error) {
       const text = 'this edge cannot reach its hub; what it records is kept and sent later';
-      if (!this.#isStopped && !this.#stoppage.report(error) && this.#tries === 0) logger.warn(text, { error });
+      if (!this.#isStopped && !this.#stoppage.report(error) && this.#dialAttempts === 0) logger.warn(text, { error });
     }
     for (const upstream of this.#upstreams.values()) upstream.disconnect();
     this.#cancelDecision();
@@ -195,7 +197,7 @@ export class EdgeAgent {
     this.#hub = undefined;
     this.#unreachableSinceMs ??= clock.wallMs();
     this.#offered = undefined;
-    this.#redial(clock.now() - fromMs);
+    this.#redial(clock.now() - startedMs);
   }
 
   /**
@@ -212,12 +214,12 @@ export class EdgeAgent {
     void this.#checkOffered();
     try {
       for await (const requested of hub.plan(offered, signal)) {
-        this.#tries = 0;
+        this.#dialAttempts = 0;
         this.#workingSinceMs ??= this.#parts.clock.now();
         this.#stoppage.end();
         this.#unreachableSinceMs = undefined;
         this.#applyPlan(hub, requested);
-        this.#decideLater(offered, requested);
+        this.#scheduleRelease(offered, requested);
       }
     } catch (error) {
       if (!signal.aborted) throw error;
@@ -226,32 +228,32 @@ export class EdgeAgent {
   }
 
   /** Schedules the release of the streams that the hub does not collect. A new plan cancels it. */
-  #decideLater(offered: readonly OfferedStream[], requested: readonly CollectedStream[]): void {
+  #scheduleRelease(offered: readonly OfferedStream[], requested: readonly CollectedStream[]): void {
     const { clock, streams } = this.#parts;
     const keys = new Set(requested.map(keyOf));
     this.#cancelDecision();
     this.#cancelDecision = clock.setTimer(after(clock.now(), planStableMs), () => {
-      for (const key of this.#upstreams.keys()) if (!keys.has(key)) this.#end(key);
+      for (const key of this.#upstreams.keys()) if (!keys.has(key)) this.#endTransfer(key);
       this.#decided = offered;
       streams.markDecided(offered);
       this.#save();
     });
   }
 
-  #redial(triedMs: number): void {
+  #redial(attemptMs: number): void {
     if (this.#isStopped) return;
     const { clock, random } = this.#parts;
     const sinceMs = this.#workingSinceMs;
     this.#workingSinceMs = undefined;
-    if (sinceMs !== undefined && clock.now() - sinceMs >= stableConnectionMs) this.#losses = 0;
+    if (sinceMs !== undefined && clock.now() - sinceMs >= stableConnectionMs) this.#shortConnectionCount = 0;
     const hasWorked = sinceMs !== undefined;
     // Cap the backoff before jitter is applied. Capping afterwards would give all edges the same delay.
-    const backoffMaxMs = Math.min(redial.backoffMaxMs, Math.max(0, roundMs - triedMs));
+    const backoffMaxMs = Math.min(redialBackoff.backoffMaxMs, Math.max(0, dialRoundMsMax - attemptMs));
     const pause = hasWorked
-      ? retryDelayMs(redialSoon, this.#losses, random)
-      : retryDelayMs({ ...redial, backoffMaxMs }, this.#tries, random);
-    if (hasWorked) this.#losses += 1;
-    this.#tries += 1;
+      ? retryDelayMs(quickRedialBackoff, this.#shortConnectionCount, random)
+      : retryDelayMs({ ...redialBackoff, backoffMaxMs }, this.#dialAttempts, random);
+    if (hasWorked) this.#shortConnectionCount += 1;
+    this.#dialAttempts += 1;
     this.#cancelDial = clock.setTimer(after(clock.now(), pause), () => void this.#connect());
   }
 
@@ -259,14 +261,14 @@ export class EdgeAgent {
   #applyPlan(hub: HubConnection, requested: readonly CollectedStream[]): void {
     const keys = new Set(requested.map(keyOf));
     for (const [key, upstream] of this.#upstreams) {
-      if (upstream.log !== this.#parts.streams.find(upstream.wanted.stream)?.log) this.#end(key);
+      if (upstream.log !== this.#parts.streams.find(upstream.wanted.stream)?.log) this.#endTransfer(key);
       else if (!keys.has(key)) upstream.disconnect();
     }
-    for (const one of requested) {
-      const known = this.#upstreams.get(keyOf(one));
-      if (known?.isConnectedTo(hub) === true) continue;
+    for (const collected of requested) {
+      const existing = this.#upstreams.get(keyOf(collected));
+      if (existing?.isConnectedTo(hub) === true) continue;
       // A new transfer holds all records, from sequence 1, until the hub has reported its position.
-      (known ?? this.#add(one, 1))?.connect(hub, one);
+      (existing ?? this.#addTransfer(collected, 1))?.connect(hub, collected);
     }
     // Until the hub has decided on a stream, all its records are held against retention. Release that hold for the
     // collected streams, because their transfers now hold the records that they need.
@@ -276,14 +278,14 @@ export class EdgeAgent {
   }
 
   /** Ends a transfer and releases the records that it holds. */
-  #end(key: string): void {
+  #endTransfer(key: string): void {
     const upstream = this.#upstreams.get(key);
     upstream?.disconnect();
     upstream?.release();
     this.#upstreams.delete(key);
   }
 
-  #add(requested: CollectedStream, position: number): Upstream | undefined {
+  #addTransfer(requested: CollectedStream, position: number): Upstream | undefined {
     const { streams, clock, logger, concerns, compressor } = this.#parts;
     const stream = streams.find(requested.stream);
     if (stream === undefined) return undefined;
@@ -293,11 +295,11 @@ export class EdgeAgent {
     return upstream;
   }
 
-  #saveLater(): void {
+  #scheduleSave(): void {
     const { clock } = this.#parts;
     this.#cancelSave = clock.setTimer(after(clock.now(), saveIntervalMs), () => {
       this.#save();
-      this.#saveLater();
+      this.#scheduleSave();
     });
   }
 

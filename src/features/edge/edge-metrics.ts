@@ -27,32 +27,32 @@ const perStreamMetrics = [edgeMetrics.waiting, edgeMetrics.waitingBytes, edgeMet
  */
 export class EdgeMetrics {
   readonly #metrics: Metrics;
-  readonly #away: Gauge;
+  readonly #hubAwayGauge: Gauge;
   /** The label sets of the last update, so that the series of a stream that is gone can be removed. */
-  #shown: ReadonlyMap<string, MetricLabels> = new Map();
+  #publishedLabels: ReadonlyMap<string, MetricLabels> = new Map();
   readonly sentBytes: Counter;
   readonly lostRecords: Counter;
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
-    this.#away = edgeMetrics.hubAway.in(metrics);
+    this.#hubAwayGauge = edgeMetrics.hubAway.in(metrics);
     this.sentBytes = edgeMetrics.sentBytes.in(metrics);
     this.lostRecords = edgeMetrics.lost.in(metrics);
   }
 
   update(awayMs: number, streams: readonly (UpstreamInfo & { readonly stream: string })[]): void {
-    this.#away.set(awayMs);
-    const shown = new Map<string, MetricLabels>();
+    this.#hubAwayGauge.set(awayMs);
+    const labelSets = new Map<string, MetricLabels>();
     for (const { stream, target = '', waiting, waitingBytes, oldestMs } of streams) {
       const labels = { stream, target };
-      shown.set(JSON.stringify(labels), labels);
+      labelSets.set(JSON.stringify(labels), labels);
       edgeMetrics.waiting.in(this.#metrics, labels).set(waiting);
       edgeMetrics.waitingBytes.in(this.#metrics, labels).set(waitingBytes);
       edgeMetrics.oldest.in(this.#metrics, labels).set(oldestMs);
     }
-    for (const [key, labels] of this.#shown) {
-      if (!shown.has(key)) for (const { name } of perStreamMetrics) this.#metrics.forget?.(name, labels);
+    for (const [key, labels] of this.#publishedLabels) {
+      if (!labelSets.has(key)) for (const { name } of perStreamMetrics) this.#metrics.forget?.(name, labels);
     }
-    this.#shown = shown;
+    this.#publishedLabels = labelSets;
   }
 }

@@ -34,7 +34,7 @@ import { storeParts, type StorePartsDeps } from './store-parts.js';
 import { createGroupFinder } from './topic-groups.js';
 import { createRecordIntake } from './record-intake.js';
 import type { Principal } from '../../cluster/access/principal.js';
-import { isFileStream, refuseFileStream } from '../../cluster/access/system-names.js';
+import { isFileStream, createFileStreamRefusal } from '../../cluster/access/system-names.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import { createEdgeQuotas, type EdgeQuotas } from './limits/edge-quotas.js';
@@ -76,68 +76,69 @@ export function edgeHandlers(
   // A position records how far a transfer has got. This limits how many of them an edge can create on the hub.
   const positions = new EdgePositions({ logger, concerns: health }, readHeap?.().limitBytes);
   const groupsOf = createGroupFinder(bus, clock);
-  const admit = (context: CallContext): Principal => admitEdge(access, context);
-  const quotasOf = (context: CallContext): EdgeQuotas => createEdgeQuotas(usageOf(host), admit(context));
-  const check = (target: string, context: CallContext): readonly StreamSource[] =>
-    requireSources(streams, target, admit(context));
+  const authorizeEdge = (context: CallContext): Principal => admitEdge(access, context);
+  const quotasOf = (context: CallContext): EdgeQuotas => createEdgeQuotas(usageOf(host), authorizeEdge(context));
+  const requireCollector = (target: string, context: CallContext): readonly StreamSource[] =>
+    requireSources(streams, target, authorizeEdge(context));
   // Shared by the `calls` channels of all edges, so that a new channel can end the one that it replaces.
   const running = new Map<string, () => void>();
-  const takeStates = receiveEdgeStates(host);
-  const store = createRecordIntake(host, streams, codec);
+  const receiveStates = receiveEdgeStates(host);
+  const storeTransfer = createRecordIntake(host, streams, codec);
   // Large values from an edge are pre-encoded in time slices before they are handled. The record extension of
   // MessagePack is used only if the codec accepts it, because decoding it needs code generation, which a node may
   // forbid.
-  const hasRecords = codec.createEncoder(new Set()).takesPacked === true;
-  const pack: Preparation = (message) => packMessage(message, hasRecords);
+  const allowsRecordExtension = codec.createEncoder(new Set()).takesPacked === true;
+  const preEncode: Preparation = (message) => packMessage(message, allowsRecordExtension);
   // Keyed by principal: changing an account creates a new principal, and closes the channels of the old one.
   const limits = new WeakMap<Principal, Pick<StorePartsDeps, 'capacity' | 'throttle'>>();
   return {
     plan: ({ offered }, context) => {
-      admit(context);
+      authorizeEdge(context);
       return planFor({ streams, paths, logger, concerns: health, compressor }, offered, context);
     },
-    live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(pack, (messages, context) => {
-      const edge = admit(context).name;
+    live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(preEncode, (messages, context) => {
+      const edge = authorizeEdge(context).name;
       // Make the hub's nodes drop dead connections on which this edge carried its live traffic before.
       void announceCarrier(host, edge);
       return serveLive(messages, { bus, logger, metrics, groupsOf, edge, quotas: quotasOf(context) }, access);
     }),
-    calls: withPreparation<ServiceHandlers<EdgeMethods>['calls']>(pack, (messages, context) => {
+    calls: withPreparation<ServiceHandlers<EdgeMethods>['calls']>(preEncode, (messages, context) => {
       const { caller: edge } = context;
       return carryCalls(messages, {
         rpc,
         logger,
         edge,
         peer: edge,
-        principal: admit(context),
+        principal: authorizeEdge(context),
         quotas: quotasOf(context),
         running,
       });
     }),
-    devices: (states, context) => takeStates(states, admit(context)),
+    devices: (states, context) => receiveStates(states, authorizeEdge(context)),
     position: ({ stream, log }, context) => {
-      check(stream, context);
+      requireCollector(stream, context);
       positions.admit(context.caller, 'log', stream, log);
       return callLeader(streams, stream, (leader) => leader.transferPosition(stream, log));
     },
     send: (messages, context) => {
       const open = (stream: string, log: string): ((transfer: Transfer) => Promise<number>) => {
-        check(stream, context);
+        requireCollector(stream, context);
         positions.admit(context.caller, 'log', stream, log);
-        return (transfer) => store(transfer, { edge: admit(context), stream, sources: check(stream, context) });
+        return (transfer) =>
+          storeTransfer(transfer, { edge: authorizeEdge(context), stream, sources: requireCollector(stream, context) });
       };
-      const edge = admit(context);
+      const edge = authorizeEdge(context);
       const shared = limits.get(edge) ?? createLimits(host, edge);
       limits.set(edge, shared);
       return storeParts(messages, { open, compressor, ...shared });
     },
     cutOff: (_, context) => {
-      admit(context);
+      authorizeEdge(context);
       return watchCutOff(host.api(registry), host.stopRequested, context.signal);
     },
     ...followHandlers(access, streams, paths, positions),
-    ...fileHandlers(host, admit),
-    ...deviceRequestHandlers(host, admit),
+    ...fileHandlers(host, authorizeEdge),
+    ...deviceRequestHandlers(host, authorizeEdge),
   };
 }
 
@@ -229,7 +230,7 @@ function requireSources(streams: NodeStreams, target: string, { name }: Principa
 
 function requireFollow(edge: Principal, stream: string): void {
   if (edge.allows('follow', stream)) return;
-  if (isFileStream(stream)) throw refuseFileStream();
+  if (isFileStream(stream)) throw createFileStreamRefusal();
   const advice = `add it to follow in the account`;
   throw new ClusterError('unauthorized', `edge ${edge.name} may not follow stream ${stream} of its hub: ${advice}`);
 }
@@ -265,11 +266,11 @@ async function* planFor(
   const offer = { edge: caller, offered };
   paths.offers.add(offer);
   // A cycle is possible only if the edge has records from this hub.
-  const isFollowing = offered.some(({ from = [] }) => from.length > 0);
+  const hasRecordsFromHub = offered.some(({ from = [] }) => from.length > 0);
   let stoppages: Stoppage[] = [];
   const hasValidPath = async ({ target }: CollectedStream): Promise<boolean> => {
     try {
-      if (isFollowing) await paths.check(target, streams.definitionOf(target));
+      if (hasRecordsFromHub) await paths.check(target, streams.definitionOf(target));
       return true;
     } catch (error) {
       const stoppage = new Stoppage(`transfer from edge ${caller} to stream ${target}`, { logger, concerns });
@@ -280,18 +281,20 @@ async function* planFor(
   };
   const accepts = [compressor.name];
   try {
-    let last = '';
+    let lastPlanJson = '';
     for (;;) {
-      const all = streams.collectorsOf(caller, names);
-      const earlier = stoppages;
+      const candidates = streams.collectorsOf(caller, names);
+      const previousStoppages = stoppages;
       stoppages = [];
-      const valid = await Promise.all(all.map(hasValidPath));
-      for (const stoppage of earlier) stoppage.end();
+      const valid = await Promise.all(candidates.map(hasValidPath));
+      for (const stoppage of previousStoppages) stoppage.end();
       const requested: CollectedStream[] = [];
-      for (const [index, one] of all.entries()) if (valid[index] === true) requested.push({ ...one, accepts });
-      const text = JSON.stringify(requested);
-      if (text !== last) yield requested;
-      last = text;
+      for (const [index, candidate] of candidates.entries()) {
+        if (valid[index] === true) requested.push({ ...candidate, accepts });
+      }
+      const planJson = JSON.stringify(requested);
+      if (planJson !== lastPlanJson) yield requested;
+      lastPlanJson = planJson;
       if ((await changes.next()).done === true) return undefined;
       // The next iteration covers all changes so far.
       changes.clear();

@@ -111,7 +111,7 @@ export class StoredPlan {
   /** Ids of the logs that the hub does not collect. */
   #uncollected: readonly string[];
   /** Serialized form of the last save, used to skip writes that change nothing. */
-  #last = '';
+  #lastSavedJson = '';
 
   constructor(table: StateTable) {
     this.#table = table;
@@ -128,13 +128,13 @@ export class StoredPlan {
    */
   save(states: readonly SentStreamState[], offered: readonly OfferedStream[]): void {
     const collected = new Set(states.map(({ log }) => log));
-    const known = offered.length > 0 ? offered.map(({ log }) => log) : this.#uncollected;
-    this.#uncollected = known.filter((log) => !collected.has(log));
+    const decidedLogs = offered.length > 0 ? offered.map(({ log }) => log) : this.#uncollected;
+    this.#uncollected = decidedLogs.filter((log) => !collected.has(log));
     const [plan, uncollected] = [JSON.stringify(states), JSON.stringify(this.#uncollected)];
-    if (plan + uncollected === this.#last) return;
+    if (plan + uncollected === this.#lastSavedJson) return;
     this.#table.put('plan', textToBytes(plan));
     this.#table.put('unwanted', textToBytes(uncollected));
-    this.#last = plan + uncollected;
+    this.#lastSavedJson = plan + uncollected;
   }
 
   /** Returns the first sequence of a log that the hub may still need, or `undefined` if it needs none. */

@@ -62,15 +62,15 @@ export class Follower {
    * Set when the target has more records of a generation (`life`) than the source has. That generation is refused from
    * then on: the source would grow past the position, and its new records before the position would be skipped.
    */
-  #ahead: { readonly life: string; readonly error: ClusterError } | undefined;
+  #aheadOfSource: { readonly life: string; readonly error: ClusterError } | undefined;
   #reader: ChunkSource | undefined;
   /** Number of runs since the last progress, which determines the backoff. */
   #attempts = 0;
   #isRunning = false;
   #isStopped = false;
-  #hasWarned = false;
+  #hasLoggedFailure = false;
   /** Latest position that has not been sent to the source yet. */
-  #unreported: number | undefined;
+  #unreportedPosition: number | undefined;
   #isReporting = false;
   #cancelTimer: CancelTimer = () => undefined;
   #cancelReport: CancelTimer = () => undefined;
@@ -116,15 +116,15 @@ export class Follower {
       await this.#copy();
     } catch (error) {
       failure = error;
-      if (!this.#isStopped && !this.#stoppage.report(error) && !this.#hasWarned) {
+      if (!this.#isStopped && !this.#stoppage.report(error) && !this.#hasLoggedFailure) {
         const text = 'a stream cannot collect its source now and retries';
         logger.warn(text, { stream: target, source: source.text, error });
       }
-      this.#hasWarned = true;
+      this.#hasLoggedFailure = true;
     }
     this.#reader?.close();
     this.#reader = undefined;
-    this.#unreported = undefined;
+    this.#unreportedPosition = undefined;
     this.#cancelReport();
     this.#isRunning = false;
     if (this.#isStopped) return;
@@ -139,16 +139,16 @@ export class Follower {
     // `lives` are the generations of the log. A source with an earlier release reports none, and counts as having one.
     const { log, next, lives = singleGeneration(log) } = found;
     const generation = generationAt(lives, next).id;
-    if (this.#ahead?.life === generation) throw this.#ahead.error;
+    if (this.#aheadOfSource?.life === generation) throw this.#aheadOfSource.error;
     await migrateLegacyPosition(this.#parts, found);
     const from = await findPosition(lives, (id) => local.transferPosition(target, id));
     if (from > next) await this.#refuseAhead(generation, from);
     if (this.#isStopped) return;
-    if (from < next || this.#hasWarned) {
+    if (from < next || this.#hasLoggedFailure) {
       logger.info('a stream collects its source', { stream: target, source: source.text, behind: next - from });
     }
     if (from === next) this.#stoppage.end();
-    this.#hasWarned = false;
+    this.#hasLoggedFailure = false;
     const reader = source.read(generation, from);
     this.#reader = reader;
     this.#reportPosition(from);
@@ -173,22 +173,22 @@ export class Follower {
     // Check again: the other side of a partition may have added newer records since the first request.
     const { next } = await source.find();
     if (position <= next) throw new ClusterError('conflict', `${source.text} has changed meanwhile`);
-    this.#ahead = { life: generation, error: aheadError(source.text, next, position) };
-    throw this.#ahead.error;
+    this.#aheadOfSource = { life: generation, error: aheadError(source.text, next, position) };
+    throw this.#aheadOfSource.error;
   }
 
   /** Reports the position to the source. One request is in flight at a time, and only the newest position is sent. */
   #reportPosition(position: number): void {
-    this.#unreported = position;
+    this.#unreportedPosition = position;
     this.#cancelReport();
     if (!this.#isReporting) void this.#sendReports();
   }
 
   async #sendReports(): Promise<void> {
     this.#isReporting = true;
-    while (this.#unreported !== undefined && !this.#isStopped) {
-      const position = this.#unreported;
-      this.#unreported = undefined;
+    while (this.#unreportedPosition !== undefined && !this.#isStopped) {
+      const position = this.#unreportedPosition;
+      this.#unreportedPosition = undefined;
       try {
         await this.#parts.source.stored(position);
       } catch (error) {
@@ -205,7 +205,7 @@ export class Follower {
     logger.debug('a source has not heard how far it is collected', { stream: target, source: source.text, error });
     // Without a reader, the next run reports its own start position. The source may come back with different records.
     if (this.#isStopped || this.#reader === undefined) return;
-    const newest = this.#unreported ?? position;
+    const newest = this.#unreportedPosition ?? position;
     const pauseMs = retryPauseMs(clock, { budget: 'sources', pause: reportRetryMs }, error);
     this.#cancelReport = clock.setTimer(after(clock.now(), pauseMs), () => this.#reportPosition(newest));
   }

@@ -28,7 +28,7 @@ export class GenerationSender {
   /** The id of the generation. */
   readonly life: string;
   readonly #parts: GenerationSenderParts;
-  /** Limits the bytes in flight: `enter` waits for room for a chunk, and `leave` frees the acknowledged ones. */
+  /** Limits the bytes in flight: `reserve` waits for room for a chunk, and `acknowledge` frees the acknowledged ones. */
   readonly #window = new SendWindow();
   #failure: ClusterError | undefined;
   #isClosed = false;
@@ -54,13 +54,13 @@ export class GenerationSender {
     const part = packer === undefined ? { chunk: bytes } : await packer.pack(bytes);
     // Restart the throughput measurement after an idle period.
     if (this.#window.isEmpty) packer?.begin();
-    if (!(await this.#window.enter(transfer.next, part.chunk.length))) throw this.#endError();
+    if (!(await this.#window.reserve(transfer.next, part.chunk.length))) throw this.#endError();
     channel.send({ from: transfer.from, ...part });
   }
 
   /** Waits until the hub has stored everything, and closes the channel. Rejects if the channel ends first. */
   async finish(): Promise<void> {
-    if (!(await this.#window.emptied())) throw this.#endError();
+    if (!(await this.#window.waitUntilEmpty())) throw this.#endError();
     this.close();
   }
 
@@ -74,7 +74,7 @@ export class GenerationSender {
     const { channel, packer, onStored } = this.#parts;
     for await (const position of channel.positions) {
       if (this.#isClosed) return;
-      const bytes = this.#window.leave(position);
+      const bytes = this.#window.acknowledge(position);
       onStored(position, bytes);
       packer?.stored(bytes);
     }

@@ -31,12 +31,12 @@ const dialGraceMs = 500;
 const latencyTtlMs = 60_000;
 
 /** Reasons for which an edge leaves its hub node, each with its log message. */
-const moves = {
+const moveLogEntries = {
   'cut-off': { level: 'warn', text: 'the node of the hub is partitioned from its cluster, so this edge moves on' },
   silent: { level: 'warn', text: 'the node of the hub does not answer, so this edge moves on' },
   stopping: { level: 'info', text: 'the node of the hub stops, so this edge moves on' },
 } as const;
-type Reason = keyof typeof moves;
+type Reason = keyof typeof moveLogEntries;
 
 /** Callbacks of the code that uses a link. */
 export interface LinkUser {
@@ -75,9 +75,9 @@ export class HubChoice {
   readonly #addresses: readonly string[];
   readonly #deps: HubChoiceDeps;
   /** Address that a search has found, for the next `open`. */
-  #next: string | undefined;
+  #nextAddress: string | undefined;
   /** The last address that was suspected to be down, until it responds again. */
-  #silent: string | undefined;
+  #silentAddress: string | undefined;
   /** Time and duration of the last successful dial to the address of a silent link. */
   #lastDial = { atMs: -Infinity, tookMs: 0 };
 
@@ -91,11 +91,12 @@ export class HubChoice {
    * found by a search goes first, once, and a silent one goes last.
    */
   async open(): Promise<HubLink> {
-    const rank = (address: string): number => (address === this.#next ? 0 : address === this.#silent ? 2 : 1);
+    const rank = (address: string): number =>
+      address === this.#nextAddress ? 0 : address === this.#silentAddress ? 2 : 1;
     const addresses = this.#addresses.toSorted((left, right) => rank(left) - rank(right));
-    this.#next = undefined;
+    this.#nextAddress = undefined;
     const link = await this.#deps.open(addresses, 'link');
-    if (link.address === this.#silent) this.#silent = undefined;
+    if (link.address === this.#silentAddress) this.#silentAddress = undefined;
     return link;
   }
 
@@ -105,8 +106,8 @@ export class HubChoice {
     const { ended, leave } = user;
     const others = this.#othersThan(address);
     const setSuspect = (isSuspect: boolean): void => {
-      if (isSuspect) this.#silent = address;
-      else if (this.#silent === address) this.#silent = undefined;
+      if (isSuspect) this.#silentAddress = address;
+      else if (this.#silentAddress === address) this.#silentAddress = undefined;
       user.onSuspect(isSuspect);
     };
     const searchAlternative = createSwitch(ended, (signal) => {
@@ -151,18 +152,18 @@ export class HubChoice {
   /** Calls `find` with backoff until it returns an address, and then leaves the current node for that one. */
   async #search({ hub, reason, signal, leave }: Search, find: () => Promise<string | undefined>): Promise<void> {
     const { clock, random, logger } = this.#deps;
-    const { level, text } = moves[reason];
-    const isOver = (): boolean => signal.aborted;
+    const { level, text } = moveLogEntries[reason];
+    const isCancelled = (): boolean => signal.aborted;
     let address: string | undefined;
     // Round -1 has no delay. Only `cut-off` waits before its first attempt, because an election may end the partition.
     for (let round = reason === 'cut-off' ? 0 : -1; address === undefined; round += 1) {
       if (round >= 0) await waitFor(clock, retryDelayMs(searchPauses, round, random), (wake) => onAbort(signal, wake));
-      if (isOver()) return;
+      if (isCancelled()) return;
       address = await find();
     }
-    if (isOver()) return;
+    if (isCancelled()) return;
     logger[level](text, { hub, address });
-    this.#next = address;
+    this.#nextAddress = address;
     leave();
   }
 
@@ -175,7 +176,7 @@ export class HubChoice {
    * move.
    */
   async #findAlternative(
-    own: string,
+    currentAddress: string,
     signal: AbortSignal,
     setSuspect: (isSuspect: boolean) => void,
   ): Promise<string | undefined> {
@@ -183,22 +184,22 @@ export class HubChoice {
     let hasResponded = false;
     const dial = async (): Promise<void> => {
       const fromMs = clock.now();
-      if (!(await this.isReachable(own))) return;
+      if (!(await this.isReachable(currentAddress))) return;
       hasResponded = true;
       this.#lastDial = { atMs: clock.now(), tookMs: clock.now() - fromMs };
       if (!signal.aborted) setSuspect(false);
     };
     // Dials the current address. It is also true after an abort, because there is no reason to move then either.
-    const isInTime = async (expectedMs: number): Promise<boolean> => {
+    const respondsInTime = async (expectedMs: number): Promise<boolean> => {
       if (!hasResponded && !signal.aborted) await endsInTime(clock, dialGraceMs + 2 * expectedMs, dial());
       return hasResponded || signal.aborted;
     };
     const { atMs, tookMs } = this.#lastDial;
-    if (await isInTime(clock.now() - atMs < latencyTtlMs ? tookMs : 0)) return undefined;
+    if (await respondsInTime(clock.now() - atMs < latencyTtlMs ? tookMs : 0)) return undefined;
     setSuspect(true);
     const startedMs = clock.now();
-    const other = await this.#findReachable(this.#othersThan(own));
-    return other === undefined || (await isInTime(clock.now() - startedMs)) ? undefined : other;
+    const other = await this.#findReachable(this.#othersThan(currentAddress));
+    return other === undefined || (await respondsInTime(clock.now() - startedMs)) ? undefined : other;
   }
 
   /** Dials all addresses concurrently, and resolves with the first that responds. */

@@ -60,7 +60,7 @@ export async function openHubLink(
   const { address, link } = await dialFirst(links, hub, purpose);
   // A guest receives no gossip, so this context supplies a membership in which the hub node serves the edge contract.
   const context = new GuestContext(self, link.peer);
-  context.serves(edgeContract, 'node');
+  context.addService(edgeContract, 'node');
   const { membership, tables } = context;
   const rpc = new NodeRpc(
     { links, membership, tables, clock, random, codec, foreignCodecs: [codec], metrics, logger },

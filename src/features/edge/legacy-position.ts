@@ -22,8 +22,8 @@ export async function migrateLegacyPosition(
   { source, target, local }: Parts,
   { log, next, lives }: FoundLog,
 ): Promise<void> {
-  const mark = `${log} by lives`;
-  const isMigrated = (await local.transferPosition(target, mark)) > 1;
+  const migrationMarker = `${log} by lives`;
+  const isMigrated = (await local.transferPosition(target, migrationMarker)) > 1;
   if (lives === undefined && isMigrated) {
     const text = `${source.text} is served by a node with an earlier release, which would repeat its records: update it`;
     throw new ClusterError('incompatible', text);
@@ -34,5 +34,5 @@ export async function migrateLegacyPosition(
     // Store the old position under the generation of the last copied record. `skipTo` only advances a position.
     await local.transfer(target, skipTo(generationAt(lives, position - 1).id, position));
   }
-  await local.transfer(target, skipTo(mark, 2));
+  await local.transfer(target, skipTo(migrationMarker, 2));
 }

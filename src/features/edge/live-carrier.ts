@@ -49,7 +49,7 @@ const recoverMs = 12_000;
 export class LiveCarrier {
   readonly #parts: LiveCarrierParts;
   /** This node's position in the queue. Ties are broken by node name. */
-  #place: number;
+  #queuePosition: number;
   /**
    * Key of a row that exists while the link is suspect. It is a separate row, because earlier releases read only the
    * row with the place.
@@ -65,20 +65,20 @@ export class LiveCarrier {
   readonly #stopped = new CancelSource();
   readonly #timers = new Set<CancelTimer>();
   /** Aborts the channels. Defined while this node is the carrier. */
-  #carrying: AbortController | undefined;
+  #channelsAbort: AbortController | undefined;
 
   constructor(parts: LiveCarrierParts) {
     this.#parts = parts;
     this.#suspectRow = `${parts.row} in doubt`;
-    this.#place = Math.max(0, ...this.#others().map(({ place }) => place)) + 1;
-    parts.table.set(parts.row, textToBytes(`${this.#place}`));
+    this.#queuePosition = Math.max(0, ...this.#otherCandidates().map(({ place }) => place)) + 1;
+    parts.table.set(parts.row, textToBytes(`${this.#queuePosition}`));
     this.#unlisten = parts.table.listen(() => this.#update());
     this.#update();
   }
 
   /** Whether another node of this edge is connected to the hub, and could become the carrier. */
   hasStandby(): boolean {
-    return this.#others().length > 0;
+    return this.#otherCandidates().length > 0;
   }
 
   setSuspect(isSuspect: boolean): void {
@@ -92,12 +92,12 @@ export class LiveCarrier {
   stop(): void {
     this.#stopped.cancel();
     this.#unlisten();
-    this.#end();
+    this.#stopCarrying();
     this.#parts.table.remove(this.#parts.row);
     this.#parts.table.remove(this.#suspectRow);
   }
 
-  #others(): readonly Candidate[] {
+  #otherCandidates(): readonly Candidate[] {
     const { self, table, row } = this.#parts;
     return table.nodes().flatMap((node) => {
       const rows = table.rowsOf(node);
@@ -107,18 +107,20 @@ export class LiveCarrier {
     });
   }
 
-  #ahead(): readonly Candidate[] {
+  #candidatesAhead(): readonly Candidate[] {
     const { self } = this.#parts;
-    return this.#others().filter(({ name, place }) => place < this.#place || (place === this.#place && name < self));
+    return this.#otherCandidates().filter(
+      ({ name, place }) => place < this.#queuePosition || (place === this.#queuePosition && name < self),
+    );
   }
 
   #update(): void {
-    if (this.#ahead().length > 0) {
-      this.#end();
+    if (this.#candidatesAhead().length > 0) {
+      this.#stopCarrying();
       if (!this.#isTakingOver) void this.#takeOver();
-    } else if (this.#carrying === undefined) {
-      this.#carrying = new AbortController();
-      for (const channel of this.#parts.channels) void this.#run(channel, this.#carrying.signal);
+    } else if (this.#channelsAbort === undefined) {
+      this.#channelsAbort = new AbortController();
+      for (const channel of this.#parts.channels) void this.#run(channel, this.#channelsAbort.signal);
     }
   }
 
@@ -127,20 +129,20 @@ export class LiveCarrier {
     const { table, row, clock, logger, reachesHub } = this.#parts;
     this.#isTakingOver = true;
     const isReady = (): boolean => clock.now() >= this.#readyAtMs;
-    while (this.#isNext()) {
+    while (this.#areAllAheadSuspect()) {
       // Check the conditions again after the dial, because they may have changed meanwhile.
-      if (isReady() && (await reachesHub()) && isReady() && this.#isNext()) {
+      if (isReady() && (await reachesHub()) && isReady() && this.#areAllAheadSuspect()) {
         logger.warn('the node that carried events and calls does not reach the hub, so this one carries them');
-        this.#place = Math.min(...this.#ahead().map(({ place }) => place)) - 1;
-        table.set(row, textToBytes(`${this.#place}`));
+        this.#queuePosition = Math.min(...this.#candidatesAhead().map(({ place }) => place)) - 1;
+        table.set(row, textToBytes(`${this.#queuePosition}`));
         this.#update();
       } else await waitFor(clock, reopenMs, (wake) => this.#stopped.listen(wake));
     }
     this.#isTakingOver = false;
   }
 
-  #isNext(): boolean {
-    const ahead = this.#ahead();
+  #areAllAheadSuspect(): boolean {
+    const ahead = this.#candidatesAhead();
     return !this.#stopped.cancelled && ahead.length > 0 && ahead.every(({ isInDoubt }) => isInDoubt);
   }
 
@@ -157,9 +159,9 @@ export class LiveCarrier {
     this.#timers.add(cancel);
   }
 
-  #end(): void {
-    this.#carrying?.abort();
-    this.#carrying = undefined;
+  #stopCarrying(): void {
+    this.#channelsAbort?.abort();
+    this.#channelsAbort = undefined;
     for (const cancel of this.#timers) cancel();
     this.#timers.clear();
   }

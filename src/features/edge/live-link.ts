@@ -122,12 +122,12 @@ export class LiveLink {
     if (message.kind === 'event') this.#publish(message);
     else if (message.kind === 'request') void this.#serveRequest(message);
     else {
-      const forwarded = this.#pending.get(message.id);
+      const pendingRequest = this.#pending.get(message.id);
       this.#pending.delete(message.id);
-      if (message.kind !== 'answer') forwarded?.reject(refusalToError(message));
+      if (message.kind !== 'answer') pendingRequest?.reject(refusalToError(message));
       // A large value comes with its encoded bytes (the packed part), so that it need not be encoded again. Move them
       // from the message to the value. The bus detaches them before it passes the response to a program.
-      else forwarded?.resolve(withPackedPart(message.value, message.value, takePackedPart(message)));
+      else pendingRequest?.resolve(withPackedPart(message.value, message.value, takePackedPart(message)));
     }
   }
 
@@ -150,15 +150,15 @@ export class LiveLink {
   async #forwardRequest(request: BusEvent, cancel: CancelToken): Promise<unknown> {
     const { topic, value, headers } = request;
     const { edge, principal, hasCapacity, send, groupsOf } = this.#parts;
-    const own = topic.slice(this.#prefix.length);
-    if (this.#hasCrossed(headers) || principal?.allows('answer', own) === false) {
+    const unprefixedTopic = topic.slice(this.#prefix.length);
+    if (this.#hasCrossed(headers) || principal?.allows('answer', unprefixedTopic) === false) {
       throw new ClusterError('no-responders', `nobody answers ${topic}`);
     }
     if (!hasCapacity()) throw new ClusterError('overloaded', `the link of edge ${edge} is too slow for its traffic`);
     const id = (this.#lastId += 1);
     const response = new Promise((resolve, reject) => this.#pending.set(id, { resolve, reject }));
     const unlisten = cancel.listen((reason) => this.#pending.get(id)?.reject(ClusterError.from(reason, 'cancelled')));
-    const event = { topic: own, value, headers, groups: groupsOf(topic).responding };
+    const event = { topic: unprefixedTopic, value, headers, groups: groupsOf(topic).responding };
     send(
       withPackedPart(
         { kind: 'request', id, timeoutMs: requestTimeoutMaxMs, event },
@@ -179,16 +179,16 @@ export class LiveLink {
     const packed = takePackedPart(event);
     const { bus, logger, principal } = this.#parts;
     try {
-      const own = normalizeTopic(topic);
-      principal?.require('edge-publish', own);
+      const normalizedTopic = normalizeTopic(topic);
+      principal?.require('edge-publish', normalizedTopic);
       this.#parts.quotas?.takeMessage(value);
-      const passed = this.#withVia(headers);
+      const viaHeaders = this.#withVia(headers);
       const options: PackedPublishOptions = {
-        headers: principal === undefined ? passed : signEvent(passed, principal),
+        headers: principal === undefined ? viaHeaders : signEvent(viaHeaders, principal),
         exceptGroups: groups,
         [packedOption]: packed,
       };
-      bus.publish(this.#prefix + own, value, options);
+      bus.publish(this.#prefix + normalizedTopic, value, options);
     } catch (error) {
       this.#dropped.add(1);
       if (!this.#hasWarned) {
@@ -206,19 +206,20 @@ export class LiveLink {
       principal?.require('request', normalizeTopic(event.topic));
       this.#parts.quotas?.takeMessage(event.value);
       release = this.#parts.quotas?.hold(event);
-      const passed = this.#withVia(event.headers);
+      const viaHeaders = this.#withVia(event.headers);
       const options = {
         timeoutMs: Math.min(timeoutMs, requestTimeoutMaxMs),
-        headers: principal === undefined ? passed : signRequest(event.topic, passed, principal.name, principal.scope),
+        headers:
+          principal === undefined ? viaHeaders : signRequest(event.topic, viaHeaders, principal.name, principal.scope),
         exceptGroups: event.groups,
         [packedOption]: takePackedPart(request),
       };
-      const adapting = this.#parts.adaptRequest?.(event.topic, event.value);
-      if (adapting !== undefined) {
-        const { value: forwarded, adaptResponse } = await adapting;
+      const adaptation = this.#parts.adaptRequest?.(event.topic, event.value);
+      if (adaptation !== undefined) {
+        const { value: adaptedValue, adaptResponse } = await adaptation;
         // The encoded bytes belong to the original value, so they must not be sent with the adapted one.
         const unpacked = { ...options, [packedOption]: undefined };
-        const { value, headers } = await bus.request(event.topic, forwarded, unpacked);
+        const { value, headers } = await bus.request(event.topic, adaptedValue, unpacked);
         return send({ kind: 'answer', id, value: adaptResponse(value), headers });
       }
       const response = await bus.request(event.topic, event.value, options);
@@ -236,8 +237,8 @@ export class LiveLink {
     return (headers[viaHeader] ?? '').split(' ').includes(this.#parts.edge);
   }
 
-  #withVia(given: LiveHeaders): LiveHeaders {
-    const headers = this.#parts.principal === undefined ? given : withoutSystemHeaders(given, 'edge');
+  #withVia(received: LiveHeaders): LiveHeaders {
+    const headers = this.#parts.principal === undefined ? received : withoutSystemHeaders(received, 'edge');
     const before = headers[viaHeader];
     return { ...headers, [viaHeader]: before === undefined ? this.#parts.edge : `${before} ${this.#parts.edge}` };
   }

@@ -10,9 +10,9 @@ export interface EdgeCall extends Pick<CallRequest, 'service' | 'method' | 'inpu
 }
 
 /** Maximum number of buffered items of one call. */
-const itemsAhead = 64;
+const bufferedItemsMax = 64;
 /** Number of items that one `credit` message requests. */
-const creditStep = itemsAhead / 2;
+const creditStep = bufferedItemsMax / 2;
 
 /** Queue of the values received for a call. Each is wrapped in an array, because it may be `undefined`. */
 type Values = PushQueue<readonly [unknown]>;
@@ -24,7 +24,7 @@ type Values = PushQueue<readonly [unknown]>;
  */
 export class MadeCalls {
   readonly #send: (message: CallMessage) => void;
-  readonly #waiting = new Map<number, Values>();
+  readonly #pendingCalls = new Map<number, Values>();
   #lastId = 0;
   #isStopped = false;
 
@@ -40,13 +40,13 @@ export class MadeCalls {
 
   /** Makes a streaming call. The other side sends no faster than the items are read. */
   stream(call: EdgeCall): AsyncGenerator<unknown, undefined> {
-    return this.#begin(call, itemsAhead);
+    return this.#begin(call, bufferedItemsMax);
   }
 
   /** Handles a message about one of these calls. Late messages about finished calls are ignored. */
   receive(message: Exclude<CallMessage, { readonly kind: 'services' | 'call' | 'credit' | 'cancel' }>): void {
-    const values = this.#waiting.get(message.id);
-    if (message.kind !== 'item') this.#waiting.delete(message.id);
+    const values = this.#pendingCalls.get(message.id);
+    if (message.kind !== 'item') this.#pendingCalls.delete(message.id);
     if (message.kind === 'refusal') values?.fail(refusalToError(message));
     else if (message.kind === 'end') values?.end();
     else values?.push([message.value]);
@@ -55,8 +55,8 @@ export class MadeCalls {
   /** Fails all calls with `link-lost`. */
   stop(): void {
     this.#isStopped = true;
-    for (const values of this.#waiting.values()) values.fail(lostError());
-    this.#waiting.clear();
+    for (const values of this.#pendingCalls.values()) values.fail(lostError());
+    this.#pendingCalls.clear();
   }
 
   /** Sends a call and yields its results. A `credit` of 0 requests a single response instead of a stream. */
@@ -64,22 +64,22 @@ export class MadeCalls {
     if (this.#isStopped) throw lostError();
     const id = (this.#lastId += 1);
     const values: Values = new PushQueue();
-    this.#waiting.set(id, values);
+    this.#pendingCalls.set(id, values);
     const unlisten = cancel.listen((reason) => values.fail(ClusterError.from(reason, 'cancelled')));
     this.#send({ kind: 'call', id, credit, ...call });
-    let taken = 0;
+    let consumedCount = 0;
     try {
       for await (const [value] of values) {
         yield value;
-        taken += 1;
-        const isDue = taken % creditStep === 0 && this.#waiting.has(id);
-        if (isDue) this.#send({ kind: 'credit', id, count: creditStep });
+        consumedCount += 1;
+        const needsCredit = consumedCount % creditStep === 0 && this.#pendingCalls.has(id);
+        if (needsCredit) this.#send({ kind: 'credit', id, count: creditStep });
       }
       return undefined;
     } finally {
       unlisten();
       // If this side ended the call, notify the other side.
-      if (this.#waiting.delete(id)) this.#send({ kind: 'cancel', id });
+      if (this.#pendingCalls.delete(id)) this.#send({ kind: 'cancel', id });
     }
   }
 }

@@ -12,11 +12,12 @@ import { packInSlices, packPlainInSlices } from '../../io/codec/sliced-writer.js
  * encodes the value for each of its other nodes, edges and streams. `takePackedPart(message)` returns the bytes, and
  * codecs can still find them after the value has passed through a program.
  *
- * `hasRecords` allows the record extension of MessagePack. Decoding it needs code generation, which a node may forbid.
+ * `allowsRecordExtension` allows the record extension of MessagePack. Decoding it needs code generation, which a node may forbid.
  */
-export function* packMessage(message: unknown, hasRecords: boolean): Sliced<void> {
+export function* packMessage(message: unknown, allowsRecordExtension: boolean): Sliced<void> {
   const value = findValue(message);
-  const packed = value === undefined ? undefined : yield* (hasRecords ? packInSlices : packPlainInSlices)(value);
+  const packed =
+    value === undefined ? undefined : yield* (allowsRecordExtension ? packInSlices : packPlainInSlices)(value);
   // There is no value, or it cannot be encoded in slices.
   if (packed === undefined) return;
   // Record the size, so that the edge's quota check does not encode the value again.

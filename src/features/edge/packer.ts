@@ -19,31 +19,31 @@ export class Packer {
   readonly #clock: Clock;
   #chunksToSkip = 0;
   /** Moving average of the bytes per millisecond that the hub has stored. */
-  #rate = 0;
-  #lastMs: number;
+  #bytesPerMs = 0;
+  #lastSampleMs: number;
 
   constructor(compressor: Compressor, clock: Clock) {
     this.#compressor = compressor;
     this.#clock = clock;
-    this.#lastMs = clock.now();
+    this.#lastSampleMs = clock.now();
   }
 
   /** Called when sending resumes on an idle channel, so that idle time does not lower the measured rate. */
   begin(): void {
-    this.#lastMs = this.#clock.now();
+    this.#lastSampleMs = this.#clock.now();
   }
 
   /** Called when the hub has stored this many of the bytes that were sent. */
   stored(bytes: number): void {
     const nowMs = this.#clock.now();
-    const rate = bytes / Math.max(0.1, nowMs - this.#lastMs);
-    this.#lastMs = nowMs;
-    this.#rate = this.#rate === 0 ? rate : this.#rate * 0.8 + rate * 0.2;
+    const rate = bytes / Math.max(0.1, nowMs - this.#lastSampleMs);
+    this.#lastSampleMs = nowMs;
+    this.#bytesPerMs = this.#bytesPerMs === 0 ? rate : this.#bytesPerMs * 0.8 + rate * 0.2;
   }
 
   /** Returns the bytes to send. `packed` is the name of the compressor, and is absent if they are uncompressed. */
   async pack(chunk: Uint8Array): Promise<{ readonly chunk: Uint8Array; readonly packed?: string }> {
-    if (chunk.length < packedBytesMin || this.#rate > fastBytesPerMs) return { chunk };
+    if (chunk.length < packedBytesMin || this.#bytesPerMs > fastBytesPerMs) return { chunk };
     if (this.#chunksToSkip > 0) {
       this.#chunksToSkip -= 1;
       return { chunk };

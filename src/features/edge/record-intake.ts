@@ -37,23 +37,23 @@ export function createRecordIntake(
   codec: LaneCodec,
 ): (transfer: Transfer, delivery: Delivery) => Promise<number> {
   const { clock, readHeap } = host.environment;
-  const long = codec.createDecoder(shareOfHeap('decodedValue', readHeap?.().limitBytes ?? 0));
-  // Values are validated by decoding them: small ones with `short`, and large ones with `long`, which has a heap limit.
-  const decoders = { short: streams.parts.decoder, long };
+  const largeValueDecoder = codec.createDecoder(shareOfHeap('decodedValue', readHeap?.().limitBytes ?? 0));
+  // Values are validated by decoding them: small ones with `short`, and large ones with `largeValueDecoder`, which has a heap limit.
+  const decoders = { short: streams.parts.decoder, long: largeValueDecoder };
   const slices = new SliceQueue(clock);
   const report = createReport(host);
-  return async (given, delivery) => {
+  return async (received, delivery) => {
     const { edge, stream, sources } = delivery;
-    checkSourceTopics(given, stream, sources);
+    checkSourceTopics(received, stream, sources);
     const { prefix, devices } = edge.scope;
     // The account may select its devices by label, which cannot be checked until the hub has loaded the labels.
     const isMissingLabels = devices?.selectors.some(isLabelSelector) === true && !knowsLabels(host);
     const findSizeError = (bytes: number): string | undefined => usageOf(host).findSizeRefusal(edge, bytes)?.why;
     const hasSizeMax = edge.quotas.messageBytesMax !== undefined;
-    const work = screenRecords(given, edge, sources, hasSizeMax ? { ...decoders, findSizeError } : decoders);
+    const work = screenRecords(received, edge, sources, hasSizeMax ? { ...decoders, findSizeError } : decoders);
     // Run the first slice immediately. Most transfers need only one, and must not queue behind a long one.
-    const first = work.next();
-    const screened = first.done === true ? first.value : await slices.run(work);
+    const firstSlice = work.next();
+    const screened = firstSlice.done === true ? firstSlice.value : await slices.run(work);
     // Refused records are dropped for good, so fail with a retryable error if the refusal may be wrong: a revoked
     // principal refuses everything, and edges send their backlog before a starting hub has read the labels.
     if (edge.revoked.cancelled) throw new ClusterError('unavailable', `the account of edge ${edge.name} has changed`);

@@ -22,7 +22,7 @@ export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): 
   const perSecond = payer.quotas.messagesPerSecondMax;
   if (perSecond === undefined) return undefined;
   const serialize = createSerializer();
-  const pay = async (count: number): Promise<void> => {
+  const chargeQuota = async (count: number): Promise<void> => {
     // The burst is one second of quota. Wait until half of it would remain after these records.
     const waitMs = usage.findWaitMs(payer, Math.min(perSecond, count + perSecond / 2));
     if (waitMs > 0) await sleep(clock, waitMs);
@@ -30,7 +30,7 @@ export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): 
   };
   return async function* (transfer) {
     for (const [step, count] of cutTransfer(transfer, Math.ceil(perSecond / 4))) {
-      await serialize(() => pay(count));
+      await serialize(() => chargeQuota(count));
       yield step;
     }
   };
@@ -46,14 +46,14 @@ function* cutTransfer(transfer: Transfer, countMax: number): Generator<readonly 
   let count = 0;
   for (const whole of transfer.batches) {
     for (const batch of whole.kind === 'gap' ? [whole] : cutBatch(whole, Infinity, countMax)) {
-      const more = countRecords(batch);
+      const batchCount = countRecords(batch);
       const next = batches.at(-1)?.next;
-      if (next !== undefined && count + more > countMax) {
+      if (next !== undefined && count + batchCount > countMax) {
         yield [{ ...transfer, from, next, batches }, count];
         [from, batches, count] = [next, [], 0];
       }
       batches.push(batch);
-      count += more;
+      count += batchCount;
     }
   }
   yield [{ ...transfer, from, batches }, Math.max(1, count)];

@@ -31,7 +31,7 @@ const shortValueBytesMax = 65_536;
 const batchBytesMax = 262_144;
 /** Number of bytes that are screened in one time slice. */
 const sliceBytes = 262_144;
-const verdictsMax = 10_000;
+const cachedPermissionsMax = 10_000;
 
 /** Decoders with which the values of records are validated. */
 export interface ScreenDecoders {
@@ -79,48 +79,50 @@ export function* screenRecords(
   sources: readonly StreamSource[],
   decoders: ScreenDecoders,
 ): Sliced<Screened> {
-  const screen = new Screen(edge, sources, decoders);
+  const screen = new RecordFilter(edge, sources, decoders);
   const isSliceFull = countSteps(sliceBytes);
   const batches: LogBatch[] = [];
-  for (const whole of transfer.batches) {
-    if (whole.kind === 'gap') {
-      batches.push(whole);
+  for (const original of transfer.batches) {
+    if (original.kind === 'gap') {
+      batches.push(original);
       continue;
     }
-    if (!hasRecords(whole.body, whole.count)) {
+    if (!hasRecords(original.body, original.count)) {
       throw new ClusterError('invalid-value', 'a batch of an edge is malformed');
     }
-    for (const batch of cutBatch(whole, batchBytesMax)) {
+    for (const batch of cutBatch(original, batchBytesMax)) {
       const errors = yield* screen.findErrors(batch);
       if (errors === undefined && screen.isClean(batch)) batches.push(batch);
       else screen.clean(batch, errors, batches);
       if (isSliceFull(batch.body.length) && batch.next < transfer.next) yield;
     }
   }
-  const { refused, unreadable, fault } = screen;
-  return { transfer: { ...transfer, batches }, refused, unreadable, fault };
+  const { refused, unreadable, firstDecodeError } = screen;
+  return { transfer: { ...transfer, batches }, refused, unreadable, fault: firstDecodeError };
 }
 
-class Screen {
+class RecordFilter {
   readonly refused: DroppedRecords = { count: 0, topic: undefined };
   readonly unreadable: DroppedRecords = { count: 0, topic: undefined };
-  fault: string | undefined;
+  firstDecodeError: string | undefined;
   readonly #edge: Principal;
   readonly #decoders: ScreenDecoders;
   /**
    * Patterns of the sources that do not begin with a wildcard. Their topics count as explicitly requested by the hub
    * (`isAskedFor`), which an edge needs in order to send records on system topics.
    */
-  readonly #named: readonly string[];
+  readonly #explicitPatterns: readonly string[];
   /** Cache of the permission check, by topic. */
-  readonly #verdicts = new Map<string, boolean>();
+  readonly #isAllowedByTopic = new Map<string, boolean>();
   readonly #cursor = new RecordCursor();
   readonly #heads = new RecordHeadReader();
 
   constructor(edge: Principal, sources: readonly StreamSource[], decoders: ScreenDecoders) {
     this.#decoders = decoders;
     this.#edge = edge;
-    this.#named = sources.flatMap(({ topics = [] }) => topics).filter((pattern) => !/^\/?[*+#{]/.test(pattern));
+    this.#explicitPatterns = sources
+      .flatMap(({ topics = [] }) => topics)
+      .filter((pattern) => !/^\/?[*+#{]/.test(pattern));
   }
 
   /**
@@ -191,7 +193,7 @@ class Screen {
       }
       if (errors?.has(sequence) === true) {
         countDropped(this.unreadable, topic);
-        this.fault ??= errors.get(sequence);
+        this.firstDecodeError ??= errors.get(sequence);
         endRun();
         runs.push({ kind: 'gap', first: sequence, next: sequence + 1, reason: 'damaged' });
         continue;
@@ -207,14 +209,15 @@ class Screen {
   #allows(topic: string): boolean {
     // A record without a topic marks a gap.
     if (topic === '') return true;
-    let verdict = this.#verdicts.get(topic);
-    if (verdict === undefined) {
+    let isAllowed = this.#isAllowedByTopic.get(topic);
+    if (isAllowed === undefined) {
       // Require the leading slash. Without it, the topic would extend the account's prefix into a different one.
-      verdict = topic.startsWith('/') && this.#edge.allows('record', { topic, isAskedFor: this.#isNamed(topic) });
-      if (this.#verdicts.size >= verdictsMax) this.#verdicts.clear();
-      this.#verdicts.set(topic, verdict);
+      isAllowed =
+        topic.startsWith('/') && this.#edge.allows('record', { topic, isAskedFor: this.#isExplicitlyRequested(topic) });
+      if (this.#isAllowedByTopic.size >= cachedPermissionsMax) this.#isAllowedByTopic.clear();
+      this.#isAllowedByTopic.set(topic, isAllowed);
     }
-    return verdict || (topic.startsWith('/alarm/') && this.#allowsAlarm(topic));
+    return isAllowed || (topic.startsWith('/alarm/') && this.#allowsAlarm(topic));
   }
 
   /**
@@ -234,10 +237,10 @@ class Screen {
     return this.#edge.allows('record', { topic, isAskedFor: false, value });
   }
 
-  #isNamed(topic: string): boolean {
-    if (this.#named.length === 0) return false;
+  #isExplicitlyRequested(topic: string): boolean {
+    if (this.#explicitPatterns.length === 0) return false;
     const segments = topicToSegments(topic);
-    return this.#named.some((pattern) => matchesPattern(pattern, segments));
+    return this.#explicitPatterns.some((pattern) => matchesPattern(pattern, segments));
   }
 
   /**

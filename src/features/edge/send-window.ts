@@ -19,9 +19,9 @@ export class SendWindow {
    * Waits for capacity, and reserves it for a part that ends before the sequence `next`. Resolves with false after
    * `close`. Calls must not overlap.
    */
-  async enter(next: number, bytes: number): Promise<boolean> {
+  async reserve(next: number, bytes: number): Promise<boolean> {
     while (!this.#isClosed && this.#bytes > 0 && this.#bytes + bytes > windowBytes) {
-      await this.#changed();
+      await this.#waitForChange();
     }
     if (this.#isClosed) return false;
     this.#parts.push({ next, bytes });
@@ -29,14 +29,14 @@ export class SendWindow {
     return true;
   }
 
-  /** Waits until every part is stored. Resolves with false after `close`. Must not overlap with `enter`. */
-  async emptied(): Promise<boolean> {
-    while (!this.#isClosed && !this.isEmpty) await this.#changed();
+  /** Waits until every part is stored. Resolves with false after `close`. Must not overlap with `reserve`. */
+  async waitUntilEmpty(): Promise<boolean> {
+    while (!this.#isClosed && !this.isEmpty) await this.#waitForChange();
     return !this.#isClosed;
   }
 
   /** Acknowledges all records before a position. Returns the size of the parts that this completes. */
-  leave(position: number): number {
+  acknowledge(position: number): number {
     let bytes = 0;
     for (let part = this.#parts[0]; part !== undefined && part.next <= position; part = this.#parts[0]) {
       this.#parts.shift();
@@ -52,7 +52,7 @@ export class SendWindow {
     this.#wake();
   }
 
-  #changed(): Promise<void> {
+  #waitForChange(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
     });

@@ -6,10 +6,10 @@ import type { HubPort } from './hub-port.js';
 import {
   type FeedingStream,
   findFeeding,
-  type FindFeeding,
+  type FindSources,
   type FoundFeeding,
-  placeToString,
-  type StreamPlace,
+  locationToString,
+  type StreamLocation,
 } from './source-path.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
 import type { EdgeOffer } from './hub-connection.js';
@@ -46,8 +46,8 @@ export class SourcePaths {
   async check(stream: string, definition: StreamDefinition | undefined): Promise<void> {
     if (definition?.sources === undefined) return;
     const start = { stream, edge: undefined };
-    const isStart = (place: StreamPlace): boolean => placeToString(place) === stream;
-    const [loop] = await findFeeding(start, await this.#finder({ stream, definition }), isStart);
+    const isStart = (place: StreamLocation): boolean => locationToString(place) === stream;
+    const [loop] = await findFeeding(start, await this.#createSourceFinder({ stream, definition }), isStart);
     if (loop === undefined) return;
     const path = loop.path.toReversed().join(' -> ');
     throw new ClusterError('invalid-options', `stream ${stream} would collect its own records: ${path}`);
@@ -55,43 +55,52 @@ export class SourcePaths {
 
   /** On a hub: lists the streams of an edge whose records reach a stream of this cluster. */
   async feedingOf(stream: string, edge: string): Promise<readonly FeedingStream[]> {
-    const found = await findFeeding({ stream, edge: undefined }, await this.#finder({ asking: edge }), (place) => {
-      return place.edge === edge;
-    });
+    const found = await findFeeding(
+      { stream, edge: undefined },
+      await this.#createSourceFinder({ asking: edge }),
+      (place) => {
+        return place.edge === edge;
+      },
+    );
     // The result is from the edge's point of view, where `edge: undefined` means its own cluster.
-    return found.map((one) => ({ stream: one.stream, edge: undefined, through: between(one) }));
+    return found.map((one) => ({ stream: one.stream, edge: undefined, through: intermediateStreams(one) }));
   }
 
   /** On an edge: lists the streams of the hub whose records reach a stream of this cluster. */
   async fromHub(stream: string): Promise<readonly FeedingStream[]> {
     if (this.#streams().definitionOf(stream)?.sources === undefined) return [];
-    const found = await findFeeding({ stream, edge: undefined }, await this.#finder({}), isHub);
+    const found = await findFeeding({ stream, edge: undefined }, await this.#createSourceFinder({}), isHub);
     // The result is for the hub, where `edge: undefined` means its own cluster.
-    return found.map((one) => ({ stream: one.stream, edge: undefined, through: between(one) }));
+    return found.map((one) => ({ stream: one.stream, edge: undefined, through: intermediateStreams(one) }));
   }
 
   /**
    * Creates the function that lists the direct sources of a stream. `definition` replaces the stored definition of
    * `stream`. `asking` is an edge that counts for a source of all edges (`*`), even if it has made no offer.
    */
-  async #finder(query: {
+  async #createSourceFinder(query: {
     readonly stream?: string;
     readonly definition?: StreamDefinition;
     readonly asking?: string;
-  }): Promise<FindFeeding> {
+  }): Promise<FindSources> {
     const offers = await this.#allOffers();
     return ({ stream, edge }) => {
       // `edge` says where the stream is: 'hub' for the hub, the name of an edge, or `undefined` for this cluster.
       if (edge === 'hub') return this.#queryHub(stream);
       if (edge !== undefined) {
-        const offer = offers.find((one) => one.edge === edge && one.offered.some((its) => its.stream === stream));
-        return offer?.offered.find((its) => its.stream === stream)?.from ?? [];
+        const offer = offers.find(
+          (edgeOffer) =>
+            edgeOffer.edge === edge && edgeOffer.offered.some((offeredStream) => offeredStream.stream === stream),
+        );
+        return offer?.offered.find((offeredStream) => offeredStream.stream === stream)?.from ?? [];
       }
       const definition = stream === query.stream ? query.definition : this.#streams().definitionOf(stream);
       return (definition?.sources ?? []).flatMap(({ stream: source, edge: from }): readonly FeedingStream[] => {
         if (from !== '*') return [{ stream: source, edge: from }];
         const edges = new Set(
-          offers.flatMap((one) => (one.offered.some((its) => its.stream === source) ? [one.edge] : [])),
+          offers.flatMap((edgeOffer) =>
+            edgeOffer.offered.some((offeredStream) => offeredStream.stream === source) ? [edgeOffer.edge] : [],
+          ),
         );
         if (query.asking !== undefined) edges.add(query.asking);
         return Array.from(edges, (name) => ({ stream: source, edge: name }));
@@ -119,11 +128,11 @@ export class SourcePaths {
   }
 }
 
-function isHub({ edge }: StreamPlace): boolean {
+function isHub({ edge }: StreamLocation): boolean {
   return edge === 'hub';
 }
 
 /** Returns the intermediate streams of a path. */
-function between({ path }: FoundFeeding): readonly string[] {
+function intermediateStreams({ path }: FoundFeeding): readonly string[] {
   return path.slice(1, -1);
 }

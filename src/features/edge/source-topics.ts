@@ -4,7 +4,7 @@ import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor
 import type { StreamSource } from '../../state/streams/api.js';
 import type { Transfer } from '../../state/streams/api/engine.js';
 
-const knownMax = 10_000;
+const cachedTopicsMax = 10_000;
 
 /**
  * On a hub, checks that an edge sends only the topics that the stream `target` collects. `sources` are the entries of
@@ -17,7 +17,7 @@ const knownMax = 10_000;
 export function checkSourceTopics({ batches }: Transfer, target: string, sources: readonly StreamSource[]): void {
   if (sources.some(({ topics }) => topics === undefined)) return;
   const patterns = sources.flatMap(({ topics = [] }) => topics);
-  const known = new Set<string>();
+  const matchedTopics = new Set<string>();
   const cursor = new RecordCursor();
   for (const batch of batches) {
     if (batch.kind === 'gap') continue;
@@ -28,7 +28,7 @@ export function checkSourceTopics({ batches }: Transfer, target: string, sources
     while (cursor.move()) {
       const { topic } = cursor;
       // A record without a topic marks a gap.
-      if (topic === '' || known.has(topic)) continue;
+      if (topic === '' || matchedTopics.has(topic)) continue;
       const segments = topicToSegments(topic);
       if (!patterns.some((pattern) => matchesPattern(pattern, segments))) {
         throw new ClusterError(
@@ -36,8 +36,8 @@ export function checkSourceTopics({ batches }: Transfer, target: string, sources
           `stream ${target} does not collect ${topic.slice(0, 200)} from this edge`,
         );
       }
-      if (known.size >= knownMax) known.clear();
-      known.add(topic);
+      if (matchedTopics.size >= cachedTopicsMax) matchedTopics.clear();
+      matchedTopics.add(topic);
     }
   }
 }

@@ -55,7 +55,7 @@ function createExtension(host: EdgeHost, getStreams: () => NodeStreams): Streams
     start: (codec) => {
       const streams = getStreams();
       const { local } = streams;
-      followAccounts(host, () => serveEdges(host, streams, paths, codec));
+      watchAccounts(host, () => serveEdges(host, streams, paths, codec));
       const health = healthOf(host);
       collections = local && new Collections({ streams, local, paths, hub: port, clock, logger, concerns: health });
       agent = options.edge && startEdge(host, options.edge, { streams, plan, holds, codec, paths, port });
@@ -85,7 +85,7 @@ async function describeTransfers(
  * Starts serving edges once the first account exists. When an account changes, its links are closed, so that the edge
  * reconnects with its new permissions.
  */
-function followAccounts({ clusterParts: { links }, options: { access } }: EdgeHost, serve: () => void): void {
+function watchAccounts({ clusterParts: { links }, options: { access } }: EdgeHost, serve: () => void): void {
   let isServing = access.accounts.size > 0;
   if (isServing) serve();
   access.revocations.listen((account) => {

@@ -35,7 +35,7 @@ export class Stoppage {
   readonly #subject: string;
   readonly #parts: StoppageParts;
   #reason: string | undefined;
-  #clear: () => void = () => undefined;
+  #clearWarning: () => void = () => undefined;
 
   constructor(subject: string, parts: StoppageParts) {
     this.#subject = subject;
@@ -56,13 +56,13 @@ export class Stoppage {
     const subject = this.#subject;
     if (this.#reason === undefined) logger.error('a transfer of records has stopped', { subject, error, remedy });
     this.#reason = message;
-    this.#clear = concerns.raise({ check: 'edge', kind: 'stopped', subject, message, remedy });
+    this.#clearWarning = concerns.raise({ check: 'edge', kind: 'stopped', subject, message, remedy });
     return true;
   }
 
   /** Clears the warning, because the transfer works again or was removed. */
   end(): void {
     this.#reason = undefined;
-    this.#clear();
+    this.#clearWarning();
   }
 }

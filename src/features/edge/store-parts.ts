@@ -95,7 +95,7 @@ async function receive(
       if (waiting.isEnded) return;
       waiting.add(readPart(packed === undefined ? chunk : await unpack(chunk, packed, compressor), log, from));
     });
-    await waiting.whenFree();
+    await waiting.waitForRoom();
   }
 }
 
@@ -127,15 +127,15 @@ function unpack(chunk: Uint8Array, method: string, compressor: Compressor | unde
 /** Buffer of the parts that were received but are not yet stored. */
 class WaitingParts {
   readonly #capacity: EdgeCapacity;
-  readonly #signals = new PushQueue<true>();
+  readonly #arrivals = new PushQueue<true>();
   #parts: WaitingPart[] = [];
   #bytes = 0;
   #failure: ClusterError | undefined;
-  /** Wakes the receiver that waits in `whenFree`. */
+  /** Wakes the receiver that waits in `waitForRoom`. */
   #wake: () => void = () => undefined;
   #isEnded = false;
   /** Capacity held by the parts that `take` returned last. The next `take` releases it. */
-  #takenBytes = 0;
+  #writingBytes = 0;
 
   constructor(capacity: EdgeCapacity) {
     this.#capacity = capacity;
@@ -150,11 +150,11 @@ class WaitingParts {
     this.#parts.push(part);
     this.#bytes += part.bytes;
     this.#capacity.add(part.memoryBytes);
-    if (this.#parts.length === 1) this.#signals.push(true);
+    if (this.#parts.length === 1) this.#arrivals.push(true);
   }
 
   /** Resolves when the buffer has room for the next part. */
-  async whenFree(): Promise<void> {
+  async waitForRoom(): Promise<void> {
     while (this.#bytes > waitingBytesMax && !this.#isEnded) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
@@ -168,11 +168,11 @@ class WaitingParts {
    */
   async take(): Promise<readonly Transfer[]> {
     this.#release();
-    if (this.#parts.length === 0) await this.#signals.next();
-    this.#signals.clear();
+    if (this.#parts.length === 0) await this.#arrivals.next();
+    this.#arrivals.clear();
     const parts = this.#parts;
     if (parts.length === 0 && this.#failure !== undefined) throw this.#failure;
-    this.#takeAll();
+    this.#markAllWriting();
     this.#wake();
     return parts.map(({ transfer }) => transfer);
   }
@@ -180,26 +180,26 @@ class WaitingParts {
   /** Drops all parts. */
   close(): void {
     this.end();
-    this.#takeAll();
+    this.#markAllWriting();
     this.#release();
   }
 
   end(error?: unknown): void {
     if (error !== undefined) this.#failure ??= ClusterError.from(error, 'link-lost');
     this.#isEnded = true;
-    this.#signals.end();
+    this.#arrivals.end();
     this.#wake();
   }
 
-  #takeAll(): void {
-    for (const { memoryBytes } of this.#parts) this.#takenBytes += memoryBytes;
+  #markAllWriting(): void {
+    for (const { memoryBytes } of this.#parts) this.#writingBytes += memoryBytes;
     this.#parts = [];
     this.#bytes = 0;
   }
 
   #release(): void {
-    this.#capacity.add(-this.#takenBytes);
-    this.#takenBytes = 0;
+    this.#capacity.add(-this.#writingBytes);
+    this.#writingBytes = 0;
   }
 }
 

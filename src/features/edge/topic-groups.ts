@@ -9,18 +9,18 @@ import type { TopicGroups } from './live-link.js';
  * groups. Results are cached for one event loop turn, so the bus is queried once however many edges get the event.
  */
 export function createGroupFinder(bus: Pick<EventBus, 'explain'>, clock: Clock): (topic: string) => TopicGroups {
-  const known = new Map<string, TopicGroups>();
+  const cache = new Map<string, TopicGroups>();
   const find = (topic: string): TopicGroups => {
     // A broadcast has a pattern in place of its topic.
     if (findTopicError(topic) !== undefined) return { subscribing: [], responding: [] };
     const { groups, responders } = bus.explain(topic);
-    const served = groups.filter(({ members }) => members.some(({ usable }) => usable));
-    return { subscribing: served.map(({ name }) => name), responding: responders.flatMap((one) => one.groups) };
+    const activeGroups = groups.filter(({ members }) => members.some(({ usable }) => usable));
+    return { subscribing: activeGroups.map(({ name }) => name), responding: responders.flatMap((one) => one.groups) };
   };
   return (topic) => {
-    if (known.size === 0) clock.afterTurn(() => known.clear());
-    const groups = known.get(topic) ?? find(topic);
-    known.set(topic, groups);
+    if (cache.size === 0) clock.afterTurn(() => cache.clear());
+    const groups = cache.get(topic) ?? find(topic);
+    cache.set(topic, groups);
     return groups;
   };
 }

@@ -38,7 +38,7 @@ const idleCheckMs = 60_000;
  * Invariants:
  * - `#position` changes only when the hub confirms a position. It moves back if the hub has lost records.
  * - Records from `#position` on are protected from retention until `release`, also while disconnected.
- * - Only the run of the current `#round` continues.
+ * - Only the run of the current `#connectionId` continues.
  */
 export class Upstream {
   readonly #stream: SentStream;
@@ -54,11 +54,11 @@ export class Upstream {
    * Set permanently when the hub has records of this generation that this process has not sent. Sending would skip the
    * local records with those sequences.
    */
-  #ahead: ClusterError | undefined;
+  #hubAheadError: ClusterError | undefined;
   /** Upper bound on a valid position of the hub: no record from this sequence on has been sent. */
   #sentBefore: number;
   /** Incremented by each `connect` and `disconnect`, which invalidates the earlier runs. */
-  #round = 0;
+  #connectionId = 0;
   /** Closes the reader and the channel of the current run. */
   #close: () => void = () => undefined;
   #cancelTimer: CancelTimer = () => undefined;
@@ -105,7 +105,7 @@ export class Upstream {
     this.disconnect();
     this.#requested = requested;
     this.#hub = hub;
-    void this.#run(hub, (this.#round += 1), 0);
+    void this.#run(hub, (this.#connectionId += 1), 0);
   }
 
   isConnectedTo(hub: HubConnection): boolean {
@@ -120,7 +120,7 @@ export class Upstream {
 
   /** Stops sending, but keeps holding the records. */
   disconnect(): void {
-    this.#round += 1;
+    this.#connectionId += 1;
     this.#hub = undefined;
     this.#cancelTimer();
     this.#close();
@@ -128,40 +128,40 @@ export class Upstream {
   }
 
   /**
-   * Makes one attempt, and schedules the next if it fails. `pauses` counts the retries without progress, for the
+   * Makes one attempt, and schedules the next if it fails. `retries` counts the retries without progress, for the
    * backoff.
    */
-  async #run(hub: HubConnection, round: number, pauses: number): Promise<void> {
+  async #run(hub: HubConnection, connectionId: number, retries: number): Promise<void> {
     const { clock, logger } = this.#parts;
     const { stream, target } = this.#requested;
     let start = this.#position;
     try {
-      if (this.#ahead !== undefined) throw this.#ahead;
+      if (this.#hubAheadError !== undefined) throw this.#hubAheadError;
       const position = await findPosition(this.#stream.generations(), (generation) => hub.position(target, generation));
-      if (round !== this.#round) return;
+      if (connectionId !== this.#connectionId) return;
       this.#confirm(position);
       start = position;
       this.#unknownSinceMs = undefined;
       const behind = this.#stream.next - position;
       if (behind > 0) logger.info('an edge sends what its hub missed', { stream, target, records: behind });
       else this.#stoppage.end();
-      await this.#transfer(hub, round);
+      await this.#transfer(hub, connectionId);
     } catch (error) {
-      if (round !== this.#round) return;
+      if (connectionId !== this.#connectionId) return;
       this.#unknownSinceMs ??= clock.wallMs();
       const text = 'records of an edge do not reach the hub; they are kept and sent again';
       if (!this.#stoppage.report(error)) logger.warn(text, { stream, target, error });
-      const earlier = this.#position > start ? 0 : pauses;
+      const priorRetries = this.#position > start ? 0 : retries;
       const retryAt = after(
         clock.now(),
-        retryPauseMs(clock, { budget: 'upstreams', pause: backoff }, error, earlier + 1),
+        retryPauseMs(clock, { budget: 'upstreams', pause: backoff }, error, priorRetries + 1),
       );
-      this.#cancelTimer = clock.setTimer(retryAt, () => void this.#run(hub, round, earlier + 1));
+      this.#cancelTimer = clock.setTimer(retryAt, () => void this.#run(hub, connectionId, priorRetries + 1));
     }
   }
 
   /** Sends until the stream or the connection ends. */
-  async #transfer(hub: HubConnection, round: number): Promise<void> {
+  async #transfer(hub: HubConnection, connectionId: number): Promise<void> {
     const { clock, compressor, metrics } = this.#parts;
     const { topics, accepts = [] } = this.#requested;
     const generations = this.#stream.generations();
@@ -187,13 +187,13 @@ export class Upstream {
       });
     };
     this.#close = close;
-    const cancelChecks = this.#checkWhileIdle(hub, round);
+    const cancelChecks = this.#checkWhileIdle(hub, connectionId);
     try {
       for await (const transfer of readTransfers(reader, generations, this.#position)) {
         // `life` and `log` are both ids of a generation. Each generation has its own channel, and channels are not
         // ordered among each other, so start a generation only when the hub has stored the previous one.
         if (sender?.life !== transfer.log) await sender?.finish();
-        if (round !== this.#round) return;
+        if (connectionId !== this.#connectionId) return;
         if (sender?.life !== transfer.log) sender = open(transfer.log);
         const lost = countLost(transfer);
         if (lost > 0) this.#reportLost(lost);
@@ -211,19 +211,21 @@ export class Upstream {
    * Polls the hub's position while idle, and restarts if it has moved back. The hub's stream may be restored on a node
    * other than the connected one, which otherwise only the next record would reveal.
    */
-  #checkWhileIdle(hub: HubConnection, round: number): CancelTimer {
+  #checkWhileIdle(hub: HubConnection, connectionId: number): CancelTimer {
     const { clock, logger } = this.#parts;
     const { stream, target } = this.#requested;
-    let last = this.#position;
-    const check = async (known: number): Promise<void> => {
+    let previousPosition = this.#position;
+    const check = async (confirmedPosition: number): Promise<void> => {
       const position = await findPosition(this.#stream.generations(), (generation) => hub.position(target, generation));
-      if (position < known && round === this.#round) this.connect(hub, this.#requested);
+      if (position < confirmedPosition && connectionId === this.#connectionId) this.connect(hub, this.#requested);
     };
     return every(clock, idleCheckMs, () => {
-      if (last === this.#position) {
-        check(last).catch((error: unknown) => logger.debug('the hub does not say how far it is', { stream, error }));
+      if (previousPosition === this.#position) {
+        check(previousPosition).catch((error: unknown) =>
+          logger.debug('the hub does not say how far it is', { stream, error }),
+        );
       }
-      last = this.#position;
+      previousPosition = this.#position;
     });
   }
 
@@ -241,8 +243,8 @@ export class Upstream {
       throw new ClusterError('protocol', `the hub says that it has stream ${stream} up to ${position}`);
     }
     if (position > this.#sentBefore) {
-      this.#ahead = aheadError(`stream ${stream}`, this.#sentBefore, position);
-      throw this.#ahead;
+      this.#hubAheadError = aheadError(`stream ${stream}`, this.#sentBefore, position);
+      throw this.#hubAheadError;
     }
     this.#position = position;
     this.#stream.keepFrom(position);
@@ -253,13 +255,13 @@ export class Upstream {
 export async function describeLag(
   stream: SentStream,
   clock: Clock,
-  known: Pick<UpstreamInfo, 'target' | 'position' | 'unknownSinceMs'>,
+  progress: Pick<UpstreamInfo, 'target' | 'position' | 'unknownSinceMs'>,
 ): Promise<UpstreamInfo> {
-  const { position } = known;
+  const { position } = progress;
   const waiting = Math.max(0, stream.next - position);
   const timeMs = waiting === 0 ? undefined : await stream.timeOf(position);
   return {
-    ...known,
+    ...progress,
     waiting,
     waitingBytes: stream.bytesFrom(position),
     oldestMs: timeMs === undefined ? 0 : Math.max(0, clock.wallMs() - timeMs),

@@ -93,30 +93,30 @@ export class Catalog {
    * quota.
    */
   open(request: Omit<Pending, 'content' | 'revision'>, isSame: (other: Pending) => boolean): Promise<Pending> {
-    return this.#takeSpace(request.name, async (listing, mark) => {
-      const content = mark + this.#randomHex(6);
-      return listing.pending.find(isSame) ?? this.#reserve(listing, mark, { ...request, content, revision: 0 });
+    return this.#changeReservation(request.name, async (listing, idPrefix) => {
+      const content = idPrefix + this.#randomHex(6);
+      return listing.pending.find(isSame) ?? this.#reserve(listing, idPrefix, { ...request, content, revision: 0 });
     });
   }
 
   /** Grows the reservation of an upload to `size` bytes, plus 25% if the quota allows. */
   grow({ name, content }: Pending, size: number): Promise<Pending> {
-    return this.#takeSpace(name, async (listing, mark) => {
+    return this.#changeReservation(name, async (listing, idPrefix) => {
       const upload = listing.pending.find((one) => one.content === content && one.keepMs > 0);
       if (upload === undefined) throw noUploadError(name);
       if (upload.size >= size) return upload;
-      const ample = { ...upload, size: Math.ceil(size * 1.25) };
+      const withHeadroom = { ...upload, size: Math.ceil(size * 1.25) };
       return this.#reserve(
         listing,
-        mark,
-        this.#findQuotaError(listing, ample) === undefined ? ample : { ...upload, size },
+        idPrefix,
+        this.#findQuotaError(listing, withHeadroom) === undefined ? withHeadroom : { ...upload, size },
       );
     });
   }
 
   /** Records that the uploader is alive. A conflict is ignored, because the other change shows that too. */
   async touch(upload: Pending, touchedMs: number): Promise<void> {
-    await this.#commit({ conditions: [unchanged(upload)], writes: [putPending({ ...upload, touchedMs })] });
+    await this.#commit({ conditions: [revisionCondition(upload)], writes: [putPending({ ...upload, touchedMs })] });
   }
 
   /**
@@ -133,10 +133,10 @@ export class Catalog {
     const keepsOldContent = file.content !== upload.content;
     const unused = keepsOldContent ? upload : old;
     const revision = await this.#commit({
-      conditions: [unchanged(upload), { path, revision: old?.revision ?? 0 }],
+      conditions: [revisionCondition(upload), { path, revision: old?.revision ?? 0 }],
       writes: [
         { type: 'put', path, value: JSON.stringify(file) },
-        ...(keepsOldContent ? [] : [{ type: 'delete', path: unchanged(upload).path } as const]),
+        ...(keepsOldContent ? [] : [{ type: 'delete', path: revisionCondition(upload).path } as const]),
         ...(unused === undefined ? [] : [putPending(toGarbage(unused, 0))]),
       ],
     });
@@ -150,7 +150,7 @@ export class Catalog {
     const path = nameToPath(filesPath, entry.name);
     const revision = await this.#commit(
       'keepMs' in entry
-        ? { conditions: [unchanged(entry)], writes }
+        ? { conditions: [revisionCondition(entry)], writes }
         : { conditions: [{ path, revision: entry.revision }], writes: [...writes, { type: 'delete', path }] },
     );
     return revision === undefined ? undefined : toGarbage(entry, revision);
@@ -158,11 +158,14 @@ export class Catalog {
 
   /** Removes the entry of a discarded content after its stream has been deleted. */
   forget(garbage: Pending): Promise<void> {
-    return this.#registry.delete(unchanged(garbage).path);
+    return this.#registry.delete(revisionCondition(garbage).path);
   }
 
   /** Applies `change` to a fresh listing, and repeats that while concurrent changes win. */
-  #takeSpace(name: string, change: (listing: Listing, mark: string) => Promise<Pending | undefined>): Promise<Pending> {
+  #changeReservation(
+    name: string,
+    change: (listing: Listing, idPrefix: string) => Promise<Pending | undefined>,
+  ): Promise<Pending> {
     return this.#serialize(findTenant(name), () =>
       untilCommitted(name, async () => {
         const listing = await this.list();
@@ -171,12 +174,12 @@ export class Catalog {
     );
   }
 
-  async #reserve(listing: Listing, mark: string, upload: Pending): Promise<Pending | undefined> {
+  async #reserve(listing: Listing, idPrefix: string, upload: Pending): Promise<Pending | undefined> {
     const error = this.#findQuotaError(listing, upload);
     if (error !== undefined) throw error;
     const revision = await this.#commit({
-      conditions: [{ path: spacePath, revision: listing.spaceRevision }, unchanged(upload)],
-      writes: [{ type: 'put', path: spacePath, value: mark }, putPending(upload)],
+      conditions: [{ path: spacePath, revision: listing.spaceRevision }, revisionCondition(upload)],
+      writes: [{ type: 'put', path: spacePath, value: idPrefix }, putPending(upload)],
     });
     return revision === undefined ? undefined : { ...upload, revision };
   }
@@ -217,12 +220,16 @@ function toGarbage({ name, content, size }: Occupant, revision: number): Pending
 }
 
 /** Returns the commit condition that an entry is unchanged. Revision 0 means that it must not exist yet. */
-function unchanged({ content, revision }: Pending): { readonly path: string; readonly revision: number } {
+function revisionCondition({ content, revision }: Pending): { readonly path: string; readonly revision: number } {
   return { path: `${pendingPath}/${content}`, revision };
 }
 
 function putPending(pending: Pending): RegistryCommit['writes'][number] {
-  return { type: 'put', path: unchanged(pending).path, value: JSON.stringify({ ...pending, revision: undefined }) };
+  return {
+    type: 'put',
+    path: revisionCondition(pending).path,
+    value: JSON.stringify({ ...pending, revision: undefined }),
+  };
 }
 
 function readFile(entry: RegistryEntry): StoredFile;
@@ -235,7 +242,10 @@ function readPending(entry: RegistryEntry): object {
   return readEntry(entry, { keepMs: 'number' });
 }
 
-function readEntry({ path, value, revision }: RegistryEntry, ownTypes: Readonly<Record<string, string>>): object {
+function readEntry(
+  { path, value, revision }: RegistryEntry,
+  extraFieldTypes: Readonly<Record<string, string>>,
+): object {
   const text = `the key ${path} of the registry is not an entry of a file: delete it`;
   let entry: unknown;
   try {
@@ -243,7 +253,7 @@ function readEntry({ path, value, revision }: RegistryEntry, ownTypes: Readonly<
   } catch (cause) {
     throw new ClusterError('damaged', text, { cause });
   }
-  const types = Object.entries({ name: 'string', content: 'string', size: 'number', ...ownTypes });
+  const types = Object.entries({ name: 'string', content: 'string', size: 'number', ...extraFieldTypes });
   if (types.some(([field, type]) => typeof readField(entry, field) !== type)) throw new ClusterError('damaged', text);
   return Object.assign({}, entry, { revision });
 }

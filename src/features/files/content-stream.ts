@@ -81,8 +81,8 @@ export class ContentStream {
     );
     for (const result of results) if (result.status === 'rejected') throw result.reason;
     // Indexes start at 0, and sequences at 1.
-    const isMoved = results.some((one, at) => one.status === 'fulfilled' && one.value.sequence !== first + at + 1);
-    if (isMoved) throw this.#corruptError('its parts are not in order');
+    const isMisplaced = results.some((one, at) => one.status === 'fulfilled' && one.value.sequence !== first + at + 1);
+    if (isMisplaced) throw this.#corruptError('its parts are not in order');
   }
 
   async readEnd(): Promise<ContentEnd> {
@@ -144,7 +144,7 @@ export class ContentStream {
         const events: StreamEvent[] = [];
         for (const batch of chunk.batches) reader.read(batch, (event) => events.push(event), onGap);
         for (const { id, value } of events.filter(({ sequence }) => sequence > first && sequence <= end)) {
-          if (id !== String(index) || !isRecord(value)) throw this.#corruptError('its parts are not in order');
+          if (id !== String(index) || !isPartOrSeal(value)) throw this.#corruptError('its parts are not in order');
           index += 1;
           yield value;
         }
@@ -163,6 +163,6 @@ export class ContentStream {
 }
 
 /** Whether a value is a part or a seal. */
-function isRecord(value: unknown): value is Uint8Array | Seal {
+function isPartOrSeal(value: unknown): value is Uint8Array | Seal {
   return value instanceof Uint8Array || readField(value, 'key') instanceof Uint8Array;
 }

@@ -5,7 +5,7 @@ import { findFileUrl } from './file-url.js';
 import { filesRef } from './files-ref.js';
 
 /** The file to which a command from the hub refers. `ticket` is the token of its signed URL. */
-interface Order {
+interface FileReference {
   readonly ticket: string;
   readonly url: string | undefined;
   /**
@@ -19,7 +19,7 @@ interface Order {
  * Error codes with which the hub has not confirmed the token. The URL may then belong to another server, and stays
  * unchanged.
  */
-const foreignCodes: ReadonlySet<unknown> = new Set(['not-found', 'unavailable']);
+const unconfirmedTokenCodes: ReadonlySet<unknown> = new Set(['not-found', 'unavailable']);
 
 /**
  * On an edge, rewrites a command from the hub so that the device downloads the file from the edge. This applies if the
@@ -27,36 +27,38 @@ const foreignCodes: ReadonlySet<unknown> = new Set(['not-found', 'unavailable'])
  * synchronously for all other requests. Rejects if the edge cannot cache the file.
  */
 export function adaptOrder(host: FeatureHost, topic: string, value: unknown): Promise<AdaptedRequest> | undefined {
-  const order = topic.startsWith('/device/') ? findOrder(topic, value) : undefined;
+  const order = topic.startsWith('/device/') ? findFileReference(topic, value) : undefined;
   if (order === undefined) return undefined;
   // Without a download port on the edge, the device can only use the cache if it fetches the file by its token.
   const hasPort = findFileUrl(host.clusterParts.rpc, order.ticket, '') !== undefined;
   return hasPort || order.hasTicket ? adapt(host, order, value) : undefined;
 }
 
-function findOrder(topic: string, value: unknown): Order | undefined {
+function findFileReference(topic: string, value: unknown): FileReference | undefined {
   const url = typeof value === 'string' ? value : readField(value, 'url');
-  const own = topic.endsWith('/command/firmware') ? readField(value, 'ticket') : undefined;
-  if (url === undefined) return typeof own === 'string' ? { ticket: own, url, hasTicket: true } : undefined;
+  const ticketField = topic.endsWith('/command/firmware') ? readField(value, 'ticket') : undefined;
+  if (url === undefined) {
+    return typeof ticketField === 'string' ? { ticket: ticketField, url, hasTicket: true } : undefined;
+  }
   if (typeof url !== 'string' || url.length > 1000) return undefined;
   // A signed URL ends with a token of 32 characters and the base name of the file.
   const ticket = /^https?:\/\/.+\/([\w-]{32})\/\w[\w.+-]*$/.exec(url)?.[1];
-  return ticket === undefined ? undefined : { ticket, url, hasTicket: own === ticket };
+  return ticket === undefined ? undefined : { ticket, url, hasTicket: ticketField === ticket };
 }
 
-async function adapt(host: FeatureHost, order: Order, value: unknown): Promise<AdaptedRequest> {
+async function adapt(host: FeatureHost, order: FileReference, value: unknown): Promise<AdaptedRequest> {
   let name: string;
   try {
     // Opening the token makes the edge verify it with the hub, and reserve space in its cache.
     ({ name } = await (await host.use(filesRef)).contents.open(order.ticket, 'hub'));
   } catch (error) {
-    if (foreignCodes.has(readField(error, 'code'))) return { value, adaptResponse: (reply) => reply };
+    if (unconfirmedTokenCodes.has(readField(error, 'code'))) return { value, adaptResponse: (reply) => reply };
     throw error;
   }
   const url = findFileUrl(host.clusterParts.rpc, order.ticket, name);
-  const rest = Object.entries(isObject(value) ? value : {}).filter(([field]) => field !== 'url');
+  const otherFields = Object.entries(isObject(value) ? value : {}).filter(([field]) => field !== 'url');
   return {
-    value: typeof value === 'string' ? (url ?? value) : { ...Object.fromEntries(rest), ...(url && { url }) },
+    value: typeof value === 'string' ? (url ?? value) : { ...Object.fromEntries(otherFields), ...(url && { url }) },
     // Restore the original URL in the reply: Tasmota echoes it, and the hub compares it with its own.
     adaptResponse: (reply) => (url === undefined || order.url === undefined ? reply : replace(reply, url, order.url)),
   };

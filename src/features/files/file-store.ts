@@ -58,28 +58,28 @@ const touchMs = 10_000;
 export class FileStore {
   readonly #parts: FileStoreParts;
   /** Limits concurrent reads, because each holds 1 MiB or the whole catalog in memory. */
-  readonly #reads = new Lanes(8);
+  readonly #readLimit = new Lanes(8);
   /** Limits concurrent `finish` calls, because each reads and hashes a whole file. */
-  readonly #checks = new Lanes(4);
+  readonly #finishLimit = new Lanes(4);
 
   constructor(parts: FileStoreParts) {
     this.#parts = parts;
   }
 
-  async list(given: unknown): Promise<readonly FileInfo[]> {
-    const { prefix = '' } = read(inputs.list, given ?? {});
-    const { files } = await this.#reads.run(findTenant(prefix), () => this.#parts.catalog.list());
-    const chosen = files.filter(({ name }) => name.startsWith(prefix));
-    return chosen.map(toInfo).toSorted((left, right) => (left.name < right.name ? -1 : 1));
+  async list(input: unknown): Promise<readonly FileInfo[]> {
+    const { prefix = '' } = read(inputs.list, input ?? {});
+    const { files } = await this.#readLimit.run(findTenant(prefix), () => this.#parts.catalog.list());
+    const matching = files.filter(({ name }) => name.startsWith(prefix));
+    return matching.map(toInfo).toSorted((left, right) => (left.name < right.name ? -1 : 1));
   }
 
-  async info(given: unknown): Promise<FileInfo> {
-    return toInfo(await this.#requireFile(read(inputs.name, given).name));
+  async info(input: unknown): Promise<FileInfo> {
+    return toInfo(await this.#requireFile(read(inputs.name, input).name));
   }
 
-  async read(given: unknown): Promise<Uint8Array> {
-    const { name, sha256, offset = 0, length = callBytesMax } = read(inputs.read, given);
-    return this.#reads.run(findTenant(name), () =>
+  async read(input: unknown): Promise<Uint8Array> {
+    const { name, sha256, offset = 0, length = callBytesMax } = read(inputs.read, input);
+    return this.#readLimit.run(findTenant(name), () =>
       this.#withFile(name, sha256, async ({ size, content }) => {
         if (offset > size) throw optionError('offset', `give at most the size of the file, ${size}`, offset);
         const end = Math.min(size, offset + length);
@@ -95,8 +95,8 @@ export class FileStore {
     );
   }
 
-  async sign(given: unknown): Promise<SignedFile> {
-    const { name, expiresInMs } = read(inputs.sign, given);
+  async sign(input: unknown): Promise<SignedFile> {
+    const { name, expiresInMs } = read(inputs.sign, input);
     const { rpc, clock, secrets } = this.#parts;
     return this.#withFile(name, undefined, async (file) => {
       const { seal } = await this.#streamOf(file.content).readEnd();
@@ -108,8 +108,8 @@ export class FileStore {
     });
   }
 
-  async remove(given: unknown): Promise<boolean> {
-    const { name } = read(inputs.name, given);
+  async remove(input: unknown): Promise<boolean> {
+    const { name } = read(inputs.name, input);
     return untilCommitted(name, async () => {
       const file = await this.#parts.catalog.findFile(name);
       // `undefined` makes `untilCommitted` retry: the file has changed since it was read.
@@ -117,8 +117,8 @@ export class FileStore {
     });
   }
 
-  async begin(given: unknown): Promise<OpenUpload> {
-    const { name, size, sha256, resume = false } = read(inputs.begin, given);
+  async begin(input: unknown): Promise<OpenUpload> {
+    const { name, size, sha256, resume = false } = read(inputs.begin, input);
     if (resume && sha256 === undefined) throw optionError('sha256', 'give it with resume', sha256);
     const { catalog, sweeper, reserve, streams, clock } = this.#parts;
     const keepMs = resume ? idleResumableMs : idleUploadMs;
@@ -137,22 +137,25 @@ export class FileStore {
       return { upload: upload.content, offset };
     };
     // Discard a non-resumable upload on any error, because nobody can continue it without its id.
-    return this.#orDiscard(upload, create, (error) => resume && isRetryable(error));
+    return this.#discardOnError(upload, create, (error) => resume && isRetryable(error));
   }
 
-  async write(given: unknown): Promise<{ readonly offset: number }> {
-    const { offset, bytes, ...named } = read(inputs.write, given);
+  async write(input: unknown): Promise<{ readonly offset: number }> {
+    const { offset, bytes, ...uploadRef } = read(inputs.write, input);
     if (bytes.length > callBytesMax) throw optionError('bytes', `give at most ${callBytesMax}`, bytes.length);
-    const upload = await this.#touch(named);
+    const upload = await this.#touch(uploadRef);
     // An empty write is only a heartbeat.
     if (bytes.length === 0) return { offset };
     if (offset % partBytes !== 0) throw optionError('offset', `give a multiple of ${partBytes}`, offset);
     const [stream, first, end] = [this.#streamOf(upload.content), offset / partBytes, offset + bytes.length];
-    const stored = await this.#orDiscard(upload, () => stream.countRecords());
-    if (first > stored) {
-      throw new ClusterError('conflict', `the upload of ${named.name} continues at offset ${stored * partBytes}`);
+    const storedParts = await this.#discardOnError(upload, () => stream.countRecords());
+    if (first > storedParts) {
+      throw new ClusterError(
+        'conflict',
+        `the upload of ${uploadRef.name} continues at offset ${storedParts * partBytes}`,
+      );
     }
-    await this.#orDiscard(upload, async () => {
+    await this.#discardOnError(upload, async () => {
       if (end > upload.size && upload.hasSize === true) throw wrongContent(`it has more than ${upload.size} bytes`);
       if (end > upload.size) await this.#parts.catalog.grow(upload, end);
       await this.#parts.reserve.append(stream, first, bytesToParts(bytes));
@@ -160,21 +163,21 @@ export class FileStore {
     return { offset: end };
   }
 
-  async finish(given: unknown): Promise<FileInfo> {
-    const sent = read(inputs.finish, given);
+  async finish(input: unknown): Promise<FileInfo> {
+    const sent = read(inputs.finish, input);
     const { clock, logger } = this.#parts;
     const touch = (): Promise<unknown> =>
       this.#touch(sent).catch((error: unknown) => logger.debug('an upload could not be kept alive', { error }));
     const stopTouching = every(clock, touchMs, () => void touch());
     try {
-      return await this.#checks.run(findTenant(sent.name), () => this.#complete(sent));
+      return await this.#finishLimit.run(findTenant(sent.name), () => this.#complete(sent));
     } finally {
       stopTouching();
     }
   }
 
-  async abort(given: unknown): Promise<void> {
-    await this.#discard(read(inputs.abort, given));
+  async abort(input: unknown): Promise<void> {
+    await this.#discard(read(inputs.abort, input));
   }
 
   #complete(sent: UploadEnd): Promise<FileInfo> {
@@ -186,15 +189,16 @@ export class FileStore {
       const old = await catalog.findFile(sent.name);
       if (old?.upload === sent.upload) return toInfo(old);
       if (upload === undefined) throw noUploadError(sent.name);
-      sha256 ??= await this.#orDiscard(upload, () => this.#seal(upload, sent));
+      sha256 ??= await this.#discardOnError(upload, () => this.#seal(upload, sent));
       // Keep the old content if the same bytes are put again, so that its signed URLs stay valid.
       const { content } = old?.sha256 === sha256 && (await this.#isIntact(old)) ? old : upload;
       const file = { name: sent.name, size: sent.size, sha256, storedMs: clock.wallMs() };
       // Read the upload again, because heartbeats have changed its revision meanwhile.
-      const touched = await this.#findUpload(sent);
-      const left = touched && (await catalog.complete(touched, { ...file, content, upload: sent.upload }, old));
-      for (const garbage of left ?? []) await sweeper.discard(garbage);
-      return left && file;
+      const currentUpload = await this.#findUpload(sent);
+      const garbageContents =
+        currentUpload && (await catalog.complete(currentUpload, { ...file, content, upload: sent.upload }, old));
+      for (const garbage of garbageContents ?? []) await sweeper.discard(garbage);
+      return garbageContents && file;
     });
   }
 
@@ -249,7 +253,7 @@ export class FileStore {
   }
 
   /** Runs `work`, and discards the upload if it fails with an error for which `canContinue` is false. */
-  async #orDiscard<Result>(
+  async #discardOnError<Result>(
     { name, content }: Pending,
     work: () => Promise<Result>,
     canContinue = isRetryable,

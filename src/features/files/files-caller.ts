@@ -24,7 +24,7 @@ export interface FilesCaller {
 /** Time for which calls are retried. It is longer than a failover of a stream and of the registry. */
 const retryWindowMs = 30_000;
 /** Call options that tell the RPC layer that this file retries such errors itself. */
-const once = { [retriedByCaller]: isRetryable };
+const withoutRpcRetries = { [retriedByCaller]: isRetryable };
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 
 /**
@@ -69,7 +69,7 @@ export function callWithRetry<W extends Wire>(
 ): Promise<WireOutput<W>> {
   const { signal } = caller;
   return retryThroughFailover(caller, () =>
-    caller.call(wire, input, { ...once, timeoutMs, ...(signal && { signal }) }),
+    caller.call(wire, input, { ...withoutRpcRetries, timeoutMs, ...(signal && { signal }) }),
   );
 }
 
@@ -91,7 +91,11 @@ export function callWithDeadline<W extends Wire>(
   const attempt = async (): Promise<WireOutput<W>> => {
     if (clock.now() >= endMs) throw failure;
     // The call's own timeout is later than `endMs`, so that it does not hide the real cause.
-    const response = caller.call(wire, input, { ...once, timeoutMs: 2 * retryWindowMs, ...(signal && { signal }) });
+    const response = caller.call(wire, input, {
+      ...withoutRpcRetries,
+      timeoutMs: 2 * retryWindowMs,
+      ...(signal && { signal }),
+    });
     if (!(await endsInTime(clock, Math.max(0, endMs - clock.now()), Promise.allSettled([response])))) throw failure;
     return response;
   };

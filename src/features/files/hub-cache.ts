@@ -46,17 +46,17 @@ interface CacheEntry {
    */
   seal: Seal | undefined;
   /** Number of parts that may be served. The last part counts only once the checksum is verified. */
-  ready: number;
+  readyParts: number;
   state: 'resting' | 'fetching' | 'complete';
   usedAtMs: number;
 }
 
 const entriesMax = 100;
-const [roundMs, unusedMs] = [60_000, 7 * 86_400_000];
+const [cleanupIntervalMs, unusedTtlMs] = [60_000, 7 * 86_400_000];
 /** Time for which a device waits for a part, and the delay between two attempts to fetch it. */
 const [partTimeoutMs, retryMs] = [60_000, 2000];
 /** Time for which a content that could not be stored is not fetched again. */
-const refusalMs = 60_000;
+const failureTtlMs = 60_000;
 /** Maximum number of tokens of unknown contents that wait to be checked at the hub: for one requester, and in total. */
 const [requesterLookupsMax, lookupsMax] = [1000, 10_000];
 
@@ -80,13 +80,13 @@ export class HubCache {
   readonly #parts: HubCacheParts;
   readonly #entries = new Map<string, CacheEntry>();
   /** Recent permanent download errors by content id. */
-  readonly #refusals = new BoundedMap<string, { readonly error: unknown; readonly untilMs: number }>(entriesMax);
+  readonly #recentFailures = new BoundedMap<string, { readonly error: unknown; readonly untilMs: number }>(entriesMax);
   readonly #serialize = createFairSerializer();
   readonly #reads = new Lanes(4);
   /** Number of queued seal requests by requester. */
   readonly #lookups = new Map<string, number>();
   #lookupCount = 0;
-  #stopRounds: CancelTimer | undefined;
+  #stopCleanup: CancelTimer | undefined;
 
   constructor(parts: HubCacheParts) {
     this.#parts = parts;
@@ -106,13 +106,13 @@ export class HubCache {
         await this.#drop(entry);
       }
     }
-    this.#stopRounds = every(clock, roundMs, () => void this.#tidy());
+    this.#stopCleanup = every(clock, cleanupIntervalMs, () => void this.#cleanUp());
   }
 
   stop(): void {
-    this.#stopRounds?.();
+    this.#stopCleanup?.();
     for (const entry of this.#entries.values()) {
-      end(entry, new ClusterError('unavailable', 'this node of the edge stops'));
+      abortEntry(entry, new ClusterError('unavailable', 'this node of the edge stops'));
     }
   }
 
@@ -122,16 +122,16 @@ export class HubCache {
     const seal = this.#entries.get(ticket.content)?.seal ?? (await this.#fetchSeal(ticket.content, text, asker));
     // `majorityMs` is the wall-clock time by the majority of the nodes, so one wrong clock cannot decide the expiry.
     verifySignedToken(secrets, ticket, seal.key, majorityMs(clock));
-    this.#use(ticket.content);
+    this.#touchEntry(ticket.content);
     return seal;
   }
 
   async part({ content, index }: { readonly content: string; readonly index: number }): Promise<Uint8Array> {
-    const entry = this.#use(content);
+    const entry = this.#touchEntry(content);
     const { signal } = entry.end;
-    const isSettled = (): boolean => index < entry.ready || signal.aborted;
+    const isReadyOrAborted = (): boolean => index < entry.readyParts || signal.aborted;
     if (entry.state === 'resting') void this.#fetch(entry);
-    if (!(await waitUntil(this.#parts.clock, partTimeoutMs, isSettled, (done) => entry.changes.add(done)))) {
+    if (!(await waitUntil(this.#parts.clock, partTimeoutMs, isReadyOrAborted, (done) => entry.changes.add(done)))) {
       throw new ClusterError('unavailable', 'the hub has not sent this part of the file yet: try again');
     }
     signal.throwIfAborted();
@@ -144,15 +144,15 @@ export class HubCache {
     }
   }
 
-  #use(content: string): CacheEntry {
+  #touchEntry(content: string): CacheEntry {
     const entry = this.#entries.get(content);
-    if (entry === undefined) throw this.#findRefusal(content) ?? noContentError();
+    if (entry === undefined) throw this.#findRecentFailure(content) ?? noContentError();
     entry.usedAtMs = this.#parts.clock.now();
     return entry;
   }
 
-  #findRefusal(content: string): ClusterError | undefined {
-    const refusal = this.#refusals.get(content);
+  #findRecentFailure(content: string): ClusterError | undefined {
+    const refusal = this.#recentFailures.get(content);
     if (refusal === undefined || this.#parts.clock.now() >= refusal.untilMs) return undefined;
     return ClusterError.from(refusal.error, 'internal');
   }
@@ -162,35 +162,35 @@ export class HubCache {
    * invalid tokens cannot saturate the link, and delay a valid one from another requester by only one round trip.
    */
   async #fetchSeal(content: string, ticket: string, requester: string): Promise<Seal> {
-    const own = this.#lookups.get(requester) ?? 0;
+    const requesterLookups = this.#lookups.get(requester) ?? 0;
     // The second half of the total limit is reserved for requesters that have no lookup yet.
     if (
-      own >= requesterLookupsMax ||
-      (own > 0 && this.#lookupCount >= lookupsMax / 2) ||
+      requesterLookups >= requesterLookupsMax ||
+      (requesterLookups > 0 && this.#lookupCount >= lookupsMax / 2) ||
       this.#lookupCount >= lookupsMax
     ) {
       throw new ClusterError('overloaded', 'too many unknown tickets wait for the hub: try again');
     }
-    this.#count(requester, 1);
+    this.#adjustLookupCount(requester, 1);
     try {
       return await this.#serialize(
         requester,
-        async () => this.#entries.get(content)?.seal ?? this.#admit(content, ticket),
+        async () => this.#entries.get(content)?.seal ?? this.#addFromHub(content, ticket),
       );
     } finally {
-      this.#count(requester, -1);
+      this.#adjustLookupCount(requester, -1);
     }
   }
 
-  #count(requester: string, change: number): void {
+  #adjustLookupCount(requester: string, change: number): void {
     const count = (this.#lookups.get(requester) ?? 0) + change;
     this.#lookupCount += change;
     if (count === 0) this.#lookups.delete(requester);
     else this.#lookups.set(requester, count);
   }
 
-  async #admit(content: string, ticket: string): Promise<Seal> {
-    const refusal = this.#findRefusal(content);
+  async #addFromHub(content: string, ticket: string): Promise<Seal> {
+    const refusal = this.#findRecentFailure(content);
     if (refusal !== undefined) throw refusal;
     const seal = await this.#parts.hub().describe(ticket);
     if (!this.#entries.has(content)) {
@@ -211,7 +211,7 @@ export class HubCache {
       changes: new Listeners(),
       size: 0,
       seal: undefined,
-      ready: 0,
+      readyParts: 0,
       state: 'resting',
       usedAtMs: clock.now(),
     };
@@ -248,7 +248,7 @@ export class HubCache {
           await sleep(clock, retryPauseMs(clock, { budget: 'files', pause: retryMs }, error));
         } else {
           logger.warn('a file of the hub could not be fetched', { file: entry.seal.name, error });
-          this.#refusals.set(entry.content, { error, untilMs: clock.now() + refusalMs });
+          this.#recentFailures.set(entry.content, { error, untilMs: clock.now() + failureTtlMs });
           await this.#drop(entry, error);
         }
       }
@@ -260,7 +260,7 @@ export class HubCache {
     const { stream, changes } = entry;
     const count = Math.ceil(seal.size / partBytes);
     const setReady = (ready: number): void => {
-      entry.ready = ready;
+      entry.readyParts = ready;
       changes.tell(undefined);
     };
     await stream.create({ copies: 1 });
@@ -281,17 +281,17 @@ export class HubCache {
   }
 
   #createToken({ content }: CacheEntry, { key }: Seal): string {
-    return createSignedToken(this.#parts.secrets, content, key, this.#parts.clock.wallMs() + unusedMs);
+    return createSignedToken(this.#parts.secrets, content, key, this.#parts.clock.wallMs() + unusedTtlMs);
   }
 
   /** Deletes the unused entries, and those in use whose file the hub has replaced or removed. */
-  async #tidy(): Promise<void> {
+  async #cleanUp(): Promise<void> {
     const { clock, logger } = this.#parts;
     for (const entry of this.#entries.values()) {
       const idleMs = clock.now() - entry.usedAtMs;
       try {
-        if (idleMs >= unusedMs) await this.#drop(entry);
-        else if (idleMs <= roundMs && entry.seal) {
+        if (idleMs >= unusedTtlMs) await this.#drop(entry);
+        else if (idleMs <= cleanupIntervalMs && entry.seal) {
           await this.#parts.hub().describe(this.#createToken(entry, entry.seal));
         }
       } catch (error) {
@@ -304,7 +304,7 @@ export class HubCache {
   async #drop(entry: CacheEntry, why: unknown = noContentError()): Promise<void> {
     if (this.#entries.get(entry.content) !== entry) return;
     this.#entries.delete(entry.content);
-    end(entry, why);
+    abortEntry(entry, why);
     await entry.stream.remove().catch((error: unknown) => {
       const text = 'the copy of a file of the hub could not be deleted: remove its stream';
       this.#parts.logger.warn(text, { stream: entry.stream.name, error });
@@ -312,7 +312,7 @@ export class HubCache {
   }
 }
 
-function end(entry: CacheEntry, why: unknown): void {
+function abortEntry(entry: CacheEntry, why: unknown): void {
   entry.end.abort(why);
   entry.changes.tell(undefined);
 }

@@ -8,15 +8,14 @@ import { callBytesMax } from './wires.js';
 const namePattern = /^(?=.{1,200}$)\w[\w.+-]*(?:\/\w[\w.+-]*)*$/;
 const nameAdvice = 'up to 200 letters, digits, ".", "_", "+" or "-", with "/" between segments, such as boiler/1.2.bin';
 
-const nameField = converted(text({ expected: nameAdvice }), (given) => {
-  if (namePattern.test(toOwnName(given))) return given;
+const nameField = converted(text({ expected: nameAdvice }), (name) => {
+  if (namePattern.test(toOwnName(name))) return name;
   throw new Error(`give ${nameAdvice}`);
 });
 
 /** A SHA-256 in upper or lower case, converted to lower case. */
-export const sha256Field = converted(
-  text({ pattern: /^[\da-fA-F]{64}$/, expected: '64 hexadecimal digits' }),
-  (given) => given.toLowerCase(),
+export const sha256Field = converted(text({ pattern: /^[\da-fA-F]{64}$/, expected: '64 hexadecimal digits' }), (hex) =>
+  hex.toLowerCase(),
 );
 
 const uploadField = text({ pattern: /^[\da-f]{18}$/, expected: 'the id of an upload' });
@@ -36,7 +35,11 @@ export const endpointInputs = createInputs(anyText, anyText);
 function createInputs(nameText: Field<string, string>, uploadText: Field<string, string>) {
   const name = required('the name of the file', nameText);
   const upload = required('the id that begin has given', uploadText);
-  const place = { name, upload, offset: required('the place of the first byte in the file', nonNegativeInteger) };
+  const writePosition = {
+    name,
+    upload,
+    offset: required('the place of the first byte in the file', nonNegativeInteger),
+  };
   return {
     list: fields({ prefix: optional('only names that begin with this', text({ min: 0, max: 250 })) }),
     name: fields({ name }),
@@ -52,9 +55,9 @@ function createInputs(nameText: Field<string, string>, uploadText: Field<string,
       sha256: optional('refuse other content', sha256Field),
       resume: optional('resume an upload of this name and sha256, and keep this one for an hour', boolean()),
     }),
-    write: fields({ ...place, bytes: required('the bytes', bytes()) }),
+    write: fields({ ...writePosition, bytes: required('the bytes', bytes()) }),
     writeText: fields({
-      ...place,
+      ...writePosition,
       base64: required('the bytes in Base64: 256 KiB or 512 KiB, or the rest of the file'),
     }),
     finish: fields({

@@ -13,9 +13,9 @@ import { finishTimeoutMs, wires } from './wires.js';
 /** Settings of the operations that read (`view`) and change (`manage`) files. `right` is the required permission. */
 const view = { right: ['view', 'files'], hasStrictQuery: true } as const;
 const manage = { right: ['manage', 'files'], hasStrictQuery: true, audit: ['name'] } as const;
-/** Adapt a call for a tenant: both add its prefix to the file name, and `ofFile` also removes it from the result. */
-const ofFile = { input: toClusterFile, output: findOwnFile };
-const ofName = { input: toClusterFile, output: unchanged };
+/** Adapt a call for a tenant: both add its prefix to the file name, and `tenantCallWithFile` also removes it from the result. */
+const tenantCallWithFile = { input: toClusterFile, output: findOwnFile };
+const tenantCall = { input: toClusterFile, output: unchanged };
 /** Call options with a timeout that is longer than a stream failover. */
 const longTimeout = { timeoutMs: 60_000 };
 
@@ -39,7 +39,7 @@ export const operations = [
     summary: 'get the size and the SHA-256 of a file',
     input: inputs.name,
     wire: wires.info,
-    tenants: ofFile,
+    tenants: tenantCallWithFile,
     http: 'GET /api/files/info',
     commands: ['file ls'],
   }),
@@ -48,7 +48,7 @@ export const operations = [
     summary: 'read up to 1 MiB of a file, in Base64',
     input: inputs.read,
     wire: wires.read,
-    tenants: ofName,
+    tenants: tenantCall,
     http: 'GET /api/files/read',
     commands: ['file get'],
   }),
@@ -63,7 +63,7 @@ export const operations = [
     summary: 'begin an upload, or find one to resume',
     input: inputs.begin,
     wire: wires.begin,
-    tenants: ofName,
+    tenants: tenantCall,
     http: 'POST /api/files/begin',
     answer: (input, { invoke }) => invoke(wires.begin, input, longTimeout),
     commands: ['file put'],
@@ -73,11 +73,11 @@ export const operations = [
     summary: 'add bytes to an upload',
     input: inputs.writeText,
     wire: wires.write,
-    tenants: ofName,
+    tenants: tenantCall,
     http: 'POST /api/files/write',
     audit: false,
-    answer: ({ base64, ...place }, { invoke }) =>
-      invoke(wires.write, { ...place, bytes: readBase64(base64) }, longTimeout),
+    answer: ({ base64, ...position }, { invoke }) =>
+      invoke(wires.write, { ...position, bytes: readBase64(base64) }, longTimeout),
     commands: ['file put'],
   }),
   defineOperation({
@@ -85,7 +85,7 @@ export const operations = [
     summary: 'verify an upload and store it under its file name',
     input: inputs.finish,
     wire: wires.finish,
-    tenants: ofFile,
+    tenants: tenantCallWithFile,
     http: 'POST /api/files/finish',
     answer: (input, { invoke }) => invoke(wires.finish, input, { timeoutMs: finishTimeoutMs }),
     commands: ['file put'],
@@ -95,7 +95,7 @@ export const operations = [
     summary: 'delete an upload',
     input: inputs.abort,
     wire: wires.abort,
-    tenants: ofName,
+    tenants: tenantCall,
     http: 'POST /api/files/abort',
     commands: ['file put'],
   }),
@@ -117,7 +117,7 @@ export const operations = [
     summary: 'delete a file and invalidate its signed URLs',
     input: inputs.name,
     wire: wires.remove,
-    tenants: ofName,
+    tenants: tenantCall,
     http: 'POST /api/files/remove',
     cli: {
       usage: 'file rm <name>',
@@ -132,7 +132,7 @@ export const operations = [
     summary: 'create a signed URL and its ticket, with which anybody can read the current content of a file',
     input: inputs.sign,
     wire: wires.sign,
-    tenants: ofFile,
+    tenants: tenantCallWithFile,
     http: 'POST /api/files/sign',
     cli: { usage: 'file sign <name>', lines: signedToLines },
   }),

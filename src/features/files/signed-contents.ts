@@ -53,8 +53,8 @@ const edgeCallMs = 70_000;
  */
 export class SignedContents {
   readonly #parts: SignedContentsParts;
-  readonly #seals = new BoundedMap<string, Promise<Seal>>(cachedSealsMax);
-  readonly #cached = new BoundedMap<string, Promise<Uint8Array>>(cachedPartsMax);
+  readonly #sealCache = new BoundedMap<string, Promise<Seal>>(cachedSealsMax);
+  readonly #partCache = new BoundedMap<string, Promise<Uint8Array>>(cachedPartsMax);
   /** For each content that is larger than the cache, the reader that last read a part. */
   readonly #lastReaders = new BoundedMap<string, OpenContent>(cachedPartsMax);
   readonly #lanes = new Lanes(laneCount);
@@ -74,8 +74,8 @@ export class SignedContents {
     // This node may have been down while the file was removed, so drop its definition of the stream in that case.
     await streams.forgetRemoved(stream.name);
     if (!stream.isKnown) return this.#openAtEdge(ticket, { ticket: text, asker: requester });
-    const seal = await loadCached(this.#seals, stream.name, async () => {
-      const found = (await stream.readEnd().catch(hideStream)).seal;
+    const seal = await loadCached(this.#sealCache, stream.name, async () => {
+      const found = (await stream.readEnd().catch(rethrowWithoutStreamName)).seal;
       if (found === undefined) throw noContentError();
       return found;
     });
@@ -85,13 +85,13 @@ export class SignedContents {
     if (seal.tenant !== undefined && access.findTenant(seal.tenant)?.phase !== undefined) {
       throw new ClusterError('unauthorized', 'the tenant of this file is suspended');
     }
-    return this.#read(ticket.content, seal, {
+    return this.#createReader(ticket.content, seal, {
       async check(isNextPart) {
         // Check that the file still exists, because cached parts outlive it.
         if (isNextPart) await streams.forgetRemoved(stream.name);
         if (!stream.isKnown) throw noContentError();
       },
-      load: (index) => this.#lanes.run(ticket.content, () => stream.readPart(index).catch(hideStream)),
+      load: (index) => this.#lanes.run(ticket.content, () => stream.readPart(index).catch(rethrowWithoutStreamName)),
     });
   }
 
@@ -100,22 +100,22 @@ export class SignedContents {
    * cache once it has been read. Otherwise these parts would evict all others without ever being used again, and pile
    * up to several times the cache size before garbage collection frees them.
    */
-  #read(content: string, seal: Seal, { check, load }: PartSource): OpenContent {
+  #createReader(content: string, seal: Seal, { check, load }: PartSource): OpenContent {
     const isLarge = seal.size > cachedPartsMax * partBytes;
-    let [lastIndex, isAlone] = [-1, true];
+    let [lastIndex, isOnlyReader] = [-1, true];
     const readPart = async (index: number): Promise<Uint8Array> => {
       const isNextPart = lastIndex >= 0 && index !== lastIndex;
       if (isLarge) {
-        // `lastIndex` is -1 before the first read. `isAlone` means that no other reader has read during the current
+        // `lastIndex` is -1 before the first read. `isOnlyReader` means that no other reader has read during the current
         // part.
-        isAlone &&= lastIndex < 0 || this.#lastReaders.get(content) === opened;
+        isOnlyReader &&= lastIndex < 0 || this.#lastReaders.get(content) === opened;
         this.#lastReaders.set(content, opened);
-        if (isNextPart && isAlone) this.#cached.delete(`${content} ${lastIndex}`);
-        isAlone ||= isNextPart;
+        if (isNextPart && isOnlyReader) this.#partCache.delete(`${content} ${lastIndex}`);
+        isOnlyReader ||= isNextPart;
       }
       lastIndex = index;
       await check?.(isNextPart);
-      return loadCached(this.#cached, `${content} ${index}`, () => load(index));
+      return loadCached(this.#partCache, `${content} ${index}`, () => load(index));
     };
     const opened = { ...seal, readPart };
     return opened;
@@ -132,7 +132,7 @@ export class SignedContents {
     if (node === undefined) throw noContentError();
     const [client, options] = [rpc.client(hubCacheContract), { node, timeoutMs: edgeCallMs }];
     const seal = await client.open(request, options);
-    return this.#read(content, seal, { load: (index) => client.part({ content, index }, options) });
+    return this.#createReader(content, seal, { load: (index) => client.part({ content, index }, options) });
   }
 }
 
@@ -152,14 +152,14 @@ function loadCached<Value>(
   key: string,
   load: () => Promise<Value>,
 ): Promise<Value> {
-  const known = cache.get(key);
-  const value = known ?? load();
+  const cached = cache.get(key);
+  const value = cached ?? load();
   cache.set(key, value);
-  if (known === undefined) value.catch(() => cache.get(key) === value && cache.delete(key));
+  if (cached === undefined) value.catch(() => cache.get(key) === value && cache.delete(key));
   return value;
 }
 
 /** Replaces the `not-found` error of a stream, so that a client cannot distinguish it from that of an invalid token. */
-function hideStream(error: unknown): never {
+function rethrowWithoutStreamName(error: unknown): never {
   throw readField(error, 'code') === 'not-found' ? noContentError() : error;
 }

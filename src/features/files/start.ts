@@ -40,10 +40,10 @@ export async function start(host: FilesHost): Promise<RunningFiles> {
   const port = await openFilePort(host, options, contents);
   const url = options.url?.replace(/\/$/, '') ?? port?.url;
   // Announce the base URL in a tag of a service, so that any node can build signed URLs that point to this one.
-  const announced = url && rpc.register(fileUrlContract, { url: () => url }, { id: 'node', tags: { url } });
+  const urlService = url && rpc.register(fileUrlContract, { url: () => url }, { id: 'node', tags: { url } });
   const catalog = new Catalog(host.api(registry), secrets, (name) => findQuotas(host, name));
-  const isInCharge = (): boolean => host.storage !== undefined && host.api(registry).isPresent;
-  const sweeper = new Sweeper({ ...shared, catalog, isInCharge });
+  const canSweep = (): boolean => host.storage !== undefined && host.api(registry).isPresent;
+  const sweeper = new Sweeper({ ...shared, catalog, canSweep });
   const claims = new DiskClaims(clock, host.storage?.readHeadroom);
   const reserve = new DiskReserve({ ...shared, self: host.name, claims });
   const hubCache = host.options.edge && createHubCache(host, streams, reserve);
@@ -58,7 +58,7 @@ export async function start(host: FilesHost): Promise<RunningFiles> {
     upload,
     download,
     stop: async () => {
-      if (announced) announced.stop();
+      if (urlService) urlService.stop();
       sweeper.stop();
       hubCache?.stop();
       await port?.close();

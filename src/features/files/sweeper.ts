@@ -13,15 +13,15 @@ export interface SweeperParts {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Whether this node has a registry and a data directory, and so takes part in sweeping. */
-  readonly isInCharge: () => boolean;
+  readonly canSweep: () => boolean;
 }
 
-const roundMs = 15_000;
+const sweepIntervalMs = 15_000;
 /**
  * Interval of sweeps when nothing seems to be pending. They are needed because a node that died between two steps may
  * have left no trace.
  */
-const quietRoundMs = 600_000;
+const idleSweepIntervalMs = 600_000;
 
 /**
  * Garbage collector of the file store. The bytes of each upload (a content) have a stream of their own, and an entry in
@@ -31,15 +31,15 @@ const quietRoundMs = 600_000;
 export class Sweeper {
   readonly #parts: SweeperParts;
   readonly #idle = new IdleUploads();
-  readonly #ends: readonly (CancelTimer | Unlisten)[];
+  readonly #disposers: readonly (CancelTimer | Unlisten)[];
   /** Time from which the next sweep is due. 0 means at the next timer tick. */
   #dueAtMs = 0;
   #isSweeping = false;
 
   constructor(parts: SweeperParts) {
     this.#parts = parts;
-    this.#ends = [
-      every(parts.clock, roundMs, () => void this.#run()),
+    this.#disposers = [
+      every(parts.clock, sweepIntervalMs, () => void this.#run()),
       parts.streams.parts.directory.listen((name) => (name.startsWith(contentStreamPrefix) ? this.wake() : undefined)),
     ];
   }
@@ -56,12 +56,12 @@ export class Sweeper {
   async discard(entry: StoredFile | Pending): Promise<boolean> {
     this.wake();
     const garbage = 'keepMs' in entry && entry.keepMs === 0 ? entry : await this.#parts.catalog.discard(entry);
-    if (garbage !== undefined) await this.#tryTo(() => this.#delete(garbage));
+    if (garbage !== undefined) await this.#runCleanupStep(() => this.#delete(garbage));
     return garbage !== undefined;
   }
 
   stop(): void {
-    for (const end of this.#ends) end();
+    for (const end of this.#disposers) end();
   }
 
   async #delete(garbage: Pending): Promise<void> {
@@ -70,11 +70,11 @@ export class Sweeper {
   }
 
   async #run(): Promise<void> {
-    const { clock, isInCharge } = this.#parts;
-    if (this.#isSweeping || clock.now() < this.#dueAtMs || !isInCharge()) return;
+    const { clock, canSweep } = this.#parts;
+    if (this.#isSweeping || clock.now() < this.#dueAtMs || !canSweep()) return;
     this.#isSweeping = true;
-    this.#dueAtMs = clock.now() + quietRoundMs;
-    await this.#tryTo(() => this.#sweep());
+    this.#dueAtMs = clock.now() + idleSweepIntervalMs;
+    await this.#runCleanupStep(() => this.#sweep());
     this.#isSweeping = false;
   }
 
@@ -91,7 +91,7 @@ export class Sweeper {
     if (mark === undefined) return;
     const listed = new Set([...files, ...pending].map(({ content }) => contentStreamPrefix + content));
     for (const name of names.filter((one) => one.startsWith(contentStreamPrefix + mark) && !listed.has(one))) {
-      await this.#tryTo(() => new ContentStream(streams, name).remove());
+      await this.#runCleanupStep(() => new ContentStream(streams, name).remove());
     }
   }
 
@@ -99,7 +99,7 @@ export class Sweeper {
    * Runs a cleanup step, and retries in the next round if it fails. It logs only at debug level, because the usual
    * cause is an unavailable node or registry, which is reported elsewhere.
    */
-  async #tryTo(work: () => Promise<void>): Promise<void> {
+  async #runCleanupStep(work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {

@@ -12,7 +12,7 @@ export function extend(host: FeatureHost): (tenant: Tenant) => Promise<QuotaUse>
     const quota = { quota: 'fileMax', unit: 'bytes', limit, used: 0 } as const;
     if ((await host.api(registry).children(catalogRoot)).length === 0) return quota;
     const { files, pending } = await (await host.use(filesRef)).catalog.list();
-    const own = [...files, ...pending].filter((entry) => findTenant(entry.name) === name);
-    return { ...quota, used: own.reduce((sum, { size }) => sum + size, 0) };
+    const tenantEntries = [...files, ...pending].filter((entry) => findTenant(entry.name) === name);
+    return { ...quota, used: tenantEntries.reduce((sum, { size }) => sum + size, 0) };
   };
 }

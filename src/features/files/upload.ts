@@ -12,7 +12,7 @@ type Source = Uint8Array | AsyncIterable<Uint8Array>;
 
 /** Interval of the heartbeats that keep an upload alive, even while its source is slow. */
 const heartbeatMs = 15_000;
-const abortMs = 10_000;
+const abortTimeoutMs = 10_000;
 const optionNames = new Set(['sha256', 'size', 'resume', 'onProgress', 'signal']);
 
 /** Implements `Files.put`. It buffers the bytes of at most two calls. An error of the source is passed on unchanged. */
@@ -26,7 +26,7 @@ export async function upload(
   if (options.onProgress !== undefined) checkFunction('onProgress', options.onProgress);
   const { sha256, resume, size = source instanceof Uint8Array ? source.length : undefined } = options;
   const reader = new SourceReader(source, caller.signal);
-  let named: NamedUpload | undefined;
+  let startedUpload: NamedUpload | undefined;
   let stopHeartbeat: (() => void) | undefined;
   try {
     reader.begin();
@@ -35,18 +35,18 @@ export async function upload(
       wires.begin,
       withoutUndefined({ name, size, sha256, resume }),
     );
-    const open = { name, upload: id };
-    named = open;
-    const beat = (): Promise<unknown> =>
-      caller.call(wires.write, { ...open, offset: 0, bytes: emptyBytes }, { timeoutMs: heartbeatMs });
+    const uploadRef = { name, upload: id };
+    startedUpload = uploadRef;
+    const sendHeartbeat = (): Promise<unknown> =>
+      caller.call(wires.write, { ...uploadRef, offset: 0, bytes: emptyBytes }, { timeoutMs: heartbeatMs });
     // Ignore a failed heartbeat: the next write gets the same error, and reports it.
-    stopHeartbeat = every(caller.clock, heartbeatMs, () => void Promise.allSettled([beat()]));
-    const sent = await send(caller, { ...open, offset }, reader, options);
-    return await callWithRetry(caller, wires.finish, { ...open, ...sent }, finishTimeoutMs);
+    stopHeartbeat = every(caller.clock, heartbeatMs, () => void Promise.allSettled([sendHeartbeat()]));
+    const sent = await send(caller, { ...uploadRef, offset }, reader, options);
+    return await callWithRetry(caller, wires.finish, { ...uploadRef, ...sent }, finishTimeoutMs);
   } catch (error) {
     // Best effort: without the abort, the upload is deleted after a minute of inactivity.
-    if (named !== undefined && resume !== true) {
-      await Promise.allSettled([caller.call(wires.abort, named, { timeoutMs: abortMs })]);
+    if (startedUpload !== undefined && resume !== true) {
+      await Promise.allSettled([caller.call(wires.abort, startedUpload, { timeoutMs: abortTimeoutMs })]);
     }
     throw error;
   } finally {
@@ -56,28 +56,29 @@ export async function upload(
 }
 
 /**
- * Sends the source, and returns its size and hash. The first `stored` bytes of a resumed upload are read but not sent,
+ * Sends the source, and returns its size and hash. The first `storedBytes` bytes of a resumed upload are read but not sent,
  * because the cluster already has them.
  */
 async function send(
   caller: FilesCaller & { readonly writeBytes?: number },
-  { offset: stored, ...named }: NamedUpload & { readonly offset: number },
+  { offset: storedBytes, ...uploadRef }: NamedUpload & { readonly offset: number },
   reader: SourceReader,
   { sha256, onProgress }: PutFileOptions,
 ): Promise<{ readonly size: number; readonly sha256: string }> {
   const { writeBytes = callBytesMax } = caller;
   const hash = createHash('sha256');
   let offset = 0;
-  const take = async (): Promise<Uint8Array> => {
-    const bytes = await reader.read(offset < stored ? Math.min(writeBytes, stored - offset) : writeBytes);
+  const readNext = async (): Promise<Uint8Array> => {
+    const bytes = await reader.read(offset < storedBytes ? Math.min(writeBytes, storedBytes - offset) : writeBytes);
     if (sha256 === undefined) hash.update(bytes);
     return bytes;
   };
-  for (let bytes = await take(); bytes.length > 0;) {
-    const writing = offset < stored ? undefined : callWithRetry(caller, wires.write, { ...named, offset, bytes });
+  for (let bytes = await readNext(); bytes.length > 0;) {
+    const writing =
+      offset < storedBytes ? undefined : callWithRetry(caller, wires.write, { ...uploadRef, offset, bytes });
     offset += bytes.length;
     const end = offset;
-    [bytes] = await Promise.all([take(), writing?.then(() => onProgress?.(end))]);
+    [bytes] = await Promise.all([readNext(), writing?.then(() => onProgress?.(end))]);
   }
   return { size: offset, sha256: sha256 ?? hash.digest('hex') };
 }
@@ -86,18 +87,18 @@ async function send(
 class SourceReader {
   readonly #chunks: Iterator<unknown> | AsyncIterator<unknown>;
   readonly #signal: AbortSignal | undefined;
-  #rest: Uint8Array = emptyBytes;
-  #first: Promise<IteratorResult<unknown>> | undefined;
+  #unreadBytes: Uint8Array = emptyBytes;
+  #firstRead: Promise<IteratorResult<unknown>> | undefined;
   #isDone = false;
 
   constructor(source: Source, signal: AbortSignal | undefined) {
-    const given: unknown = source;
+    const candidate: unknown = source;
     if (
-      typeof given !== 'object' ||
-      given === null ||
-      !(given instanceof Uint8Array || Symbol.asyncIterator in given)
+      typeof candidate !== 'object' ||
+      candidate === null ||
+      !(candidate instanceof Uint8Array || Symbol.asyncIterator in candidate)
     ) {
-      throw optionError('the source', 'give bytes, or a stream of bytes', given);
+      throw optionError('the source', 'give bytes, or a stream of bytes', candidate);
     }
     this.#chunks = source instanceof Uint8Array ? [source].values() : source[Symbol.asyncIterator]();
     this.#signal = signal;
@@ -105,9 +106,9 @@ class SourceReader {
 
   /** Starts the first read early, because a Node.js stream that fails before it is read would crash the process. */
   begin(): void {
-    this.#first = Promise.resolve(this.#chunks.next());
+    this.#firstRead = Promise.resolve(this.#chunks.next());
     // `read` reports the error.
-    void Promise.allSettled([this.#first]);
+    void Promise.allSettled([this.#firstRead]);
   }
 
   /** Reads `length` bytes. The result is shorter only at the end of the source. */
@@ -115,11 +116,11 @@ class SourceReader {
     const bytes = new Uint8Array(this.#isDone ? 0 : length);
     let filled = 0;
     while (filled < length && !this.#isDone) {
-      if (this.#rest.length === 0) await this.#pull();
-      const chunk = this.#rest.subarray(0, length - filled);
+      if (this.#unreadBytes.length === 0) await this.#pull();
+      const chunk = this.#unreadBytes.subarray(0, length - filled);
       bytes.set(chunk, filled);
       filled += chunk.length;
-      this.#rest = this.#rest.subarray(chunk.length);
+      this.#unreadBytes = this.#unreadBytes.subarray(chunk.length);
     }
     return bytes.subarray(0, filled);
   }
@@ -131,11 +132,11 @@ class SourceReader {
   }
 
   async #pull(): Promise<void> {
-    const pending = this.#first ?? Promise.resolve(this.#chunks.next());
-    this.#first = undefined;
+    const pending = this.#firstRead ?? Promise.resolve(this.#chunks.next());
+    this.#firstRead = undefined;
     const next = await (this.#signal === undefined ? pending : unlessAborted(pending, this.#signal));
     if (next.done === true) this.#isDone = true;
-    else if (next.value instanceof Uint8Array) this.#rest = next.value;
+    else if (next.value instanceof Uint8Array) this.#unreadBytes = next.value;
     else throw new ClusterError('invalid-value', 'the source of a file must give bytes: do not set an encoding on it');
   }
 }

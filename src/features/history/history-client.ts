@@ -29,24 +29,24 @@ export function createHistoryClient(node: HostNode): History {
   };
   return {
     list: () => call(wires.list, undefined),
-    query: async (query) => call(wires.query, ...split(query)),
-    points: async (query) => call(wires.points, ...split(query)),
-    entries: async (query) => call(wires.entries, ...split(query)),
+    query: async (query) => call(wires.query, ...splitSignal(query)),
+    points: async (query) => call(wires.points, ...splitSignal(query)),
+    entries: async (query) => call(wires.entries, ...splitSignal(query)),
     async *read(query) {
-      const [input, signal] = split(query);
+      const [input, signal] = splitSignal(query);
       const options = chooseTarget(signal);
       for await (const { items } of follow(node.rpc, wires.read, input, options)) yield* items;
     },
     write: async (points) => void (await call(wires.write, { points })),
     remove: (device) => call(wires.remove, { device }),
-    removeRange: async (range) => call(wires.removeRange, ...split(range), compactTimeoutMs),
-    move: async (move) => call(wires.move, ...split(move), compactTimeoutMs),
+    removeRange: async (range) => call(wires.removeRange, ...splitSignal(range), compactTimeoutMs),
+    move: async (move) => call(wires.move, ...splitSignal(move), compactTimeoutMs),
     compact: async () =>
       callWire(node.rpc, wires.compact, undefined, { ...chooseTarget(), timeoutMs: compactTimeoutMs }),
   };
 }
 
-function split<Query extends { readonly signal?: AbortSignal }>(
+function splitSignal<Query extends { readonly signal?: AbortSignal }>(
   query: Query,
 ): [input: Omit<Query, 'signal'>, signal: AbortSignal | undefined] {
   checkObject('the query', "give an object such as { devices: ['boiler/b1'] }", query);

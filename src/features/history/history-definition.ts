@@ -45,26 +45,28 @@ export function documentToDefinition(document: ResourceDocument): HistoryDefinit
   }
   // Variables in the document have the prefix of bridges, because a bridge writes to the database and reads its
   // secrets.
-  const { products, database, ...given } = readDocument(historyResource, document, { variablePrefix: 'BRIDGE_' });
+  const { products, database, ...fields } = readDocument(historyResource, document, { variablePrefix: 'BRIDGE_' });
   if (database !== undefined && tenant !== undefined) {
     throw new ClusterError('invalid-options', 'database: a tenant cannot name a server, so remove this field');
   }
-  if (database !== undefined && given.keepSummariesMs !== undefined) {
+  if (database !== undefined && fields.keepSummariesMs !== undefined) {
     throw new ClusterError('invalid-options', 'keepSummaries: a database has no summaries, so remove this field');
   }
-  if (database !== undefined && given.inboxBytesMax !== undefined) {
+  if (database !== undefined && fields.inboxBytesMax !== undefined) {
     throw new ClusterError('invalid-options', 'inboxMax: a database has no inbox, so give database.queue.bytes');
   }
-  if (database !== undefined && given.partitions !== undefined) {
+  if (database !== undefined && fields.partitions !== undefined) {
     throw new ClusterError('invalid-options', 'partitions: a database divides its data itself, so remove this field');
   }
-  const foreign = products?.find((product) => findTenant(product) !== undefined);
-  if (foreign !== undefined) throw optionError('products', 'give names that do not begin with tenant--', foreign);
+  const prefixedProduct = products?.find((product) => findTenant(product) !== undefined);
+  if (prefixedProduct !== undefined) {
+    throw optionError('products', 'give names that do not begin with tenant--', prefixedProduct);
+  }
   return {
     name,
     tenant,
     products: products && [...new Set(products)].map((product) => toClusterName(tenant, product)),
-    settings: toSettings(database === undefined ? given : { ...given, keepSummariesMs: given.keepMs }),
+    settings: toSettings(database === undefined ? fields : { ...fields, keepSummariesMs: fields.keepMs }),
     database,
     document,
   };
@@ -77,13 +79,13 @@ export function findNodeDefinition(option: NodeHistoryOption): HistoryDefinition
   return { name: nodeHistoryName, tenant: undefined, products: undefined, settings, document: undefined };
 }
 
-function toSettings(given: Resolved<typeof historyFields>): HistorySettings {
-  const { keepMs, keepSummariesMs = Math.max(keepMs, defaultSummariesMs), inboxBytesMax = defaultInboxBytes } = given;
-  const inboxError = findInboxError(given);
+function toSettings(fields: Resolved<typeof historyFields>): HistorySettings {
+  const { keepMs, keepSummariesMs = Math.max(keepMs, defaultSummariesMs), inboxBytesMax = defaultInboxBytes } = fields;
+  const inboxError = findInboxError(fields);
   if (inboxError !== undefined) throw optionError('inboxMax', inboxError, inboxBytesMax);
-  const summariesError = findSummariesError(given);
+  const summariesError = findSummariesError(fields);
   if (summariesError === undefined) {
-    return { keepMs, keepSummariesMs, inboxBytesMax, ...withoutUndefined({ partitions: given.partitions }) };
+    return { keepMs, keepSummariesMs, inboxBytesMax, ...withoutUndefined({ partitions: fields.partitions }) };
   }
   throw optionError('keepSummaries', summariesError, durationToText(keepSummariesMs));
 }

@@ -55,9 +55,9 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       // A new document may find existing data: from the nodes' `history` option, or from an earlier document that is no
       // longer known. The old limits are then unknown, which `{}` stands for. A history with a database has a bridge
       // queue, a stream of the reports that wait to be written.
-      const stored = (await host.use(streams)).streams;
-      const hasQueue = stored.definitionOf(`bridge.${next.name}.history`) !== undefined;
-      return hasQueue || listStoredCounts(stored).has(next.name) ? findLoss({}, next) : undefined;
+      const nodeStreams = (await host.use(streams)).streams;
+      const hasQueue = nodeStreams.definitionOf(`bridge.${next.name}.history`) !== undefined;
+      return hasQueue || listStoredCounts(nodeStreams).has(next.name) ? findLoss({}, next) : undefined;
     },
     start: async (document) => {
       const documentExists = (): boolean => exists(`history/${document.name}`);
@@ -106,13 +106,16 @@ async function checkStreams(
 ): Promise<void> {
   const running = await host.use(streams);
   checkPartitionCount(running.streams, name, partitions);
-  const stored = listStoredCounts(running.streams);
-  if (stored.has(name)) return;
+  const partitionCounts = listStoredCounts(running.streams);
+  if (partitionCounts.has(name)) return;
   const obstacle = partitions === 1 ? undefined : running.streams.partitions.findObstacle();
   if (obstacle !== undefined) throw new ClusterError('incompatible', `partitions: ${obstacle}`);
   if (tenant === undefined) return;
   // Without this limit, a tenant could add any number of streams by applying and deleting documents.
-  const used = [...stored].reduce((sum, [one, count]) => (findTenant(one) === tenant ? sum + count : sum), 0);
+  const used = [...partitionCounts].reduce(
+    (sum, [historyName, count]) => (findTenant(historyName) === tenant ? sum + count : sum),
+    0,
+  );
   if (used + partitions <= storedHistoriesMax) return;
   const limit = `${storedHistoriesMax} histories${partitions === 1 ? '' : ', and each partition counts as one'}`;
   const remedy = 'use an earlier name again, or ask the operator to remove the streams of one';

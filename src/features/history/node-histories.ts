@@ -23,7 +23,7 @@ export interface RunOptions {
 }
 
 /** A history and its store. It keeps the history's products reserved even while the store is not running. */
-interface HistorySlot {
+interface HistoryRecord {
   readonly definition: HistoryDefinition;
   /** The store. It is `undefined` while it starts, after a failed start, and after it has stopped. */
   running: RunningStore | undefined;
@@ -37,10 +37,10 @@ interface HistorySlot {
  */
 export class NodeHistories implements HistoryStores {
   readonly #deps: HistoriesDeps;
-  readonly #slots = new Map<string, HistorySlot>();
-  #ofProduct = new Map<string, HistorySlot>();
+  readonly #histories = new Map<string, HistoryRecord>();
+  #byProduct = new Map<string, HistoryRecord>();
   /** For each tenant, the history that records all products that no other one lists. */
-  #ofTenant = new Map<string | undefined, HistorySlot>();
+  #catchAllByTenant = new Map<string | undefined, HistoryRecord>();
 
   constructor(deps: HistoriesDeps) {
     this.#deps = deps;
@@ -49,14 +49,15 @@ export class NodeHistories implements HistoryStores {
   /** Throws `invalid-options` if another history already has the name, or one of the products. */
   check({ name, tenant, products, document }: HistoryDefinition): void {
     this.#forgetDeleted();
-    const same = this.#slots.get(name)?.definition;
+    const sameName = this.#histories.get(name)?.definition;
     // A definition without a `document` comes from the node's `history` option.
-    if (same !== undefined && same.document === undefined && document !== undefined) {
+    if (sameName !== undefined && sameName.document === undefined && document !== undefined) {
       throw new ClusterError('invalid-options', `name: the option history of the nodes has the name ${name}`);
     }
     // `undefined` stands for "all products that no other history lists".
     for (const product of products ?? [undefined]) {
-      const other = (product === undefined ? this.#ofTenant.get(tenant) : this.#ofProduct.get(product))?.definition;
+      const other = (product === undefined ? this.#catchAllByTenant.get(tenant) : this.#byProduct.get(product))
+        ?.definition;
       if (other === undefined || other.name === name) continue;
       const holder = other.document === undefined ? 'the option history of the nodes' : `history/${other.name}`;
       const what = product === undefined ? 'all products already: name some' : `${product}: take it out there first`;
@@ -72,18 +73,18 @@ export class NodeHistories implements HistoryStores {
     const { isWanted = () => true, runStore = this.#deps.runStore } = options;
     const { name } = definition;
     this.check(definition);
-    const slot: HistorySlot = { definition, isWanted, running: undefined };
-    this.#slots.set(name, slot);
-    this.#index();
-    const owns = (product: string): boolean => this.#findSlot(product)?.definition.name === name;
+    const record: HistoryRecord = { definition, isWanted, running: undefined };
+    this.#histories.set(name, record);
+    this.#rebuildIndexes();
+    const owns = (product: string): boolean => this.#findHistory(product)?.definition.name === name;
     const running = await runStore({ ...definition, owns });
-    slot.running = running;
+    record.running = running;
     return {
       // The reason why the store cannot record at the moment, if any.
       trouble: () => running.trouble?.(),
       stop: async (reason) => {
-        if (slot.running === undefined) return;
-        slot.running = undefined;
+        if (record.running === undefined) return;
+        record.running = undefined;
         try {
           await running.stop(reason);
         } finally {
@@ -94,56 +95,56 @@ export class NodeHistories implements HistoryStores {
   }
 
   async stopAll(): Promise<void> {
-    const stores = [...this.#slots.values()].flatMap((slot) => {
-      const { running } = slot;
-      slot.running = undefined;
+    const stores = [...this.#histories.values()].flatMap((record) => {
+      const { running } = record;
+      record.running = undefined;
       return running ?? [];
     });
     await Promise.all(stores.map((running) => running.stop('node-stops')));
   }
 
   find(product: string): NamedStore | undefined {
-    const slot = this.#findSlot(product);
-    return slot && toNamed(slot);
+    const record = this.#findHistory(product);
+    return record && toNamed(record);
   }
 
   /** Lists the histories of a tenant, or all histories if `tenant` is undefined. */
   list(tenant: string | undefined): readonly NamedStore[] {
     this.#forgetDeleted();
-    const all = [...this.#slots.values()];
+    const all = [...this.#histories.values()];
     return all.filter(({ definition }) => tenant === undefined || definition.tenant === tenant).map(toNamed);
   }
 
-  #findSlot(product: string): HistorySlot | undefined {
-    const slot = this.#ofProduct.get(product) ?? this.#ofTenant.get(findTenant(product));
-    if (slot === undefined || !isDeleted(slot)) return slot;
+  #findHistory(product: string): HistoryRecord | undefined {
+    const record = this.#byProduct.get(product) ?? this.#catchAllByTenant.get(findTenant(product));
+    if (record === undefined || !isDeleted(record)) return record;
     this.#forgetDeleted();
-    return this.#findSlot(product);
+    return this.#findHistory(product);
   }
 
   #forgetDeleted(): void {
-    const deleted = [...this.#slots.values()].filter(isDeleted);
-    for (const { definition } of deleted) this.#slots.delete(definition.name);
-    if (deleted.length > 0) this.#index();
+    const deleted = [...this.#histories.values()].filter(isDeleted);
+    for (const { definition } of deleted) this.#histories.delete(definition.name);
+    if (deleted.length > 0) this.#rebuildIndexes();
   }
 
-  #index(): void {
-    this.#ofProduct = new Map();
-    this.#ofTenant = new Map();
-    for (const slot of this.#slots.values()) {
-      const { products, tenant } = slot.definition;
-      if (products === undefined) this.#ofTenant.set(tenant, slot);
-      for (const product of products ?? []) this.#ofProduct.set(product, slot);
+  #rebuildIndexes(): void {
+    this.#byProduct = new Map();
+    this.#catchAllByTenant = new Map();
+    for (const record of this.#histories.values()) {
+      const { products, tenant } = record.definition;
+      if (products === undefined) this.#catchAllByTenant.set(tenant, record);
+      for (const product of products ?? []) this.#byProduct.set(product, record);
     }
-    this.#deps.onPresence(this.#slots.size > 0);
+    this.#deps.onPresence(this.#histories.size > 0);
   }
 }
 
-function isDeleted({ running, isWanted }: HistorySlot): boolean {
+function isDeleted({ running, isWanted }: HistoryRecord): boolean {
   return running === undefined && !isWanted();
 }
 
-function toNamed({ definition: { name, tenant, products, settings, database }, running }: HistorySlot): NamedStore {
+function toNamed({ definition: { name, tenant, products, settings, database }, running }: HistoryRecord): NamedStore {
   const open = (): HistoryStore => {
     if (running !== undefined) return running.store;
     throw new ClusterError('unavailable', `history ${toOwnName(name)} does not run yet: see scalebus status`);

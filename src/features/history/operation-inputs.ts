@@ -137,10 +137,10 @@ export const importInputs = {
 };
 
 /** Renames the repeatable flag `property` to `properties`, like `toQuery`. */
-export function toRemovedRange<Input extends Pick<Repeated, 'property'>>({
+export function toRemovedRange<Input extends Pick<RepeatableFlags, 'property'>>({
   property,
   ...rest
-}: Input): Omit<Input, 'property'> & Pick<Lists, 'properties'> {
+}: Input): Omit<Input, 'property'> & Pick<QueryLists, 'properties'> {
   return { ...rest, ...withoutUndefined({ properties: unlessEmpty(property) }) };
 }
 
@@ -159,7 +159,7 @@ export const pageInputs = {
 };
 
 /** The repeatable flags under their singular names. */
-interface Repeated {
+interface RepeatableFlags {
   readonly device?: readonly string[];
   readonly label?: readonly string[];
   readonly property?: readonly string[];
@@ -167,15 +167,15 @@ interface Repeated {
   readonly kind?: readonly HistoryEntryKind[];
 }
 
-type Lists = Pick<HistorySelection, 'devices' | 'labels' | 'properties'> & Pick<HistoryQuery, 'aggregates'>;
+type QueryLists = Pick<HistorySelection, 'devices' | 'labels' | 'properties'> & Pick<HistoryQuery, 'aggregates'>;
 
 /**
  * Converts flags or URL parameters to a query. Repeatable ones have singular names, which become the plural fields of
  * the query.
  */
-export function toQuery<Input extends Repeated>(
+export function toQuery<Input extends RepeatableFlags>(
   input: Input,
-): Omit<Input, keyof Repeated> & Lists & { readonly kinds?: readonly HistoryEntryKind[] } {
+): Omit<Input, keyof RepeatableFlags> & QueryLists & { readonly kinds?: readonly HistoryEntryKind[] } {
   const { device, label, property, aggregate, kind, ...rest } = input;
   const lists = withoutUndefined({
     devices: unlessEmpty(device),
@@ -236,9 +236,9 @@ function findLong(value: unknown): bigint | undefined {
  * Parses `NAME=VALUE` pairs, and refuses two values for one label. The user would expect either value to match, but
  * only the last one would count.
  */
-function readLabels(given: readonly string[]): Readonly<Record<string, string>> {
-  const labels = readPairs(given, 'label');
-  if (Object.keys(labels).length === new Set(given).size) return labels;
+function readLabels(pairs: readonly string[]): Readonly<Record<string, string>> {
+  const labels = readPairs(pairs, 'label');
+  if (Object.keys(labels).length === new Set(pairs).size) return labels;
   throw new ClusterError('invalid-options', 'label: all must match, so give one value for each, or ask by label:NAME');
 }
 

@@ -220,10 +220,10 @@ export const operations = [
     summary: 'delete one reading of a device, or those of a range of time',
     flags: fields(removedRangeInputs),
     run: async (work, input) => {
-      const done = await work.call(wires.removeRange, toRemovedRange(input), {
+      const result = await work.call(wires.removeRange, toRemovedRange(input), {
         timeoutMs: timeoutOf(work, compactTimeoutMs),
       });
-      work.print(done, `${input.dryRun ? 'would delete' : 'deleted'} ${done.readings} readings of ${input.device}`);
+      work.print(result, `${input.dryRun ? 'would delete' : 'deleted'} ${result.readings} readings of ${input.device}`);
     },
   }),
   defineOperation({
@@ -244,8 +244,8 @@ export const operations = [
     flags: fields(moveInputs),
     run: async (work, input) => {
       const { device, target, dryRun } = input;
-      const done = await work.call(wires.move, toMove(input), { timeoutMs: timeoutOf(work, compactTimeoutMs) });
-      work.print(done, `${dryRun ? 'would move' : 'moved'} ${done.readings} readings from ${device} to ${target}`);
+      const result = await work.call(wires.move, toMove(input), { timeoutMs: timeoutOf(work, compactTimeoutMs) });
+      work.print(result, `${dryRun ? 'would move' : 'moved'} ${result.readings} readings from ${device} to ${target}`);
     },
   }),
   defineOperation({
@@ -255,7 +255,7 @@ export const operations = [
     http: 'POST /api/readings/compact',
     audit: [],
     answer: (_input, request) => {
-      requireServed(request);
+      requireHistoryService(request);
       return request.invoke(wires.compact, undefined, { timeoutMs: compactTimeoutMs });
     },
     commands: ['readings compact'],
@@ -275,7 +275,7 @@ export const operations = [
     wire: wires.list,
     tenants: listOfTenant,
     http: 'GET /api/readings/histories',
-    answer: (_input, request) => (isServed(request) ? request.invoke(wires.list, undefined) : []),
+    answer: (_input, request) => (hasHistoryService(request) ? request.invoke(wires.list, undefined) : []),
     cli: { usage: 'readings histories', empty: 'there is no history', lines: infoToLine },
   }),
   defineOperation({
@@ -302,12 +302,12 @@ export const operations = [
   }),
 ];
 
-function isServed({ node }: OperationRequest): boolean {
+function hasHistoryService({ node }: OperationRequest): boolean {
   return nodesOf(node.rpc, historyService).length > 0;
 }
 
-function requireServed(request: OperationRequest): void {
-  if (!isServed(request)) throw new ClusterError('not-found', historyService.absent.text, { ran: false });
+function requireHistoryService(request: OperationRequest): void {
+  if (!hasHistoryService(request)) throw new ClusterError('not-found', historyService.absent.text, { ran: false });
 }
 
 /** Calls the history service, restricted to the caller's scope: the devices that its role may access. */
@@ -317,19 +317,19 @@ function queryInScope<W extends Wire>(
   input: WireInput<W>,
   timeoutMs = queryTimeoutMs,
 ): Promise<WireOutput<W>> {
-  requireServed(request);
+  requireHistoryService(request);
   return request.invoke(wire, inScope(input, request.caller), { timeoutMs });
 }
 
 /** Like `queryInScope`, for a relayed RPC call. */
 function callInScope<Input, Output>(input: Input, request: RelayRequest<Input, Output>): Promise<Output> {
-  requireServed(request);
+  requireHistoryService(request);
   return request.call(inScope(input, request.caller));
 }
 
 /** Streams readings. Fails when the caller loses the permission, or its device scope changes. */
 function readInScope(request: OperationRequest, selection: HistorySelection): Live<HistoryPage<HistoryPoint>> {
-  requireServed(request);
+  requireHistoryService(request);
   const { node, clock, caller, holdItems } = request;
   const input = inScope(selection, caller);
   return liveItems(clock, async function* readBatches(cancel) {

@@ -79,9 +79,12 @@ export function findInboxError({
  * The short form of the option: only a retention time. A bare number is refused, because seconds that are read as
  * milliseconds would delete readings early.
  */
-const keepAlone = converted(duration({ ...keepLimits, bare: 'refused' }), (keepMs): Resolved<typeof historyFields> => ({
-  keepMs,
-}));
+const retentionShorthand = converted(
+  duration({ ...keepLimits, bare: 'refused' }),
+  (keepMs): Resolved<typeof historyFields> => ({
+    keepMs,
+  }),
+);
 
 const checkedFields = converted(historyFields, (given) => {
   const summariesError = findSummariesError(given);
@@ -92,7 +95,7 @@ const checkedFields = converted(historyFields, (given) => {
 });
 
 /** The option `history` of a node. */
-export const historyField = either([boolean(), keepAlone, checkedFields], {
+export const historyField = either([boolean(), retentionShorthand, checkedFields], {
   expected: 'true, a time from 1h such as 90d, or { keep, keepSummaries }',
   flag: '--history [KEEP]',
   variable: 'SCALEBUS_HISTORY',

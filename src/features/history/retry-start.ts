@@ -24,31 +24,37 @@ const quietAttempts = 7;
  */
 export function retryStart(node: HostNode, run: () => Promise<unknown>): RetriedStart {
   const { clock, logger } = node.parts;
-  const end = new CancelSource();
-  let clear: (() => void) | undefined;
-  let reported: string | undefined;
+  const stopping = new CancelSource();
+  let clearWarning: (() => void) | undefined;
+  let reportedMessage: string | undefined;
   const firstTry = run();
   const onRetry = (error: unknown, attempt: number): void => {
     const message = `the history does not record: ${withoutCode(errorText(error))}`;
-    const isWaiting = attempt <= quietAttempts && (isTransient(error) || readField(error, 'code') === 'conflict');
-    if (isWaiting || end.cancelled || message === reported) {
+    const isExpected = attempt <= quietAttempts && (isTransient(error) || readField(error, 'code') === 'conflict');
+    if (isExpected || stopping.cancelled || message === reportedMessage) {
       return logger.debug('the start of the history has failed', { tries: attempt - 1, error });
     }
-    reported = message;
+    reportedMessage = message;
     logger.error(message, { error });
-    clear = healthOf(node).raise({ kind: 'at-risk', subject: 'history', message, remedy: 'see the log' });
+    clearWarning = healthOf(node).raise({ kind: 'at-risk', subject: 'history', message, remedy: 'see the log' });
   };
-  const ended = retryWhile(
+  const retrying = retryWhile(
     clock,
     // `isWanted` says whether to keep retrying, and `wake` ends the pause between two attempts early.
-    { budget: 'history', pause: backoff, isWanted: () => !end.cancelled, wake: (done) => end.listen(done), onRetry },
+    {
+      budget: 'history',
+      pause: backoff,
+      isWanted: () => !stopping.cancelled,
+      wake: (done) => stopping.listen(done),
+      onRetry,
+    },
     (attempt) => (attempt === 1 ? firstTry : run()),
-  ).then(() => clear?.());
+  ).then(() => clearWarning?.());
   return {
     firstTry: Promise.allSettled([firstTry]),
     stop: () => {
-      end.cancel();
-      return ended;
+      stopping.cancel();
+      return retrying;
     },
   };
 }

@@ -65,8 +65,8 @@ async function runStore(host: FeatureHost, context: StoreContext): Promise<Runni
   await stopCollectingEdges(host, context.name);
   const running = await runPartitions(host, toEmbeddedSettings(host, context), context.settings.partitions ?? 1);
   // The bridge that wrote to that database was kept running until now, so that no report was missed.
-  const left = replacedBridgesOf(host);
-  await left.get(context.name)?.stop(true);
-  left.delete(context.name);
+  const replacedBridges = replacedBridgesOf(host);
+  await replacedBridges.get(context.name)?.stop(true);
+  replacedBridges.delete(context.name);
   return running;
 }

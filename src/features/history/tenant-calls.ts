@@ -27,10 +27,10 @@ import type { ScopedInput, WriteRequest, WriteResult } from './wires.js';
  * Converts the names in a tenant's query to their cluster-wide form. The service restricts it to the histories of
  * `tenant` and the devices of `scope`.
  */
-export function toClusterQuery<Input extends ScopedInput<HistoryRange>>(given: Input, tenant: string): Input {
-  const { product, parent, history, devices } = given;
+export function toClusterQuery<Input extends ScopedInput<HistoryRange>>(input: Input, tenant: string): Input {
+  const { product, parent, history, devices } = input;
   return {
-    ...toClusterCaller(given, tenant),
+    ...toClusterCaller(input, tenant),
     ...(product !== undefined && { product: readName(tenant, product) }),
     ...(parent !== undefined && { parent: readName(tenant, parent) }),
     ...(history !== undefined && { history: readName(tenant, history) }),
@@ -81,9 +81,9 @@ export const listOfTenant: TenantCall<ScopedInput<object> | undefined, readonly 
 
 /** Adapts `write` to a tenant. */
 export const writeOfTenant: TenantCall<ScopedInput<WriteRequest>, WriteResult> = {
-  input: (given, tenant) => ({
-    ...toClusterCaller(given, tenant),
-    points: toList('points', given.points).map((point) => toClusterPoint(point, tenant)),
+  input: (input, tenant) => ({
+    ...toClusterCaller(input, tenant),
+    points: toList('points', input.points).map((point) => toClusterPoint(point, tenant)),
   }),
   output: ({ points, faults }, tenant) => ({
     points,
@@ -93,18 +93,18 @@ export const writeOfTenant: TenantCall<ScopedInput<WriteRequest>, WriteResult> =
 
 /** Adapts `remove` to a tenant. */
 export const removeOfTenant: TenantCall<ScopedInput<{ readonly device: DeviceName }>, void> = {
-  input: (given, tenant) => ({ ...toClusterCaller(given, tenant), device: readName(tenant, given.device) }),
+  input: (input, tenant) => ({ ...toClusterCaller(input, tenant), device: readName(tenant, input.device) }),
   output: unchanged,
 };
 
 /** Converts the names in a tenant's correction to their cluster-wide form. */
-export function toClusterCorrection<Input extends ScopedInput<HistoryCorrection>>(given: Input, tenant: string): Input {
-  return { ...toClusterQuery(given, tenant), device: readName(tenant, given.device) };
+export function toClusterCorrection<Input extends ScopedInput<HistoryCorrection>>(input: Input, tenant: string): Input {
+  return { ...toClusterQuery(input, tenant), device: readName(tenant, input.device) };
 }
 
 /** Converts the names in a tenant's `move` to their cluster-wide form. */
-export function toClusterMove(given: ScopedInput<HistoryMove>, tenant: string): ScopedInput<HistoryMove> {
-  return { ...toClusterCorrection(given, tenant), target: readName(tenant, given.target) };
+export function toClusterMove(input: ScopedInput<HistoryMove>, tenant: string): ScopedInput<HistoryMove> {
+  return { ...toClusterCorrection(input, tenant), target: readName(tenant, input.target) };
 }
 
 function toClusterPoint(point: HistoryWrittenPoint, tenant: string): HistoryWrittenPoint {
@@ -115,15 +115,15 @@ function toClusterPoint(point: HistoryWrittenPoint, tenant: string): HistoryWrit
  * Adds the tenant to a request, and prefixes the selectors of its scope, which lists the devices that the caller may
  * access. No scope means all devices of the tenant.
  */
-function toClusterCaller<Input extends ScopedInput<object>>(given: Input, tenant: string): Input {
-  return { ...given, tenant, scope: (given.scope ?? ['*']).map((selector) => toClusterName(tenant, selector)) };
+function toClusterCaller<Input extends ScopedInput<object>>(input: Input, tenant: string): Input {
+  return { ...input, tenant, scope: (input.scope ?? ['*']).map((selector) => toClusterName(tenant, selector)) };
 }
 
 function toOwnNotes<Result extends HistoryCompleteness>(result: Result, tenant: string): Result {
   return { ...result, ...(result.notes && { notes: result.notes.map((note) => stripTenantPrefixes(tenant, note)) }) };
 }
 
-function toList<Item>(option: string, given: readonly Item[]): readonly Item[] {
-  if (Array.isArray(given)) return given;
-  throw optionError(option, 'give a list', given);
+function toList<Item>(option: string, value: readonly Item[]): readonly Item[] {
+  if (Array.isArray(value)) return value;
+  throw optionError(option, 'give a list', value);
 }

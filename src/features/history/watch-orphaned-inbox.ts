@@ -19,19 +19,22 @@ export function watchOrphanedInbox(host: FeatureHost): void {
   const running = host.find(streams);
   if (running === undefined) return;
   let cancelTimer: CancelTimer | undefined;
-  let clear: (() => void) | undefined;
-  const isRecording = (): boolean => {
-    const place = running.directory.find(inbox) ?? running.directory.find(partitionName(inbox, 0));
+  let clearWarning: (() => void) | undefined;
+  const leadsRecordingInbox = (): boolean => {
+    const placement = running.directory.find(inbox) ?? running.directory.find(partitionName(inbox, 0));
     // `home` is the leader of the stream. A stream records as long as it has topics.
-    return place?.home === host.name && (place.definition.topics ?? []).length > 0;
+    return placement?.home === host.name && (placement.definition.topics ?? []).length > 0;
   };
   const check = (): void => {
     // A node that compacts a history registers this service, with the name of the history or its partition as the id.
-    const leaders = host.clusterParts.rpc.instances('scalebus.history-keeper');
-    if (!isRecording() || leaders.some(({ id }) => id === nodeHistoryName || id === `part-0.${nodeHistoryName}`)) {
-      return clear?.();
+    const compactors = host.clusterParts.rpc.instances('scalebus.history-keeper');
+    if (
+      !leadsRecordingInbox() ||
+      compactors.some(({ id }) => id === nodeHistoryName || id === `part-0.${nodeHistoryName}`)
+    ) {
+      return clearWarning?.();
     }
-    clear = healthOf(host).raise({
+    clearWarning = healthOf(host).raise({
       kind: 'stopped',
       subject: `stream ${inbox}`,
       message:
@@ -39,17 +42,17 @@ export function watchOrphanedInbox(host: FeatureHost): void {
       remedy: 'Give the nodes the option history again, or remove the stream.',
     });
   };
-  const follow = (): void => {
-    if (isRecording()) {
+  const updateTimer = (): void => {
+    if (leadsRecordingInbox()) {
       cancelTimer ??= onGrid(host.parts.clock, periodMs, check);
       return;
     }
     cancelTimer?.();
     cancelTimer = undefined;
-    clear?.();
+    clearWarning?.();
   };
-  const unlisten = running.streams.listen(follow);
-  follow();
+  const unlisten = running.streams.listen(updateTimer);
+  updateTimer();
   host.stopRequested.listen(() => {
     unlisten();
     cancelTimer?.();

@@ -121,25 +121,27 @@ export class StoredResponses {
    * Identifies a call by two hashes: one names its record, and the other detects a key that is reused with a different
    * request.
    */
-  #createAttempt({ context, input: given, method }: KeyedCall): Attempt {
-    const input = isPlainDataSchema(method.input) ? toEncodable(given) : toComparable(given);
+  #createAttempt({ context, input: rawInput, method }: KeyedCall): Attempt {
+    const input = isPlainDataSchema(method.input) ? toEncodable(rawInput) : toComparable(rawInput);
     const { secrets, contexts } = this.#deps;
-    const hash = (bytes: Uint8Array): string => toName(secrets.hmac(emptyBytes, bytes).subarray(0, 18));
+    const hash = (bytes: Uint8Array): string => toBase64Url(secrets.hmac(emptyBytes, bytes).subarray(0, 18));
     const { service, headers, idempotencyKey } = context;
     const meta = contexts?.current()?.meta ?? readMeta(headers);
     // A service can define `keyScope` to say whose keys these are. The scope then replaces the comparison of metadata
     // and headers.
     const scope: unknown = method.keyScope?.({ meta, headers });
     const isScoped = typeof scope === 'string';
-    const owner = [headers[userHeader], headers[viaHeader], isScoped ? scope : undefined];
+    const callerIdentity = [headers[userHeader], headers[viaHeader], isScoped ? scope : undefined];
     // Any header may identify the user. Headers are hashed with the input and not into the name of the record, because
     // a retry with a different name would run the handler again.
-    const compared = Object.entries(headers).filter(([header]) => header !== metaHeader && !traceHeader.test(header));
-    const request = isScoped ? [input] : [input, meta, Object.fromEntries(compared)];
-    const name = hash(textToBytes(JSON.stringify([service, context.method, ...owner, idempotencyKey])));
+    const comparedHeaders = Object.entries(headers).filter(
+      ([header]) => header !== metaHeader && !traceHeader.test(header),
+    );
+    const request = isScoped ? [input] : [input, meta, Object.fromEntries(comparedHeaders)];
+    const name = hash(textToBytes(JSON.stringify([service, context.method, ...callerIdentity, idempotencyKey])));
     return {
       path: `${root}/${hashText(name) % bucketCount}/${name}`,
-      id: toName(secrets.randomBytes(9)),
+      id: toBase64Url(secrets.randomBytes(9)),
       input: hash(textToBytes(toCanonicalString(request, hash))),
       idempotent: method.idempotent,
       keepMs: method.keepAnswersMs,
@@ -270,7 +272,7 @@ function toComparable(input: unknown): unknown {
   throw new ClusterError('invalid-value', `${rule}: ${dataError.why}`);
 }
 
-function toName(bytes: Uint8Array): string {
+function toBase64Url(bytes: Uint8Array): string {
   return bytesToBase64(bytes).replaceAll('/', '_').replaceAll('+', '-');
 }
 

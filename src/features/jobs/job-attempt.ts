@@ -41,7 +41,7 @@ const lateResultMsMax = 600_000;
 const rejectedInputRetry = { countMax: 10, backoffMs: 1000, backoffMaxMs: 60_000 };
 
 /** A run that this node has claimed, in the registry or in a stream. */
-export interface Grant {
+export interface ClaimedRun {
   /** The queue's entry for the claimed run. Its counts already include this attempt. */
   readonly head: RunHead;
   /** The fencing token of the claim, which is higher for each later attempt. */
@@ -76,7 +76,7 @@ export class JobAttempt {
   /** Resolves when the attempt is over, with whether the result or error of the handler was stored. Never rejects. */
   readonly ended: Promise<boolean>;
   readonly #job: JobContext;
-  readonly #grant: Grant;
+  readonly #claim: ClaimedRun;
   readonly #abort = new AbortController();
   /** The record of the claimed run, with the latest progress. */
   #record: RunRecord;
@@ -96,14 +96,14 @@ export class JobAttempt {
   /** How the handler ended, if it did so while the run was held. Otherwise it may have left its work undone. */
   #completion: 'fulfilled' | 'rejected' | undefined;
 
-  /** If `isNeeded` is false, the run is put back without calling the handler. */
-  constructor(job: JobContext, grant: Grant, isNeeded: boolean) {
-    this.token = grant.token;
+  /** If `shouldRun` is false, the run is put back without calling the handler. */
+  constructor(job: JobContext, claim: ClaimedRun, shouldRun: boolean) {
+    this.token = claim.token;
     this.#job = job;
-    this.#grant = grant;
-    this.#record = headToRun(grant.head);
-    this.ended = (isNeeded ? this.#execute() : Promise.resolve(this.#unattemptedRecord))
-      .finally(onAbort(grant.session.lost, (reason) => this.abort(reason)))
+    this.#claim = claim;
+    this.#record = headToRun(claim.head);
+    this.ended = (shouldRun ? this.#execute() : Promise.resolve(this.#unattemptedRecord))
+      .finally(onAbort(claim.session.lost, (reason) => this.abort(reason)))
       .then((outcome) => this.#store(outcome));
   }
 
@@ -124,7 +124,7 @@ export class JobAttempt {
   }
 
   get #isHeld(): boolean {
-    return this.#grant.session.isValid && !this.#abort.signal.aborted && !this.#hasOutcome;
+    return this.#claim.session.isValid && !this.#abort.signal.aborted && !this.#hasOutcome;
   }
 
   async #execute(): Promise<Outcome> {
@@ -132,49 +132,49 @@ export class JobAttempt {
     // The record already counts this attempt as a loss.
     const losses = countLosses(this.#record) - 1;
     if (losses > settings.takeoversMax) return this.#fail(`the run lost its node ${losses} times; see takeoversMax`);
-    const endProbation = this.#beginProbation(losses);
+    const endIsolation = this.#beginIsolation(losses);
     const timeout = this.#startTimeout();
     // `runOutside` keeps the handler from inheriting the async context of whatever triggered the claim.
-    const work = Promise.allSettled([runOutside(() => this.#call())]);
+    const work = Promise.allSettled([runOutside(() => this.#callHandler())]);
     await Promise.allSettled([unlessAborted(work, this.#abort.signal)]);
     timeout?.cancel();
     const isHeld = this.#isHeld;
     if (!isHeld) await endsInTime(clock, abortGraceMs, work);
-    endProbation?.();
+    endIsolation?.();
     if (timeout !== undefined && this.#abort.signal.reason === timeout.error) return this.#failAttempt(timeout.error);
     if (!isHeld) {
-      this.#count('aborted');
-      return this.#abandonedRecord ?? this.#putBack({ handovers: this.#record.handovers + 1 });
+      this.#countAttempt('aborted');
+      return this.#abandonedRecord ?? this.#toWaitingRecord({ handovers: this.#record.handovers + 1 });
     }
     const [outcome] = await work;
     this.#completion = outcome.status;
     if (outcome.status === 'fulfilled') return this.#succeed(outcome.value);
     // A deferral counts as a handover, so that count also limits the deferrals.
-    const mayWait = !this.#isInputAccepted && this.#record.handovers < rejectedInputRetry.countMax;
-    return mayWait ? this.#deferRejectedInput(outcome.reason) : this.#failAttempt(outcome.reason);
+    const canDeferInput = !this.#isInputAccepted && this.#record.handovers < rejectedInputRetry.countMax;
+    return canDeferInput ? this.#deferRejectedInput(outcome.reason) : this.#failAttempt(outcome.reason);
   }
 
   /**
    * Isolates a run that may have crashed its earlier workers: for a limited time, this node starts no other run.
    * Returns the function that ends the isolation, or `undefined` if the run needs none.
    */
-  #beginProbation(losses: number): (() => void) | undefined {
+  #beginIsolation(losses: number): (() => void) | undefined {
     const { settings, probation, name: job, logger } = this.#job;
     const durationMs = isolationMs(losses, settings.takeoversMax);
     if (durationMs === 0) return undefined;
     const text = 'a run may have crashed its workers, so it is tried alone: its worker begins no other run meanwhile';
     logger.warn(text, { job, id: this.#record.id, losses, durationMs });
-    return probation.hold(job, durationMs);
+    return probation.begin(job, durationMs);
   }
 
   /** Puts back a run whose input was rejected. No handler has run, so this does not count as a failure. */
   #deferRejectedInput(error: unknown): Outcome {
     const { logger, clock } = this.#job;
     const { handovers } = this.#record;
-    this.#count('retried');
-    logger.warn('a schema refused the input of a job; the run waits for a newer version', this.#describe(error));
+    this.#countAttempt('retried');
+    logger.warn('a schema refused the input of a job; the run waits for a newer version', this.#toLogFields(error));
     const dueAtMs = clock.wallMs() + retryDelayMs(rejectedInputRetry, handovers);
-    return this.#putBack({ handovers: handovers + 1, dueAtMs, refusal: errorToText(error) });
+    return this.#toWaitingRecord({ handovers: handovers + 1, dueAtMs, refusal: errorToText(error) });
   }
 
   #startTimeout(): { readonly error: ClusterError; readonly cancel: () => void } | undefined {
@@ -189,7 +189,7 @@ export class JobAttempt {
   }
 
   /** Decodes and validates the input, and calls the handler. */
-  async #call(): Promise<unknown> {
+  async #callHandler(): Promise<unknown> {
     // `packed` is the exact input as MessagePack, and is only present if JSON would change it.
     const { id, input: stored, packed, attempt } = this.#record;
     const { name, input: schema, contexts, clock, settings } = this.#job;
@@ -200,11 +200,11 @@ export class JobAttempt {
     const input = await (schema === undefined ? copy : checkValue(schema, copy, `the input of ${name}`));
     this.#isInputAccepted = true;
     const isHeld = (): boolean => this.#isHeld;
-    const { condition } = this.#grant;
+    const { condition } = this.#claim;
     const controls = {
       handBack: () => this.#abandon(this.#unattemptedRecord),
       // No count changes, so the attempt remains counted as a loss.
-      lose: () => this.#abandon(this.#putBack({})),
+      lose: () => this.#abandon(this.#toWaitingRecord({})),
       ended: this.ended,
     };
     const run: ActiveJobRun = {
@@ -253,10 +253,10 @@ export class JobAttempt {
   #endWithResult(result: unknown): Outcome {
     try {
       const { json, packed } = resultToJobValue(result, isPlainDataSchema(this.#job.output));
-      return this.#end({ state: 'done', result: json, packed });
+      return this.#toEndedRecord({ state: 'done', result: json, packed });
     } catch (error) {
-      this.#job.logger.warn('the result of a job is not kept: return a small JSON value', this.#describe(error));
-      return this.#end({ state: 'done' });
+      this.#job.logger.warn('the result of a job is not kept: return a small JSON value', this.#toLogFields(error));
+      return this.#toEndedRecord({ state: 'done' });
     }
   }
 
@@ -264,28 +264,28 @@ export class JobAttempt {
     const { logger, clock, settings } = this.#job;
     const failures = this.#record.failures + 1;
     if (failures >= settings.retry.attempts) return this.#fail(thrown);
-    this.#count('retried');
-    logger.warn('a job has failed, and runs again', { ...this.#describe(thrown), ...thrownToFields(thrown) });
-    return this.#putBack({ failures, dueAtMs: clock.wallMs() + retryDelayMs(settings.retry, failures - 1) });
+    this.#countAttempt('retried');
+    logger.warn('a job has failed, and runs again', { ...this.#toLogFields(thrown), ...thrownToFields(thrown) });
+    return this.#toWaitingRecord({ failures, dueAtMs: clock.wallMs() + retryDelayMs(settings.retry, failures - 1) });
   }
 
   #fail(error: unknown): Outcome {
-    this.#job.logger.error('a job has failed', { ...this.#describe(error), ...thrownToFields(error) });
-    return this.#end({ state: 'failed', error: errorToText(error), run: this.#record });
+    this.#job.logger.error('a job has failed', { ...this.#toLogFields(error), ...thrownToFields(error) });
+    return this.#toEndedRecord({ state: 'failed', error: errorToText(error), run: this.#record });
   }
 
   /**
    * Returns the record that puts the run back into the queue. It clears `refusal`, the schema error of an earlier
    * attempt.
    */
-  #putBack(counts: Partial<RunRecord>): RunRecord {
+  #toWaitingRecord(counts: Partial<RunRecord>): RunRecord {
     return { ...this.#record, refusal: undefined, ...counts };
   }
 
-  #end(outcome: Pick<EndedRecord, 'state' | 'result' | 'packed' | 'error' | 'run'>): EndedRecord {
+  #toEndedRecord(outcome: Pick<EndedRecord, 'state' | 'result' | 'packed' | 'error' | 'run'>): EndedRecord {
     const { nodeName: node, clock } = this.#job;
     const { id, attempt } = this.#record;
-    this.#count(outcome.state);
+    this.#countAttempt(outcome.state);
     return { id, attempt, node, endedAtMs: clock.wallMs(), ...outcome };
   }
 
@@ -303,7 +303,7 @@ export class JobAttempt {
       await this.#job.store.change({ ...this.#toChange(this.#record), keepsClaim: true });
     };
     const stored = Promise.resolve(this.#progress?.stored).then(() =>
-      this.#persist('progress', () => this.#isHeld, write),
+      this.#writeWithRetries('progress', () => this.#isHeld, write),
     );
     const next = { stored, hasBegun: false };
     this.#progress = next;
@@ -312,43 +312,43 @@ export class JobAttempt {
 
   /** Stores the outcome, and resolves with whether a result or error of the handler was stored. */
   async #store(outcome: Outcome): Promise<boolean> {
-    const { session, settle, head } = this.#grant;
-    const { clock, calls, store, faults, name } = this.#job;
+    const { session, settle, head } = this.#claim;
+    const { clock, calls, store, warnings, name } = this.#job;
     this.#hasOutcome = true;
     const change = this.#toChange(outcome);
     // Only a success is still stored after the registry session is lost. The outage itself may have made the handler
     // throw, and that must not use up an attempt.
-    const mayBeLate = this.#completion === 'fulfilled';
-    const untilMs = mayBeLate ? clock.now() + lateResultMsMax : -Infinity;
-    const isStored = await this.#persist(
+    const canStoreLate = this.#completion === 'fulfilled';
+    const untilMs = canStoreLate ? clock.now() + lateResultMsMax : -Infinity;
+    const isStored = await this.#writeWithRetries(
       'outcome',
       () => session.isValid || (calls.isRunning && clock.now() < untilMs),
-      async () => (await settle(change)) || (mayBeLate && store.settleLate(head, change)),
+      async () => (await settle(change)) || (canStoreLate && store.storeLateOutcome(head, change)),
     );
     if (this.#completion === undefined) return false;
     if (isStored === true) return true;
     const why = session.isValid ? 'this node no longer holds the run' : 'this node has lost its registry session';
-    faults.warn('the outcome of a job is dropped; the run repeats unless it has ended', name, this.#describe(why));
+    warnings.warn('the outcome of a job is dropped; the run repeats unless it has ended', name, this.#toLogFields(why));
     return false;
   }
 
   #toChange(record: Outcome): RunChange {
-    return { key: this.#grant.head.key, expected: 'claimed', version: this.token, record };
+    return { key: this.#claim.head.key, expected: 'claimed', version: this.token, record };
   }
 
-  #persist<T>(what: string, isNeeded: () => boolean, write: () => Promise<T>): Promise<T | undefined> {
+  #writeWithRetries<T>(what: string, isNeeded: () => boolean, write: () => Promise<T>): Promise<T | undefined> {
     const { clock, logger } = this.#job;
     const onRetry = (error: unknown, attempt: number): void => {
-      if (attempt === 1) logger.warn(`the ${what} of a job is not stored yet`, this.#describe(error));
+      if (attempt === 1) logger.warn(`the ${what} of a job is not stored yet`, this.#toLogFields(error));
     };
     return retryWhile(clock, { budget: 'jobs', pause: 500, isWanted: isNeeded, onRetry }, write);
   }
 
-  #describe(error: unknown): Readonly<Record<string, unknown>> {
+  #toLogFields(error: unknown): Readonly<Record<string, unknown>> {
     return { job: this.#job.name, id: this.#record.id, attempt: this.#record.attempt, error };
   }
 
-  #count(outcome: string): void {
+  #countAttempt(outcome: string): void {
     const { metrics, name: job } = this.#job;
     jobMetrics.attempts.in(metrics, { job, outcome }).add(1);
   }

@@ -16,7 +16,7 @@ export interface JobContext extends JobsDeps, JobContract {
   /** Shared by all jobs of the node. It stops new runs while a run that may have crashed its workers is tried alone. */
   readonly probation: Probation;
   /** Logs the warning that the outcome of an attempt was dropped. */
-  readonly faults: WarningLog;
+  readonly warnings: WarningLog;
   readonly paths: JobPaths;
   readonly settings: JobSettings;
   readonly store: JobStore;

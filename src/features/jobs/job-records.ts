@@ -135,7 +135,7 @@ function runToInfo(
 ): JobInfo {
   // `refusal` is the error with which the schema rejected the input. It is shown only while the run waits after that
   // attempt.
-  const isRefused = typeof refusal === 'string' && node === undefined && attempt > 0;
+  const isInputRejected = typeof refusal === 'string' && node === undefined && attempt > 0;
   return {
     id,
     state: node === undefined ? 'waiting' : 'running',
@@ -144,7 +144,7 @@ function runToInfo(
     ...(dueAtMs !== undefined && { dueAtMs }),
     ...(priority !== undefined && { priority }),
     ...(progress !== undefined && { progress }),
-    ...(isRefused && { error: refusal }),
+    ...(isInputRejected && { error: refusal }),
     ...(input !== undefined && { input: showJobValue(input, packed) }),
   };
 }

@@ -52,13 +52,13 @@ export class JobSchedule {
     this.definedAtMs = nowMs;
     this.source = [at, timeZone, nowMs];
     this.#cron = parseCron(at, checkTimeZone(timeZone));
-    if (this.#next(nowMs) === Infinity) throw optionError('at', 'give a time that will come', at);
+    if (this.#nextTimeAfter(nowMs) === Infinity) throw optionError('at', 'give a time that will come', at);
   }
 
   /** The first scheduled time after `oldestMs` that is not handled yet, or `Infinity` if there is none. */
   dueAtMs({ plan, untilMs }: ScheduleRecord, oldestMs: number): number {
     // If the schedule has changed, times before its definition do not count as missed.
-    return this.#next(Math.max(untilMs, oldestMs, plan === this.plan ? 0 : this.definedAtMs));
+    return this.#nextTimeAfter(Math.max(untilMs, oldestMs, plan === this.plan ? 0 : this.definedAtMs));
   }
 
   /**
@@ -77,7 +77,7 @@ export class JobSchedule {
     return { record: { plan, untilMs: nowMs }, run: createRun(timeToDate(nextMs).toISOString()), nextMs: Infinity };
   }
 
-  #next(afterMs: number): number {
+  #nextTimeAfter(afterMs: number): number {
     if (afterMs < this.#cached.afterMs || afterMs >= this.#cached.nextMs) {
       this.#cached = { afterMs, nextMs: this.#cron.nextRun(timeToDate(afterMs))?.getTime() ?? Infinity };
     }

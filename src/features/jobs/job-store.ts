@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
 import { share } from 'rxjs/internal/operators/share';
 import { onAbort } from '../../base/abort-listener.js';
-import { begun, ClusterError } from '../../base/errors.js';
+import { markAsMayHaveRun, ClusterError } from '../../base/errors.js';
 import type { RegistryEvent } from '../../state/registry/api.js';
 import type { RegistryEntry } from '../../state/registry/api/registry-backend.js';
 import type { JobsDeps } from './job-deps.js';
@@ -83,8 +83,8 @@ export class JobStore {
       );
       return added;
     } catch (error) {
-      // `begun` marks the error as "partly executed", because some runs are already stored.
-      throw added.size > 0 ? begun(ClusterError.from(error, 'internal')) : error;
+      // `markAsMayHaveRun` marks the error as "partly executed", because some runs are already stored.
+      throw added.size > 0 ? markAsMayHaveRun(ClusterError.from(error, 'internal')) : error;
     }
   }
 
@@ -107,7 +107,7 @@ export class JobStore {
    * Stores an outcome that `change` has rejected because its claim had ended. It still counts unless the run has had
    * another attempt or was cancelled. Returns whether it is stored.
    */
-  async settleLate({ order, attempt }: RunHead, change: RunChange): Promise<boolean> {
+  async storeLateOutcome({ order, attempt }: RunHead, change: RunChange): Promise<boolean> {
     const head = await this.read(change.key);
     if (head === undefined || head.claim !== undefined) return false;
     // An earlier write may have succeeded, and only its response was lost.
@@ -167,7 +167,7 @@ export class JobStore {
         cleanups.push(() => watch.unsubscribe());
       }
     }).finally(() => {
-      for (const step of cleanups) step();
+      for (const cleanup of cleanups) cleanup();
     });
   }
 

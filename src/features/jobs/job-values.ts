@@ -58,8 +58,8 @@ function toJsonWithInstances(result: unknown): unknown {
   // Instances pass through JSON as indexes into this list. So do strings, so that none is mistaken for an index.
   const preserved: unknown[] = [];
   const text = JSON.stringify(result, function keep(this: object, key, json: unknown) {
-    const given: unknown = Reflect.get(this, key);
-    if (findClassOf(given) !== undefined) return String(preserved.push(given));
+    const original: unknown = Reflect.get(this, key);
+    if (findClassOf(original) !== undefined) return String(preserved.push(original));
     const isString = Object.prototype.toString.call(json) === '[object String]';
     return isString ? String(preserved.push(String(json))) : json;
   });

@@ -5,11 +5,11 @@ import { ClusterError } from '../../base/errors.js';
 import { retryWhile } from '../../base/time/retry.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import { dueNowMs } from '../../base/time/cautious-time.js';
-import type { FoundLag } from '../../host/lags.js';
+import type { PartialLag } from '../../host/lags.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import type { RegistrySession } from '../../state/registry/api.js';
 import type { CommitResult, RegistryEntry } from '../../state/registry/api/registry-backend.js';
-import { abortGraceMs, type Grant, JobAttempt } from './job-attempt.js';
+import { abortGraceMs, type ClaimedRun, JobAttempt } from './job-attempt.js';
 import type { JobContext } from './job-context.js';
 import { checkSchedule } from './job-schedule.js';
 import { maySchedule } from './machine/job-rules.js';
@@ -26,7 +26,7 @@ const cleanIntervalMs = 30_000;
 /** Time allowed for the watch to deliver a claim that was just committed. */
 const claimDeliveryMs = 5000;
 /** Time allowed for storing the outcomes of a lost session, before this worker may claim those runs again. */
-const catchUpMs = 5000;
+const lateOutcomesMs = 5000;
 
 /**
  * Runs one job on this node: it claims waiting runs, and starts a `JobAttempt`, which calls the handler, for each. A
@@ -74,7 +74,7 @@ export class JobWorker {
   /** The last interval of `cleanIntervalMs` in which this worker has cleaned, or 0 if it never has. */
   #cleanRound = 0;
   /** The running `#work`. Undefined while the loop sleeps. */
-  #step: Promise<void> | undefined;
+  #activeWork: Promise<void> | undefined;
   /** Whether the current registry outage has been logged. */
   #hasWarned = false;
   /** Set once the worker takes no more runs. `gone` resolves when it has no more keys in the registry. */
@@ -103,7 +103,7 @@ export class JobWorker {
   /**
    * Reports the backlog of the runs in the registry. The lags of all nodes are added up, so only one worker reports it.
    */
-  findLags(): readonly FoundLag[] {
+  findLags(): readonly PartialLag[] {
     const { name, workerName, clock } = this.#job;
     const { queue, moved, nodes } = this.#board;
     if (moved !== undefined || !nodes.has(workerName) || !this.#board.isCleaner(workerName)) return [];
@@ -117,9 +117,9 @@ export class JobWorker {
   }
 
   #wake(): void {
-    if (this.#step !== undefined || this.#leaving !== undefined) return;
+    if (this.#activeWork !== undefined || this.#leaving !== undefined) return;
     this.#cancelTimer?.();
-    this.#step = this.#work().then(
+    this.#activeWork = this.#work().then(
       (sleepMs) => this.#sleep(sleepMs),
       (error: unknown) => {
         this.#warn(error);
@@ -130,7 +130,7 @@ export class JobWorker {
 
   #sleep(durationMs: number): void {
     const { clock } = this.#job;
-    this.#step = undefined;
+    this.#activeWork = undefined;
     this.#cancelTimer = clock.setTimer(after(clock.now(), durationMs), () => this.#wake());
   }
 
@@ -139,7 +139,7 @@ export class JobWorker {
     const { registry, clock } = this.#job;
     const session = await registry.session();
     if (session !== this.#session && this.#activeAttempts.size > 0) {
-      await endsInTime(clock, catchUpMs, this.#allEnded());
+      await endsInTime(clock, lateOutcomesMs, this.#allEnded());
     }
     this.#session = session;
     // Start the watch, or restart it after an error.
@@ -147,7 +147,7 @@ export class JobWorker {
     while (this.#boardRevision >= this.#requiredRevision && session.isValid && this.#leaving === undefined) {
       if (this.#board.moved === undefined) this.#maintainRegistry();
       else this.#syncStream(session);
-      const seen = this.#boardRevision;
+      const revisionBefore = this.#boardRevision;
       const commit = findCommit(this.#job, this.#board, session.id, clock.now() - this.#changedAtMs >= tickMs);
       if (commit === undefined) {
         const nextMs = findNextMs(this.#job, this.#board);
@@ -158,7 +158,7 @@ export class JobWorker {
       this.#hasWarned = false;
       if (result.committed) this.#requiredRevision = result.revision;
       // After a conflict, retry immediately only if the board has changed. Otherwise wait for the watch.
-      else if (seen === this.#boardRevision) break;
+      else if (revisionBefore === this.#boardRevision) break;
     }
     return tickMs;
   }
@@ -167,7 +167,7 @@ export class JobWorker {
     const { registry, probation, name } = this.#job;
     // `isAlone` marks the claim of a run that may crash the process, which is therefore tried in isolation. Block the
     // claims of this node's other jobs before the commit. The attempt replaces this short block with its own.
-    const release = isAlone && probation.hold(name, claimDeliveryMs);
+    const release = isAlone && probation.begin(name, claimDeliveryMs);
     const result = await registry.commit(commit);
     if (!result.committed) release?.();
     return result;
@@ -198,10 +198,10 @@ export class JobWorker {
       attempt.revoke();
       this.#registryAttempts.delete(key);
     }
-    if (this.#leaving === undefined) this.#takeClaims(this.#board);
+    if (this.#leaving === undefined) this.#startOwnClaims(this.#board);
   }
 
-  #takeClaims({ claims, queue, moved }: JobBoard): void {
+  #startOwnClaims({ claims, queue, moved }: JobBoard): void {
     const session = this.#session;
     if (session?.isValid !== true) return;
     for (const [key, claim] of claims) {
@@ -211,12 +211,12 @@ export class JobWorker {
       const head = queue.get(key);
       if (head === undefined) {
         // The run moved to the stream before this node saw its claim.
-        if (moved !== undefined) this.#release(claim).catch((error: unknown) => this.#warn(error));
+        if (moved !== undefined) this.#deleteClaimKey(claim).catch((error: unknown) => this.#warn(error));
         continue;
       }
-      const settle = (change: RunChange): Promise<boolean> => this.#settle(change, session);
+      const settle = (change: RunChange): Promise<boolean> => this.#storeOutcome(change, session);
       const condition = () => ({ path, revision: token });
-      this.#registryAttempts.set(key, this.#begin({ head, token, session, condition, settle }, true));
+      this.#registryAttempts.set(key, this.#startAttempt({ head, token, session, condition, settle }, true));
     }
   }
 
@@ -226,7 +226,7 @@ export class JobWorker {
    * keeps the claim alive in the stream. The key is therefore overwritten with an empty value before the outcome, which
    * invalidates the condition, and is deleted only afterwards.
    */
-  async #settle(change: RunChange, session: RegistrySession): Promise<boolean> {
+  async #storeOutcome(change: RunChange, session: RegistrySession): Promise<boolean> {
     const { store, registry, paths } = this.#job;
     const path = paths.claim(change.key);
     const isStored = await store.change(change, async () => {
@@ -236,17 +236,17 @@ export class JobWorker {
       await registry.commit({ conditions: [{ path, revision: change.version }], writes });
     });
     const claim = store.isMoved ? await registry.get(path) : undefined;
-    if (claim?.value === '' && claim.session === session.id) await this.#release(claim);
+    if (claim?.value === '' && claim.session === session.id) await this.#deleteClaimKey(claim);
     return isStored;
   }
 
-  async #release({ path, revision }: RegistryEntry): Promise<void> {
+  async #deleteClaimKey({ path, revision }: RegistryEntry): Promise<void> {
     await this.#job.registry.commit({ conditions: [{ path, revision }], writes: [{ type: 'delete', path }] });
   }
 
-  /** Starts the attempt for a claim. If `isNeeded` is false, the attempt only puts the run back. */
-  #begin(grant: Grant, isNeeded: boolean): JobAttempt {
-    const attempt = new JobAttempt(this.#job, grant, isNeeded && this.#leaving === undefined);
+  /** Starts the attempt for a claim. If `shouldRun` is false, the attempt only puts the run back. */
+  #startAttempt(grant: ClaimedRun, shouldRun: boolean): JobAttempt {
+    const attempt = new JobAttempt(this.#job, grant, shouldRun && this.#leaving === undefined);
     this.#activeAttempts.set(attempt, grant.session);
     void attempt.ended.then(() => {
       this.#activeAttempts.delete(attempt);
@@ -264,7 +264,7 @@ export class JobWorker {
     if (this.#stream?.session === session) return this.#stream.refresh();
     const job = this.#job;
     this.#stream = new StreamClaims(job, session, {
-      begin: (grant, isNeeded) => this.#begin(grant, isNeeded),
+      begin: (grant, isNeeded) => this.#startAttempt(grant, isNeeded),
       getCapacity: () =>
         job.probation.job === undefined ? Math.max(0, job.concurrency - this.#registryAttempts.size) : 0,
     });
@@ -285,8 +285,8 @@ export class JobWorker {
     const { queue, hasLegacyWorker } = this.#board;
     this.#age.measure(queue, clock.now());
     // A job that runs only on its schedule has at most two keys, which do not justify a stream.
-    const isQueue = settings.schedule === undefined || queue.open.count > (maySchedule(queue) ? 0 : 1);
-    if (isQueue && !hasLegacyWorker) store.stream.requestMove();
+    const needsStream = settings.schedule === undefined || queue.open.count > (maySchedule(queue) ? 0 : 1);
+    if (needsStream && !hasLegacyWorker) store.stream.requestMove();
     const round = Math.floor(clock.wallMs() / cleanIntervalMs);
     if (round === this.#cleanRound || !this.#board.isCleaner(workerName)) return;
     // Skip the size limits in the first round: the runs may be about to move to a stream, which has room for more.
@@ -319,17 +319,22 @@ export class JobWorker {
    */
   async #withdraw(): Promise<void> {
     const { registry, paths, workerName, clock, store } = this.#job;
-    const left = this.#stream?.leave();
-    await this.#step;
+    const streamStopped = this.#stream?.leave();
+    await this.#activeWork;
     this.#cancelTimer?.();
-    const isNeeded = (): boolean => this.#session?.isValid === true;
-    const plan = { budget: 'jobs', pause: tickMs, isWanted: isNeeded, onRetry: (error: unknown) => this.#warn(error) };
+    const hasSession = (): boolean => this.#session?.isValid === true;
+    const plan = {
+      budget: 'jobs',
+      pause: tickMs,
+      isWanted: hasSession,
+      onRetry: (error: unknown) => this.#warn(error),
+    };
     await retryWhile(clock, plan, async () => {
       await registry.delete(paths.node(workerName));
       // Put back the runs that this node has just claimed, without calling the handler.
-      this.#takeClaims(await store.keys.readBoard());
+      this.#startOwnClaims(await store.keys.readBoard());
     });
-    await left;
+    await streamStopped;
     // Outcomes that outlast their session must not prevent the job from being defined again.
     await Promise.allSettled(Array.from(this.#activeAttempts, ([{ ended }, { lost }]) => unlessAborted(ended, lost)));
     await endsInTime(clock, abortGraceMs, this.#allEnded());

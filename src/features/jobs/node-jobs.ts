@@ -73,7 +73,7 @@ export class NodeJobs implements Jobs {
   readonly #deps: JobsDeps;
   /** The workers by `<worker name>/<job>`. A stopped worker stays until its registry keys are gone. */
   readonly #workers = new Map<string, JobWorker>();
-  readonly #probation: Probation;
+  readonly #runIsolation: Probation;
   readonly #warnings: WarningLog;
   readonly #stores = new BoundedMap<string, JobStore>(storesMax);
   readonly #removeLags: () => void;
@@ -83,15 +83,15 @@ export class NodeJobs implements Jobs {
   constructor(deps: JobsDeps, leaders: QueueLeaders, lags: Lags) {
     this.leaders = leaders;
     this.#deps = deps;
-    this.#probation = new Probation(deps.clock);
+    this.#runIsolation = new Probation(deps.clock);
     this.#warnings = new WarningLog(deps.clock, deps.logger);
     this.#removeLags = lags.add(() => [leaders, ...this.#workers.values()].flatMap((source) => source.findLags()));
   }
 
   async define(job: Job, options: JobOptions, handler: (run: ActiveJobRun) => unknown): Promise<DefinedJob> {
     checkFunction('the handler of a job', handler);
-    const own = { workerName: this.#deps.nodeName, probation: this.#probation };
-    const worker = this.#addWorker(job, options, { ...own, handler: (run) => handler(run) });
+    const workerFields = { workerName: this.#deps.nodeName, probation: this.#runIsolation };
+    const worker = this.#addWorker(job, options, { ...workerFields, handler: (run) => handler(run) });
     return { stop: () => worker.stop() };
   }
 
@@ -117,25 +117,25 @@ export class NodeJobs implements Jobs {
 
   async startMany(job: Job, runs: readonly JobStart[]): Promise<boolean[]> {
     const { name, input: schema } = toContract(job);
-    const given: unknown = runs;
-    if (!Array.isArray(given)) throw optionError('runs', 'give an array', given);
+    const uncheckedRuns: unknown = runs;
+    if (!Array.isArray(uncheckedRuns)) throw optionError('runs', 'give an array', uncheckedRuns);
     const headers = this.#deps.contexts?.findHeaders();
-    const firsts = new Map<string, RunChange>();
+    const changesByKey = new Map<string, RunChange>();
     const keys: string[] = [];
     // Copy the array, because the caller may reuse it while this loop awaits.
     for (const run of runs.slice()) {
       let change: RunChange;
       try {
-        change = this.#toStart(run, headers);
+        change = this.#toStartChange(run, headers);
         // Validate the input in the form in which the handler will receive it, after encoding and decoding.
         if (schema !== undefined) await checkValue(schema, toReceived(run.input), `the input of ${name}`);
       } catch (error) {
         throw runs.length === 1 ? error : addRunToError(error, run, keys.length);
       }
-      if (!firsts.has(change.key)) firsts.set(change.key, change);
+      if (!changesByKey.has(change.key)) changesByKey.set(change.key, change);
       if (keys.push(change.key) % runsPerTurn === 0) await nextTurn(this.#deps.clock);
     }
-    const added = await this.#storeOf(name).add([...firsts.values()]);
+    const added = await this.#storeOf(name).add([...changesByKey.values()]);
     // `delete` is true only once per key, so of several runs with the same id only the first counts as new.
     return keys.map((key) => added.delete(key));
   }
@@ -233,16 +233,16 @@ export class NodeJobs implements Jobs {
     const { clock } = this.#deps;
     const [store, key] = [this.#storeOf(job), keyOf(id)];
     const { waitMs, signal } = readOptions(waitFields, options, { of: 'wait' });
-    const over = new AbortController();
-    const late = `the run ${id} of ${store.name} has not ended within ${waitMs} ms: ask for its status`;
-    const cancel = clock.setTimer(after(clock.now(), waitMs), () =>
-      over.abort(new ClusterError('deadline-exceeded', late)),
+    const abort = new AbortController();
+    const timeoutMessage = `the run ${id} of ${store.name} has not ended within ${waitMs} ms: ask for its status`;
+    const cancelTimer = clock.setTimer(after(clock.now(), waitMs), () =>
+      abort.abort(new ClusterError('deadline-exceeded', timeoutMessage)),
     );
-    const unlisten = signal && onAbort(signal, (reason) => over.abort(reason));
+    const unlisten = signal && onAbort(signal, (reason) => abort.abort(reason));
     try {
-      return endedToStatus(headToEnded(await unlessAborted(store.wait(key, over.signal), over.signal)));
+      return endedToStatus(headToEnded(await unlessAborted(store.wait(key, abort.signal), abort.signal)));
     } finally {
-      cancel();
+      cancelTimer();
       unlisten?.();
     }
   }
@@ -273,7 +273,7 @@ export class NodeJobs implements Jobs {
     return dueAtMs > nowMs ? dueAtMs : undefined;
   }
 
-  #toStart(run: JobStart, headers: unknown): RunChange {
+  #toStartChange(run: JobStart, headers: unknown): RunChange {
     checkOptionNames(run, startNames, 'start');
     const { id, input, priority, ...time } = run;
     const key = keyOf(id);
@@ -289,10 +289,14 @@ export class NodeJobs implements Jobs {
     };
   }
 
-  #addWorker(job: Job, options: JobOptions, own: Pick<JobContext, 'workerName' | 'probation' | 'handler'>): JobWorker {
+  #addWorker(
+    job: Job,
+    options: JobOptions,
+    workerFields: Pick<JobContext, 'workerName' | 'probation' | 'handler'>,
+  ): JobWorker {
     const contract = toContract(job);
     const settings = resolveJobSettings(options, this.#deps.clock.wallMs());
-    const key = `${own.workerName}/${contract.name}`;
+    const key = `${workerFields.workerName}/${contract.name}`;
     if (this.#workers.has(key)) {
       throw new ClusterError('in-use', `this node has defined the job ${contract.name} already`);
     }
@@ -300,9 +304,9 @@ export class NodeJobs implements Jobs {
     const context = {
       ...this.#deps,
       ...contract,
-      ...own,
+      ...workerFields,
       store,
-      faults: this.#warnings,
+      warnings: this.#warnings,
       paths: store.paths,
       settings,
       concurrency: settings.concurrency,
@@ -336,8 +340,8 @@ async function findRunById(store: JobStore, id: string): Promise<RunHead | undef
 function addRunToError(cause: unknown, run: unknown, index: number): ClusterError {
   const { code, message, details } = ClusterError.from(cause, 'invalid-value');
   const id = readField(run, 'id');
-  const place = typeof id === 'string' ? `runs[${index}], id "${id.slice(0, 128)}"` : `runs[${index}]`;
-  return new ClusterError(code, `${place}: ${withoutCode(message)}`, { cause, details, ran: false });
+  const location = typeof id === 'string' ? `runs[${index}], id "${id.slice(0, 128)}"` : `runs[${index}]`;
+  return new ClusterError(code, `${location}: ${withoutCode(message)}`, { cause, details, ran: false });
 }
 
 function withoutInput({ input: _input, ...status }: JobInfo): JobStatus {

@@ -91,18 +91,18 @@ export const operations = [
         checkCounted(jobs);
         return jobs.length === 0 ? work.hint('there is no job; see node.jobs.define') : undefined;
       }
-      let left = limit;
+      let remaining = limit;
       let after: string | undefined = first;
-      while (after !== undefined && left > 0) {
-        const found: JobPage = await work.call(wires.runs, { name: job, ...filter, after, limit: left });
+      while (after !== undefined && remaining > 0) {
+        const found: JobPage = await work.call(wires.runs, { name: job, ...filter, after, limit: remaining });
         for (const one of found.runs) work.print(one, runToLine(one));
-        left -= found.runs.length;
+        remaining -= found.runs.length;
         after = found.next;
       }
       if (after !== undefined) {
         work.terminal.note(`there are more runs: raise --limit, or add --after ${quoteCursor(after)}`);
       }
-      return left === limit ? work.hint('no run matches') : undefined;
+      return remaining === limit ? work.hint('no run matches') : undefined;
     },
   }),
   defineOperation({
@@ -139,7 +139,7 @@ export const operations = [
     }),
     namedRight: ['start', 'name'],
     wire: wires.startMany,
-    send: (given) => ({ name: given.name, runs: given.runs.map(withTime) }),
+    send: (input) => ({ name: input.name, runs: input.runs.map(withTime) }),
     http: 'POST /api/jobs/start-many',
   }),
   defineOperation({

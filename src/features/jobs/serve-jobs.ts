@@ -18,7 +18,7 @@ export function serveJobs({ rpc, parts }: HostNode, load: () => Promise<NodeJobs
     throw new ClusterError('not-found', `the job ${name} has no run ${id}; see scalebus job ls`);
   };
   // Returns the run after a cancel or retry, or throws `conflict` with `rule` as the reason if nothing has changed.
-  const confirm = async (ref: RunRef, isChanged: boolean, rule: string): Promise<JobInfo> => {
+  const requireChanged = async (ref: RunRef, isChanged: boolean, rule: string): Promise<JobInfo> => {
     const run = await info(ref);
     if (isChanged) return run;
     throw new ClusterError('conflict', `the run ${run.id} of ${ref.name} is ${toListState(run)}: ${rule}`);
@@ -45,9 +45,9 @@ export function serveJobs({ rpc, parts }: HostNode, load: () => Promise<NodeJobs
         const isNew = await jobs.startMany(name, runs.map(toStart));
         return hasNode ? { isNew } : { isNew, hasNoNode: true as const };
       },
-      cancel: async (ref) => confirm(ref, await (await load()).cancel(ref.name, ref.id), 'it has ended already'),
+      cancel: async (ref) => requireChanged(ref, await (await load()).cancel(ref.name, ref.id), 'it has ended already'),
       retry: async (ref) =>
-        confirm(
+        requireChanged(
           ref,
           await (await load()).retry(ref.name, ref.id, toTime(ref)),
           'only a failed or cancelled run can start again, and scheduled runs never overlap',

@@ -6,7 +6,7 @@ interface Alarm extends WheelEntry {
   readonly slot: number;
   readonly key: string;
   atMs: number;
-  isRinging: boolean;
+  isFiring: boolean;
 }
 
 export interface AlarmsDeps {
@@ -14,7 +14,7 @@ export interface AlarmsDeps {
   /** The current time on the clock in which alarm times are given. */
   readonly nowMs: () => number;
   /** Runs the due timer or reminder of an object. Resolves with false if that failed, and never rejects. */
-  readonly ring: (key: string) => Promise<boolean>;
+  readonly fire: (key: string) => Promise<boolean>;
 }
 
 /**
@@ -26,11 +26,11 @@ export class Alarms {
   readonly #wheel: TimerWheel;
   readonly #slots = new Map<number, Map<string, Alarm>>();
   /**
-   * Alarms that are due, and wait for the end of the event loop's turn, or until fewer than `ringingMax` are firing.
+   * Alarms that are due, and wait for the end of the event loop's turn, or until fewer than `firingMax` are firing.
    */
   readonly #due = new Set<Alarm>();
-  #ringing = 0;
-  #isPlanned = false;
+  #firingCount = 0;
+  #isFiringScheduled = false;
 
   constructor(deps: AlarmsDeps) {
     this.#deps = deps;
@@ -48,7 +48,7 @@ export class Alarms {
     }
     this.#slots.set(slot, alarms.set(key, alarm));
     alarm.atMs = atMs;
-    if (!alarm.isRinging) this.#arm(alarm, 0);
+    if (!alarm.isFiring) this.#arm(alarm, 0);
   }
 
   clearSlot(slot: number): void {
@@ -61,7 +61,7 @@ export class Alarms {
       slot,
       key,
       atMs: 0,
-      isRinging: false,
+      isFiring: false,
       // The bookkeeping fields of the timer wheel, with the values of an entry that is not in it.
       wheelNext: undefined,
       wheelPrevious: undefined,
@@ -81,7 +81,7 @@ export class Alarms {
       return;
     }
     this.#due.add(alarm);
-    this.#plan();
+    this.#scheduleFiring();
   }
 
   #disarm(alarm: Alarm): void {
@@ -89,32 +89,32 @@ export class Alarms {
     this.#due.delete(alarm);
   }
 
-  #plan(): void {
-    if (this.#isPlanned || this.#due.size === 0) return;
-    this.#isPlanned = true;
+  #scheduleFiring(): void {
+    if (this.#isFiringScheduled || this.#due.size === 0) return;
+    this.#isFiringScheduled = true;
     this.#deps.clock.afterTurn(() => {
-      this.#isPlanned = false;
+      this.#isFiringScheduled = false;
       for (const alarm of this.#due) {
-        if (this.#ringing >= ringingMax) return;
-        void this.#ring(alarm);
+        if (this.#firingCount >= firingMax) return;
+        void this.#fire(alarm);
       }
     });
   }
 
-  async #ring(alarm: Alarm): Promise<void> {
+  async #fire(alarm: Alarm): Promise<void> {
     this.#due.delete(alarm);
-    alarm.isRinging = true;
-    this.#ringing += 1;
-    const hasRun = await this.#deps.ring(alarm.key);
-    this.#ringing -= 1;
-    alarm.isRinging = false;
+    alarm.isFiring = true;
+    this.#firingCount += 1;
+    const hasRun = await this.#deps.fire(alarm.key);
+    this.#firingCount -= 1;
+    alarm.isFiring = false;
     if (this.#slots.get(alarm.slot)?.get(alarm.key) === alarm) this.#arm(alarm, hasRun ? 0 : retryMs);
-    this.#plan();
+    this.#scheduleFiring();
   }
 }
 
 /** Maximum number of alarms that fire concurrently. After a restart, many reminders are due together. */
-const ringingMax = 1024;
+const firingMax = 1024;
 /** Maximum wait before the time is checked again, because the wall clock may jump. */
 const checkMs = 600_000;
 const retryMs = 1000;

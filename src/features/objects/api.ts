@@ -165,20 +165,20 @@ export interface KeyedObject<State> extends ObjectView<State> {
 export interface CheckedObject<State> extends KeyedObject<State> {
   /** Calls a method later. A reminder is stored with the state, and is repeated until the method succeeds. */
   setReminder<Input extends unknown[] = [unknown?]>(
-    method: string | PlannedMethod<State, Input>,
-    schedule: ObjectSchedule & PlannedInput<Input>,
+    method: string | ScheduledMethod<State, Input>,
+    schedule: ObjectSchedule & ScheduledInput<Input>,
   ): void;
   /** Calls a method or a read later. A timer keeps the object loaded, and ends when the object leaves this node. */
   setTimer<Input extends unknown[] = [unknown?]>(
-    method: string | PlannedMethod<State, Input>,
-    schedule: ObjectSchedule & PlannedInput<Input>,
+    method: string | ScheduledMethod<State, Input>,
+    schedule: ObjectSchedule & ScheduledInput<Input>,
   ): void;
 }
 
-type PlannedMethod<State, Input extends unknown[]> = (object: CheckedObject<State>, ...input: Input) => unknown;
+type ScheduledMethod<State, Input extends unknown[]> = (object: CheckedObject<State>, ...input: Input) => unknown;
 
 /** The `input` of a schedule, which is required unless the method's parameter is optional. */
-type PlannedInput<Input extends unknown[]> = { readonly input?: NoInfer<Input[0]> } & Readonly<
+type ScheduledInput<Input extends unknown[]> = { readonly input?: NoInfer<Input[0]> } & Readonly<
   Record<[] extends Input ? never : 'input', unknown>
 >;
 

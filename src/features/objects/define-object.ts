@@ -46,10 +46,10 @@ export function defineObject<
 
 /** The times of a definition in milliseconds, with their defaults. Throws `invalid-options`. */
 export function readTimes(
-  given: Pick<ObjectDefinition<unknown, unknown, unknown>, 'idle' | 'idleMs' | 'methodMax' | 'methodMsMax'>,
+  definition: Pick<ObjectDefinition<unknown, unknown, unknown>, 'idle' | 'idleMs' | 'methodMax' | 'methodMsMax'>,
 ): { readonly idleMs: number; readonly methodMsMax: number } {
-  const idleMs = findGivenMs('idle', given.idle, given.idleMs) ?? 30_000;
-  const methodMsMax = findGivenMs('methodMax', given.methodMax, given.methodMsMax) ?? 30_000;
+  const idleMs = findGivenMs('idle', definition.idle, definition.idleMs) ?? 30_000;
+  const methodMsMax = findGivenMs('methodMax', definition.methodMax, definition.methodMsMax) ?? 30_000;
   checkNumber('idleMs', idleMs, 10, 86_400_000);
   checkNumber('methodMsMax', methodMsMax, 10, 3_600_000);
   return { idleMs, methodMsMax };
@@ -73,11 +73,11 @@ export function isMethodName(name: string): boolean {
 /** Maximum length of a method name. */
 export const methodLengthMax = 128;
 
-function checkMethods(option: string, methods: object, taken: object): void {
+function checkMethods(option: string, methods: object, usedNames: object): void {
   checkObject(option, 'give an object with functions', methods);
   for (const [name, method] of Object.entries(methods)) {
     checkFunction(`${option}.${name}`, method);
-    if (!isMethodName(name) || name in taken) {
+    if (!isMethodName(name) || name in usedNames) {
       throw optionError(option, 'give a short name that has no other use', name);
     }
   }
@@ -85,9 +85,9 @@ function checkMethods(option: string, methods: object, taken: object): void {
 
 function checkMethodSchemas(schemas: ObjectSchemas, methods: readonly string[]): void {
   checkOptionNames(schemas, new Set(methods), 'schemas');
-  for (const [name, own] of Object.entries(schemas)) {
-    checkOptionNames(own, new Set(['input', 'output']), `the schemas of ${name}`);
-    checkSchemas(own);
+  for (const [name, methodSchemas] of Object.entries(schemas)) {
+    checkOptionNames(methodSchemas, new Set(['input', 'output']), `the schemas of ${name}`);
+    checkSchemas(methodSchemas);
   }
 }
 

@@ -27,8 +27,11 @@ export class EarlyObjects implements KeyedObjects {
   }
 
   define<Type>(type: NamedType | string, definition?: unknown): Promise<Type>;
-  async define(given: NamedType | string, definition?: unknown): Promise<ObjectType> {
-    const parts = typeof given === 'string' ? [given, definition] : [nameOf(given), readField(given, 'definition')];
+  async define(typeOrName: NamedType | string, definition?: unknown): Promise<ObjectType> {
+    const parts =
+      typeof typeOrName === 'string'
+        ? [typeOrName, definition]
+        : [nameOf(typeOrName), readField(typeOrName, 'definition')];
     // `defineObject` validates its arguments at run time.
     const type: ObjectType = Reflect.apply(defineObject, undefined, parts);
     const objects = await this.#load();

@@ -16,7 +16,7 @@ import { Alarms } from './alarms.js';
 import { LoadedObject } from './loaded-object.js';
 import { findCaller } from './local-caller.js';
 import { mergeObject } from './merge-object.js';
-import { callKinds, findReminderTime, nonePlanned, type ObjectRecord, type ObjectWire } from './object-wire.js';
+import { callKinds, findReminderTime, noScheduledCalls, type ObjectRecord, type ObjectWire } from './object-wire.js';
 import type { ObjectCounts, ObjectMethod, TypeContext } from './type-context.js';
 import { readTimes } from './define-object.js';
 
@@ -99,12 +99,12 @@ export class HostedType implements TypeContext {
     this.#addMethods(methods, false, schemas);
     this.#addMethods(reads, true, schemas);
     this.deadlines = new TimerWheel(clock);
-    this.timers = new Alarms({ clock, nowMs: () => clock.now(), ring: (key) => this.#ring(key, 'timer') });
+    this.timers = new Alarms({ clock, nowMs: () => clock.now(), fire: (key) => this.#fireAlarm(key, 'timer') });
     this.reminders = new Alarms({
       // In a simulation, `background` is a clock whose long timers do not prevent it from skipping time.
       clock: clock.background ?? clock,
       nowMs: () => dueNowMs(clock),
-      ring: (key) => this.#ring(key, 'reminder'),
+      fire: (key) => this.#fireAlarm(key, 'reminder'),
     });
     this.role = placement.join({
       ...withoutUndefined({ copies, strict, stored, slots }),
@@ -114,15 +114,15 @@ export class HostedType implements TypeContext {
       handle: (call) => this.#handle(call),
       merge: (key, sides, dropped) => mergeObject({ type: this, bus, merge, dropped }, key, sides),
       loaded: (slot) => this.#scheduleReminders(slot),
-      released: (slot) => this.#release(slot),
+      released: (slot) => this.#dropSlot(slot),
     });
   }
 
   method(name: string): ObjectMethod {
     const method = this.#methods.get(name);
     if (method !== undefined) return method;
-    const known = [...this.#methods.keys()].join(', ');
-    throw missingMethodError(name, `the object type ${this.name} has no method ${name}; it has ${known}`);
+    const methodNames = [...this.#methods.keys()].join(', ');
+    throw missingMethodError(name, `the object type ${this.name} has no method ${name}; it has ${methodNames}`);
   }
 
   nameOf(method: unknown): string {
@@ -138,7 +138,7 @@ export class HostedType implements TypeContext {
     const record = this.role.read(key);
     if (record !== undefined) return this.wire.readRecord(record);
     try {
-      return { state: this.wire.readValue(this.#createState(key)), reminders: nonePlanned };
+      return { state: this.wire.readValue(this.#createState(key)), reminders: noScheduledCalls };
     } catch (error) {
       this.reportBug('state', key, error);
       throw error;
@@ -161,8 +161,9 @@ export class HostedType implements TypeContext {
 
   #addMethods(methods: object, isRead: boolean, schemas: ObjectSchemas): void {
     for (const [name, method] of Object.entries(methods)) {
-      const own = schemas[name];
-      const run = own === undefined ? method.bind(methods) : withSchemas(method.bind(methods), name, own);
+      const methodSchemas = schemas[name];
+      const run =
+        methodSchemas === undefined ? method.bind(methods) : withSchemas(method.bind(methods), name, methodSchemas);
       this.#methods.set(name, { isRead, given: method, run });
     }
   }
@@ -179,11 +180,11 @@ export class HostedType implements TypeContext {
     const object = new LoadedObject(this, slot, key);
     this.#loaded.set(slot, (this.#loaded.get(slot) ?? new Map<string, LoadedObject>()).set(key, object));
     this.loadedCount += 1;
-    this.#planSweep();
+    this.#scheduleSweep();
     return object;
   }
 
-  #planSweep(): void {
+  #scheduleSweep(): void {
     this.#cancelSweep ??= this.clock.setTimer(after(this.clock.now(), this.#idleMs), () => this.#sweep());
   }
 
@@ -197,7 +198,7 @@ export class HostedType implements TypeContext {
       }
       if (objects.size === 0) this.#loaded.delete(slot);
     }
-    if (this.loadedCount > 0) this.#planSweep();
+    if (this.loadedCount > 0) this.#scheduleSweep();
   }
 
   #scheduleReminders(slot: number): void {
@@ -207,7 +208,7 @@ export class HostedType implements TypeContext {
     }
   }
 
-  #release(slot: number): void {
+  #dropSlot(slot: number): void {
     for (const object of this.#loaded.get(slot)?.values() ?? []) {
       object.release();
       this.loadedCount -= 1;
@@ -224,7 +225,7 @@ export class HostedType implements TypeContext {
    * Runs a due timer or reminder as an ordinary call. It therefore runs only while this node owns the object, and a
    * handover of the slot waits for it.
    */
-  async #ring(key: string, kind: 'timer' | 'reminder'): Promise<boolean> {
+  async #fireAlarm(key: string, kind: 'timer' | 'reminder'): Promise<boolean> {
     const body = this.wire.writeCall(callKinds[kind], '', undefined);
     try {
       await this.#placement.call({ role: this.role.name, key, body, timeoutMs: 2 * this.methodMsMax });
@@ -253,10 +254,13 @@ function withSchemas(
   name: string,
   { input, output }: ObjectSchemas[string],
 ): ObjectMethod['run'] {
-  const runChecked: ObjectMethod['run'] = async (object, given) => {
-    const result = await run(object, isSchema(input) ? await checkValue(input, given, `the input of ${name}`) : given);
+  const runChecked: ObjectMethod['run'] = async (object, rawInput) => {
+    const result = await run(
+      object,
+      isSchema(input) ? await checkValue(input, rawInput, `the input of ${name}`) : rawInput,
+    );
     return isSchema(output) ? checkValue(output, result, `the result of ${name}`) : result;
   };
   // `isPlanned` means that a timer or a reminder has made the call.
-  return (object, given) => (object.isPlanned ? run(object, given) : runChecked(object, given));
+  return (object, rawInput) => (object.isPlanned ? run(object, rawInput) : runChecked(object, rawInput));
 }

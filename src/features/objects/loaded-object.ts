@@ -10,7 +10,7 @@ import { type AsyncContext, createEmptyContext } from '../../io/nodejs/async-con
 import { countConversions } from '../../io/codec/data-codec.js';
 import type { CallResult } from '../../state/placement/api.js';
 import { MethodRun, type RunOwner } from './method-run.js';
-import { callKinds, nonePlanned, type ObjectCall, type ObjectRecord, type PlannedCall } from './object-wire.js';
+import { callKinds, noScheduledCalls, type ObjectCall, type ObjectRecord, type ScheduledCall } from './object-wire.js';
 import { afterFailure, afterRun } from './planned-calls.js';
 import type { ObjectMethod, TypeContext } from './type-context.js';
 
@@ -46,14 +46,14 @@ export class LoadedObject implements RunOwner, ObjectRecord {
   readonly key: string;
   state: unknown = undefined;
   /** The scheduled calls, earliest first. */
-  reminders: readonly PlannedCall[] = nonePlanned;
-  timers: readonly PlannedCall[] = nonePlanned;
+  reminders: readonly ScheduledCall[] = noScheduledCalls;
+  timers: readonly ScheduledCall[] = noScheduledCalls;
   /** Set by each call, and cleared by the sweep for idle objects. */
   isUsed = true;
   /** The result of the newest call, while any call is running or queued. */
   lastCall: Promise<unknown> | undefined = undefined;
   /** False if `state` and `reminders` must be decoded from the record before the next method. */
-  #isCurrent = false;
+  #isDecoded = false;
   /** The calls that wait behind an asynchronous method. Undefined while none is running. */
   #queue: QueuedCall[] | undefined = undefined;
   /** Fails the running asynchronous method because the object has moved. */
@@ -71,11 +71,11 @@ export class LoadedObject implements RunOwner, ObjectRecord {
 
   call(call: ObjectCall, remainingMs: number, caller?: AsyncContext): CallResult | Promise<CallResult> {
     this.isUsed = true;
-    if (this.#queue !== undefined) return this.#thenNext(this.#enqueue(this.#queue, call, remainingMs, caller));
+    if (this.#queue !== undefined) return this.#startNextAfter(this.#enqueue(this.#queue, call, remainingMs, caller));
     const result = this.#run(call, remainingMs, caller);
     if (!(result instanceof Promise)) return result;
     this.#queue = [];
-    return this.#thenNext(result);
+    return this.#startNextAfter(result);
   }
 
   /** Called when this node no longer owns the object. Calls that have not begun go to the next owner. */
@@ -103,9 +103,9 @@ export class LoadedObject implements RunOwner, ObjectRecord {
    * Starts the next call one microtask after the result has settled. By then placement has received the change, so no
    * later change can overtake it.
    */
-  #thenNext(result: Promise<CallResult>): Promise<CallResult> {
+  #startNextAfter(result: Promise<CallResult>): Promise<CallResult> {
     this.lastCall = result;
-    void result.then(ignore, ignore).then(() => this.#next());
+    void result.then(ignore, ignore).then(() => this.#startNext());
     return result;
   }
 
@@ -113,9 +113,9 @@ export class LoadedObject implements RunOwner, ObjectRecord {
    * Starts the next queued call, unless placement holds it back because the object is being handed over to another
    * node.
    */
-  #next(): void {
+  #startNext(): void {
     const waiting = this.#queue?.length ?? 0;
-    if (waiting > 0 && this.type.role.holdBack?.(this.slot, waiting, () => this.#next()) === true) return;
+    if (waiting > 0 && this.type.role.holdBack?.(this.slot, waiting, () => this.#startNext()) === true) return;
     const next = this.#queue?.shift();
     if (next === undefined) this.#queue = this.lastCall = undefined;
     else if (this.type.clock.now() >= next.deadlineAt) {
@@ -138,9 +138,9 @@ export class LoadedObject implements RunOwner, ObjectRecord {
   }
 
   #load(): void {
-    if (this.#isCurrent) return;
+    if (this.#isDecoded) return;
     ({ state: this.state, reminders: this.reminders } = this.type.load(this.key));
-    this.#isCurrent = true;
+    this.#isDecoded = true;
   }
 
   /**
@@ -171,7 +171,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     return this.#invoke(run, this.#toCall(callKinds.timer, due), Infinity);
   }
 
-  #toCall(kind: number, { method, input, meta = emptyStringMap }: PlannedCall): ObjectCall {
+  #toCall(kind: number, { method, input, meta = emptyStringMap }: ScheduledCall): ObjectCall {
     return {
       kind,
       name: method,
@@ -199,7 +199,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       this.type.reportBug(name, this.key, error);
       return this.#undo(run, error);
     }
-    return isThenable(output) ? this.#await(run, name, output) : this.#commit(run, output);
+    return isThenable(output) ? this.#awaitResult(run, name, output) : this.#commit(run, output);
   }
 
   /**
@@ -224,18 +224,18 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       remainingMs: () => Math.max(0, deadlineAt - clock.now()),
     };
     const kind = call.kind === callKinds.reminder ? 'reminder' : call.kind === callKinds.timer ? 'timer' : 'object';
-    const about = { kind, name, method: call.name, key: this.key, input, headers, limit } as const;
-    return contexts.handle(about, () => method.run(run, input));
+    const callInfo = { kind, name, method: call.name, key: this.key, input, headers, limit } as const;
+    return contexts.handle(callInfo, () => method.run(run, input));
   }
 
   /**
    * Waits for an asynchronous method. Whichever comes first ends it: its result, `methodMsMax`, or a move of the
    * object.
    */
-  #await(run: MethodRun, name: string, output: PromiseLike<unknown>): Promise<CallResult> {
+  #awaitResult(run: MethodRun, name: string, output: PromiseLike<unknown>): Promise<CallResult> {
     const { deadlines, clock, methodMsMax } = this.type;
     return new Promise((resolve, reject) => {
-      const end = (outcome: () => CallResult): void => {
+      const finish = (outcome: () => CallResult): void => {
         if (run.isOver) return;
         run.isOver = true;
         deadlines.cancel(deadline);
@@ -246,12 +246,12 @@ export class LoadedObject implements RunOwner, ObjectRecord {
           reject(error);
         }
       };
-      const fail = (error: unknown): void => end(() => this.#undo(run, error));
+      const fail = (error: unknown): void => finish(() => this.#undo(run, error));
       const onDeadline = (): void => {
         const message = `${name} of ${this.#title} ran longer than methodMax, ${methodMsMax} ms`;
-        const late = new ClusterError('deadline-exceeded', message);
-        fail(late);
-        run.abort?.abort(late);
+        const timeoutError = new ClusterError('deadline-exceeded', message);
+        fail(timeoutError);
+        run.abort?.abort(timeoutError);
       };
       const deadline: WheelEntry = {
         onDeadline,
@@ -263,13 +263,13 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       deadlines.set(deadline, after(clock.now(), methodMsMax));
       this.#abandon = () => {
         const moved = new ClusterError('link-lost', `${this.#title} got another owner while ${name} ran`);
-        end(() => {
+        finish(() => {
           throw moved;
         });
         run.abort?.abort(moved);
       };
       output.then(
-        (value) => end(() => this.#commit(run, value)),
+        (value) => finish(() => this.#commit(run, value)),
         (error: unknown) => {
           this.type.reportBug(name, this.key, error);
           fail(error);
@@ -291,8 +291,8 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       // If encoding has converted any value, decode the record, so that the next method sees the same types as it would
       // after a move or a restart.
       this.state = value === undefined || countConversions() === conversions ? run.state : wire.readRecord(value).state;
-      this.#isCurrent = !run.isDeleted;
-      if (run.isDeleted) run.reminders = run.timers = nonePlanned;
+      this.#isDecoded = !run.isDeleted;
+      if (run.isDeleted) run.reminders = run.timers = noScheduledCalls;
       if (run.reminders !== this.reminders) this.#setReminders(run.reminders);
       if (run.timers !== this.timers) this.#setTimers(run.timers);
       return { answer: response, change: { value } };
@@ -306,7 +306,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     const { type } = this;
     run.isOver = true;
     type.counts.failed += 1;
-    this.#isCurrent = false;
+    this.#isDecoded = false;
     if (run.reminder === undefined) throw toMethodError(error);
     type.report('a reminder failed and will run again', this.key, error);
     this.#load();
@@ -314,12 +314,12 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     return { answer: emptyBytes, change: { value: type.wire.writeRecord(this) } };
   }
 
-  #setReminders(reminders: readonly PlannedCall[]): void {
+  #setReminders(reminders: readonly ScheduledCall[]): void {
     this.reminders = reminders;
     this.type.reminders.set(this.slot, this.key, reminders[0]?.atMs);
   }
 
-  #setTimers(timers: readonly PlannedCall[]): void {
+  #setTimers(timers: readonly ScheduledCall[]): void {
     this.timers = timers;
     this.type.timers.set(this.slot, this.key, timers[0]?.atMs);
   }

@@ -1,6 +1,6 @@
 import { ClusterError } from '../../base/errors.js';
 import type { KeyedObject, ObjectSchedule } from './api.js';
-import type { ObjectRecord, PlannedCall } from './object-wire.js';
+import type { ObjectRecord, ScheduledCall } from './object-wire.js';
 import { planCall, withCall, withoutCall } from './planned-calls.js';
 import type { TypeContext } from './type-context.js';
 
@@ -10,7 +10,7 @@ export interface RunOwner {
   /** The group of keys to which the object belongs, and with which it moves between nodes. */
   readonly slot: number;
   readonly key: string;
-  readonly timers: readonly PlannedCall[];
+  readonly timers: readonly ScheduledCall[];
 }
 
 /**
@@ -20,8 +20,8 @@ export interface RunOwner {
  */
 export class MethodRun implements KeyedObject<unknown> {
   state: unknown;
-  reminders: readonly PlannedCall[];
-  timers: readonly PlannedCall[];
+  reminders: readonly ScheduledCall[];
+  timers: readonly ScheduledCall[];
   isRead = false;
   isDeleted = false;
   isOver = false;
@@ -30,7 +30,7 @@ export class MethodRun implements KeyedObject<unknown> {
   /** Aborted if the run is abandoned before its method has ended. Only set for a run with a context. */
   abort: AbortController | undefined = undefined;
   /** The reminder that started this run, if any. */
-  reminder: PlannedCall | undefined = undefined;
+  reminder: ScheduledCall | undefined = undefined;
   readonly #owner: RunOwner;
 
   constructor(owner: RunOwner, record: ObjectRecord) {
@@ -82,7 +82,7 @@ export class MethodRun implements KeyedObject<unknown> {
 
   setReminder(method: unknown, schedule: ObjectSchedule): void {
     const { clock } = this.#checkWritable();
-    this.reminders = withCall(this.reminders, this.#plan(method, schedule, clock.wallMs()));
+    this.reminders = withCall(this.reminders, this.#createScheduledCall(method, schedule, clock.wallMs()));
   }
 
   clearReminder(name: string): void {
@@ -92,7 +92,7 @@ export class MethodRun implements KeyedObject<unknown> {
 
   setTimer(method: unknown, schedule: ObjectSchedule): void {
     const { clock } = this.#checkWritable();
-    this.timers = withCall(this.timers, this.#plan(method, schedule, clock.now()));
+    this.timers = withCall(this.timers, this.#createScheduledCall(method, schedule, clock.now()));
   }
 
   clearTimer(name: string): void {
@@ -100,7 +100,7 @@ export class MethodRun implements KeyedObject<unknown> {
     this.timers = withoutCall(this.timers, name);
   }
 
-  #plan(method: unknown, schedule: ObjectSchedule, nowMs: number): PlannedCall {
+  #createScheduledCall(method: unknown, schedule: ObjectSchedule, nowMs: number): ScheduledCall {
     const { type } = this.#owner;
     const call = planCall(type.nameOf(method), schedule, nowMs, type.wire);
     const meta = type.contexts?.current()?.meta;

@@ -43,10 +43,15 @@ export class NodeObjects {
     this.types.set(type.name, new HostedType(type, this.#deps));
   }
 
-  call({ type, key }: ObjectAddress, method: string, input: unknown, given?: ObjectCallOptions): Promise<unknown> {
+  call(
+    { type, key }: ObjectAddress,
+    method: string,
+    input: unknown,
+    callOptions?: ObjectCallOptions,
+  ): Promise<unknown> {
     const { placement, wire, contexts } = this.#deps;
     // Without options, take the fast path, unless a call context has a deadline or signal to pass on.
-    const options = given === undefined && contexts?.current() !== undefined ? {} : given;
+    const options = callOptions === undefined && contexts?.current() !== undefined ? {} : callOptions;
     try {
       const request = {
         role: this.#roleOf(type),
@@ -124,8 +129,8 @@ export class NodeObjects {
  * the error for an unknown type gets advice.
  */
 function explainFailure(error: unknown, origin: ErrorOrigin): unknown {
-  const isOfOwnMethod = error instanceof ClusterError && error.ran === true && error.node === undefined;
-  if (isOfOwnMethod) return toReceivedError(error, origin);
+  const isFromLocalMethod = error instanceof ClusterError && error.ran === true && error.node === undefined;
+  if (isFromLocalMethod) return toReceivedError(error, origin);
   if (!(error instanceof ClusterError) || error.code !== 'not-found' || error.ran !== false) return error;
   if (findMissingMethod(error) !== undefined) return error;
   return new ClusterError('not-found', `${withoutCode(error.message)}: call node.objects.define on a node`, {

@@ -8,14 +8,14 @@ import type { ObjectCallOptions } from './api.js';
  * it. Later calls bypass the proxy.
  */
 export class UntypedClient {
-  static #getters = 0;
+  static #getterCount = 0;
   readonly #call: NodeObjects['call'];
   readonly #address: ObjectAddress;
 
   static {
     const get = (base: object, name: string | symbol, client: object): unknown => {
       if (typeof name !== 'string' || !isMethodName(name) || !(#call in client)) return Reflect.get(base, name, client);
-      if ((this.#getters += 1) <= gettersMax) {
+      if ((this.#getterCount += 1) <= gettersMax) {
         Object.defineProperty(this.prototype, name, {
           get(this: UntypedClient) {
             return this.#method(name);

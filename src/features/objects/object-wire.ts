@@ -36,7 +36,7 @@ export interface ObjectCall {
  * A scheduled call of a method: a timer, which exists only in memory, or a reminder, which is stored in the object's
  * record.
  */
-export interface PlannedCall {
+export interface ScheduledCall {
   readonly name: string;
   readonly method: string;
   /** When the call is due: wall-clock time for a reminder, monotonic time for a timer. */
@@ -53,16 +53,16 @@ export interface PlannedCall {
 export interface ObjectRecord {
   readonly state: unknown;
   /** Sorted by time, earliest first. */
-  readonly reminders: readonly PlannedCall[];
+  readonly reminders: readonly ScheduledCall[];
 }
 
 /** The shared empty list of timers or reminders. */
-export const nonePlanned: readonly PlannedCall[] = [];
+export const noScheduledCalls: readonly ScheduledCall[] = [];
 
 /** Encodes and decodes calls, responses and records. Its methods throw `invalid-value`. */
 export class ObjectWire {
   readonly #codec: Codec;
-  readonly #method = new RepeatedStringReader();
+  readonly #methodNameReader = new RepeatedStringReader();
   readonly #pool = new BytePool();
 
   constructor(codec: Codec) {
@@ -74,7 +74,7 @@ export class ObjectWire {
     const writer = this.#pool.begin(encoded.length + spareBytes);
     writer.u8(kind);
     writer.text(name);
-    return this.#end(writer, input, encoded);
+    return this.#finishWithValue(writer, input, encoded);
   }
 
   /**
@@ -86,29 +86,35 @@ export class ObjectWire {
   }
 
   readCall(bytes: Uint8Array): ObjectCall {
-    const call = this.#readBare(bytes);
+    const call = this.#readCallWithoutHeaders(bytes);
     if (call.kind !== withHeadersKind) return call;
     const [headers, inner]: readonly unknown[] = Array.isArray(call.input) ? call.input : [];
-    if (inner instanceof Uint8Array) return { ...this.#readBare(inner), headers: toStringMap(headers) };
+    if (inner instanceof Uint8Array) return { ...this.#readCallWithoutHeaders(inner), headers: toStringMap(headers) };
     throw new ClusterError('invalid-value', 'the headers of the call of an object are malformed');
   }
 
-  #readBare(bytes: Uint8Array): ObjectCall {
+  #readCallWithoutHeaders(bytes: Uint8Array): ObjectCall {
     const reader = new ByteReader(bytes);
-    return { kind: reader.u8(), name: this.#method.read(reader, bytes, nameBytesMax), input: this.#read(reader) };
+    return {
+      kind: reader.u8(),
+      name: this.#methodNameReader.read(reader, bytes, nameBytesMax),
+      input: this.#readValue(reader),
+    };
   }
 
   writeValue(value: unknown): Uint8Array {
     if (value === undefined) return emptyBytes;
     const encoded = this.#encode(value);
-    return this.#end(this.#pool.begin(encoded.length + spareBytes), value, encoded);
+    return this.#finishWithValue(this.#pool.begin(encoded.length + spareBytes), value, encoded);
   }
 
-  readonly readValue = (bytes: Uint8Array): unknown => this.#read(new ByteReader(bytes));
+  readonly readValue = (bytes: Uint8Array): unknown => this.#readValue(new ByteReader(bytes));
 
   /** Encodes a record. Throws `too-large` as well as `invalid-value`. */
-  writeRecord({ state, reminders: given }: ObjectRecord): Uint8Array {
-    const reminders = given.some(hasMeta) ? [...given, this.#toMetaReminder(given)] : given;
+  writeRecord({ state, reminders: programReminders }: ObjectRecord): Uint8Array {
+    const reminders = programReminders.some(hasMeta)
+      ? [...programReminders, this.#toMetaReminder(programReminders)]
+      : programReminders;
     const encoded = this.#encode(state);
     const writer = this.#pool.begin(encoded.length + spareBytes);
     writer.u8(recordFormat);
@@ -121,7 +127,7 @@ export class ObjectWire {
       writer.varint(failures);
       writer.block(input);
     }
-    const record = this.#end(writer, state, encoded);
+    const record = this.#finishWithValue(writer, state, encoded);
     if (record.length <= recordBytesMax) return record;
     throw new ClusterError(
       'too-large',
@@ -136,12 +142,12 @@ export class ObjectWire {
       throw new ClusterError('incompatible', `the object has format ${format}: use a newer release`);
     }
     const count = reader.varint();
-    const reminders: PlannedCall[] = [];
+    const reminders: ScheduledCall[] = [];
     while (reminders.length < count && reader.ok) reminders.push(readReminder(reader));
-    return { reminders: count === 0 ? nonePlanned : this.#withMeta(reminders), state: this.#read(reader) };
+    return { reminders: count === 0 ? noScheduledCalls : this.#withMeta(reminders), state: this.#readValue(reader) };
   }
 
-  #toMetaReminder(reminders: readonly PlannedCall[]): PlannedCall {
+  #toMetaReminder(reminders: readonly ScheduledCall[]): ScheduledCall {
     const input = this.writeValue(reminders.filter(hasMeta).map(({ name, atMs, meta }) => [name, atMs, meta]));
     return { name: metaHeader, method: '', atMs: neverMs, everyMs: 0, failures: 0, input };
   }
@@ -150,7 +156,7 @@ export class ObjectWire {
    * Distributes the `meta` in the extra reminder to the real ones. If an earlier release has replaced a reminder, its
    * time differs, and it does not get the old `meta`.
    */
-  #withMeta(stored: readonly PlannedCall[]): readonly PlannedCall[] {
+  #withMeta(stored: readonly ScheduledCall[]): readonly ScheduledCall[] {
     const last = stored.at(-1);
     if (last?.method !== '') return stored;
     const entries = this.readValue(last.input);
@@ -170,7 +176,7 @@ export class ObjectWire {
     return value === undefined || isCount(value) ? emptyBytes : this.#codec.encode(value);
   }
 
-  #end(writer: ByteWriter, value: unknown, encoded: Uint8Array): Uint8Array {
+  #finishWithValue(writer: ByteWriter, value: unknown, encoded: Uint8Array): Uint8Array {
     if (isCount(value)) {
       writer.u8(countTag);
       writer.varint(value);
@@ -181,7 +187,7 @@ export class ObjectWire {
     return this.#pool.end();
   }
 
-  #read(reader: ByteReader): unknown {
+  #readValue(reader: ByteReader): unknown {
     let value: unknown;
     if (reader.remaining > 0) value = reader.u8() === countTag ? reader.varint() : this.#codec.decode(reader.rest());
     if (reader.ok) return value;
@@ -198,7 +204,7 @@ export function findReminderTime(record: Uint8Array): number | undefined {
   return readReminder(reader).atMs;
 }
 
-function readReminder(reader: ByteReader): PlannedCall {
+function readReminder(reader: ByteReader): ScheduledCall {
   return {
     name: reader.text(nameBytesMax),
     method: reader.text(nameBytesMax),
@@ -209,7 +215,7 @@ function readReminder(reader: ByteReader): PlannedCall {
   };
 }
 
-function hasMeta({ meta }: PlannedCall): boolean {
+function hasMeta({ meta }: ScheduledCall): boolean {
   return meta !== undefined;
 }
 

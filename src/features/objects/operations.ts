@@ -90,8 +90,8 @@ export const objectsContract = contractOf(service, operations);
 
 /** Queries any node for the owner of an object, and then the owner, because only the owner knows what is stored. */
 async function queryOwner(query: (at: { readonly node?: string }) => Promise<ObjectInfo>): Promise<ObjectInfo> {
-  const seen = await query({});
-  return seen.owner === undefined ? seen : query({ node: seen.owner });
+  const response = await query({});
+  return response.owner === undefined ? response : query({ node: response.owner });
 }
 
 /** Reads the types from all nodes. A node that does not respond is reported, and the others are still shown. */

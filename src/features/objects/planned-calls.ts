@@ -7,11 +7,11 @@ import { checkNumber, checkOptionNames, optionError } from '../../base/option-ch
 import { retryDelayMs } from '../../base/time/backoff.js';
 import type { ObjectSchedule } from './api.js';
 import { methodLengthMax } from './define-object.js';
-import type { ObjectWire, PlannedCall } from './object-wire.js';
+import type { ObjectWire, ScheduledCall } from './object-wire.js';
 import { findGivenMs } from '../../config/given-time.js';
 
 /** Validates a schedule, and creates its timer or reminder. Throws `invalid-options` or `invalid-value`. */
-export function planCall(method: string, schedule: ObjectSchedule, nowMs: number, wire: ObjectWire): PlannedCall {
+export function planCall(method: string, schedule: ObjectSchedule, nowMs: number, wire: ObjectWire): ScheduledCall {
   checkOptionNames(schedule, scheduleNames, 'a timer or reminder');
   const { name = method } = schedule;
   const everyMs = findGivenMs('every', schedule.every, schedule.everyMs);
@@ -35,7 +35,7 @@ export function planCall(method: string, schedule: ObjectSchedule, nowMs: number
 }
 
 /** Adds a call, or replaces the one with the same name. Throws `too-large`. */
-export function withCall(calls: readonly PlannedCall[], call: PlannedCall): readonly PlannedCall[] {
+export function withCall(calls: readonly ScheduledCall[], call: ScheduledCall): readonly ScheduledCall[] {
   const others = withoutCall(calls, call.name);
   if (others.length >= plannedMax && others.length === calls.length) {
     throw new ClusterError('too-large', `an object has at most ${plannedMax} timers and ${plannedMax} reminders`);
@@ -44,19 +44,27 @@ export function withCall(calls: readonly PlannedCall[], call: PlannedCall): read
 }
 
 /** Removes the call of this name, if there is one. */
-export function withoutCall(calls: readonly PlannedCall[], name: string): readonly PlannedCall[] {
+export function withoutCall(calls: readonly ScheduledCall[], name: string): readonly ScheduledCall[] {
   return calls.filter((call) => call.name !== name);
 }
 
 /** The list after a call has run. A periodic call is rescheduled without drift, and missed times are skipped. */
-export function afterRun(calls: readonly PlannedCall[], call: PlannedCall, nowMs: number): readonly PlannedCall[] {
+export function afterRun(
+  calls: readonly ScheduledCall[],
+  call: ScheduledCall,
+  nowMs: number,
+): readonly ScheduledCall[] {
   const { name, atMs, everyMs } = call;
   if (everyMs === 0) return withoutCall(calls, name);
   return withCall(calls, { ...call, failures: 0, atMs: atMs + (Math.floor((nowMs - atMs) / everyMs) + 1) * everyMs });
 }
 
 /** The list after a reminder has failed: it runs again after a second, then after twice as long each time, up to a minute. */
-export function afterFailure(calls: readonly PlannedCall[], call: PlannedCall, nowMs: number): readonly PlannedCall[] {
+export function afterFailure(
+  calls: readonly ScheduledCall[],
+  call: ScheduledCall,
+  nowMs: number,
+): readonly ScheduledCall[] {
   const atMs = Math.ceil(nowMs + retryDelayMs({ backoffMs: 1000, backoffMaxMs: 60_000 }, call.failures));
   return withCall(calls, { ...call, atMs, failures: call.failures + 1 });
 }

@@ -38,23 +38,23 @@ export async function writeBackup(
   if (!source.nodes.every((node) => isNodeName(node))) {
     throw new ClusterError('invalid-value', 'a node has no valid name');
   }
-  return writeNewDirectory(path, async (draft) => {
+  return writeNewDirectory(path, async (tempDirectory) => {
     const sums: string[] = [];
     const sizes = new Map(source.nodes.map((node) => [node, 0]));
     const add = async (filePath: string, chunks: Chunks): Promise<number> => {
       const { sum, bytes } = await writeHashed(filePath, chunks);
-      sums.push(`${sum}  ${relative(draft, filePath).replaceAll(sep, '/')}\n`);
+      sums.push(`${sum}  ${relative(tempDirectory, filePath).replaceAll(sep, '/')}\n`);
       return bytes;
     };
     const write: ClusterCopy['write'] = async (node, file, chunks) => {
-      const bytes = await add(toDiskPath(join(draft, node), file), chunks);
+      const bytes = await add(toDiskPath(join(tempDirectory, node), file), chunks);
       sizes.set(node, (sizes.get(node) ?? 0) + bytes);
     };
     await copyCluster({ ...source, id: randomUUID(), write });
     if (metadata !== undefined) {
-      await add(join(draft, metadataFile), [textToBytes(JSON.stringify({ format: 1, ...metadata }))]);
+      await add(join(tempDirectory, metadataFile), [textToBytes(JSON.stringify({ format: 1, ...metadata }))]);
     }
-    await writeFile(join(draft, sumsFile), sums.join(''), { flush: true });
+    await writeFile(join(tempDirectory, sumsFile), sums.join(''), { flush: true });
     return sizes;
   });
 }
@@ -90,18 +90,18 @@ export async function writeNewDirectory<Result>(
   await mkdir(dirname(target), { recursive: true });
   // `mkdtemp` makes the directory readable only by its owner, which matters because it holds the keys of accounts and
   // devices.
-  const draft = await mkdtemp(`${target}.incomplete-`);
+  const tempDirectory = await mkdtemp(`${target}.incomplete-`);
   try {
-    const result = await fill(draft);
-    for (const entry of await readdir(draft, { recursive: true, withFileTypes: true })) {
+    const result = await fill(tempDirectory);
+    for (const entry of await readdir(tempDirectory, { recursive: true, withFileTypes: true })) {
       if (entry.isDirectory()) await syncDirectory(join(entry.parentPath, entry.name));
     }
-    await syncDirectory(draft);
-    await retryWhileBlocked(() => rename(draft, target));
+    await syncDirectory(tempDirectory);
+    await retryWhileBlocked(() => rename(tempDirectory, target));
     await syncDirectory(dirname(target));
     return result;
   } finally {
-    await rm(draft, { recursive: true, force: true, maxRetries: 3 });
+    await rm(tempDirectory, { recursive: true, force: true, maxRetries: 3 });
   }
 }
 

@@ -5,7 +5,7 @@ import { streams } from '../../state/streams/feature.js';
 import { sinks } from '../../state/sinks/feature.js';
 import { files } from '../files/feature.js';
 import { serveOperations } from './serve-operations.js';
-import { withdrawOwnLoss } from './lose-node.js';
+import { clearOwnLostMarker } from './lose-node.js';
 import { logWrongReplication } from './read-storage-layout.js';
 import { type Concern, healthOf } from '../../host/node-health.js';
 import { isIsolated } from '../../host/isolated.js';
@@ -28,7 +28,7 @@ export const operations = defineFeature({
   onLinked: serveOperations,
   onRunning: (host) => {
     if (isIsolated(host)) healthOf(host).raise({ ...isolation, check: 'bridge' });
-    withdrawOwnLoss(host);
+    clearOwnLostMarker(host);
     logWrongReplication(host);
   },
 });

@@ -37,22 +37,27 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
   if (!isNodeName(node)) throw optionError('node', 'give the name of a node', node);
   refuseMember(host, node);
   const { answers, missing } = await callEachNode(host.rpc, wiresOf(operationsContract).waitsFor, node, {});
-  const keys = host.api(registry);
-  const emptied = await findLostSlots(keys, new Set([node, ...(await keys.children(lostNodesPath))]));
+  const registryClient = host.api(registry);
+  const lostSlots = await findLostSlots(
+    registryClient,
+    new Set([node, ...(await registryClient.children(lostNodesPath))]),
+  );
   // A strict stream, which needs a majority of its replicas, also stops for a missing follower. After a restart of all
   // nodes, none of them may remember its leader, so these streams are looked up in the registry.
-  const stopped = (await findStrictStreams(keys, node))
+  const stoppedStreams = (await findStrictStreams(registryClient, node))
     .filter((name) => host.find(streams)?.directory.find(name)?.present !== true)
     .map((name) => describeRecords(name, node));
   const losses = [
-    ...new Set([...answers.flatMap(({ answer }) => answer), ...stopped].toSorted()),
-    ...emptied.map(({ role, slots }) => `${slots.length} slots of ${describeRole(role)}, which have no other replica`),
+    ...new Set([...answers.flatMap(({ answer }) => answer), ...stoppedStreams].toSorted()),
+    ...lostSlots.map(
+      ({ role, slots }) => `${slots.length} slots of ${describeRole(role)}, which have no other replica`,
+    ),
   ];
   const unresponsive = missing.map((one) => one.node);
   // `givesUp` lists the data that would be lost, and `unasked` the nodes that did not respond.
   if (!yes) return { node, isLost: false, givesUp: losses, unasked: unresponsive };
   refuseMember(host, node);
-  await keys.put(lostNodePath(node), JSON.stringify({ atMs: host.parts.clock.wallMs() }));
+  await registryClient.put(lostNodePath(node), JSON.stringify({ atMs: host.parts.clock.wallMs() }));
   host.parts.logger.warn('a node was declared lost for good', { node, givesUp: losses });
   return { node, isLost: true, givesUp: losses, unasked: unresponsive };
 }
@@ -94,24 +99,24 @@ export function findUnserved(host: FeatureHost): readonly string[] {
  * Watches the lost nodes, and deletes the marker of this node if it has one. A name can be reused, and with the marker
  * in place, the next short absence of this node would discard its data.
  */
-export function withdrawOwnLoss(host: FeatureHost): void {
+export function clearOwnLostMarker(host: FeatureHost): void {
   if (host.storage === undefined) return;
   const { logger } = host.parts;
-  const keys = host.api(registry);
+  const registryClient = host.api(registry);
   const failed = (error: unknown): void => {
     if (host.state !== 'running') return;
     const text = `this node may still count as lost: check with scalebus registry get ${lostNodePath(host.name)}`;
     logger.warn(text, { error });
   };
-  keys.whenPresent(() => {
-    const unwatch = watchLostNodes(keys, onChange, failed);
+  registryClient.whenPresent(() => {
+    const unwatch = watchLostNodes(registryClient, onChange, failed);
     host.stopRequested.listen(unwatch);
   });
   function onChange(lost: ReadonlySet<string>): void {
     lossesOf(host).names = lost;
     if (!lost.has(host.name)) return;
     logger.warn('this node was declared lost and is back; what the cluster gave up does not return');
-    keys.delete(lostNodePath(host.name)).catch(failed);
+    registryClient.delete(lostNodePath(host.name)).catch(failed);
   }
 }
 

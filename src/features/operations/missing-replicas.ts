@@ -12,10 +12,15 @@ import { describeRole, findDisagreement, type StorageLayout } from './weak-point
  * they share one warning.
  */
 export function findMissingReplicas(layout: StorageLayout): readonly Concern[] {
-  return [...judgeLeaders(layout), ...judgeNodes(layout), ...judgeAgreement(layout), ...judgeData(layout)];
+  return [
+    ...checkLeaders(layout),
+    ...checkNodeCount(layout),
+    ...checkOptionAgreement(layout),
+    ...checkReplicas(layout),
+  ];
 }
 
-function judgeLeaders({ leaderless }: StorageLayout): readonly Concern[] {
+function checkLeaders({ leaderless }: StorageLayout): readonly Concern[] {
   if (leaderless.length === 0) return [];
   const leaders = listNames([...new Set(leaderless.map(({ home: leader }) => leader))]);
   const message = `Their leader is down, and no replica has taken over: ${listNames(leaderless.map(({ name }) => name))}.`;
@@ -26,7 +31,7 @@ function judgeLeaders({ leaderless }: StorageLayout): readonly Concern[] {
  * Checks that there are enough nodes and machines. Placement considers a slot complete when all running nodes have it,
  * so only this check reveals a missing third replica.
  */
-function judgeNodes({ copies, dataNodes, self }: StorageLayout): readonly Concern[] {
+function checkNodeCount({ copies, dataNodes, self }: StorageLayout): readonly Concern[] {
   const names = dataNodes.map(({ name }) => name);
   if (copies === undefined || !names.includes(self)) return [];
   const machines = [...new Set(dataNodes.map(({ machine }) => machine))];
@@ -47,7 +52,7 @@ function judgeNodes({ copies, dataNodes, self }: StorageLayout): readonly Concer
  * Checks that the nodes agree on the option `copies`. Until they do, the definitions of data request no replicas, so
  * none seems to be missing.
  */
-function judgeAgreement({ copies, dataNodes }: StorageLayout): readonly Concern[] {
+function checkOptionAgreement({ copies, dataNodes }: StorageLayout): readonly Concern[] {
   const groups = copies === undefined ? undefined : findDisagreement(dataNodes);
   if (groups === undefined) return [];
   const message = `The option is ${groups}, so data can have fewer replicas than you expect.`;
@@ -55,7 +60,7 @@ function judgeAgreement({ copies, dataNodes }: StorageLayout): readonly Concern[
   return [{ kind: 'at-risk', subject: 'values of copies', message, remedy }];
 }
 
-function judgeData({ streams, roles, dataNodes, copies: requested }: StorageLayout): readonly Concern[] {
+function checkReplicas({ streams, roles, dataNodes, copies: requested }: StorageLayout): readonly Concern[] {
   // A stored file gets a second replica by default, if there is a node for it. Nobody has requested that, so a single
   // node gets no warning.
   const isAlone = requested === undefined && dataNodes.length === 1;

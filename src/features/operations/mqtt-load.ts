@@ -80,7 +80,7 @@ class LoadClients {
       skipped: () => this.#fail('a message is larger than it was sent'),
       published: () => undefined,
       failed: (kind, reason) => this.#fail(kind === 'refused' ? refused : `${url}: ${reason}`),
-      proceed: () => client.flush(),
+      onActivity: () => client.flush(),
       onClosed: () => this.#fail(`${url}: the broker has closed the connection`),
     });
     this.#clients.push(client);
@@ -117,10 +117,10 @@ class LoadClients {
     this.#response = new Pending();
     const responded = unlessAborted(this.#response.promise, this.#ended);
     client.flush();
-    let seen = this.#received;
+    let receivedBefore = this.#received;
     while (!(await endsInTime(this.#clock, limits.answerMs, responded))) {
-      if (this.#received === seen) this.#fail('no answer for 10 s');
-      seen = this.#received;
+      if (this.#received === receivedBefore) this.#fail('no answer for 10 s');
+      receivedBefore = this.#received;
     }
   }
 

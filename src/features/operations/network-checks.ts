@@ -97,16 +97,16 @@ export interface OwnAddress {
  */
 export async function checkAdvertised(
   resolver: Pick<HostResolver, 'resolveHost'> | undefined,
-  own: OwnAddress,
+  ownAddress: OwnAddress,
 ): Promise<readonly Finding[]> {
-  const name = findAddress(own.advertise ?? '')?.host;
+  const name = findAddress(ownAddress.advertise ?? '')?.host;
   if (resolver === undefined || name === undefined || findIp(name) !== undefined) return [];
   const check = `advertised name ${name}`;
   const advice =
     'make sure that the other machines resolve it to an address that reaches this node, or correct advertise or listen';
   try {
     const found = await resolver.resolveHost(name);
-    const listened = await listListenedHosts(resolver, own);
+    const listened = await listListenedHosts(resolver, ownAddress);
     const text = `resolves to ${found.join(', ')}`;
     if (found.some((host) => listened.includes(host))) return [{ check, result: 'ok', text }];
     const problem = found.every(isLoopbackHost) ? 'which only this machine reaches' : 'where the node does not listen';
@@ -180,15 +180,15 @@ function adviseOnConnect(code: unknown): string {
 
 async function checkReachedSeed(deps: NetworkDeps, guest: CheckingGuest, address: string): Promise<readonly Finding[]> {
   const { name } = guest.host;
-  const isNew = (await guest.instances(operationsContract.name)).some(({ node }) => node === name);
+  const supportsChecks = (await guest.instances(operationsContract.name)).some(({ node }) => node === name);
   const reached = warnUnless(
-    isNew,
+    supportsChecks,
     `TCP to ${address}`,
     `node ${name} accepts this machine`,
     'its release cannot check clock and UDP: upgrade it',
   );
   const versions = compareVersions(await guest.instances(nodeServiceName));
-  if (!isNew) return [reached, versions];
+  if (!supportsChecks) return [reached, versions];
   return [
     reached,
     ...(await orFailure(`clock of ${name}`, checkClock(deps.clock, guest, { node: name, timeoutMs: 10_000 }))),
@@ -209,17 +209,17 @@ async function orFailure(check: string, findings: Promise<Finding | readonly Fin
 
 /** Queries each member for its single points of failure. */
 async function checkWeakPoints(guest: CheckingGuest): Promise<readonly Finding[]> {
-  const able = findCapable(await guest.instances(operationsContract.name), byMethod('weakPoints'));
-  const silent: Finding[] = [];
+  const capableNodes = findCapable(await guest.instances(operationsContract.name), byMethod('weakPoints'));
+  const unresponsive: Finding[] = [];
   const lists = await Promise.all(
-    able.map((node) =>
+    capableNodes.map((node) =>
       invokeOnNode(guest, { node, timeoutMs: 3000 }, 'weakPoints', undefined).catch((error: unknown) => {
-        silent.push({ ...failure(`data of ${node}`, error, seeLog), result: 'warning' });
+        unresponsive.push({ ...failure(`data of ${node}`, error, seeLog), result: 'warning' });
         return [];
       }),
     ),
   );
-  return [...mergeWeakPoints(lists).map(weakPointToFinding), ...silent];
+  return [...mergeWeakPoints(lists).map(weakPointToFinding), ...unresponsive];
 }
 
 /**
@@ -253,11 +253,11 @@ async function checkUdp(
     for (let attempt = 0; attempt < 3; attempt += 1) {
       const token = secrets.randomBytes(16);
       await invokeOnNode(guest, { node: guest.host.name, timeoutMs: 10_000 }, 'expectDatagram', token);
-      const isBack = await waitFor(clock, 1000, (done) => {
+      const wasEchoed = await waitFor(clock, 1000, (done) => {
         socket.listen((_from, bytes) => (bytes.join(',') === token.join(',') ? done() : undefined));
         socket.send(address, token);
       });
-      if (isBack) return { check, result: 'ok', text: 'passes both ways' };
+      if (wasEchoed) return { check, result: 'ok', text: 'passes both ways' };
     }
     return {
       check,

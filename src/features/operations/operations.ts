@@ -173,7 +173,8 @@ export const operations = [
     summary: 'show the state of each voter; it needs no majority',
     http: 'GET /api/registry/voters',
     right: ['view', 'registry'],
-    answer: (_input, { node }) => callWire(node.rpc, wires.voters, undefined, { node: node.name, timeoutMs: votersMs }),
+    answer: (_input, { node }) =>
+      callWire(node.rpc, wires.voters, undefined, { node: node.name, timeoutMs: votersTimeoutMs }),
     commands: ['registry voters status'],
   }),
   defineOperation({
@@ -228,7 +229,7 @@ function requireBackup(_input: object, caller: PermissionHolder): void {
   });
 }
 
-const votersMs = 35_000;
+const votersTimeoutMs = 35_000;
 
 /** Adds or removes a voter. The change is not cancelled with its request, so that the audit log gets the result. */
 function changeVoters(
@@ -236,7 +237,7 @@ function changeVoters(
   wire: (typeof wires)['addVoter' | 'removeVoter'],
   voter: string,
 ): Promise<readonly VoterRow[]> {
-  return callWire(node.rpc, wire, voter, { node: node.name, timeoutMs: votersMs });
+  return callWire(node.rpc, wire, voter, { node: node.name, timeoutMs: votersTimeoutMs });
 }
 
 function checkLoad(load: LoadRequest, request: OperationRequest): LoadRequest {

@@ -17,7 +17,7 @@ import { findMissingReplicas } from './missing-replicas.js';
 import { findDisagreement, findWeakPoints, type StorageLayout } from './weak-points.js';
 
 /** Time within which nodes that start together are expected to have found each other. */
-const settleMs = 30_000;
+const startupGraceMs = 30_000;
 /**
  * Logged if no registry is found. The voters may only be down, and giving a node the option `registry` could then start
  * a second registry.
@@ -27,7 +27,7 @@ const noRegistryMessage =
 
 /** Lets `status` list the single points of failure of this node, and the replicas that its data is missing. */
 export function watchStorageLayout(node: FeatureHost): void {
-  healthOf(node).watch(() => findWeakPoints(readStorageLayout(node)));
+  healthOf(node).setWeakPointFinder(() => findWeakPoints(readStorageLayout(node)));
   healthOf(node).addCheck(() => findMissingReplicas(readStorageLayout(node)), 'replicas');
 }
 
@@ -38,7 +38,7 @@ export function watchStorageLayout(node: FeatureHost): void {
 export function logWrongReplication(node: FeatureHost): void {
   if (replicationOptionOf(node) === undefined) return;
   const { clock, logger } = node.parts;
-  const cancelTimer = clock.setTimer(after(clock.now(), settleMs), () => {
+  const cancelTimer = clock.setTimer(after(clock.now(), startupGraceMs), () => {
     const { hasRegistry, dataNodes } = readStorageLayout(node);
     if (!hasRegistry) {
       logger.error(noRegistryMessage);
@@ -56,16 +56,16 @@ function readStorageLayout(node: FeatureHost): StorageLayout {
   const directory = node.find(streams)?.directory;
   const { voters, isPresent } = node.api(registry);
   const { zoneOf, membership } = node.clusterParts;
-  const own = node.storage === undefined ? [] : [{ name: node.name, copies: replicationOptionOf(node) }];
+  const selfAsDataNode = node.storage === undefined ? [] : [{ name: node.name, copies: replicationOptionOf(node) }];
   const members = new Set([node.name, ...node.clusterParts.membership.members().map(({ name }) => name)]);
-  const places = [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
+  const placements = [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
     const place = directory?.find(name);
     return place === undefined ? [] : { name, place };
   });
   return {
     self: node.name,
     copies: replicationOptionOf(node),
-    dataNodes: [...own, ...(directory?.dataNodes() ?? [])].map(({ name, copies }) => ({
+    dataNodes: [...selfAsDataNode, ...(directory?.dataNodes() ?? [])].map(({ name, copies }) => ({
       name,
       copies,
       machine: findAddress(node.clusterParts.membership.findMember(name)?.address ?? '')?.host ?? name,
@@ -77,12 +77,12 @@ function readStorageLayout(node: FeatureHost): StorageLayout {
       const member = [membership.self, ...membership.members()].find(({ address }) => address === voter);
       return member && zoneOf(member.name);
     }),
-    streams: places.flatMap(({ name, place: { home: leader, definition, copies = [] } }) =>
+    streams: placements.flatMap(({ name, place: { home: leader, definition, copies = [] } }) =>
       leader === node.name
         ? { name, definition, replicas: 1 + copies.length, zone: findOnlyZone([leader, ...copies].map(zoneOf)) }
         : [],
     ),
-    leaderless: places.flatMap(({ name, place: { home: leader } }) =>
+    leaderless: placements.flatMap(({ name, place: { home: leader } }) =>
       members.has(leader) ? [] : { name, home: leader },
     ),
     roles: node.find(placement)?.placement.info() ?? [],

@@ -55,20 +55,20 @@ export function serveOperations(node: FeatureHost): void {
  */
 async function readCondition(node: FeatureHost): Promise<NodeCondition> {
   const { storage } = node;
-  const placed = node.find(placement)?.placement.info() ?? [];
+  const roles = node.find(placement)?.placement.info() ?? [];
   const isRunning = node.state === 'running';
   const streams = storage === undefined || !isRunning ? [] : await node.api(streamsFeature).list();
   const unsettled = [
     ...findStarting(node),
     ...(findOpening(node.startup) === 'voter' ? ['it does not vote in the registry yet'] : []),
-    ...placed.flatMap(({ role, incomplete, moving }) =>
+    ...roles.flatMap(({ role, incomplete, moving }) =>
       incomplete + moving > 0 ? [`slots of ${role} are being copied`] : [],
     ),
     ...findUnreplicated(node.name, streams),
   ];
   // Only a data directory can pause its writes for a backup. The wire name for it is `folder`.
   const kind = storage?.pause === undefined ? 'other' : 'folder';
-  const slots = placed.reduce((sum, { owned }) => sum + owned, 0);
+  const slots = roles.reduce((sum, { owned }) => sum + owned, 0);
   const { voters } = node.api(registry);
   const warnings = voters.length === 0 ? [] : healthOf(node).examine();
   return {

@@ -75,14 +75,14 @@ const queueRemedy = 'in its bridge, give `queue: { copies: 3 }` and `whenSplit: 
  */
 export function findWeakPoints(layout: StorageLayout): readonly WeakPoint[] {
   return [
-    ...judgeReplication(layout),
-    ...judgeMachines(layout),
-    ...judgeZones(layout),
-    ...judgeRegistry(layout),
-    ...layout.streams.flatMap((stream) => judgeStream(stream, layout.copies === 1 ? undefined : layout.copies)),
-    ...layout.roles.flatMap((role) => judgeRole(role)),
-    ...judgeReports(layout),
-    ...judgeUnlisted(layout),
+    ...checkReplication(layout),
+    ...checkMachines(layout),
+    ...checkZones(layout),
+    ...checkRegistry(layout),
+    ...layout.streams.flatMap((stream) => checkStream(stream, layout.copies === 1 ? undefined : layout.copies)),
+    ...layout.roles.flatMap((role) => checkRole(role)),
+    ...checkReports(layout),
+    ...checkUnawaitedSinks(layout),
   ];
 }
 
@@ -95,7 +95,7 @@ export function findDisagreement(nodes: readonly Pick<DataNode, 'name' | 'copies
   return groups.length > 1 ? groups.join('; ') : undefined;
 }
 
-function judgeReplication({ dataNodes, copies, hasRegistry }: StorageLayout): readonly WeakPoint[] {
+function checkReplication({ dataNodes, copies, hasRegistry }: StorageLayout): readonly WeakPoint[] {
   const subject = 'option copies';
   if (copies !== undefined && !hasRegistry) {
     const message = 'it needs a registry, and no member has one, so nothing that is strict can be stored';
@@ -110,7 +110,7 @@ function judgeReplication({ dataNodes, copies, hasRegistry }: StorageLayout): re
   return [{ subject, message, remedy: 'give all nodes with a data folder the same value, and restart them in turn' }];
 }
 
-function judgeMachines({ dataNodes, streams, roles, copies }: StorageLayout): readonly WeakPoint[] {
+function checkMachines({ dataNodes, streams, roles, copies }: StorageLayout): readonly WeakPoint[] {
   if (streams.length + roles.length === 0 && copies === undefined) return [];
   const subject = 'all stored data';
   const names = listNames(dataNodes.map(({ name }) => name));
@@ -128,21 +128,21 @@ function judgeMachines({ dataNodes, streams, roles, copies }: StorageLayout): re
  * Finds data whose replicas are all in one zone. It skips data with one replica and a cluster on one machine, which
  * other checks report.
  */
-function judgeZones({ dataNodes, streams, roles, voterZones = [] }: StorageLayout): readonly WeakPoint[] {
+function checkZones({ dataNodes, streams, roles, voterZones = [] }: StorageLayout): readonly WeakPoint[] {
   if (new Set(dataNodes.map(({ machine }) => machine)).size < 2) return [];
   const remedy = 'run nodes that can keep it in three zones, each with the tag `zone`';
-  const judge = (subject: string, zone: string | undefined): readonly WeakPoint[] =>
+  const toWeakPoints = (subject: string, zone: string | undefined): readonly WeakPoint[] =>
     zone === undefined ? [] : [{ subject, message: `all its replicas are in the zone ${zone}`, remedy }];
-  const only = findOnlyZone(dataNodes.map(({ zone }) => zone));
-  if (only !== undefined) return judge('all stored data', only);
+  const onlyZone = findOnlyZone(dataNodes.map(({ zone }) => zone));
+  if (onlyZone !== undefined) return toWeakPoints('all stored data', onlyZone);
   return [
-    ...judgeVoterZones(voterZones),
-    ...streams.flatMap(({ name, replicas, zone }) => (replicas > 1 ? judge(`stream ${name}`, zone) : [])),
-    ...roles.flatMap(({ role, kept, zone }) => (kept.copies > 1 ? judge(describeRole(role), zone) : [])),
+    ...checkVoterZones(voterZones),
+    ...streams.flatMap(({ name, replicas, zone }) => (replicas > 1 ? toWeakPoints(`stream ${name}`, zone) : [])),
+    ...roles.flatMap(({ role, kept, zone }) => (kept.copies > 1 ? toWeakPoints(describeRole(role), zone) : [])),
   ];
 }
 
-function judgeVoterZones(zones: readonly (string | undefined)[]): readonly WeakPoint[] {
+function checkVoterZones(zones: readonly (string | undefined)[]): readonly WeakPoint[] {
   const count = (zone: string | undefined): number => zones.filter((one) => one === zone).length;
   const zone = zones.find((one) => one !== undefined && 2 * count(one) >= zones.length);
   if (zone === undefined || zones.length === 1) return [];
@@ -152,13 +152,13 @@ function judgeVoterZones(zones: readonly (string | undefined)[]): readonly WeakP
   ];
 }
 
-function judgeRegistry({ voters, self }: StorageLayout): readonly WeakPoint[] {
+function checkRegistry({ voters, self }: StorageLayout): readonly WeakPoint[] {
   if (voters.length !== 1) return [];
   const message = `its only voter is ${self}, so resources and jobs are lost with that disk`;
   return [{ subject: 'registry', message, remedy: 'add two voters with `scalebus registry voters add`' }];
 }
 
-function judgeStream(
+function checkStream(
   { name, definition, replicas }: StreamLayout,
   copies: ReplicationFactor | undefined,
 ): readonly WeakPoint[] {
@@ -195,7 +195,7 @@ function judgeStream(
   ];
 }
 
-function judgeRole({ role, kept: { copies, strict, isLossless } }: RoleLayout): readonly WeakPoint[] {
+function checkRole({ role, kept: { copies, strict, isLossless } }: RoleLayout): readonly WeakPoint[] {
   const subject = describeRole(role);
   if (copies === 1) {
     return [
@@ -207,21 +207,21 @@ function judgeRole({ role, kept: { copies, strict, isLossless } }: RoleLayout): 
   return [{ subject, message, remedy: `${enableReplication}, and do not define it with \`strict: false\`` }];
 }
 
-function judgeReports({ roles, copies }: StorageLayout): readonly WeakPoint[] {
+function checkReports({ roles, copies }: StorageLayout): readonly WeakPoint[] {
   if (copies !== undefined || !roles.some(({ role }) => role === 'mqtt' || role === 'devices')) return [];
   const message = 'a stream, rule or bridge whose node fails misses reports that were acknowledged';
   return [{ subject: 'reports of devices', message, remedy: enableReplication }];
 }
 
-function judgeUnlisted({ unlisted, dataNodes, self }: StorageLayout): readonly WeakPoint[] {
+function checkUnawaitedSinks({ unlisted, dataNodes, self }: StorageLayout): readonly WeakPoint[] {
   if (!dataNodes.some(({ copies }) => copies !== undefined)) return [];
   const message = `acknowledgements do not wait for it on ${self}, which has no data folder, so it can miss reports`;
   const remedy = 'run it on nodes with a data folder and the option `copies`';
   return unlisted.map((subject) => ({ subject, message, remedy }));
 }
 
-function remedyOf(own: string, copies: ReplicationFactor | undefined): string {
-  return copies === undefined ? `${own}, or ${enableReplication}` : own;
+function remedyOf(specificRemedy: string, copies: ReplicationFactor | undefined): string {
+  return copies === undefined ? `${specificRemedy}, or ${enableReplication}` : specificRemedy;
 }
 
 const roleWords: ReadonlyMap<string, string> = new Map([

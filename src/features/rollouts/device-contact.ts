@@ -19,14 +19,14 @@ import { memberWires } from './wires.js';
 export interface ContactDeps {
   readonly host: FeatureHost;
   /** The firmware versions and progress that this node has received from devices. */
-  readonly heard: FirmwareStatusCache;
+  readonly statusCache: FirmwareStatusCache;
   /** Increments the rollout metric for this event. */
   readonly count: (event: string) => void;
   readonly settings: () => RolloutSettings;
   /** The name of a newer rollout that selects the device, if there is one. */
   readonly findSelecting: (info: DeviceInfo) => string | undefined;
   /** Called with the firmware version and progress in each report of a device that is being checked or updated. */
-  readonly onSign: (row: DeviceRow, sign: FirmwareStatus) => void;
+  readonly onStatus: (row: DeviceRow, status: FirmwareStatus) => void;
 }
 
 const [orderTimeoutMs, queryTimeoutMs] = [10_000, 3000];
@@ -74,9 +74,12 @@ export class DeviceContact {
   async inspect(row: DeviceRow): Promise<DeviceSnapshot> {
     const settings = this.#deps.settings();
     const [info, values] = await Promise.all([this.#devices.get(row.device), this.#devices.read(row.device)]);
-    const isOurs = isOpen(row) || isSelected(settings, info);
-    const leftBecause = isOurs && info.state !== 'unknown' ? undefined : await this.#findWhyLeft(info, isOurs);
-    if (!isOurs || leftBecause !== undefined) return { isOnline: false, hasVersion: false, leftBecause, progress: [] };
+    const isInRollout = isOpen(row) || isSelected(settings, info);
+    const leftBecause =
+      isInRollout && info.state !== 'unknown' ? undefined : await this.#findRemovalReason(info, isInRollout);
+    if (!isInRollout || leftBecause !== undefined) {
+      return { isOnline: false, hasVersion: false, leftBecause, progress: [] };
+    }
     return { ...(await this.#readSnapshot(row, info, values)), newer: this.#deps.findSelecting(info) };
   }
 
@@ -85,15 +88,15 @@ export class DeviceContact {
     info: DeviceInfo,
     { properties, timesMs }: DeviceValues,
   ): Promise<DeviceSnapshot> {
-    this.#followReports(row, info);
+    this.#subscribeToReports(row, info);
     // Do not send a command while the device waits for the reply to its own request for the order (`isAsking`).
     const queriedVersion = info.state === 'online' && !row.isAsking ? await this.#queryVersion(info) : undefined;
     const { all, isPartial } = await this.#collectStatuses(row);
     const latest = queriedVersion ?? all[0]?.version ?? findString(properties[this.#deps.settings().property]);
     // A past report of the target version counts only if it came after the open order.
     const sinceMs = isOpen(row) ? row.orderedMs - clockSlackMs : Infinity;
-    const noted = all.flatMap((one) => one.reported ?? []).filter((one) => one.atMs >= sinceMs);
-    const versions = [latest, ...noted.map(({ version }) => version)];
+    const versionReports = all.flatMap((one) => one.reported ?? []).filter((one) => one.atMs >= sinceMs);
+    const versions = [latest, ...versionReports.map(({ version }) => version)];
     const reported = this.dialect.progress?.read(properties);
     const atMs = timesMs[this.dialect.progress?.property ?? ''] ?? 0;
     // `kept` is progress that another node has stored in a cache before acknowledging it.
@@ -128,33 +131,36 @@ export class DeviceContact {
     return async (name, input) => readField(await this.#devices.command(device, name, input, { timeoutMs }), 'output');
   }
 
-  /** Unsubscribes from the devices that are no longer being checked or updated, or from all if `isEnd`. */
-  sweep(isEnd = false): void {
+  /** Unsubscribes from the devices that are no longer being checked or updated, or from all if `isStopping`. */
+  pruneSubscriptions(isStopping = false): void {
     for (const [row, subscription] of this.#reports) {
       // `work` is set while a check or an order is in flight.
-      if (!isEnd && (isOpen(row) || row.work !== undefined)) continue;
+      if (!isStopping && (isOpen(row) || row.work !== undefined)) continue;
       subscription.stop();
       this.#reports.delete(row);
     }
   }
 
   /**
-   * Why a device no longer belongs to the rollout, if that is certain. `isOurs` is true if it has an open order or
+   * Why a device no longer belongs to the rollout, if that is certain. `isInRollout` is true if it has an open order or
    * still matches the filter. What the cluster knows of an unregistered device may have been lost with a node, so only
    * a directory entry or a recorded removal counts as proof.
    */
-  async #findWhyLeft({ device, registered, disabled }: DeviceInfo, isOurs: boolean): Promise<string | undefined> {
+  async #findRemovalReason(
+    { device, registered, disabled }: DeviceInfo,
+    isInRollout: boolean,
+  ): Promise<string | undefined> {
     if (disabled === true) return 'it is disabled';
-    if (!isOurs && (registered || this.#deps.settings().devices?.includes(device) === false)) {
+    if (!isInRollout && (registered || this.#deps.settings().devices?.includes(device) === false)) {
       return 'it no longer matches the filter';
     }
     const [removedMs] = registered ? [] : await findRemovals(this.#deps.host, [nameToRef(device)]);
     return removedMs === undefined ? undefined : 'it was removed';
   }
 
-  #followReports(row: DeviceRow, { edge }: DeviceInfo): void {
+  #subscribeToReports(row: DeviceRow, { edge }: DeviceInfo): void {
     if (this.#reports.has(row)) return;
-    const { host, settings, onSign } = this.#deps;
+    const { host, settings, onStatus } = this.#deps;
     const { product, id } = nameToRef(row.device);
     // An edge is a remote node that sends to this cluster. Its prefix is part of its devices' ids, and moves to the
     // front of their topics.
@@ -164,7 +170,7 @@ export class DeviceContact {
       ({ value }) => {
         const properties = readField(value, 'properties');
         const version = findString(readField(properties, settings().property));
-        onSign(row, { version, progress: this.dialect.progress?.read(properties) });
+        onStatus(row, { version, progress: this.dialect.progress?.read(properties) });
       },
     );
     this.#reports.set(row, subscription);
@@ -195,11 +201,11 @@ export class DeviceContact {
   async #collectStatuses(
     row: DeviceRow,
   ): Promise<{ readonly all: readonly CachedFirmwareStatus[]; readonly isPartial: boolean }> {
-    const { host, heard } = this.#deps;
+    const { host, statusCache } = this.#deps;
     const { device } = row;
-    if (!isOpen(row)) return { all: [heard.find(device)], isPartial: false };
+    if (!isOpen(row)) return { all: [statusCache.find(device)], isPartial: false };
     const { answers, missing } = await callEachNode(host.rpc, memberWires.heard, { device }, {});
-    return { all: [heard.find(device), ...answers.map(({ answer }) => answer)], isPartial: missing.length > 0 };
+    return { all: [statusCache.find(device), ...answers.map(({ answer }) => answer)], isPartial: missing.length > 0 };
   }
 }
 

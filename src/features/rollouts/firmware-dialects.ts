@@ -37,9 +37,9 @@ export interface FirmwareDialect {
    * True if a property write makes the device discard its order. Desired values are then held back until the update
    * ends.
    */
-  readonly forgetsOrderAtWrite?: boolean;
+  readonly forgetsOrderOnWrite?: boolean;
   /** Behaviour of these devices that affects when an order is resent or counts as failed. */
-  readonly habits?: DeviceQuirks;
+  readonly quirks?: DeviceQuirks;
   /** Reduces a reported version to the form that users write in the rollout document. */
   shortenVersion?(reported: string): string;
 }
@@ -117,8 +117,8 @@ const thingsBoardStates: ReadonlyMap<unknown, Progress['state']> = new Map([
 ]);
 
 const thingsboard: FirmwareDialect = {
-  forgetsOrderAtWrite: true,
-  habits: { dropsDownload: true, retriesItself: true },
+  forgetsOrderOnWrite: true,
+  quirks: { dropsDownload: true, retriesItself: true },
   order: (send, { title, version, size, sha256 }) =>
     send('write', {
       fw_title: title,

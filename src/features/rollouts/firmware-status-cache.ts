@@ -34,7 +34,7 @@ export interface FirmwareEvent {
 }
 
 /** The bus subscriptions for one product and target version, which rollouts with the same settings share. */
-interface Source {
+interface EventSubscription {
   readonly listeners: Listeners<FirmwareEvent>;
   readonly stop: () => void;
 }
@@ -51,7 +51,7 @@ const [devicesMax, tenantDevicesMax] = [20_000, 2000];
  */
 export class FirmwareStatusCache {
   readonly #node: HostNode;
-  readonly #sources = new Map<string, Source>();
+  readonly #subscriptions = new Map<string, EventSubscription>();
   /** One bounded cache per tenant, so that a tenant cannot evict the devices of another. */
   readonly #cachesByTenant = new Map<string | undefined, BoundedMap<string, CachedFirmwareStatus>>();
 
@@ -71,19 +71,19 @@ export class FirmwareStatusCache {
   /** Records the firmware events of the rollout's product until its last listener is removed. */
   listen(settings: RolloutSettings, listener: (event: FirmwareEvent) => void = () => undefined): Unlisten {
     const key = JSON.stringify([settings.protocol, settings.product, settings.property, settings.version]);
-    const source = this.#sources.get(key) ?? this.#open(settings);
+    const source = this.#subscriptions.get(key) ?? this.#subscribe(settings);
     const unlisten = source.listeners.add(listener);
-    this.#sources.set(key, source);
+    this.#subscriptions.set(key, source);
     return () => {
       unlisten();
-      if (source.listeners.size > 0 || this.#sources.get(key) !== source) return;
+      if (source.listeners.size > 0 || this.#subscriptions.get(key) !== source) return;
       source.stop();
-      this.#sources.delete(key);
-      if (this.#sources.size === 0) this.#cachesByTenant.clear();
+      this.#subscriptions.delete(key);
+      if (this.#subscriptions.size === 0) this.#cachesByTenant.clear();
     };
   }
 
-  #open({ product, protocol, property, version }: RolloutSettings): Source {
+  #subscribe({ product, protocol, property, version }: RolloutSettings): EventSubscription {
     const { bus, parts } = this.#node;
     const listeners = new Listeners<FirmwareEvent>();
     const subscriptions = Object.entries(dialects[protocol].events).map(([name, read]) =>
@@ -91,11 +91,11 @@ export class FirmwareStatusCache {
         const device = findDevice(product, event);
         if (device === undefined) return;
         const data = readField(event.value, 'data');
-        const sign = read(data);
-        const progress = sign.progress && { ...sign.progress, atMs: parts.clock.wallMs() };
+        const status = read(data);
+        const progress = status.progress && { ...status.progress, atMs: parts.clock.wallMs() };
         // Clone the strings, because in V8 a substring retains the whole original string.
-        this.#record(device, structuredClone(withoutUndefined({ version: sign.version, progress })));
-        listeners.tell({ device, name, data, sign });
+        this.#record(device, structuredClone(withoutUndefined({ version: status.version, progress })));
+        listeners.tell({ device, name, data, sign: status });
       }),
     );
     const onReport = (event: BusEvent): void => {

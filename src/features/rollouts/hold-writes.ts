@@ -14,7 +14,7 @@ const timeoutMs = 5000;
  * are all rollouts of the cluster, so call this again whenever they change.
  */
 export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSettings>): void {
-  const affected = [...documents].filter(({ protocol }) => dialects[protocol].forgetsOrderAtWrite === true);
+  const affected = [...documents].filter(({ protocol }) => dialects[protocol].forgetsOrderOnWrite === true);
   const products = new Set(affected.map(({ product }) => product));
   const isUpdating = async (device: string): Promise<boolean> => {
     if (!products.has(nameToRef(device).product)) return false;

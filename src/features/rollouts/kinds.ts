@@ -14,16 +14,16 @@ export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
     // Only the progress is lost. Devices report their versions, so a restored rollout rediscovers which of them are
     // done.
     findLoss: ({ after }) => (after === undefined ? { texts: ['its progress'] } : undefined),
-    start: async (first) => {
+    start: async (initialDocument) => {
       const rollouts = await host.use(rolloutsRef);
       const update = (document: ResourceDocument): void =>
-        rollouts.setDocument(first.name, documentToSettings(document));
-      update(first);
+        rollouts.setDocument(initialDocument.name, documentToSettings(document));
+      update(initialDocument);
       return {
         update,
         // Tenants cannot see health warnings, so their rollouts report problems in the resource status.
-        trouble: () => (first.tenant === undefined ? undefined : rollouts.findError(first.name)),
-        stop: (reason) => (reason === 'node-stops' ? undefined : rollouts.setDocument(first.name, undefined)),
+        trouble: () => (initialDocument.tenant === undefined ? undefined : rollouts.findError(initialDocument.name)),
+        stop: (reason) => (reason === 'node-stops' ? undefined : rollouts.setDocument(initialDocument.name, undefined)),
       };
     },
   };

@@ -10,7 +10,7 @@ import type { RolloutDriver } from './rollout-driver.js';
 import { type DeviceRow, shownStateOf } from './machine/device-rows.js';
 import { countWaves, type RolloutSettings } from './machine/rollout-head.js';
 import type { RolloutLeader } from './rollout-leader.js';
-import type { AboutRollout, InScope } from './wires.js';
+import type { RolloutRequest, ScopedRequest } from './wires.js';
 
 /**
  * Handles the queries and control requests of users on the node that leads the firmware rollouts. Each rollout has a
@@ -33,14 +33,14 @@ export class LeaderHandlers {
     this.#leader = leader;
   }
 
-  list({ scope }: InScope): readonly RolloutStatus[] {
+  list({ scope }: ScopedRequest): readonly RolloutStatus[] {
     const visible = this.#leader.rollouts.filter(({ settings }) => covers(scope, settings));
     return visible
       .map((rollout) => this.#toStatus(rollout))
       .toSorted((left, right) => (left.name < right.name ? -1 : 1));
   }
 
-  status(input: AboutRollout): RolloutStatus {
+  status(input: RolloutRequest): RolloutStatus {
     return this.#toStatus(this.#find(input));
   }
 
@@ -49,36 +49,36 @@ export class LeaderHandlers {
     after = '',
     limit = 100,
     ...input
-  }: AboutRollout<RolloutDeviceQuery>): Promise<RolloutDevicePage> {
+  }: RolloutRequest<RolloutDeviceQuery>): Promise<RolloutDevicePage> {
     const rollout = this.#find(input);
     // The rows are unsorted, so collect the `limit` smallest names after the cursor. Once the page has overflowed,
-    // `last` is its largest name.
+    // `lastOfPage` is its largest name.
     let found: DeviceRow[] = [];
-    let last: string | undefined;
+    let lastOfPage: string | undefined;
     const truncate = (): void => {
       found = found.toSorted((left, right) => (left.device < right.device ? -1 : 1));
-      if (found.length > limit) last = (found = found.slice(0, limit)).at(-1)?.device;
+      if (found.length > limit) lastOfPage = (found = found.slice(0, limit)).at(-1)?.device;
     };
-    await this.#visit(rollout, (row) => {
-      if (row.device <= after || (last !== undefined && row.device > last)) return;
+    await this.#scanRows(rollout, (row) => {
+      if (row.device <= after || (lastOfPage !== undefined && row.device > lastOfPage)) return;
       if (state !== undefined && stateOf(rollout, row) !== state) return;
       if (found.push(row) > 2 * limit) truncate();
     });
     truncate();
     const devices = (await this.#filterByScope(found, input)).map((row) => toDevice(rollout, row));
-    return withoutUndefined({ devices, next: last });
+    return withoutUndefined({ devices, next: lastOfPage });
   }
 
-  control(action: 'pause' | 'resume' | 'cancel', input: AboutRollout): Promise<RolloutStatus> {
+  control(action: 'pause' | 'resume' | 'cancel', input: RolloutRequest): Promise<RolloutStatus> {
     const rollout = this.#find(input);
     rollout.machine.control(action);
-    return this.#store(rollout);
+    return this.#statusAfterStore(rollout);
   }
 
-  async retry({ device, ...input }: AboutRollout<{ readonly device?: string }>): Promise<RolloutStatus> {
+  async retry({ device, ...input }: RolloutRequest<{ readonly device?: string }>): Promise<RolloutStatus> {
     const rollout = this.#find(input);
     const { machine } = rollout;
-    if (device === undefined) await this.#visit(rollout, (row) => machine.retry(row));
+    if (device === undefined) await this.#scanRows(rollout, (row) => machine.retry(row));
     else {
       const row = machine.rows.find(device);
       if (row?.state !== 'failed') {
@@ -86,15 +86,15 @@ export class LeaderHandlers {
       }
       machine.retry(row);
     }
-    return this.#store(rollout);
+    return this.#statusAfterStore(rollout);
   }
 
-  async #store(rollout: RolloutDriver): Promise<RolloutStatus> {
+  async #statusAfterStore(rollout: RolloutDriver): Promise<RolloutStatus> {
     await this.#leader.stored();
     return this.#toStatus(rollout);
   }
 
-  #visit({ machine }: RolloutDriver, visit: (row: DeviceRow) => void): Promise<void> {
+  #scanRows({ machine }: RolloutDriver, visit: (row: DeviceRow) => void): Promise<void> {
     return this.#serialize(() => visitInTurns(this.#host.parts.clock, machine.rows.all, visit));
   }
 
@@ -102,17 +102,17 @@ export class LeaderHandlers {
    * Removes the rows outside the caller's scope. Such rows exist because a row stays when the labels of its device or
    * the filter of the rollout change.
    */
-  async #filterByScope(rows: readonly DeviceRow[], { scope }: InScope): Promise<readonly DeviceRow[]> {
-    const isNamed = ({ device }: DeviceRow): boolean =>
+  async #filterByScope(rows: readonly DeviceRow[], { scope }: ScopedRequest): Promise<readonly DeviceRow[]> {
+    const isAllowedByName = ({ device }: DeviceRow): boolean =>
       scope?.some((selector) => selects(selector, device, {})) ?? true;
-    if (rows.every(isNamed)) return rows;
+    if (rows.every(isAllowedByName)) return rows;
     const directory = await loadDevices(this.#host);
     const page = await directory.list({ devices: rows.map(({ device }) => device), scope, limit: rows.length });
     const allowed = new Set(page.devices.map(({ device }) => device));
-    return rows.filter((row) => isNamed(row) || allowed.has(row.device));
+    return rows.filter((row) => isAllowedByName(row) || allowed.has(row.device));
   }
 
-  #find({ name, scope }: AboutRollout): RolloutDriver {
+  #find({ name, scope }: RolloutRequest): RolloutDriver {
     const found = this.#leader.rollouts.find(({ settings }) => settings.name === name);
     if (found !== undefined && covers(scope, found.settings)) return found;
     const among = scope === undefined ? '' : ' that has only devices of this account';
@@ -124,7 +124,8 @@ export class LeaderHandlers {
     const { name, product, file, version, waves } = head.settings;
     // A retired rollout has lost its document, and only waits for running updates to end.
     const state = head.state === 'retired' ? 'cancelled' : head.state;
-    const left = state === 'cancelled' ? { waiting: 0, absent: 0, skipped: rows.counts.skipped + rows.waiting } : {};
+    const cancelledCounts =
+      state === 'cancelled' ? { waiting: 0, absent: 0, skipped: rows.counts.skipped + rows.waiting } : {};
     return withoutUndefined({
       name,
       product,
@@ -140,7 +141,7 @@ export class LeaderHandlers {
         waiting: rows.waiting,
       }),
       total: rows.all.length,
-      devices: { ...rows.counts, ...left },
+      devices: { ...rows.counts, ...cancelledCounts },
       startedMs: head.startedMs,
       node: this.#host.name,
     });
@@ -148,7 +149,7 @@ export class LeaderHandlers {
 }
 
 /** Whether a scope permits every device that the filter of a rollout can select. */
-function covers(scope: InScope['scope'], { product, labels, devices }: RolloutSettings): boolean {
+function covers(scope: ScopedRequest['scope'], { product, labels, devices }: RolloutSettings): boolean {
   // No device has an empty id, so only a selector for many devices can match `product/`.
   const names = devices ?? [`${product}/`];
   return (

@@ -27,23 +27,23 @@ const backoff = { backoffMs: 200, backoffMaxMs: 10_000 };
  */
 export class NodeRollouts {
   /** The firmware versions and progress that this node has received from devices. */
-  readonly heard: FirmwareStatusCache;
+  readonly statusCache: FirmwareStatusCache;
   readonly documents = new Map<string, RolloutSettings>();
   /** Name of the leader node, as last seen by this node. */
   leaderName: string | undefined;
   readonly #host: FeatureHost;
-  readonly #events: Record<string, number> = {};
+  readonly #eventCounts: Record<string, number> = {};
   readonly #stopped = new AbortController();
   readonly #stopListeners = new Listeners<void>();
   readonly #unlistens = new Map<string, Unlisten>();
   readonly #tracker: ProgressTracker;
   /** The election loop, which ends after `stop`. */
   readonly #electionLoop: Promise<void>;
-  #term: { readonly leader: RolloutLeader; readonly answers: LeaderHandlers } | undefined;
+  #term: { readonly leader: RolloutLeader; readonly handlers: LeaderHandlers } | undefined;
 
   constructor(host: FeatureHost) {
     this.#host = host;
-    this.heard = new FirmwareStatusCache(host);
+    this.statusCache = new FirmwareStatusCache(host);
     this.#tracker = new ProgressTracker({
       host,
       count: (event) => this.#count(event),
@@ -58,7 +58,7 @@ export class NodeRollouts {
         error: (error: unknown) => host.parts.logger.error('the leader of the rollouts is unknown', { error }),
       });
     const members = host.members$.subscribe(() => this.#term?.leader.onMembersChanged());
-    const metrics = new CounterMetrics(host.parts, () => [rolloutMetrics.events.reading(this.#events)]);
+    const metrics = new CounterMetrics(host.parts, () => [rolloutMetrics.events.reading(this.#eventCounts)]);
     this.#stopListeners.add(() => {
       leaders.unsubscribe();
       members.unsubscribe();
@@ -68,7 +68,7 @@ export class NodeRollouts {
   }
 
   /** The leader and its request handlers. Defined only while this node is the leader and is ready. */
-  get term(): { readonly leader: RolloutLeader; readonly answers: LeaderHandlers } | undefined {
+  get term(): { readonly leader: RolloutLeader; readonly handlers: LeaderHandlers } | undefined {
     return this.#term?.leader.isReady === true ? this.#term : undefined;
   }
 
@@ -80,7 +80,7 @@ export class NodeRollouts {
       this.#unlistens.delete(name);
     } else {
       this.documents.set(name, settings);
-      this.#unlistens.set(name, this.heard.listen(settings));
+      this.#unlistens.set(name, this.statusCache.listen(settings));
     }
     unlisten?.();
     this.#tracker.configure(this.documents.values());
@@ -109,14 +109,14 @@ export class NodeRollouts {
     const errorLog = new WarningLog(clock, logger);
     const { signal } = this.#stopped;
     for (let failures = 0; !signal.aborted;) {
-      const begunAt = clock.now();
+      const startedAt = clock.now();
       try {
         await this.#lead();
       } catch (error) {
         if (this.#stopped.signal.aborted || readField(error, 'code') === 'stopped') return;
         this.#count('lead-lost');
         errorLog.warn('this node has stopped leading the rollouts; check the registry', election, { error });
-        failures = clock.now() - begunAt > backoff.backoffMaxMs ? 0 : failures + 1;
+        failures = clock.now() - startedAt > backoff.backoffMaxMs ? 0 : failures + 1;
         await waitFor(clock, retryDelayMs(backoff, failures, random), (end) => this.#stopListeners.add(end));
       }
     }
@@ -128,10 +128,10 @@ export class NodeRollouts {
     const lock = await host.api(registry).elect(election, host.name, { signal });
     try {
       if (signal.aborted) throw new ClusterError('stopped', 'the node stops');
-      const { documents, heard } = this;
+      const { documents, statusCache } = this;
       const count = (event: string): void => this.#count(event);
-      const leader = new RolloutLeader({ host, files: host.api(files), documents, heard, count }, lock);
-      this.#term = { leader, answers: new LeaderHandlers(host, leader) };
+      const leader = new RolloutLeader({ host, files: host.api(files), documents, statusCache, count }, lock);
+      this.#term = { leader, handlers: new LeaderHandlers(host, leader) };
       this.#count('lead-taken');
       await leader.run();
     } finally {
@@ -141,6 +141,6 @@ export class NodeRollouts {
   }
 
   #count(event: string): void {
-    this.#events[event] = (this.#events[event] ?? 0) + 1;
+    this.#eventCounts[event] = (this.#eventCounts[event] ?? 0) + 1;
   }
 }

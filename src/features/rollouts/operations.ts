@@ -19,17 +19,17 @@ import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js'
 import type { RolloutStatus } from './api.js';
 import { deviceToLine, statusToLine } from './commands/rollout-lines.js';
 import { findOwnStatus, toClusterInput, toClusterScope, toOwnPage } from './tenant-calls.js';
-import { type AboutRollout, deviceStates, leaderWaitMs, memberWires, rolloutService, wires } from './wires.js';
+import { type RolloutRequest, deviceStates, leaderWaitMs, memberWires, rolloutService, wires } from './wires.js';
 
 const name = required('the name of the rollout');
 const state = flag('--state <STATE>', 'only devices in this state', choice(deviceStates));
 const view = { right: ['view', 'devices'], hasStrictQuery: true } as const;
-const aboutOne = {
+const singleRollout = {
   input: fields({ name }),
   tenants: { input: toClusterInput, output: findOwnStatus },
   relay: callInScope,
 } as const;
-const change = { ...aboutOne, right: ['manage', 'devices'], hasStrictQuery: true, audit: ['name'] } as const;
+const change = { ...singleRollout, right: ['manage', 'devices'], hasStrictQuery: true, audit: ['name'] } as const;
 
 /** The rollout operations of the command line, the HTTP API and the built-in service. */
 export const operations = [
@@ -43,13 +43,13 @@ export const operations = [
       output: (all, tenant) => all.flatMap((status) => findOwnStatus(status, tenant) ?? []),
     },
     http: 'GET /api/rollouts',
-    answer: (_input, request) => (isServed(request) ? requestInScope(request, wires.list, {}) : []),
+    answer: (_input, request) => (hasRolloutService(request) ? requestInScope(request, wires.list, {}) : []),
     relay: (_input, { call, caller }) => call(inScope({}, caller)),
     cli: { usage: 'rollout ls', empty: 'there is no rollout', lines: statusToLine },
   }),
   defineOperation({
     ...view,
-    ...aboutOne,
+    ...singleRollout,
     summary: 'show the progress of a rollout',
     wire: wires.status,
     http: 'GET /api/rollouts/status',
@@ -82,7 +82,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    ...aboutOne,
+    ...singleRollout,
     summary: 'stream the progress of a rollout, until it is done, halted or cancelled',
     wire: wires.watch,
     http: 'GET /api/rollouts/live',
@@ -102,7 +102,7 @@ export const operations = [
       } catch (error) {
         if (!work.terminal.signal.aborted) throw error;
       }
-      if (!work.terminal.signal.aborted) checkEnd(last);
+      if (!work.terminal.signal.aborted) checkSucceeded(last);
     },
   }),
   defineOperation({
@@ -165,12 +165,12 @@ function callInScope<Input, Output>(input: Input, { call, caller }: RelayRequest
   return call(inScope(input, caller));
 }
 
-function isServed({ node }: OperationRequest): boolean {
+function hasRolloutService({ node }: OperationRequest): boolean {
   return nodesOf(node.rpc, rolloutService).length > 0;
 }
 
-function requireServed(request: OperationRequest): void {
-  if (!isServed(request)) throw new ClusterError('not-found', rolloutService.absent.text, { ran: false });
+function requireRolloutService(request: OperationRequest): void {
+  if (!hasRolloutService(request)) throw new ClusterError('not-found', rolloutService.absent.text, { ran: false });
 }
 
 function requestInScope<W extends Wire>(
@@ -178,15 +178,15 @@ function requestInScope<W extends Wire>(
   wire: W,
   input: WireInput<W>,
 ): Promise<WireOutput<W>> {
-  requireServed(request);
+  requireRolloutService(request);
   return request.invoke(wire, inScope(input, request.caller), { timeoutMs: leaderWaitMs });
 }
 
 /** Streams the status of a rollout. Fails when the caller loses the permission, or its device scope changes. */
-function watchInScope(given: AboutRollout, request: OperationRequest): Live<RolloutStatus> {
-  requireServed(request);
+function watchInScope(query: RolloutRequest, request: OperationRequest): Live<RolloutStatus> {
+  requireRolloutService(request);
   const { node, clock, caller } = request;
-  const input = inScope(given, caller);
+  const input = inScope(query, caller);
   return liveItems(clock, async function* readItems(cancel) {
     for await (const status of follow(node.rpc, wires.watch, input, { cancel })) {
       caller.require('view', 'devices');
@@ -198,7 +198,7 @@ function watchInScope(given: AboutRollout, request: OperationRequest): Live<Roll
   });
 }
 
-function checkEnd(last: RolloutStatus | undefined): void {
+function checkSucceeded(last: RolloutStatus | undefined): void {
   if (last === undefined || last.state === 'running' || last.state === 'paused') {
     throw new ClusterError('link-lost', 'the node that served the watch has stopped');
   }

@@ -43,16 +43,17 @@ export class ProgressTracker {
    * rollouts of the cluster. If there are none, the hook is removed.
    */
   configure(documents: Iterable<RolloutSettings>): void {
-    const all = this.#dialects;
-    all.clear();
+    const byProduct = this.#dialects;
+    byProduct.clear();
     for (const { product, protocol } of documents) {
-      all.set(product, (all.get(product) ?? new Set()).add(dialects[protocol]));
+      byProduct.set(product, (byProduct.get(product) ?? new Set()).add(dialects[protocol]));
     }
-    messageHoldOf(this.#deps.host).keep = all.size === 0 ? undefined : (device, message) => this.#hold(device, message);
+    messageHoldOf(this.#deps.host).keep =
+      byProduct.size === 0 ? undefined : (device, message) => this.#storeBeforeAck(device, message);
   }
 
   /** Returns `undefined` for a message without progress. Otherwise resolves with whether the progress was stored. */
-  #hold(device: DeviceRef, message: DeviceMessage): Promise<boolean> | undefined {
+  #storeBeforeAck(device: DeviceRef, message: DeviceMessage): Promise<boolean> | undefined {
     const productDialects = this.#dialects.get(device.product);
     if (productDialects === undefined) return undefined;
     for (const dialect of productDialects) {

@@ -21,12 +21,14 @@ export function countCapacity(
   rollouts: Iterable<{ readonly weight: number; readonly settings: { readonly name: string } }>,
 ): number {
   const tenant = findTenant(name);
-  let [own, ofTenants] = [0, 0];
+  let [ownerWeight, allTenantsWeight] = [0, 0];
   for (const { weight, settings } of rollouts) {
     const owner = findTenant(settings.name);
-    if (owner === tenant) own += weight;
-    if (owner !== undefined) ofTenants += weight;
+    if (owner === tenant) ownerWeight += weight;
+    if (owner !== undefined) allTenantsWeight += weight;
   }
   const { ofOperator, ofTenant, ofAllTenants } = rolloutLimits;
-  return tenant === undefined ? ofOperator - own : Math.min(ofTenant - own, ofAllTenants - ofTenants);
+  return tenant === undefined
+    ? ofOperator - ownerWeight
+    : Math.min(ofTenant - ownerWeight, ofAllTenants - allTenantsWeight);
 }

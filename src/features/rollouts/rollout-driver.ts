@@ -35,7 +35,7 @@ export interface RolloutDriverDeps {
   readonly host: FeatureHost;
   readonly files: Pick<Files, 'sign'>;
   /** The firmware versions and progress that this node has received from devices. */
-  readonly heard: FirmwareStatusCache;
+  readonly statusCache: FirmwareStatusCache;
   readonly count: (event: string) => void;
   readonly isLeading: () => boolean;
   /** Makes the leader run its next step soon. */
@@ -81,7 +81,7 @@ export class RolloutDriver {
   readonly #deps: RolloutDriverDeps;
   readonly #contact: DeviceContact;
   readonly #firmware: SignedFirmware;
-  readonly #stops: Unlisten[] = [];
+  readonly #cleanups: Unlisten[] = [];
   /** The head that was last loaded or passed on for storing. Heads are immutable, so another object means a change. */
   #storedHead: RolloutHead | undefined;
   /** Returns the UTC offset of the rollout's time zone at a given time. */
@@ -103,14 +103,14 @@ export class RolloutDriver {
       findNewer: (device) => deps.findNewer(this, device),
       isBusy: (device) => deps.isBusy(this, device),
       countEarlier: () => deps.countEarlier(this),
-      ...dialects[head.settings.protocol].habits,
+      ...dialects[head.settings.protocol].quirks,
     });
     this.#firmware = new SignedFirmware(files, host.parts.clock, this.machine);
     this.#contact = new DeviceContact({
       ...deps,
       settings: () => this.settings,
       findSelecting: (info) => deps.findSelecting(this, info),
-      onSign: (row, sign) => this.#onStatus(row, sign),
+      onStatus: (row, status) => this.#onStatus(row, status),
     });
   }
 
@@ -134,8 +134,8 @@ export class RolloutDriver {
    */
   get isListDue(): boolean {
     const { rows, hasNoWorkLeft } = this.machine;
-    const isSoon = this.#isListStale || hasNoWorkLeft;
-    const pauseMs = isSoon ? Math.max(1000, rows.all.length / 2) : Math.max(30_000, rows.all.length * 10);
+    const isUrgent = this.#isListStale || hasNoWorkLeft;
+    const pauseMs = isUrgent ? Math.max(1000, rows.all.length / 2) : Math.max(30_000, rows.all.length * 10);
     return this.isActive && this.#deps.host.parts.clock.now() >= this.#listedAt + pauseMs;
   }
 
@@ -144,21 +144,24 @@ export class RolloutDriver {
   }
 
   start(): void {
-    const { host, heard } = this.#deps;
+    const { host, statusCache } = this.#deps;
     // If device events were lost, a new listing repairs the rows.
     const onLoss = (): void => this.listSoon();
     const topic = `/device-state/${topicSegment(this.settings.product)}/*`;
-    const states = host.bus.subscribe(topic, ({ value }) => this.#onState(value), { onGap: onLoss, onDropped: onLoss });
-    this.#stops.push(
+    const states = host.bus.subscribe(topic, ({ value }) => this.#onDeviceState(value), {
+      onGap: onLoss,
+      onDropped: onLoss,
+    });
+    this.#cleanups.push(
       () => states.stop(),
-      heard.listen(this.settings, (event) => this.#onEvent(event)),
+      statusCache.listen(this.settings, (event) => this.#onEvent(event)),
     );
   }
 
   stop(): void {
     this.#isStopped = true;
-    for (const stop of this.#stops.splice(0)) stop();
-    this.#contact.sweep(true);
+    for (const stop of this.#cleanups.splice(0)) stop();
+    this.#contact.pruneSubscriptions(true);
   }
 
   configure(settings: RolloutSettings): void {
@@ -176,7 +179,7 @@ export class RolloutDriver {
     if (this.tenantPhase !== undefined) return machine.onSuspended();
     if (machine.head.state === 'running' && machine.fileError !== undefined) void this.#checkFile();
     for (const row of machine.step()) void this.#checkDevice(row);
-    this.#contact.sweep();
+    this.#contact.pruneSubscriptions();
   }
 
   /** Returns the changes to store, and the orders that may be sent once they are stored. */
@@ -209,8 +212,8 @@ export class RolloutDriver {
     // Wait until no order is being sent (a `work` of `look` is only a check). Otherwise that order could reach the
     // device after this reply has already started its update. For a device without an order, also wait for its check,
     // which may issue one.
-    const isSettled = (): boolean => row.work === undefined || (row.work === 'look' && isOpen(row));
-    await waitUntil(host.parts.clock, pullWaitMs, isSettled, onStep);
+    const isSendFinished = (): boolean => row.work === undefined || (row.work === 'look' && isOpen(row));
+    await waitUntil(host.parts.clock, pullWaitMs, isSendFinished, onStep);
     // An order that the device has not confirmed (`has`) must be in the registry before it is handed out.
     if (row.state === 'ordered' && row.has !== 'yes') await stored();
     const order = isOpen(row) ? await this.#firmware.findOrder(row) : undefined;
@@ -278,17 +281,17 @@ export class RolloutDriver {
       return undefined;
     });
     this.machine.onChecked(row, snapshot);
-    if (this.#isStopped) this.#contact.sweep(true);
+    if (this.#isStopped) this.#contact.pruneSubscriptions(true);
     wake();
   }
 
-  #onState(status: unknown): void {
+  #onDeviceState(status: unknown): void {
     const device = String(readField(status, 'device'));
     const row = this.machine.rows.find(device);
     if (row !== undefined) this.machine.onPresence(row, readField(status, 'state') === 'online');
     const labels = Object.fromEntries(Object.entries(readField(status, 'labels') ?? {}));
-    const isMember = row !== undefined && row.state !== 'skipped';
-    if (isMember !== isSelected(this.settings, { device, labels })) this.listSoon();
+    const isInRollout = row !== undefined && row.state !== 'skipped';
+    if (isInRollout !== isSelected(this.settings, { device, labels })) this.listSoon();
     if (row !== undefined && row.state !== 'done') this.#deps.wake();
   }
 
@@ -329,9 +332,9 @@ export class RolloutDriver {
  * by site. Shuffling a whole fleet in one go would block the event loop.
  */
 function addAtRandom<Item>(random: Random, items: Item[], item: Item): void {
-  const place = random.below(items.length + 1);
-  items.push(items[place] ?? item);
-  items[place] = item;
+  const index = random.below(items.length + 1);
+  items.push(items[index] ?? item);
+  items[index] = item;
 }
 
 interface DeviceList {

@@ -23,7 +23,7 @@ import { countCapacity } from './rollout-capacity.js';
 import { readHeads, RolloutStore } from './rollout-store.js';
 import { leaderWaitMs } from './wires.js';
 
-export interface LeaderDeps extends Pick<RolloutDriverDeps, 'host' | 'files' | 'heard' | 'count'> {
+export interface LeaderDeps extends Pick<RolloutDriverDeps, 'host' | 'files' | 'statusCache' | 'count'> {
   /** The rollout documents that this node has loaded, by name. They can lag behind the registry. */
   readonly documents: ReadonlyMap<string, RolloutSettings>;
 }
@@ -54,13 +54,13 @@ export class RolloutLeader {
   readonly #lock: RegistryLock;
   readonly #store: RolloutStore;
   readonly #errorLog: WarningLog;
-  readonly #all = new Set<RolloutDriver>();
+  readonly #drivers = new Set<RolloutDriver>();
   /** The rollouts by product. Only rollouts of the same product can compete for a device. */
   readonly #byProduct = new Map<string, readonly RolloutDriver[]>();
   /** For each halted rollout, the function that clears its health warning. */
   readonly #haltWarnings = new Map<RolloutDriver, () => void>();
-  readonly #wakes = new Listeners<void>();
-  readonly #steps = new Listeners<void>();
+  readonly #wakeListeners = new Listeners<void>();
+  readonly #stepListeners = new Listeners<void>();
   /** Number of steps that have begun. */
   #begunSteps = 0;
   /** Number of the last step whose changes are committed. It is never above `#begunSteps`. */
@@ -78,7 +78,8 @@ export class RolloutLeader {
     this.#lock = lock;
     this.#store = new RolloutStore(host.api(registry), lock);
     this.#errorLog = new WarningLog(host.parts.clock, host.parts.logger);
-    const others = (own: RolloutDriver): readonly RolloutDriver[] => this.#byProduct.get(own.settings.product) ?? [];
+    const sameProduct = (rollout: RolloutDriver): readonly RolloutDriver[] =>
+      this.#byProduct.get(rollout.settings.product) ?? [];
     this.#driverDeps = {
       ...deps,
       isLeading: () => this.isLeading,
@@ -86,23 +87,23 @@ export class RolloutLeader {
       onStep: (listener) => this.onStep(listener),
       stored: () => this.stored(),
       // A newer rollout has a device if it has a row for it that is not `skipped`.
-      findNewer: (own, device) => {
-        const newer = others(own).find(({ machine }) => {
-          const state = replaces(machine.head, own.machine.head) ? machine.rows.find(device)?.state : undefined;
+      findNewer: (rollout, device) => {
+        const newer = sameProduct(rollout).find(({ machine }) => {
+          const state = replaces(machine.head, rollout.machine.head) ? machine.rows.find(device)?.state : undefined;
           return (state ?? 'skipped') !== 'skipped';
         });
         return newer && toOwnName(newer.settings.name);
       },
-      findSelecting: (own, info) => {
-        const newer = others(own).find(
-          ({ machine: { head } }) => replaces(head, own.machine.head) && isSelected(head.settings, info),
+      findSelecting: (rollout, info) => {
+        const newer = sameProduct(rollout).find(
+          ({ machine: { head } }) => replaces(head, rollout.machine.head) && isSelected(head.settings, info),
         );
         return newer && toOwnName(newer.settings.name);
       },
-      isBusy: (own, device) => hasOpenOrder(others(own), device),
-      countEarlier: (own) =>
-        others(own)
-          .filter((other) => other !== own && other.settings.name === own.settings.name)
+      isBusy: (rollout, device) => hasOpenOrder(sameProduct(rollout), device),
+      countEarlier: (rollout) =>
+        sameProduct(rollout)
+          .filter((other) => other !== rollout && other.settings.name === rollout.settings.name)
           .reduce((sum, { machine }) => sum + machine.rows.open.size, 0),
     };
   }
@@ -118,7 +119,7 @@ export class RolloutLeader {
 
   /** The rollouts that have a document, which excludes retired ones. */
   get rollouts(): readonly RolloutDriver[] {
-    return [...this.#all].filter(({ machine }) => machine.head.state !== 'retired');
+    return [...this.#drivers].filter(({ machine }) => machine.head.state !== 'retired');
   }
 
   /** Runs until the lock is lost or `stop` is called. After an error the caller MUST release the lock. */
@@ -129,7 +130,7 @@ export class RolloutLeader {
       await this.#load();
       while (this.isLeading) {
         await this.#step();
-        const isActive = [...this.#all].some(
+        const isActive = [...this.#drivers].some(
           ({ isActive: isAlive, machine: { rows } }) => isAlive || rows.open.size + rows.scheduled.size > 0,
         );
         await sleep(clock, batchDelayMs);
@@ -137,29 +138,29 @@ export class RolloutLeader {
           clock,
           isActive ? tickMs : idleMs,
           () => this.#isWoken,
-          (listener) => this.#wakes.add(listener),
+          (listener) => this.#wakeListeners.add(listener),
         );
       }
     } finally {
       this.stop();
-      for (const rollout of this.#all) this.#drop(rollout);
+      for (const rollout of this.#drivers) this.#drop(rollout);
     }
   }
 
   stop(): void {
     this.#isStopped = true;
     this.wake();
-    this.#steps.tell();
+    this.#stepListeners.tell();
   }
 
   wake(): void {
     this.#isWoken = true;
-    this.#wakes.tell();
+    this.#wakeListeners.tell();
   }
 
   /** Calls the listener after each stored step, and when the leader stops. */
   onStep(listener: () => void): Unlisten {
-    return this.#steps.add(listener);
+    return this.#stepListeners.add(listener);
   }
 
   /** Schedules a comparison with the rollout documents, which may have changed. */
@@ -170,7 +171,7 @@ export class RolloutLeader {
 
   /** Schedules a new listing for every rollout, because device events may have been lost with a node. */
   onMembersChanged(): void {
-    for (const rollout of this.#all) rollout.listSoon();
+    for (const rollout of this.#drivers) rollout.listSoon();
   }
 
   /** Resolves when all decisions made so far are stored. Rejects with `link-lost` if that cannot be confirmed. */
@@ -182,14 +183,14 @@ export class RolloutLeader {
       this.#deps.host.parts.clock,
       leaderWaitMs,
       () => isStored() || this.#isStopped,
-      (listener) => this.#steps.add(listener),
+      (listener) => this.#stepListeners.add(listener),
     );
     if (!isStored()) throw new ClusterError('link-lost', 'the leader of the rollouts has lost the registry: try again');
   }
 
   /** Returns the open order of a device, or a new one if the device can be updated now. */
   async pullOrder(device: string): Promise<FirmwareOrder | undefined> {
-    for (const rollout of this.#all) {
+    for (const rollout of this.#drivers) {
       const order = rollout.machine.rows.find(device) && (await rollout.pullOrder(device));
       if (order !== undefined) return order;
     }
@@ -197,7 +198,7 @@ export class RolloutLeader {
   }
 
   isUpdating(device: string): boolean {
-    return hasOpenOrder([...this.#all], device);
+    return hasOpenOrder([...this.#drivers], device);
   }
 
   /**
@@ -205,23 +206,23 @@ export class RolloutLeader {
    * `stored`.
    */
   async storeProgress(device: string, progress: Progress): Promise<void> {
-    let isNeeded = false;
-    for (const { machine } of this.#all) {
+    let hasChanged = false;
+    for (const { machine } of this.#drivers) {
       const row = machine.rows.find(device);
       if (row === undefined || !(isOpen(row) || row.state === 'failed')) continue;
       machine.onProgress(row, progress);
-      isNeeded = true;
+      hasChanged = true;
     }
-    if (isNeeded) await this.stored();
+    if (hasChanged) await this.stored();
   }
 
   async #load(): Promise<void> {
     const { clock } = this.#deps.host.parts;
     const pause = createYield(clock);
-    const ledMs = await this.#store.readHeartbeat();
+    const heartbeatMs = await this.#store.readHeartbeat();
     for (const head of await readHeads(this.#deps.host.api(registry))) {
       const rollout = this.#add(head, true);
-      if (ledMs !== undefined) rollout.machine.onLeaderless(clock.wallMs() - ledMs);
+      if (heartbeatMs !== undefined) rollout.machine.onLeaderless(clock.wallMs() - heartbeatMs);
       for await (const page of this.#store.readPages(head.id)) {
         rollout.restore(page);
         await pause();
@@ -235,19 +236,19 @@ export class RolloutLeader {
     const step = (this.#begunSteps += 1);
     this.#isWoken = false;
     if (this.#isSyncDue) await this.#sync(pause);
-    for (const rollout of this.#all) {
+    for (const rollout of this.#drivers) {
       rollout.step();
       await pause();
     }
-    const changes = Array.from(this.#all, (rollout) => ({ rollout, ...rollout.takeChanges() }));
+    const changes = Array.from(this.#drivers, (rollout) => ({ rollout, ...rollout.takeChanges() }));
     const isRunning = changes.some(({ rollout }) => rollout.machine.head.state === 'running');
     await this.#store.write(changes);
     await this.#store.writeHeartbeat(isRunning ? Math.floor(this.#deps.host.parts.clock.wallMs()) : undefined);
     this.#storedSteps = step;
-    this.#steps.tell();
+    this.#stepListeners.tell();
     for (const { rollout, head, orders } of changes) {
       for (const row of orders) void rollout.send(row);
-      if (head !== undefined) this.#report(rollout, head);
+      if (head !== undefined) this.#updateHaltWarning(rollout, head);
       await this.#removeIfFinished(rollout);
       await pause();
     }
@@ -266,13 +267,13 @@ export class RolloutLeader {
     const current = new Map(this.rollouts.map((rollout) => [rollout.settings.name, rollout]));
     for (const [name, { machine }] of current) if (!revisions.has(name)) machine.retire();
     for (const [name, settings] of documents) {
-      const known = current.get(name);
-      const revision = known?.settings.revision ?? 0;
+      const running = current.get(name);
+      const revision = running?.settings.revision ?? 0;
       // A lower revision counts too if it is the one in the registry.
       const isNewer = settings.revision > revision || settings.revision === revisions.get(name);
       if (!revisions.has(name) || !isNewer || settings.revision === revision) continue;
-      if (known !== undefined && isSameUpdate(known.machine.head, settings)) known.configure(settings);
-      else this.#begin(settings, known);
+      if (running !== undefined && isSameUpdate(running.machine.head, settings)) running.configure(settings);
+      else this.#begin(settings, running);
       await pause();
     }
   }
@@ -290,19 +291,19 @@ export class RolloutLeader {
   #add(head: RolloutHead, isStored: boolean): RolloutDriver {
     const rollout = new RolloutDriver(this.#driverDeps, head, isStored);
     const { product } = head.settings;
-    this.#all.add(rollout);
+    this.#drivers.add(rollout);
     this.#byProduct.set(product, [...(this.#byProduct.get(product) ?? []), rollout]);
-    if (isStored) this.#report(rollout, head);
+    if (isStored) this.#updateHaltWarning(rollout, head);
     return rollout;
   }
 
   #drop(rollout: RolloutDriver): void {
     const { product } = rollout.settings;
-    const rest = this.#byProduct.get(product)?.filter((other) => other !== rollout) ?? [];
-    if (rest.length === 0) this.#byProduct.delete(product);
-    else this.#byProduct.set(product, rest);
+    const remaining = this.#byProduct.get(product)?.filter((other) => other !== rollout) ?? [];
+    if (remaining.length === 0) this.#byProduct.delete(product);
+    else this.#byProduct.set(product, remaining);
     rollout.stop();
-    this.#all.delete(rollout);
+    this.#drivers.delete(rollout);
     this.#haltWarnings.get(rollout)?.();
     this.#haltWarnings.delete(rollout);
   }
@@ -315,7 +316,7 @@ export class RolloutLeader {
     await this.#store.remove(head.id, rows.pageCount);
   }
 
-  #report(rollout: RolloutDriver, { haltReason, settings: { name } }: RolloutHead): void {
+  #updateHaltWarning(rollout: RolloutDriver, { haltReason, settings: { name } }: RolloutHead): void {
     const { host, count } = this.#deps;
     if (haltReason === undefined) {
       this.#haltWarnings.get(rollout)?.();
@@ -339,9 +340,9 @@ export class RolloutLeader {
   async #list(rollout: RolloutDriver): Promise<void> {
     const { name, product } = rollout.settings;
     try {
-      const hasMore = await rollout.list(countCapacity(name, this.#all));
+      const hasAddedDevices = await rollout.list(countCapacity(name, this.#drivers));
       // Older rollouts may have to cede the new devices to this one.
-      const others = hasMore ? (this.#byProduct.get(product) ?? []) : [];
+      const others = hasAddedDevices ? (this.#byProduct.get(product) ?? []) : [];
       for (const other of others) if (other !== rollout) other.listSoon();
     } catch (error) {
       rollout.listSoon();

@@ -16,7 +16,7 @@ import { resources } from '../../state/resources/feature.js';
 import type { RolloutStatus } from './api.js';
 import type { NodeRollouts } from './node-rollouts.js';
 import {
-  type AboutRollout,
+  type RolloutRequest,
   deviceStates,
   leaderWaitMs,
   memberWires,
@@ -57,55 +57,61 @@ export function rolloutHandlers(
   node: NodeRollouts,
 ): ServiceHandlers<typeof rolloutContract.methods> {
   const route = new LeaderRoute(host, node);
-  const status = (given: unknown, call: Call): Promise<RolloutStatus> =>
-    route.runForRollout(wires.status, check(inputs.named, given), call, ({ answers }, input) => answers.status(input));
-  const control = (action: 'pause' | 'resume' | 'cancel') => async (given: unknown, call: Call) =>
-    route.runForRollout(wires[action], check(inputs.named, given), call, ({ answers }, input) =>
-      answers.control(action, input),
+  const status = (rawInput: unknown, call: Call): Promise<RolloutStatus> =>
+    route.runForRollout(wires.status, check(inputs.named, rawInput), call, ({ handlers }, input) =>
+      handlers.status(input),
+    );
+  const control = (action: 'pause' | 'resume' | 'cancel') => async (rawInput: unknown, call: Call) =>
+    route.runForRollout(wires[action], check(inputs.named, rawInput), call, ({ handlers }, input) =>
+      handlers.control(action, input),
     );
   return {
-    list: async (given, call) =>
-      route.run(wires.list, check(inputs.list, given ?? {}), call, ({ answers }, input) => answers.list(input ?? {})),
-    status: async (given, call) => status(given, call),
-    devices: async (given, call) =>
-      route.runForRollout(wires.devices, check(inputs.devices, given), call, ({ answers }, input) =>
-        answers.devices(input),
+    list: async (rawInput, call) =>
+      route.run(wires.list, check(inputs.list, rawInput ?? {}), call, ({ handlers }, input) =>
+        handlers.list(input ?? {}),
+      ),
+    status: async (rawInput, call) => status(rawInput, call),
+    devices: async (rawInput, call) =>
+      route.runForRollout(wires.devices, check(inputs.devices, rawInput), call, ({ handlers }, input) =>
+        handlers.devices(input),
       ),
     pause: control('pause'),
     resume: control('resume'),
     cancel: control('cancel'),
-    retry: async (given, call) =>
-      route.runForRollout(wires.retry, check(inputs.retry, given), call, ({ answers }, input) => answers.retry(input)),
-    async *watch(given, call) {
+    retry: async (rawInput, call) =>
+      route.runForRollout(wires.retry, check(inputs.retry, rawInput), call, ({ handlers }, input) =>
+        handlers.retry(input),
+      ),
+    async *watch(rawInput, call) {
       for (let last = ''; !call.signal.aborted; await sleep(host.parts.clock, watchIntervalMs)) {
-        const now = await status(given, call);
+        const current = await status(rawInput, call);
         // Yield only a status that differs from the previous one.
-        if (last !== (last = JSON.stringify(now))) yield now;
-        if (now.state !== 'running' && now.state !== 'paused') return;
+        if (last !== (last = JSON.stringify(current))) yield current;
+        if (current.state !== 'running' && current.state !== 'paused') return;
       }
     },
-    order: (given, call) =>
+    order: (rawInput, call) =>
       route.run(
         memberWires.order,
-        given,
+        rawInput,
         call,
         async ({ leader }, { device }) => (await leader.pullOrder(device)) ?? null,
       ),
-    isUpdating: (given, call) =>
-      route.run(memberWires.isUpdating, given, call, ({ leader }, { device }) => leader.isUpdating(device)),
-    heard: ({ device }) => node.heard.find(device),
+    isUpdating: (rawInput, call) =>
+      route.run(memberWires.isUpdating, rawInput, call, ({ leader }, { device }) => leader.isUpdating(device)),
+    heard: ({ device }) => node.statusCache.find(device),
     keep: ({ device, progress }) => {
-      node.heard.storeProgress(device, progress);
+      node.statusCache.storeProgress(device, progress);
       return null;
     },
   };
 }
 
-function check<Input extends (typeof inputs)[keyof typeof inputs]>(field: Input, given: unknown): Resolved<Input> {
-  return read(field, typeof given === 'object' && given !== null ? withoutUndefined(given) : given);
+function check<Input extends (typeof inputs)[keyof typeof inputs]>(field: Input, rawInput: unknown): Resolved<Input> {
+  return read(field, typeof rawInput === 'object' && rawInput !== null ? withoutUndefined(rawInput) : rawInput);
 }
 
-type Local<W extends Wire> = (term: Term, input: WireInput<W>) => WireOutput<W> | Promise<WireOutput<W>>;
+type LocalHandler<W extends Wire> = (term: Term, input: WireInput<W>) => WireOutput<W> | Promise<WireOutput<W>>;
 
 /** Runs a call locally if this node is the leader. Otherwise forwards it, and retries through a failover. */
 class LeaderRoute {
@@ -125,9 +131,9 @@ class LeaderRoute {
    */
   runForRollout<W extends Wire>(
     wire: W,
-    input: WireInput<W> & AboutRollout,
+    input: WireInput<W> & RolloutRequest,
     call: Call,
-    local: Local<W>,
+    local: LocalHandler<W>,
   ): Promise<WireOutput<W>> {
     return this.run(wire, input, call, async (term) => {
       await this.#awaitDocument(term, input.name);
@@ -139,7 +145,7 @@ class LeaderRoute {
     wire: W,
     input: WireInput<W>,
     { headers, signal }: Call,
-    local: Local<W>,
+    local: LocalHandler<W>,
   ): Promise<WireOutput<W>> {
     const { parts, rpc, name } = this.#host;
     // Stop two seconds before the caller's timeout, so that it gets this error instead.
@@ -171,11 +177,11 @@ class LeaderRoute {
   async #awaitDocument({ leader }: Term, name: string): Promise<void> {
     const { clock } = this.#host.parts;
     const [info] = await this.#host.api(resources).get(`rollout/${name}`);
-    const hasIt = (): boolean =>
+    const hasRevision = (): boolean =>
       leader.rollouts.find(({ settings }) => settings.name === name)?.settings.revision === info?.revision;
     // Changing only a comment creates a revision that never reaches the leader, so wait only once for each revision.
-    if (hasIt() || (info !== undefined && this.#awaited.get(name) === info.revision)) return;
-    await waitUntil(clock, documentWaitMs, hasIt, (listener) => leader.onStep(listener));
+    if (hasRevision() || (info !== undefined && this.#awaited.get(name) === info.revision)) return;
+    await waitUntil(clock, documentWaitMs, hasRevision, (listener) => leader.onStep(listener));
     if (info !== undefined) this.#awaited.set(name, info.revision);
   }
 }

@@ -14,26 +14,26 @@ export function documentToSettings(document: ResourceDocument): RolloutSettings 
   if (selectsNodes(document)) {
     throw new ClusterError('invalid-options', 'nodes: every node can lead a rollout, so remove this field');
   }
-  const { labels = {}, failedMax, ...given } = readDocument(rolloutResource, document);
+  const { labels = {}, failedMax, ...options } = readDocument(rolloutResource, document);
   for (const field of ['product', 'file'] as const) {
-    if (findTenant(given[field]) === undefined) continue;
-    throw optionError(field, 'give a name that does not begin with tenant--', given[field]);
+    if (findTenant(options[field]) === undefined) continue;
+    throw optionError(field, 'give a name that does not begin with tenant--', options[field]);
   }
-  const product = toClusterName(tenant, given.product);
+  const product = toClusterName(tenant, options.product);
   return {
-    ...given,
+    ...options,
     name,
     revision,
     product,
     labels,
-    devices: given.devices?.map((id) => toName({ product, id })),
-    file: toClusterName(tenant, given.file),
-    sha256: given.sha256?.toLowerCase(),
-    title: given.title ?? given.file,
-    property: given.property ?? (given.protocol === 'thingsboard' ? 'current_fw_version' : 'firmware'),
-    waves: readWaves(given.waves),
+    devices: options.devices?.map((id) => toName({ product, id })),
+    file: toClusterName(tenant, options.file),
+    sha256: options.sha256?.toLowerCase(),
+    title: options.title ?? options.file,
+    property: options.property ?? (options.protocol === 'thingsboard' ? 'current_fw_version' : 'firmware'),
+    waves: readWaves(options.waves),
     failedPercentMax: Number.parseFloat(failedMax),
-    hours: given.hours === undefined ? undefined : readHours(given.hours),
+    hours: options.hours === undefined ? undefined : readHours(options.hours),
   };
 }
 

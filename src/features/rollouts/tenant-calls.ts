@@ -5,22 +5,22 @@
 import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName } from '../../host/operations/tenant-call.js';
 import type { RolloutDevicePage, RolloutStatus } from './api.js';
-import type { AboutRollout, InScope } from './wires.js';
+import type { RolloutRequest, ScopedRequest } from './wires.js';
 
 /** Translates the device scope of a tenant's caller to cluster names. The default is all devices of the tenant. */
-export function toClusterScope(given: InScope | undefined, tenant: string): InScope {
-  return { scope: (given?.scope ?? ['*']).map((selector) => readName(tenant, selector)) };
+export function toClusterScope(input: ScopedRequest | undefined, tenant: string): ScopedRequest {
+  return { scope: (input?.scope ?? ['*']).map((selector) => readName(tenant, selector)) };
 }
 
 /** Translates the names in a tenant's request about one rollout to cluster names. */
-export function toClusterInput<Input extends AboutRollout<{ readonly device?: string; readonly after?: string }>>(
-  given: Input,
+export function toClusterInput<Input extends RolloutRequest<{ readonly device?: string; readonly after?: string }>>(
+  input: Input,
   tenant: string,
 ): Input {
-  const { name, device, after = '' } = given;
+  const { name, device, after = '' } = input;
   return {
-    ...given,
-    ...toClusterScope(given, tenant),
+    ...input,
+    ...toClusterScope(input, tenant),
     name: readName(tenant, name),
     ...(device !== undefined && { device: readName(tenant, device) }),
     ...(after !== '' && { after: readName(tenant, after) }),
@@ -42,9 +42,9 @@ export function findOwnStatus(status: RolloutStatus, tenant: string): RolloutSta
 
 /** Translates a page of devices to the tenant's names, and omits the devices of others. */
 export function toOwnPage({ devices, next }: RolloutDevicePage, tenant: string): RolloutDevicePage {
-  const own = devices.flatMap((row) => {
+  const tenantDevices = devices.flatMap((row) => {
     const device = findOwnName(tenant, row.device);
     return device === undefined ? [] : [{ ...row, device }];
   });
-  return next === undefined ? { devices: own } : { devices: own, next: toOwnName(next) };
+  return next === undefined ? { devices: tenantDevices } : { devices: tenantDevices, next: toOwnName(next) };
 }

@@ -12,10 +12,10 @@ import { rolloutsRef } from './rollouts-ref.js';
  */
 export function extend(host: FeatureHost): TenantPart {
   // Start the feature here: after a restart, there is no leader unless a document still exists.
-  const lead = async (): Promise<void> => (await host.use(rolloutsRef)).term?.leader.syncSoon();
+  const syncLeader = async (): Promise<void> => (await host.use(rolloutsRef)).term?.leader.syncSoon();
   return async (search) => {
     for (const { settings } of await readHeads(host.api(registry))) {
-      search.shared('rollouts', findTenant(settings.name), lead);
+      search.shared('rollouts', findTenant(settings.name), syncLeader);
     }
   };
 }

@@ -7,12 +7,12 @@ import type { CachedFirmwareStatus } from './firmware-status-cache.js';
 import type { Progress } from './machine/firmware-status.js';
 
 /** The device scope of the user on whose behalf a call is made. Without it, all devices are allowed. */
-export interface InScope {
+export interface ScopedRequest {
   readonly scope?: readonly string[] | undefined;
 }
 
 /** The input of a call about one rollout. */
-export type AboutRollout<More = unknown> = InScope & { readonly name: string } & More;
+export type RolloutRequest<More = unknown> = ScopedRequest & { readonly name: string } & More;
 
 /** The service of every node that has loaded a rollout. Each instance forwards calls to the leader. */
 export const rolloutService = {
@@ -38,14 +38,18 @@ export const leaderWaitMs = 30_000;
 
 /** The methods for users and tools. `retry` is not idempotent, because a device may have failed again in between. */
 export const wires = {
-  list: defineWire(rolloutService, 'list', call<InScope | undefined, readonly RolloutStatus[]>(idempotent)),
-  status: defineWire(rolloutService, 'status', call<AboutRollout, RolloutStatus>(idempotent)),
-  devices: defineWire(rolloutService, 'devices', call<AboutRollout<RolloutDeviceQuery>, RolloutDevicePage>(idempotent)),
-  pause: defineWire(rolloutService, 'pause', call<AboutRollout, RolloutStatus>(idempotent)),
-  resume: defineWire(rolloutService, 'resume', call<AboutRollout, RolloutStatus>()),
-  cancel: defineWire(rolloutService, 'cancel', call<AboutRollout, RolloutStatus>(idempotent)),
-  retry: defineWire(rolloutService, 'retry', call<AboutRollout<{ readonly device?: string }>, RolloutStatus>()),
-  watch: defineWire(rolloutService, 'watch', stream<AboutRollout, RolloutStatus>()),
+  list: defineWire(rolloutService, 'list', call<ScopedRequest | undefined, readonly RolloutStatus[]>(idempotent)),
+  status: defineWire(rolloutService, 'status', call<RolloutRequest, RolloutStatus>(idempotent)),
+  devices: defineWire(
+    rolloutService,
+    'devices',
+    call<RolloutRequest<RolloutDeviceQuery>, RolloutDevicePage>(idempotent),
+  ),
+  pause: defineWire(rolloutService, 'pause', call<RolloutRequest, RolloutStatus>(idempotent)),
+  resume: defineWire(rolloutService, 'resume', call<RolloutRequest, RolloutStatus>()),
+  cancel: defineWire(rolloutService, 'cancel', call<RolloutRequest, RolloutStatus>(idempotent)),
+  retry: defineWire(rolloutService, 'retry', call<RolloutRequest<{ readonly device?: string }>, RolloutStatus>()),
+  watch: defineWire(rolloutService, 'watch', stream<RolloutRequest, RolloutStatus>()),
 };
 
 /**

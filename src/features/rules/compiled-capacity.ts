@@ -3,7 +3,7 @@ import { shareOfHeap } from '../../base/heap-table.js';
 import type { ResourceDocument } from '../../host/resource-kind.js';
 import { type HeapPool, HeapShare } from './fields/rule-weight.js';
 
-type Named = Pick<ResourceDocument, 'name' | 'tenant'>;
+type RuleIdentity = Pick<ResourceDocument, 'name' | 'tenant'>;
 
 /** The heap that one rule uses, and the tenant to which it counts. */
 interface Share {
@@ -12,7 +12,7 @@ interface Share {
 }
 
 /** A rule that is being compiled. */
-interface Draft extends Named {
+interface Draft extends RuleIdentity {
   bytes: number;
 }
 
@@ -22,7 +22,7 @@ const remedy = 'remove other rules, apply fewer at once, or raise --max-old-spac
  * How long a validated rule reserves its heap before it runs. All rules of one `apply` are validated before the first
  * one starts.
  */
-const checkedMs = 60_000;
+const reservationMs = 60_000;
 
 /**
  * Accounts for the heap that the compiled rules of one node use, so that applying rules cannot exhaust it. A new rule
@@ -40,7 +40,7 @@ export class CompiledCapacity {
    * Caches the capacity of the draft that allocated last. Drafts compile in time slices, so it rarely has to be
    * recomputed.
    */
-  #last: { readonly draft: Draft; readonly capacityBytes: number } | undefined;
+  #cachedCapacity: { readonly draft: Draft; readonly capacityBytes: number } | undefined;
 
   /** Without a known heap limit, rules are not limited. */
   constructor(clock: Pick<Clock, 'now'>, heapLimitBytes = Infinity) {
@@ -52,12 +52,12 @@ export class CompiledCapacity {
    * Starts accounting for a rule that is being compiled. The caller MUST call `close` and, if the rule is valid,
    * `onChecked` in the same event loop turn.
    */
-  open({ name, tenant }: Named): { readonly heap: HeapShare | undefined; readonly close: () => void } {
+  open({ name, tenant }: RuleIdentity): { readonly heap: HeapShare | undefined; readonly close: () => void } {
     const draft: Draft = { name, ...(tenant !== undefined && { tenant }), bytes: 0 };
     if (this.#heapLimitBytes === Infinity) return { heap: undefined, close: () => undefined };
     const findCapacity = (): number => {
-      if (this.#last?.draft !== draft) this.#last = { draft, capacityBytes: this.findFree(draft) };
-      return this.#last.capacityBytes;
+      if (this.#cachedCapacity?.draft !== draft) this.#cachedCapacity = { draft, capacityBytes: this.findFree(draft) };
+      return this.#cachedCapacity.capacityBytes;
     };
     const pool: HeapPool = {
       remedy,
@@ -72,62 +72,65 @@ export class CompiledCapacity {
     this.#drafts.add(draft);
     const close = (): void => {
       this.#drafts.delete(draft);
-      this.#last = undefined;
+      this.#cachedCapacity = undefined;
     };
     return { heap, close };
   }
 
   /** Returns the bytes that a new version of the rule may use. */
-  findFree(rule: Named): number {
+  findFree(rule: RuleIdentity): number {
     const { name, tenant } = rule;
-    for (const [known, { at }] of this.#checked) {
-      if (this.#clock.now() - at < checkedMs) break;
-      this.#checked.delete(known);
+    for (const [checkedName, { at }] of this.#checked) {
+      if (this.#clock.now() - at < reservationMs) break;
+      this.#checked.delete(checkedName);
     }
-    let [all, own] = [0, 0];
-    const count = (share: Share, of: string | undefined): void => {
+    let [totalBytes, tenantBytes] = [0, 0];
+    const addUsage = (share: Share, ruleName: string | undefined): void => {
       // The new version replaces the rule of the same name, so that rule's heap counts as free.
-      if (of === name) return;
-      all += share.bytes;
-      if (share.tenant === tenant) own += share.bytes;
+      if (ruleName === name) return;
+      totalBytes += share.bytes;
+      if (share.tenant === tenant) tenantBytes += share.bytes;
     };
-    this.#checked.forEach((share, of) => count(share, of));
+    this.#checked.forEach((share, ruleName) => addUsage(share, ruleName));
     // A rule that is both running and checked counts once, with the larger of its two sizes.
-    for (const [of, share] of this.#running) {
-      count({ tenant: share.tenant, bytes: Math.max(0, share.bytes - (this.#checked.get(of)?.bytes ?? 0)) }, of);
+    for (const [ruleName, share] of this.#running) {
+      addUsage(
+        { tenant: share.tenant, bytes: Math.max(0, share.bytes - (this.#checked.get(ruleName)?.bytes ?? 0)) },
+        ruleName,
+      );
     }
     // Bytes that other drafts of the same rule have reserved.
     let versionBytes = 0;
     for (const draft of this.#drafts) {
       if (draft === rule) continue;
-      count({ tenant: draft.tenant, bytes: draft.bytes }, undefined);
+      addUsage({ tenant: draft.tenant, bytes: draft.bytes }, undefined);
       if (draft.name === name) versionBytes += draft.bytes;
     }
     // The operator has a limit for each rule, and a tenant has one for all its rules together.
     const ownFree =
       tenant === undefined
         ? shareOfHeap('oneCompiledRule', this.#heapLimitBytes)
-        : shareOfHeap('compiledRulesOfTenant', this.#heapLimitBytes) - own;
-    const free = Math.min(shareOfHeap('compiledRules', this.#heapLimitBytes) - all, ownFree);
+        : shareOfHeap('compiledRulesOfTenant', this.#heapLimitBytes) - tenantBytes;
+    const free = Math.min(shareOfHeap('compiledRules', this.#heapLimitBytes) - totalBytes, ownFree);
     // A full node still accepts a new version that is no larger than the running one.
     return Math.max(free, (this.#running.get(name)?.bytes ?? 0) - versionBytes, 0);
   }
 
-  /** Reserves `bytes` for a validated rule, until it starts or `checkedMs` has passed. */
-  onChecked({ name, tenant }: Named, bytes: number): void {
-    this.#last = undefined;
+  /** Reserves `bytes` for a validated rule, until it starts or `reservationMs` has passed. */
+  onChecked({ name, tenant }: RuleIdentity, bytes: number): void {
+    this.#cachedCapacity = undefined;
     this.#checked.delete(name);
     this.#checked.set(name, { tenant, bytes, at: this.#clock.now() });
   }
 
-  onRunning({ name, tenant }: Named, bytes: number): void {
-    this.#last = undefined;
+  onRunning({ name, tenant }: RuleIdentity, bytes: number): void {
+    this.#cachedCapacity = undefined;
     this.#checked.delete(name);
     this.#running.set(name, { tenant, bytes });
   }
 
-  onStopped({ name }: Named): void {
-    this.#last = undefined;
+  onStopped({ name }: RuleIdentity): void {
+    this.#cachedCapacity = undefined;
     this.#running.delete(name);
   }
 }

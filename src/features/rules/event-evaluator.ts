@@ -14,11 +14,11 @@ import type { RuleJoins } from './state/rule-joins.js';
 export type Verdict = string | boolean;
 
 /**
- * Evaluates the expressions that a rule needs before it accepts an event. `given` is the message as it arrived, and
+ * Evaluates the expressions that a rule needs before it accepts an event. `message` is the message as it arrived, and
  * `event` is the full form with the captures of its topic. If `where` does not need those, the caller may omit `event`
  * to save an allocation, and only `where` is evaluated. Returns a promise if the evaluation yields to the event loop.
  */
-export type EventEvaluator = (given: RuleMessage, event: RuleEvent | undefined) => Verdict | Promise<Verdict>;
+export type EventEvaluator = (message: RuleMessage, event: RuleEvent | undefined) => Verdict | Promise<Verdict>;
 
 /**
  * Creates the `EventEvaluator` function for one version of a rule. Only a stateful rule has a `role`. `joins` looks up
@@ -30,12 +30,12 @@ export function createEventEvaluator(
   scheduler?: RuleScheduler,
 ): EventEvaluator {
   const { where } = rule.plan;
-  const run = (given: RuleMessage, event: RuleEvent | undefined): Verdict => {
+  const run = (message: RuleMessage, event: RuleEvent | undefined): Verdict => {
     if (event !== undefined) {
       if (rule.role !== undefined) return keyOf(rule, event);
       setVariables(rule, joins, event);
     }
-    return where === undefined || where(event ?? given) === true;
+    return where === undefined || where(event ?? message) === true;
   };
   // The `meter` counts evaluation steps, which lets the scheduler pause a long evaluation.
   return scheduler === undefined || rule.meter === undefined

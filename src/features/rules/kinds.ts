@@ -89,12 +89,12 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
     check: (document) => void documentToSettings(document, findReach(host, document)),
     // `findLoss` describes the data that applying a change would delete.
     findLoss: ({ before, after }) => before && toLoss(before, after === undefined ? ['any messages that wait'] : []),
-    start: async (first) => {
-      const { name, tenant } = first;
+    start: async (initialDocument) => {
+      const { name, tenant } = initialDocument;
       // A receiver starts even if the mail package is missing, because its messages must be queued and rules may depend
       // on it.
-      let mailError = await findMailError([first.texts]);
-      const receiver = await receiversOf(host).start(name, documentToSettings(first));
+      let mailError = await findMailError([initialDocument.texts]);
+      const receiver = await receiversOf(host).start(name, documentToSettings(initialDocument));
       return {
         update: async (document) => {
           receiver.update(documentToSettings(document));
@@ -134,8 +134,8 @@ async function findRuleLoss(
   };
   const stateShape = await readStateShape(before);
   const texts = stateShape === undefined || stateShape === (await readStateShape(after)) ? [] : ['its state'];
-  const endsQueue = findNotifySteps(before.texts).length > 0 && findNotifySteps(after.texts).length === 0;
-  return toLoss(before, endsQueue ? [...texts, 'any messages that wait'] : texts);
+  const dropsQueuedMessages = findNotifySteps(before.texts).length > 0 && findNotifySteps(after.texts).length === 0;
+  return toLoss(before, dropsQueuedMessages ? [...texts, 'any messages that wait'] : texts);
 }
 
 function findDependencies({ texts, tenant }: ResourceDocument): readonly string[] {
@@ -190,23 +190,28 @@ export function createRuleKind(
       if (document.source.length <= shortLengthMax) return void finishNow(compile(document));
       return finishWithPauses(compile(document), createYield(clock)).then(() => undefined);
     },
-    start: async (first) => {
-      // No closure may capture `first`, because that would retain the compiled first version.
-      let newest = first;
-      let mailError = await findMailError(findNotifySteps(first.texts));
-      const unwatch = first.tenant === undefined ? undefined : limitTenantMemory(node, first.tenant);
+    start: async (initialDocument) => {
+      // No closure may capture `initialDocument`, because that would retain the compiled first version.
+      let newest = initialDocument;
+      let mailError = await findMailError(findNotifySteps(initialDocument.texts));
+      const unwatch =
+        initialDocument.tenant === undefined ? undefined : limitTenantMemory(node, initialDocument.tenant);
       const started = await startRunner(
         node,
-        [ruleOf(first)],
+        [ruleOf(initialDocument)],
         {},
-        { tenant: first.tenant, openTable: async (name, _file, _onChange, keyName) => tableOf(newest, name, keyName) },
+        {
+          tenant: initialDocument.tenant,
+          openTable: async (name, _file, _onChange, keyName) => tableOf(newest, name, keyName),
+        },
       ).catch((error: unknown) => {
         unwatch?.();
         throw error;
       });
-      capacity.onRunning(first, ruleOf(first).heapBytes);
-      const fit = await watchCompatibility(node, first);
-      const findError = (): string | undefined => mailError ?? fit.trouble() ?? started.runner.findTenantError();
+      capacity.onRunning(initialDocument, ruleOf(initialDocument).heapBytes);
+      const compatibility = await watchCompatibility(node, initialDocument);
+      const findError = (): string | undefined =>
+        mailError ?? compatibility.trouble() ?? started.runner.findTenantError();
       served.errorSources.set(started.runner, () => findError() ?? started.runner.findTenantHint());
       return {
         trouble: findError,
@@ -214,13 +219,13 @@ export function createRuleKind(
           newest = document;
           capacity.onRunning(document, ruleOf(document).heapBytes);
           await started.runner.replace(ruleOf(document));
-          await fit.update(document);
+          await compatibility.update(document);
           mailError = await findMailError(findNotifySteps(document.texts));
         },
         note: () => started.runner.findTenantHint() ?? started.runner.stats()[0]?.note,
         // A rule that only moves to other nodes hands its state over.
         stop: (reason) => {
-          fit.stop();
+          compatibility.stop();
           capacity.onStopped(newest);
           const isDeleted = reason === 'removed' && !exists(`rule/${newest.name}`);
           return started.stop(isDeleted ? 'deleted' : reason).finally(unwatch);
@@ -236,12 +241,14 @@ export function createRuleKind(
  */
 function findReach({ parts }: HostNode, { tenant, isDraft, source }: ResourceDocument): TenantReach | undefined {
   if (tenant === undefined || isDraft !== true) return undefined;
-  const known = parts.access.findTenant(tenant);
+  const tenantRecord = parts.access.findTenant(tenant);
   let isOfOperator: boolean | undefined;
   // A document that names its tenant comes from the operator, who may allow the server in the same commit.
   return {
     allowsServer: (url) =>
-      known === undefined || isAllowedOrigin(known.allowedOrigins ?? [], url) || (isOfOperator ??= namesTenant(source)),
+      tenantRecord === undefined ||
+      isAllowedOrigin(tenantRecord.allowedOrigins ?? [], url) ||
+      (isOfOperator ??= namesTenant(source)),
   };
 }
 
@@ -307,12 +314,18 @@ function tableOf(document: ResourceDocument, name: string, keyName?: string): Ru
   return { rows: () => rows, close: () => undefined };
 }
 
-function readTextFile({ files }: ResourceDocument, name: string, where = ''): string {
+function readTextFile({ files }: ResourceDocument, name: string, errorPrefix = ''): string {
   const file = files.get(name);
   if (file === undefined) {
-    throw new ClusterError('invalid-options', `${where}write "table: !file ${name}", so that every node gets the file`);
+    throw new ClusterError(
+      'invalid-options',
+      `${errorPrefix}write "table: !file ${name}", so that every node gets the file`,
+    );
   }
-  const read = decodeTextFile(base64ToBytes(file.base64));
-  if (read.kind === 'text') return read.text;
-  throw new ClusterError('invalid-options', `${where}${name}, line ${read.line}: expected ${read.expected}`);
+  const decoded = decodeTextFile(base64ToBytes(file.base64));
+  if (decoded.kind === 'text') return decoded.text;
+  throw new ClusterError(
+    'invalid-options',
+    `${errorPrefix}${name}, line ${decoded.line}: expected ${decoded.expected}`,
+  );
 }

@@ -63,10 +63,10 @@ export async function startRules(
   if (node.state !== 'running') await started.stop();
   checkRunning(node);
   const stop = (): Promise<void> => {
-    forget();
+    removeStopHook();
     return started.stop(node.state === 'running' ? 'ended' : undefined);
   };
-  const forget = parts.onStop('rules', stop);
+  const removeStopHook = parts.onStop('rules', stop);
   return { names: rules.map((rule) => rule.name), stats: () => started.runner.stats(), stop };
 }
 
@@ -100,13 +100,21 @@ async function compileFiles(
   const sources: RuleSource[] = [];
   const errors: RuleFault[] = [];
   for (const file of files) {
-    const read = decodeTextFile(await readBytes(file));
+    const decoded = decodeTextFile(await readBytes(file));
     const tools = {
-      readFile: (name: string) => readBeside(file, name),
+      readFile: (name: string) => readSiblingFile(file, name),
       warn: (warning: string) => warn?.(`${file}: ${warning}`),
     };
-    if (read.kind === 'text') sources.push({ file, text: read.text, ...tools });
-    else errors.push({ file, line: read.line, column: read.column, expected: read.expected, found: read.found });
+    if (decoded.kind === 'text') sources.push({ file, text: decoded.text, ...tools });
+    else {
+      errors.push({
+        file,
+        line: decoded.line,
+        column: decoded.column,
+        expected: decoded.expected,
+        found: decoded.found,
+      });
+    }
   }
   const compiled = compileRules(sources, node.parts.clock, {
     ...extensions,
@@ -126,8 +134,8 @@ async function readBytes(file: string): Promise<Uint8Array> {
   }
 }
 
-function readBeside(file: string, name: string): string {
-  const read = decodeTextFile(readFileSync(resolve(dirname(file), name)));
-  if (read.kind !== 'text') throw new ClusterError('invalid-options', `the file ${name} is not a text file`);
-  return read.text;
+function readSiblingFile(file: string, name: string): string {
+  const decoded = decodeTextFile(readFileSync(resolve(dirname(file), name)));
+  if (decoded.kind !== 'text') throw new ClusterError('invalid-options', `the file ${name} is not a text file`);
+  return decoded.text;
 }

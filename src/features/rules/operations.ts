@@ -91,8 +91,8 @@ export const operations = [
     wire: list,
     tenants: rulesOfTenant,
     http: 'GET /api/rules',
-    answer: async (input, request) => showAllowed(await request.invoke(list, input), request),
-    relay: async (input, request) => showAllowed(await request.call(input), request),
+    answer: async (input, request) => redactForCaller(await request.invoke(list, input), request),
+    relay: async (input, request) => redactForCaller(await request.call(input), request),
     commands: ['rule ls'],
   }),
   defineCommand({
@@ -116,8 +116,8 @@ export const operations = [
     wire: info,
     tenants: { input: toClusterRule, output: findOwnInfo },
     http: 'GET /api/rules/info',
-    answer: async (input, request) => showAllowed(await request.invoke(info, input), request),
-    relay: async (input, request) => showAllowed(await request.call(input), request),
+    answer: async (input, request) => redactForCaller(await request.invoke(info, input), request),
+    relay: async (input, request) => redactForCaller(await request.call(input), request),
     cli: {
       usage: 'rule info <name> [key]',
       show: (work, found, { name, key }) => {
@@ -326,7 +326,7 @@ function toNoAlarms({
   return { alarms: [], total: 0, partial: isStarting || (cluster?.partition.lostCount ?? 0) > 0 };
 }
 
-function showAllowed<Result>(result: Result, { caller }: OperationRequest): Result {
+function redactForCaller<Result>(result: Result, { caller }: OperationRequest): Result {
   return caller.allows('manage', 'rules') ? result : JSON.parse(toJson(result), hideDetails);
 }
 
@@ -360,19 +360,23 @@ function followRule(input: WireInput<typeof tap>, { node, caller }: OperationReq
   caller.require('manage', 'rules');
   requireService(node.rpc, rules);
   return new Live(async (send, cancel) => {
-    let count = 0;
+    let droppedCount = 0;
     for await (const activity of follow(node.rpc, tap, input, { cancel })) {
       // Check for each entry, because the permission may be revoked while the stream is open.
       caller.require('manage', 'rules');
       // `send` returns false while the client is too slow. The dropped entries are counted, and reported as `left-out`.
-      if (count > 0 && send(toMessage('left-out', { count }))) count = 0;
-      if (!send(toMessage('activity', activity))) count += 1;
+      if (droppedCount > 0 && send(toMessage('left-out', { count: droppedCount }))) droppedCount = 0;
+      if (!send(toMessage('activity', activity))) droppedCount += 1;
     }
   });
 }
 
-async function pauseRule({ call: ask, print }: GuestCommandRuntime, name: string, paused: boolean): Promise<void> {
-  const { nodes, missing } = await ask(pause, { name, paused });
+async function pauseRule(
+  { call: callService, print }: GuestCommandRuntime,
+  name: string,
+  paused: boolean,
+): Promise<void> {
+  const { nodes, missing } = await callService(pause, { name, paused });
   print({ name, paused, nodes, missing }, `${name} ${paused ? 'is paused' : 'runs'} on ${nodes.join(', ')}`);
   if (missing.length > 0) {
     throw new ClusterError('unavailable', `${missing.join(', ')} did not respond; repeat the command`);

@@ -179,15 +179,15 @@ export const setFields = fields(
   { expected: 'a map with map, key and value' },
 );
 
-function queue(kind: string) {
+function streamOrBridgeField(kind: string) {
   const name = required(text({ expected: `the name of a ${kind}` }));
-  const long = fields({
+  const longForm = fields({
     /** The name of the stream or bridge. */
     name,
     /** The topic of the event in the stream or bridge. @defaultValue its original topic */
     topic: topic('a topic, such as /hot/{device}'),
   });
-  return either([name, long]);
+  return either([name, longForm]);
 }
 
 /** The long form of `retry`. */
@@ -238,9 +238,9 @@ export const actionFields = {
   /** Sends a notification by mail, webhook or receiver. */
   notify: notifyFields,
   /** Appends to a stream. */
-  stream: queue('stream'),
+  stream: streamOrBridgeField('stream'),
   /** Puts the event into the queue of a bridge. */
-  bridge: queue('bridge'),
+  bridge: streamOrBridgeField('bridge'),
   /** Writes an entry of a shared map. */
   set: setFields,
   /** Steps that run in order. */

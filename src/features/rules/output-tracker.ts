@@ -83,9 +83,9 @@ export class OutputTracker {
   publish(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): number {
     const { reached, outcome } = this.#deps.sinks.keepOutput(topic, value, options);
     this.waitFor(
-      outcome.then((end) => {
-        if (end.kind === 'refused') this.#deps.refused(end.error);
-        return end.kind !== 'retry';
+      outcome.then((result) => {
+        if (result.kind === 'refused') this.#deps.refused(result.error);
+        return result.kind !== 'retry';
       }),
     );
     return reached;
@@ -120,7 +120,7 @@ export class OutputTracker {
     const openSteps = this.#openSteps;
     const step = new OpenStep(target, clock.now());
     openSteps?.add(step);
-    let place: RetrySlot | undefined;
+    let retrySlot: RetrySlot | undefined;
     try {
       for (let running = first; ; running = attempt()) {
         const [result] = await Promise.allSettled([running]);
@@ -130,12 +130,12 @@ export class OutputTracker {
         if (!this.#isRetryable(target, error)) return true;
         step.isFull = error.code === 'disk-full';
         // Outputs for the same target wait for their retries in a shared queue.
-        if (!cancel.cancelled) await (place ??= joinRetries(this.#deps, target)).wait(isAtLimit(error));
+        if (!cancel.cancelled) await (retrySlot ??= joinRetries(this.#deps, target)).wait(isAtLimit(error));
         if (cancel.cancelled) return false;
       }
     } finally {
       openSteps?.delete(step);
-      place?.leave();
+      retrySlot?.leave();
     }
   }
 

@@ -66,12 +66,12 @@ export function* compileRulesInSlices(
 /**
  * Adds the program's custom steps to the built-in ones. Throws `invalid-options` if a name is malformed or reserved.
  */
-function addSteps(own: RuleSteps): RuleSteps {
-  for (const name of Object.keys(own)) {
+function addSteps(customSteps: RuleSteps): RuleSteps {
+  for (const name of Object.keys(customSteps)) {
     const isFree = !Object.hasOwn(fixedSteps, name) && !RuleReader.commonFields.includes(name);
     if (isFree && /^[A-Za-z][\w-]*$/.test(name)) continue;
     const why = isFree ? 'a name has letters, digits, - and _' : 'rules have a field of that name already';
     throw new ClusterError('invalid-options', `option steps: ${JSON.stringify(name)} cannot be a step: ${why}`);
   }
-  return { ...builtInSteps, ...own };
+  return { ...builtInSteps, ...customSteps };
 }

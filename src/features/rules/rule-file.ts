@@ -74,7 +74,7 @@ export class RuleFile {
       this.#document = document;
       if (commonMistake === undefined) this.#reportYaml(document);
       const { contents, errors } = document.tree;
-      if (contents === null || errors.length > 0 || this.#hasTags(document)) continue;
+      if (contents === null || errors.length > 0 || this.#reportTags(document)) continue;
       yield;
       const rule = yield* this.#readRule(document, contents, expressions);
       if (rule !== undefined) rules.push(rule);
@@ -107,7 +107,7 @@ export class RuleFile {
   /**
    * Reports YAML tags. YAML parses the `!` of `where: ! value.on` as a tag, which would silently invert the condition.
    */
-  #hasTags(document: YamlDocument): boolean {
+  #reportTags(document: YamlDocument): boolean {
     const tagged = scalarsOf(document.tree.contents).filter(
       ({ tag }) => tag?.startsWith('!') === true && tag !== '!file',
     );
@@ -139,9 +139,9 @@ export class RuleFile {
 
   readonly #report: ReportError = (place, expected, found) => {
     // Skip duplicates. A field may be read twice: as a string, and as an expression.
-    const known = `${place.line}:${place.column} ${expected} ${found}`;
-    if (this.#reported.has(known)) return;
-    this.#reported.add(known);
+    const errorKey = `${place.line}:${place.column} ${expected} ${found}`;
+    if (this.#reported.has(errorKey)) return;
+    this.#reported.add(errorKey);
     const offset = (this.#document?.lines.lineStarts[place.line - 1] ?? 0) + place.column - 1;
     const contents = this.errors.length < examplesMax ? this.#document?.tree.contents : undefined;
     const example = findExample(contents ?? null, offset) ?? ruleExample;

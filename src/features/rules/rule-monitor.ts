@@ -113,7 +113,7 @@ export class RuleMonitor {
   #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
   /** Limits the warnings about late readings. */
   #lateWarningLimit: WarningLimit | undefined;
-  #forgottenLog: LimitedLog | undefined;
+  #evictionLog: LimitedLog | undefined;
   #fullLog: LimitedLog | undefined;
   #lostLog: LimitedLog | undefined;
   #mayHaveLostLog: LimitedLog | undefined;
@@ -145,7 +145,7 @@ export class RuleMonitor {
    * Counts an event under its outcome. `out` means that it caused an output, and `held` that it was accepted into the
    * rule's state without one.
    */
-  ended(outcome: RuleOutcome, message: RuleMessage): void {
+  recordOutcome(outcome: RuleOutcome, message: RuleMessage): void {
     const { counters } = this;
     counters.in += 1;
     if (outcome === 'out') {
@@ -158,21 +158,21 @@ export class RuleMonitor {
 
   /**
    * Counts an event that failed before the actions. `isOfAlarm` means that the alarm of its key could not evaluate it.
-   * That failure lasts until `worked` is called for its topic.
+   * That failure lasts until `recordSuccess` is called for its topic.
    */
   failed(error: unknown, message: RuleMessage, isOfAlarm = false): void {
     const missing = findMissingField(error);
     if (missing !== undefined) {
-      this.lacked(missing);
-      this.unjudged();
-      return this.ended('filtered', message);
+      this.recordMissingField(missing);
+      this.recordUnknownResult();
+      return this.recordOutcome('filtered', message);
     }
     this.counters.in += 1;
     this.counters.failed += 1;
     // Alarm failures of a device are tracked per topic and end with its next success, so they do not count towards the
     // rule's failure rate.
     if (!isOfAlarm || findTopicDevice(this.#rule, message.topic) === undefined) {
-      this.#openFailures().events.add(this.counters.in, this.#deps.clock.now());
+      this.#ensureFailures().events.add(this.counters.in, this.#deps.clock.now());
     }
     if (isOfAlarm) this.alarmFailed(error, message);
     else this.report(error, message);
@@ -181,7 +181,7 @@ export class RuleMonitor {
   /** Records that the alarm could not evaluate an event or the current state of a device. */
   alarmFailed(error: unknown, message: RuleMessage): void {
     if (findMissingField(error) !== undefined) return;
-    this.#openFailures().topics.failed(copyText(message.topic), this.#deps.clock.now());
+    this.#ensureFailures().topics.failed(copyText(message.topic), this.#deps.clock.now());
     this.report(error, message);
   }
 
@@ -222,7 +222,7 @@ export class RuleMonitor {
     const text = `the present state cannot be read, so alarms may be missing; the rule retries: ${withoutCode(errorText(error))}`;
     this.lastError = { timeMs: this.#deps.clock.wallMs(), message: text };
     logger.warn('a rule cannot read the present state, and retries', { rule: this.#rule, error });
-    const end = (findTenant(this.#rule) === undefined ? host?.concerns : undefined)?.raise({
+    const clearWarning = (findTenant(this.#rule) === undefined ? host?.concerns : undefined)?.raise({
       check: 'rule',
       kind: 'at-risk',
       subject: `start of rule ${this.#rule}`,
@@ -230,13 +230,13 @@ export class RuleMonitor {
       remedy: 'Start the nodes that are down. The log of this node has the cause.',
     });
     return () => {
-      end?.();
+      clearWarning?.();
       if (this.lastError?.message === text) this.lastError = undefined;
     };
   }
 
   /** Records that an alarm has evaluated an event, or a window has accepted one. */
-  worked({ topic }: RuleMessage): void {
+  recordSuccess({ topic }: RuleMessage): void {
     this.#hasEvaluated = true;
     this.#failures?.topics.succeeded(topic);
   }
@@ -257,7 +257,7 @@ export class RuleMonitor {
    */
   findTenantHint(): string | undefined {
     if (findTenant(this.#rule) === undefined || !this.#findFailing().includes(someDevicesLabel)) return undefined;
-    return `it cannot judge the last events of ${this.#nameFailing(toOwnName)}, so their alarms may be wrong; see its last error`;
+    return `it cannot judge the last events of ${this.#listFailingDevices(toOwnName)}, so their alarms may be wrong; see its last error`;
   }
 
   /** Counts an output that a timer or a user caused, and not an event. */
@@ -275,14 +275,14 @@ export class RuleMonitor {
   outputFailed(error: unknown, message?: RuleMessage, isReplaced = false): void {
     const missing = findMissingField(error);
     if (missing !== undefined) {
-      this.unjudged();
-      return this.lacked(missing);
+      this.recordUnknownResult();
+      return this.recordMissingField(missing);
     }
     this.counters.actionsFailed += 1;
     // A nested step wraps the error to prepend its path.
     const isQueued = [error, readField(error, 'cause')].some((one) => one instanceof Error && queuedErrors.has(one));
     const isCounted = message !== undefined && !isQueued && !isReplaced;
-    if (isCounted) this.#openFailures().actions.add(this.#outputCount, this.#deps.clock.now());
+    if (isCounted) this.#ensureFailures().actions.add(this.#outputCount, this.#deps.clock.now());
     this.report(error, message);
   }
 
@@ -290,18 +290,18 @@ export class RuleMonitor {
    * Marks the error of a step whose message is queued for a retry, so that the rule does not count as failing. Only the
    * queue knows when the problem is over, and it has its own warning.
    */
-  leaveToQueue(error: Error): void {
+  markAsQueued(error: Error): void {
     queuedErrors.add(error);
   }
 
   /** Counts an event whose result is unknown because this field is missing. That is not a failure. */
-  lacked(field: string): void {
+  recordMissingField(field: string): void {
     this.counters.unknown = (this.counters.unknown ?? 0) + 1;
     this.missingField = field;
   }
 
   /** Counts an event for which a missing field leaves the rule without a result, regardless of `ifMissing`. */
-  unjudged(): void {
+  recordUnknownResult(): void {
     this.#noResultCount += 1;
   }
 
@@ -310,15 +310,15 @@ export class RuleMonitor {
    * values that a new rule evaluates, which are not events.
    */
   get lacksFields(): boolean {
-    const { in: taken, matched, out } = this.counters;
-    return taken > 0 && out === 0 && this.#noResultCount >= Math.max(taken, matched);
+    const { in: receivedCount, matched, out } = this.counters;
+    return receivedCount > 0 && out === 0 && this.#noResultCount >= Math.max(receivedCount, matched);
   }
 
   /**
    * Warns that an alarm without `ifMissing` has ignored an event. It warns only once per version, because most such
    * events are partial reports.
    */
-  ignored({ topic }: RuleMessage): void {
+  warnOfIgnoredEvent({ topic }: RuleMessage): void {
     if (this.#hasWarnedIfMissing) return;
     this.#hasWarnedIfMissing = true;
     this.#deps.logger.warn(
@@ -391,8 +391,8 @@ export class RuleMonitor {
     const { clock, logger } = this.#deps;
     this.counters.forgotten += 1;
     // A rule at its limit can evict a key with every event, so the log is rate-limited.
-    this.#forgottenLog ??= new LimitedLog(logger, clock, 1);
-    this.#forgottenLog.warn('a rule forgot its longest unused key: add a node, or raise keysMax', {
+    this.#evictionLog ??= new LimitedLog(logger, clock, 1);
+    this.#evictionLog.warn('a rule forgot its longest unused key: add a node, or raise keysMax', {
       rule: this.#rule,
       key,
     });
@@ -449,7 +449,7 @@ export class RuleMonitor {
     const stack = this.#hasLoggedStack ? {} : findStepStack(thrown);
     const hasStack = 'handlerStack' in stack;
     this.#hasLoggedStack ||= hasStack;
-    if (this.#openFailures().causes.take(error, this.#deps.clock.now()) || hasStack) {
+    if (this.#ensureFailures().causes.take(error, this.#deps.clock.now()) || hasStack) {
       this.#deps.logger.error('a rule failed', { rule: this.#rule, error, ...stack });
     }
     if (message !== undefined) this.#logAtDevice(message.topic, `failed: ${withoutCode(error)}`);
@@ -467,7 +467,7 @@ export class RuleMonitor {
     const { host, clock } = this.#deps;
     const device = host?.logAtDevice && findTopicDevice(this.#rule, topic);
     if (device === undefined || findTenant(device) !== findTenant(this.#rule)) return;
-    if (!this.#openFailures().devices.take(device + text, clock.now())) return;
+    if (!this.#ensureFailures().devices.take(device + text, clock.now())) return;
     host?.logAtDevice?.(device, `${toOwnName(this.#rule)} ${text}`);
   }
 
@@ -475,7 +475,7 @@ export class RuleMonitor {
    * Returns the failure statistics, and creates them if necessary. Only the operator's rules get a health check,
    * because a tenant's errors must not fail the operator's `status --check`.
    */
-  #openFailures(): Failures {
+  #ensureFailures(): Failures {
     if (this.#failures !== undefined) return this.#failures;
     const isShown = !this.#isStopped && findTenant(this.#rule) === undefined;
     const health = isShown ? this.#deps.host?.concerns : undefined;
@@ -496,9 +496,9 @@ export class RuleMonitor {
     const [{ events, actions, topics }, nowMs] = [this.#failures, this.#deps.clock.now()];
     const { length } = topics.list(nowMs);
     // If many topics fail and no event has ever succeeded, the problem is in the rule and not in some devices.
-    const ofSome = length === 0 ? [] : [length > namedMax && !this.#hasEvaluated ? 'events' : someDevicesLabel];
+    const topicFailures = length === 0 ? [] : [length > namedMax && !this.#hasEvaluated ? 'events' : someDevicesLabel];
     return [
-      ...(events.isFailing(this.counters.in, nowMs) ? ['events'] : ofSome),
+      ...(events.isFailing(this.counters.in, nowMs) ? ['events'] : topicFailures),
       ...(actions.isFailing(this.#outputCount, nowMs) ? ['actions'] : []),
     ];
   }
@@ -511,7 +511,7 @@ export class RuleMonitor {
     const remedy = `Read the last error with \`scalebus rule info ${this.#rule}\`, and correct the rule or what it names.`;
     return this.#findFailing().map((what) => {
       if (what === someDevicesLabel) {
-        const message = `The rule cannot judge the last events of ${this.#nameFailing()}, so their alarms may be wrong.`;
+        const message = `The rule cannot judge the last events of ${this.#listFailingDevices()}, so their alarms may be wrong.`;
         return { kind: 'at-risk', subject: `alarms of rule ${this.#rule}`, message, remedy };
       }
       const message = 'They keep failing, so outputs and alarms may be missing.';
@@ -519,7 +519,7 @@ export class RuleMonitor {
     });
   }
 
-  #nameFailing(toName = (name: string): string => name): string {
+  #listFailingDevices(toName = (name: string): string => name): string {
     const topics = this.#failures?.topics.list(this.#deps.clock.now()) ?? [];
     const names = [...new Set(topics.map((topic) => toName(findTopicDevice(this.#rule, topic) ?? topic)))].toSorted();
     const more = names.length > namedMax ? ` and ${names.length - namedMax} more` : '';
@@ -545,7 +545,7 @@ export class RuleMonitor {
 function findStepStack(thrown: unknown): LogFields {
   if (!(thrown instanceof ClusterError)) return thrownToStack(thrown);
   // A nested step wraps the error to prepend its path.
-  const own = thrown.cause instanceof ClusterError ? thrown.cause : thrown;
+  const unwrapped = thrown.cause instanceof ClusterError ? thrown.cause : thrown;
   // The error merely wraps what the step threw if both have the same message.
-  return withoutCode(own.message) === errorText(own.cause) ? thrownToStack(own) : {};
+  return withoutCode(unwrapped.message) === errorText(unwrapped.cause) ? thrownToStack(unwrapped) : {};
 }

@@ -76,7 +76,7 @@ export function buildForEvents(
   );
   if (rule.filters.length > 0) return withFilters(rule, context, monitor, actions);
   return (message) => {
-    monitor.ended('out', message);
+    monitor.recordOutcome('out', message);
     return actions(message);
   };
 }
@@ -90,8 +90,8 @@ function withFilters(rule: CompiledRule, context: RuleContext, monitor: RuleMoni
   const filters = rule.filters.map((create) => create(context));
   return (message) => {
     let isCounted = false;
-    const pass: RunActions = (passed) => {
-      if (!isCounted) monitor.ended('out', message);
+    const runActions: RunActions = (passed) => {
+      if (!isCounted) monitor.recordOutcome('out', message);
       isCounted = true;
       return actions(passed);
     };
@@ -101,16 +101,16 @@ function withFilters(rule: CompiledRule, context: RuleContext, monitor: RuleMoni
       isCounted = true;
     };
     const { throttled } = counters;
-    const running = runBranch(link(filters, pass), message, fail);
-    const end = (): void => {
+    const pending = runBranch(link(filters, runActions), message, fail);
+    const countIfDropped = (): void => {
       if (isCounted) return;
       // `everyMs` is the first filter and is synchronous. It has already counted the event, so undo that.
-      const isThrottled = running === undefined && counters.throttled > throttled;
+      const isThrottled = pending === undefined && counters.throttled > throttled;
       if (isThrottled) counters.throttled -= 1;
-      monitor.ended(isThrottled ? 'throttled' : 'filtered', message);
+      monitor.recordOutcome(isThrottled ? 'throttled' : 'filtered', message);
     };
-    if (running === undefined) end();
-    return running?.then(end);
+    if (pending === undefined) countIfDropped();
+    return pending?.then(countIfDropped);
   };
 }
 
@@ -150,22 +150,22 @@ function runBranch(
     const wait = branch.next && runBranch(branch.next, output, fail);
     if (wait !== undefined) waits.push(wait);
   };
-  let own: void | Promise<void> = undefined;
+  let stepResult: void | Promise<void> = undefined;
   try {
-    own = branch.node.handle(message, onOutput);
+    stepResult = branch.node.handle(message, onOutput);
   } catch (error) {
     fail(ClusterError.from(error, 'handler-failed'));
   }
-  return own === undefined && waits.length === 0 ? undefined : settle(own, waits, fail);
+  return stepResult === undefined && waits.length === 0 ? undefined : awaitBranch(stepResult, waits, fail);
 }
 
-async function settle(
-  own: void | Promise<void>,
+async function awaitBranch(
+  stepResult: void | Promise<void>,
   waits: readonly Promise<void>[],
   fail: (error: ClusterError) => void,
 ): Promise<void> {
   try {
-    await own;
+    await stepResult;
   } catch (error) {
     fail(ClusterError.from(error, 'handler-failed'));
   }

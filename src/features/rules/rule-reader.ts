@@ -128,7 +128,7 @@ export class RuleReader {
   /** Compiles a rule and reports all its errors. The result is valid only if there were none. */
   *read(rule: FileField, otherFields: readonly string[] = []): Sliced<CompiledRule | undefined> {
     const { file, steps } = this.#deps;
-    const known = [
+    const allowedFields = [
       'name',
       'from',
       ...namesOf(this.#filters),
@@ -139,39 +139,43 @@ export class RuleReader {
       ...stateFields,
       ...otherFields,
     ];
-    const given = rule.open(ruleFields, known);
+    const ruleMap = rule.open(ruleFields, allowedFields);
     if (!rule.isMap) return undefined;
-    const name = this.#readName(given.required('name'));
+    const name = this.#readName(ruleMap.required('name'));
     const deferred = new DeferredExpressions();
     const weight = new RuleWeight(rule.scope.secrets.heap, (expected, found) => rule.refuse(expected, found));
     const attributesReader = new AttributesReader();
     // `later` defers the compilation of expressions, and `offered` makes device attributes available to them.
-    const source = this.#readSource(rule, given, weight, { later: deferred, offered: attributesReader });
+    const source = this.#readSource(rule, ruleMap, weight, { later: deferred, offered: attributesReader });
     if (source === undefined) return undefined;
     const { from, total, patterns } = source;
     const scope = { expressions: source.expressions, patterns: source.written, weight };
     // A custom step takes precedence over a built-in state field of the same name, which may have been added later.
-    const planned = given.map((one, of) =>
-      stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : one.with(scope),
+    const planFields = ruleMap.map((one, fieldName) =>
+      stateFields.includes(fieldName) && Object.hasOwn(steps, fieldName) ? undefined : one.with(scope),
     );
-    const reader = new PlanReader(planned, scope.expressions, deferred);
-    const fields = given.map((one) => one.with({ ...scope, expressions: reader.outputExpressions }));
-    const [find, field] = [planned.optional, fields.optional];
-    const hasEach = (find('each') ?? total) !== undefined;
+    const reader = new PlanReader(planFields, scope.expressions, deferred);
+    const fields = ruleMap.map((one) => one.with({ ...scope, expressions: reader.outputExpressions }));
+    const [findPlanField, findField] = [planFields.optional, fields.optional];
+    const hasEach = (findPlanField('each') ?? total) !== undefined;
     const key = toText(fields.get('key'));
-    const unplanned = this.#filters.filter((one) => one.name !== 'where' && (one.name !== 'everyMs' || !hasEach));
-    const filters = readSteps(unplanned, field);
-    const flow = yield* joinSteps(readFlow(steps, field), stepsPerSlice);
+    const filtersOutsidePlan = this.#filters.filter(
+      (one) => one.name !== 'where' && (one.name !== 'everyMs' || !hasEach),
+    );
+    const filters = readSteps(filtersOutsidePlan, findField);
+    const flow = yield* joinSteps(readFlow(steps, findField), stepsPerSlice);
     const actions =
-      find('alarm') !== undefined && find('to') === undefined ? [publishAlarm(name), ...flow.actions] : flow.actions;
+      findPlanField('alarm') !== undefined && findPlanField('to') === undefined
+        ? [publishAlarm(name), ...flow.actions]
+        : flow.actions;
     if (actions.length === 0) rule.refuse('an action, such as "to", "command" or "steps"', 'none');
     const { budget, meter } = scope.expressions;
-    const running = budget === undefined ? { ...flow, actions } : meterFlow({ ...flow, actions }, budget);
+    const meteredFlow = budget === undefined ? { ...flow, actions } : meterFlow({ ...flow, actions }, budget);
     if (!weight.add(baseBytes + bytesPerCharacter * sourceOf(rule).length + deferred.heapBytes)) return undefined;
     yield* deferred.finish();
-    const hasProgramFilter = usesProgramFilter(unplanned, field);
+    const hasProgramFilter = usesProgramFilter(filtersOutsidePlan, findField);
     const memory = reader.finish(name, mayReadValue(flow, hasProgramFilter), flow.escalateMs);
-    const read = { node: rule.node, patterns, plan: memory.plan, hasKeys: hasKeys(memory) };
+    const warningInput = { node: rule.node, patterns, plan: memory.plan, hasKeys: hasKeys(memory) };
     return {
       ...memory,
       name,
@@ -187,12 +191,16 @@ export class RuleReader {
       capturesOf: createCaptureReader(patterns),
       attributes: attributesReader.finish(patterns, flow.names, this.#deps.report),
       buildActions: (context, fail, scheduler) =>
-        buildFlow(scheduler && meter ? sliceFlow(running, scheduler, meter) : running, context, fail),
+        buildFlow(scheduler && meter ? sliceFlow(meteredFlow, scheduler, meter) : meteredFlow, context, fail),
       heapBytes: weight.bytes,
       text: sourceOf(rule),
-      explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
+      explainWhere: explainCondition(findPlanField('where')?.node, reader.eventExpressions),
       findWarnings: () => [
-        ...findRuleWarnings({ ...read, expressions: reader.outputExpressions, findModel: this.#deps.findModel }),
+        ...findRuleWarnings({
+          ...warningInput,
+          expressions: reader.outputExpressions,
+          findModel: this.#deps.findModel,
+        }),
         ...findTotalWarnings(name, total),
       ],
     };
@@ -202,19 +210,24 @@ export class RuleReader {
    * Reads the source of the events, and creates an expression compiler with its captures. Returns `undefined` if the
    * patterns are too large.
    */
-  #readSource(rule: FileField, given: RuleMap, weight: RuleWeight, parts: Pick<ExpressionScope, 'later' | 'offered'>) {
+  #readSource(
+    rule: FileField,
+    ruleMap: RuleMap,
+    weight: RuleWeight,
+    parts: Pick<ExpressionScope, 'later' | 'offered'>,
+  ) {
     const { steps } = this.#deps;
-    const isTimed = given.optional('at') !== undefined && !Object.hasOwn(steps, 'at');
-    const from = isTimed ? [] : readFrom(given.required('from'));
-    const written = this.#admitPatterns(rule, from, weight);
+    const isScheduled = ruleMap.optional('at') !== undefined && !Object.hasOwn(steps, 'at');
+    const from = isScheduled ? [] : readFrom(ruleMap.required('from'));
+    const written = this.#validatePatterns(rule, from, weight);
     if (written === undefined) return undefined;
-    const total = Object.hasOwn(steps, 'total') ? undefined : readTotal(given, written);
+    const total = Object.hasOwn(steps, 'total') ? undefined : readTotal(ruleMap, written);
     if (total !== undefined) {
       const expressions = this.#createCompiler([], [], true, { later: parts.later });
       return { from: [], total, written, patterns: [], expressions };
     }
     const patterns = written.flatMap((text) => parsePattern(text));
-    const expressions = this.#createCompiler(from, patterns, isTimed, parts);
+    const expressions = this.#createCompiler(from, patterns, isScheduled, parts);
     return { from: from.map(({ text }) => text), total, written, patterns, expressions };
   }
 
@@ -237,7 +250,7 @@ export class RuleReader {
    * hundreds of patterns. The segment limit applies only to a new rule of a tenant, which is the only case in which
    * `secrets.reach` is set.
    */
-  #admitPatterns(rule: FileField, from: readonly SourceText[], weight: RuleWeight): readonly string[] | undefined {
+  #validatePatterns(rule: FileField, from: readonly SourceText[], weight: RuleWeight): readonly string[] | undefined {
     const valid = from.filter((placed) => this.#isPattern(placed));
     let segments = 0;
     for (const placed of rule.scope.secrets.reach === undefined ? [] : valid) {
@@ -248,7 +261,7 @@ export class RuleReader {
       return undefined;
     }
     const written = valid.map(({ text }) => text);
-    return takeCapacity(rule, weight, written) ? written : undefined;
+    return reservePatternMemory(rule, weight, written) ? written : undefined;
   }
 
   #isPattern(placed: SourceText): boolean {
@@ -266,7 +279,7 @@ export class RuleReader {
   #createCompiler(
     from: readonly SourceText[],
     patterns: readonly TopicPattern[],
-    isTimed: boolean,
+    isScheduled: boolean,
     parts: Pick<ExpressionScope, 'later' | 'offered'>,
   ): ExpressionCompiler {
     const { report, clock, functions, warn, tenant } = this.#deps;
@@ -274,7 +287,7 @@ export class RuleReader {
     const meter = tenant === undefined ? new WorkMeter(this.#deps.expressionStepsMax) : undefined;
     // Without a valid pattern the captures are unknown. Expressions then accept every name, because follow-up errors
     // would hide the first one.
-    const captures = patterns.length === 0 && !isTimed ? undefined : this.#readCaptures(patterns, from);
+    const captures = patterns.length === 0 && !isScheduled ? undefined : this.#readCaptures(patterns, from);
     return new ExpressionCompiler({ captures, functions, clock, warn, budget, meter, ...parts }, report);
   }
 
@@ -282,12 +295,12 @@ export class RuleReader {
   #readCaptures(patterns: readonly TopicPattern[], [from]: readonly SourceText[]): readonly string[] {
     const [first = [], ...others] = patterns.map(({ captures }) => captures.map(({ name }) => name));
     const names = first.filter((name) => others.every((other) => other.includes(name)));
-    const taken = names.filter((name) => builtInNames.includes(name));
-    for (const name of taken) {
+    const reserved = names.filter((name) => builtInNames.includes(name));
+    for (const name of reserved) {
       const expected = `a capture that is not called ${builtInNames.join(', ')}`;
       this.#deps.report(from?.place(0) ?? { line: 1, column: 1 }, expected, `{${name}}`);
     }
-    return names.filter((name) => !taken.includes(name));
+    return names.filter((name) => !reserved.includes(name));
   }
 }
 
@@ -295,7 +308,7 @@ export class RuleReader {
  * Adds the heap of the patterns to the rule's estimated size (`weight`) before they are expanded. Reports an error and
  * returns false if they do not fit, or if a new rule of a tenant has too many.
  */
-function takeCapacity(rule: FileField, weight: RuleWeight, patterns: readonly string[]): boolean {
+function reservePatternMemory(rule: FileField, weight: RuleWeight, patterns: readonly string[]): boolean {
   const count = countPatterns(patterns);
   if (rule.scope.secrets.reach === undefined || count <= patternsMax) {
     return weight.add(weighPatterns(patterns) + count * bytesPerRow);

@@ -4,7 +4,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { Startable } from '../../base/lifecycle.js';
 import { findTenant } from '../../base/tenant-names.js';
-import type { FoundLag } from '../../host/lags.js';
+import type { PartialLag } from '../../host/lags.js';
 import type { RuleKeyInfo, RuleTrace } from './api/rule-state.js';
 import type { CompiledRule } from './rule-reader.js';
 import { type RuleRunnerDeps, type RuleRunnerOptions, type RuleStats, runnerFields } from './runner-options.js';
@@ -61,7 +61,7 @@ export class RuleRunner implements Startable {
   }
 
   /** Returns the number and age of the outputs that are pending on this node. */
-  lags(): readonly FoundLag[] {
+  lags(): readonly PartialLag[] {
     return this.#rules.flatMap((rule) => rule.lags());
   }
 

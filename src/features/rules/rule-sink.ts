@@ -19,7 +19,7 @@ const idsMax = 20_000;
  */
 export type TakeEvent = (event: BusEvent, id?: string, isOwn?: boolean) => void | Promise<void>;
 
-type TakenIds = SharedTable<Promise<void> | undefined>;
+type AcceptedIds = SharedTable<Promise<void> | undefined>;
 
 /** Name of the subscription group of a rule. */
 export function groupOf(rule: string): string {
@@ -42,15 +42,15 @@ export class RuleSink {
    * The ids of accepted events, each with the completion of its outputs. Only stateless rules use it: a stateful rule
    * stores the ids with its state.
    */
-  readonly #taken: TakenIds;
+  readonly #acceptedIds: AcceptedIds;
   /** For each backlog event in progress, by id: the time at which it entered the backlog. */
-  readonly #timesMs = new Map<string, number>();
+  readonly #backlogTimesMs = new Map<string, number>();
   readonly #id: string;
   /** This node's registration as one that runs the sink. */
   #claim: Claim | undefined;
 
-  constructor(sinks: RuleSinks, name: string, take: TakeEvent, taken: TakenIds = new BoundedMap(idsMax)) {
-    this.#taken = taken;
+  constructor(sinks: RuleSinks, name: string, take: TakeEvent, acceptedIds: AcceptedIds = new BoundedMap(idsMax)) {
+    this.#acceptedIds = acceptedIds;
     this.#sinks = sinks;
     this.#name = name;
     this.#id = `rule ${name}`;
@@ -66,7 +66,7 @@ export class RuleSink {
    * Returns the time at which an event in progress entered the backlog, or `undefined` if it did not come from there.
    */
   findTimeMs(id: string): number | undefined {
-    return this.#timesMs.size === 0 ? undefined : this.#timesMs.get(id);
+    return this.#backlogTimesMs.size === 0 ? undefined : this.#backlogTimesMs.get(id);
   }
 
   /**
@@ -86,9 +86,9 @@ export class RuleSink {
       const event = filter.hasCaptures ? new OwnEvent(shared, delivered.value, filter.patterns) : shared;
       // Only an event from the backlog has a time.
       if (delivered.timeMs !== undefined) {
-        return this.#takeAt(event, delivered.id, delivered.timeMs, role !== undefined);
+        return this.#takeFromBacklog(event, delivered.id, delivered.timeMs, role !== undefined);
       }
-      if (role === undefined) return this.#takeOnce(event, delivered.id);
+      if (role === undefined) return this.#takeDeduplicated(event, delivered.id);
       return this.#take(event, delivered.id, isOwn) ?? undefined;
     };
     // A stateful rule forwards the event to the owner of its key anyway, so sending it to another member first would
@@ -116,22 +116,22 @@ export class RuleSink {
     else claim.release();
   }
 
-  async #takeAt(event: BusEvent, id: string, timeMs: number, hasState: boolean): Promise<void> {
-    this.#timesMs.set(id, timeMs);
+  async #takeFromBacklog(event: BusEvent, id: string, timeMs: number, hasState: boolean): Promise<void> {
+    this.#backlogTimesMs.set(id, timeMs);
     try {
-      await (hasState ? this.#take(event, id) : this.#takeOnce(event, id));
+      await (hasState ? this.#take(event, id) : this.#takeDeduplicated(event, id));
     } finally {
-      this.#timesMs.delete(id);
+      this.#backlogTimesMs.delete(id);
     }
   }
 
-  #takeOnce(event: BusEvent, id: string): Promise<void> | undefined {
-    if (this.#taken.has(id)) return this.#taken.get(id);
-    const taken = this.#take(event, id)?.catch((error: unknown) => {
-      this.#taken.delete(id);
+  #takeDeduplicated(event: BusEvent, id: string): Promise<void> | undefined {
+    if (this.#acceptedIds.has(id)) return this.#acceptedIds.get(id);
+    const completion = this.#take(event, id)?.catch((error: unknown) => {
+      this.#acceptedIds.delete(id);
       throw ClusterError.from(error, 'unavailable');
     });
-    this.#taken.set(id, taken);
-    return taken;
+    this.#acceptedIds.set(id, completion);
+    return completion;
   }
 }

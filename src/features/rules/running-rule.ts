@@ -4,7 +4,7 @@ import { after, type Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import { findOrder } from '../devices/api/machine/report-order.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
-import type { FoundLag } from '../../host/lags.js';
+import type { PartialLag } from '../../host/lags.js';
 import { createEventEvaluator, type Verdict } from './event-evaluator.js';
 import { RuleAttributes } from './attributes/rule-attributes.js';
 import type { RunActions } from './flow/flow-runner.js';
@@ -45,7 +45,7 @@ import { NotifySteps } from './steps/notify-steps.js';
 type Processor = StatelessProcessor | StatefulProcessor;
 
 /** An event whose evaluation has yielded: as it was received (`given`), and as the rule sees it (`event`). */
-type PausedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | undefined; isOwn: boolean | undefined }>;
+type YieldedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | undefined; isOwn: boolean | undefined }>;
 
 /**
  * Runs one rule on this node, through all its versions. `RuleRunner` creates and controls it.
@@ -222,10 +222,10 @@ export class RunningRule {
     await tenancy.queue.drain(isDeleted ? 0 : drainMs);
     if (isDeleted) await this.messages.stop(true);
     const clearing = isDeleted ? alarmEnds.run(this.keyed, this.#version.removed) : undefined;
-    const ends = this.#listRoles().map((role) =>
+    const shutdowns = this.#listRoles().map((role) =>
       isDeleted ? role.erase() : role.leave(drainMs, reason === 'removed'),
     );
-    await Promise.all([clearing, ...ends]);
+    await Promise.all([clearing, ...shutdowns]);
     const cancelDeadline = deps.clock.setTimer(after(deps.clock.now(), drainMs), () => this.#cancel.cancel());
     // This wait terminates, because the bus rejects everything that is still pending after the cancellation.
     const idle = this.#stateless.whenIdle();
@@ -247,8 +247,8 @@ export class RunningRule {
     return { ...stats, ...(missingField !== undefined && { missingField }), ...(lacksFields && { lacksFields }) };
   }
 
-  lags(): readonly FoundLag[] {
-    return this.#listRoles().flatMap(({ state }): FoundLag[] => {
+  lags(): readonly PartialLag[] {
+    return this.#listRoles().flatMap(({ state }): PartialLag[] => {
       const waiting = state.outbox.size;
       if (waiting === 0) return [];
       return [{ kind: 'rule', name: this.rule.name, waiting, findOldestMs: () => state.findOldestMs() }];
@@ -289,38 +289,40 @@ export class RunningRule {
     const result = this.#isPaused ? this.#dropWhilePaused(id) : this.#evaluate(event, id, isOwn);
     // The removal event of a device would restart the timers of its key like any other event, so the key is deleted
     // after it.
-    if (this.#version.removed.isSelected(event.topic)) forgetRemoved(this.#removalTarget(), event.topic, this.monitor);
+    if (this.#version.removed.isReceivedAsEvent(event.topic)) {
+      forgetRemoved(this.#removalTarget(), event.topic, this.monitor);
+    }
     return result;
   };
 
   /** Stage 4. If an expression fails, the failure is counted and the event is still acknowledged. */
-  #evaluate(given: BusEvent, id: string | undefined, isOwn?: boolean): void | Promise<void> {
+  #evaluate(busEvent: BusEvent, id: string | undefined, isOwn?: boolean): void | Promise<void> {
     const { monitor } = this;
     const { rule, judge } = this.#version;
     let event: RuleEvent | undefined;
     let verdict: Verdict | Promise<Verdict>;
     try {
       // Most events fail `where`, so avoid allocating a message for them.
-      if (!rule.isWhereFirst || monitor.watchers.size > 0) event = this.#toEvent(given);
-      verdict = judge(given, event);
-      if (verdict === false) return monitor.ended('filtered', event ?? given);
-      event ??= this.#toEvent(given);
+      if (!rule.isWhereFirst || monitor.watchers.size > 0) event = this.#toEvent(busEvent);
+      verdict = judge(busEvent, event);
+      if (verdict === false) return monitor.recordOutcome('filtered', event ?? busEvent);
+      event ??= this.#toEvent(busEvent);
     } catch (error) {
-      return monitor.failed(error, event ?? given);
+      return monitor.failed(error, event ?? busEvent);
     }
     if (typeof verdict !== 'object') return this.#dispatch(verdict, event, id, isOwn);
-    return this.#awaitVerdict(verdict, { given, event, id, isOwn });
+    return this.#awaitVerdict(verdict, { given: busEvent, event, id, isOwn });
   }
 
   /**
    * Continues after an evaluation that yielded. A verdict is valid only for the version that produced it, so the event
    * returns to stage 3 if that was replaced.
    */
-  #awaitVerdict(verdict: Promise<Verdict>, { given, event, id, isOwn }: PausedEvent): Promise<void> {
+  #awaitVerdict(verdict: Promise<Verdict>, { given, event, id, isOwn }: YieldedEvent): Promise<void> {
     const { rule } = this;
     return verdict.then(
-      (known) => {
-        if (this.rule === rule) return this.#dispatch(known, event, id, isOwn);
+      (resolvedVerdict) => {
+        if (this.rule === rule) return this.#dispatch(resolvedVerdict, event, id, isOwn);
         if (hasSameTopics(this.rule, rule)) return this.#completeAttributes(given, id, isOwn);
         if (id !== undefined) throw new ClusterError('stopped', 'the rule has changed before it took the event');
         return this.monitor.lost(1, 'the rule has changed before it took them');
@@ -334,7 +336,7 @@ export class RunningRule {
 
   /** Stage 5. The verdict is a boolean for a stateless version, and the key for a stateful one. */
   #dispatch(verdict: Verdict, event: RuleEvent, id: string | undefined, isOwn?: boolean): void | Promise<void> {
-    if (verdict === false) return this.monitor.ended('filtered', event);
+    if (verdict === false) return this.monitor.recordOutcome('filtered', event);
     if (verdict === true) {
       return id === undefined ? this.#stateless.runPlain(event) : this.#stateless.runAcknowledged(event, id);
     }
@@ -357,9 +359,9 @@ export class RunningRule {
   }
 
   /** `facts` holds the device attributes, if the rule reads them. */
-  #toEvent(given: BusEvent & Pick<RuleEvent, 'facts'>): RuleEvent {
-    const { topic, value, headers, source, facts } = given;
-    const captures = this.rule.capturesOf(given);
+  #toEvent(busEvent: BusEvent & Pick<RuleEvent, 'facts'>): RuleEvent {
+    const { topic, value, headers, source, facts } = busEvent;
+    const captures = this.rule.capturesOf(busEvent);
     if (facts === undefined) return { topic, value, headers, source, captures, variables: undefined };
     return { topic, value, headers, source, captures, variables: undefined, facts };
   }

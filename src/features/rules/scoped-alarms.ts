@@ -33,19 +33,19 @@ function matchesAlarm({ device, severity, seen }: AlarmFilter, alarm: Alarm): bo
  * `total` and `next` reveal nothing about other devices or tenants.
  */
 export async function listInScope(
-  given: AlarmQuery & AlarmFilter,
+  query: AlarmQuery & AlarmFilter,
   caller: PermissionHolder,
   list: ListAlarms,
 ): Promise<AlarmPage> {
-  const page = await selectPage(given, caller, list);
-  return { ...page, alarms: page.alarms.map((alarm) => showAllowed(alarm, caller)) };
+  const page = await selectPage(query, caller, list);
+  return { ...page, alarms: page.alarms.map((alarm) => redactDeliveries(alarm, caller)) };
 }
 
 /**
  * Hides the delivery details that the caller may not see. An account that is limited to some devices must not learn
  * whom the operator notifies. An error names servers, and may quote a message about other devices.
  */
-function showAllowed(alarm: Alarm, caller: PermissionHolder): Alarm {
+function redactDeliveries(alarm: Alarm, caller: PermissionHolder): Alarm {
   if (alarm.deliveries === undefined) return alarm;
   const { deliveries, ...bare } = alarm;
   if (caller.principal.scope.devices !== undefined) return bare;
@@ -54,31 +54,31 @@ function showAllowed(alarm: Alarm, caller: PermissionHolder): Alarm {
 }
 
 async function selectPage(
-  given: AlarmQuery & AlarmFilter,
+  filteredQuery: AlarmQuery & AlarmFilter,
   { principal }: PermissionHolder,
   list: ListAlarms,
 ): Promise<AlarmPage> {
   const { devices, tenant } = principal.scope;
-  const { device, severity, seen, ...query } = given;
+  const { device, severity, seen, ...query } = filteredQuery;
   if ([devices, tenant, device, severity, seen].every((one) => one === undefined)) return list(query);
   const { rule, after = '', limit = 100 } = query;
-  const own: Alarm[] = [];
+  const pageAlarms: Alarm[] = [];
   const [size, { decodedBytes }] = [new PageSize(), heapToCapacity(readHeapLimit())];
   // `partial` means that alarms may be missing, and `moving` that some are on their way to another node.
   const state: { total: number; partial: boolean; moving?: true } = { total: 0, partial: false };
-  let last: Alarm | undefined;
+  let lastOnPage: Alarm | undefined;
   for await (const { alarms, partial, moving } of eachPage((from) => list({ rule, after: from, limit: 1000 }))) {
     for (const alarm of alarms.filter((one) => devices === undefined || hasAlarm(devices, one))) {
-      if (!matchesAlarm(given, alarm)) continue;
+      if (!matchesAlarm(filteredQuery, alarm)) continue;
       state.total += 1;
       if (cursorOf(alarm) <= after) continue;
-      if (own.length < limit && size.add(alarm, decodedBytes)) own.push(alarm);
-      else last = own.at(-1);
+      if (pageAlarms.length < limit && size.add(alarm, decodedBytes)) pageAlarms.push(alarm);
+      else lastOnPage = pageAlarms.at(-1);
     }
     state.partial ||= partial;
     if (moving === true) state.moving = true;
   }
-  return { alarms: own, ...state, ...(last && { next: cursorOf(last) }) };
+  return { alarms: pageAlarms, ...state, ...(lastOnPage && { next: cursorOf(lastOnPage) }) };
 }
 
 /**

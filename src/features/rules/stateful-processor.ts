@@ -31,7 +31,7 @@ export class StatefulProcessor {
   readonly kind = 'stateful';
   readonly keyed: KeyedRule;
   readonly #parts: RuleParts;
-  #present: PresentState | undefined;
+  #backfill: PresentState | undefined;
   #total: LiveTotal | undefined;
   /** Resolves when the stored values of `latest` joins have been fetched. */
   #latestFetched: Promise<unknown> | undefined;
@@ -43,7 +43,7 @@ export class StatefulProcessor {
   constructor(parts: RuleParts, rule: CompiledRule, cluster: RuleCluster | undefined, replaced?: StatefulProcessor) {
     this.#parts = parts;
     this.keyed = this.#joinPlacement(rule, cluster);
-    if (replaced !== undefined) [this.#present, this.#total] = [replaced.#present, replaced.#total];
+    if (replaced !== undefined) [this.#backfill, this.#total] = [replaced.#backfill, replaced.#total];
   }
 
   /**
@@ -59,12 +59,12 @@ export class StatefulProcessor {
    * event.
    */
   restartFeeds(): void {
-    this.#restartPresent();
+    this.#restartBackfill();
     this.#restartTotal();
   }
 
   stopFeeds(): void {
-    this.#present?.stop();
+    this.#backfill?.stop();
     this.#total?.stop();
   }
 
@@ -87,8 +87,8 @@ export class StatefulProcessor {
       findTimeMs: (id) => sink?.findTimeMs(id),
       // True while accepted events wait for their device attributes.
       holdsTaken: () => attributes()?.holdsTaken === true,
-      complete: (taken) =>
-        attributes() === undefined ? taken.event : attributes()?.completeForwarded(taken, this.keyed),
+      complete: (forwarded) =>
+        attributes() === undefined ? forwarded.event : attributes()?.completeForwarded(forwarded, this.keyed),
       isHeld: alarmEnds.isRunning,
       run: (output) => this.#runOutput(output),
     };
@@ -132,18 +132,18 @@ export class StatefulProcessor {
     }
   }
 
-  #restartPresent(): void {
+  #restartBackfill(): void {
     const { deps, monitor, version, attributes } = this.#parts;
     const { clock, logger, host } = deps;
     const { rule, joins } = version();
-    this.#present?.stop();
+    this.#backfill?.stop();
     if (host?.eachPresent === undefined) return;
     const { alarm, isOfDevices } = rule.plan;
     const uptime = alarm !== undefined && isOfDevices ? host.openUptime?.() : undefined;
     // Cluster downtime must not count toward `for` or `silent`, so the uptime has to survive a restart.
     if ((alarm?.forMs ?? alarm?.silentMs) !== undefined) uptime?.persist();
     const sources = { eachPresent: host.eachPresent, readReports: host.readReports, uptime, facts: attributes() };
-    this.#present = new PresentState(
+    this.#backfill = new PresentState(
       { ...sources, keyed: this.keyed, rule, monitor, clock, logger, latest: joins?.latest },
       this.#latestFetched,
     );

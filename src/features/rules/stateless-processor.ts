@@ -94,7 +94,7 @@ export class StatelessProcessor {
     this.#openSteps.clear();
     this.#load = { running: 0, storing: 0 };
     if (tenancy.kind === 'tenant') tenancy.openEvents.forgetAges();
-    this.storedRole?.state.outbox.overtakeBegun();
+    this.storedRole?.state.outbox.detachRunning();
   }
 
   /**
@@ -104,7 +104,7 @@ export class StatelessProcessor {
   runPlain(event: RuleEvent, version: RuleVersion = this.#parts.version()): Promise<void> | undefined {
     this.#parts.monitor.counters.matched += 1;
     const running = version.runActions(event);
-    return running === undefined ? undefined : this.#countWhile(running);
+    return running === undefined ? undefined : this.#trackRunning(running);
   }
 
   /**
@@ -155,17 +155,17 @@ export class StatelessProcessor {
     const { tenancy, cancel, monitor } = this.#parts;
     monitor.counters.matched += 1;
     const running = this.#parts.version().runActions(outputs.attach(event));
-    if (running !== undefined) void this.#countWhile(running);
+    if (running !== undefined) void this.#trackRunning(running);
     const load = this.#load;
     load.storing += 1;
-    const close = tenancy.kind === 'tenant' ? tenancy.openEvents.add(findFillMax(event.headers)) : undefined;
+    const closeOpenEvent = tenancy.kind === 'tenant' ? tenancy.openEvents.add(findFillMax(event.headers)) : undefined;
     // `outputs` tracks only what was sent so far, and an action that has yielded in a long expression has not sent
     // anything yet.
     const hasPaused = tenancy.kind === 'operator' && tenancy.queue.scheduler.isPausing;
     if (hasPaused) await running;
     const isStored = !(hasPaused && cancel.cancelled) && (await outputs.whenStored());
     load.storing -= 1;
-    close?.();
+    closeOpenEvent?.();
     if (!isStored) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');
   }
 
@@ -182,7 +182,7 @@ export class StatelessProcessor {
     return this.runPlain(event, version);
   };
 
-  #countWhile(running: Promise<void>): Promise<void> {
+  #trackRunning(running: Promise<void>): Promise<void> {
     const load = this.#load;
     load.running += 1;
     this.#runningInAllVersions += 1;

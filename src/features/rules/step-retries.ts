@@ -37,14 +37,14 @@ export interface RetrySlot {
 interface WaitingStep {
   readonly cancel: CancelToken;
   /** Wakes the waiting step. Undefined while an attempt is in progress. */
-  proceed: (() => void) | undefined;
+  wake: (() => void) | undefined;
   /** The cursor that started the step's last attempt. */
   cursor: Cursor;
 }
 
-/** An iteration over the steps of a queue. `rest` is undefined once it has reached the end. */
+/** An iteration over the steps of a queue. `iterator` is undefined once it has reached the end. */
 interface Cursor {
-  rest: Iterator<WaitingStep> | undefined;
+  iterator: Iterator<WaitingStep> | undefined;
 }
 
 const retryMs = 500;
@@ -65,13 +65,13 @@ class RetryQueue {
   readonly #onEmpty: () => void;
   readonly #steps = new Set<WaitingStep>();
   /** One cancellation listener per rule, because a token is slow with thousands of listeners. */
-  readonly #listened = new Map<CancelToken, Unlisten>();
+  readonly #cancelListeners = new Map<CancelToken, Unlisten>();
   /** The cursor that restarts at the oldest step in each round. */
-  readonly #oldest: Cursor = { rest: undefined };
+  readonly #oldest: Cursor = { iterator: undefined };
   /** The cursor that continues across rounds, and restarts only after it has reached the end. */
-  readonly #rotating: Cursor = { rest: undefined };
+  readonly #rotating: Cursor = { iterator: undefined };
   /** How many more steps `#rotating` may wake in this round. */
-  #rotatingLeft = 0;
+  #rotatingRetriesLeft = 0;
   /** Time at which a step last ended, or else of the first failure. */
   #stuckSinceMs: number;
   /** True if the last failed attempt was rejected because the stream is full. */
@@ -87,21 +87,21 @@ class RetryQueue {
 
   /** Adds a step to the queue. `cancel` MUST NOT be cancelled yet. */
   join(cancel: CancelToken): RetrySlot {
-    const step: WaitingStep = { cancel, proceed: undefined, cursor: this.#oldest };
+    const step: WaitingStep = { cancel, wake: undefined, cursor: this.#oldest };
     this.#steps.add(step);
-    if (!this.#listened.has(cancel)) this.#listen(cancel);
+    if (!this.#cancelListeners.has(cancel)) this.#wakeOnCancel(cancel);
     return {
       wait: (isAtLimit) => {
         this.#isAtLimit = isAtLimit;
         this.#rotate();
-        return new Promise((resolve) => void (step.proceed = resolve));
+        return new Promise((resolve) => void (step.wake = resolve));
       },
       leave: () => {
         this.#steps.delete(step);
         if (cancel.cancelled) return;
         this.#stuckSinceMs = this.#clock.now();
         // Wake two steps for each one that ends, so that the queue drains ever faster once the target works again.
-        this.#release(step.cursor, 2);
+        this.#wakeNext(step.cursor, 2);
       },
     };
   }
@@ -120,29 +120,29 @@ class RetryQueue {
   }
 
   /** Wakes all waiting steps of a rule when the rule stops, so that they can abort. */
-  #listen(cancel: CancelToken): void {
+  #wakeOnCancel(cancel: CancelToken): void {
     const cancelSteps = (): void => {
-      this.#listened.delete(cancel);
+      this.#cancelListeners.delete(cancel);
       for (const step of this.#steps) {
         if (step.cancel !== cancel) continue;
         // Thousands of steps can be cancelled together, so their wake-ups are spread over turns of the event loop.
-        void awaitTurnToAbort(this.#clock).then(step.proceed);
-        step.proceed = undefined;
+        void awaitTurnToAbort(this.#clock).then(step.wake);
+        step.wake = undefined;
       }
     };
-    this.#listened.set(cancel, cancel.listen(cancelSteps));
+    this.#cancelListeners.set(cancel, cancel.listen(cancelSteps));
   }
 
   #scheduleRound(): void {
     setSharedTimer(this.#clock, after(this.#clock.now(), retryMs), () => {
       if (this.#steps.size === 0) {
-        for (const unlisten of this.#listened.values()) unlisten();
+        for (const unlisten of this.#cancelListeners.values()) unlisten();
         return this.#onEmpty();
       }
-      this.#oldest.rest = this.#steps.values();
-      this.#rotating.rest ??= this.#steps.values();
-      this.#rotatingLeft = this.#steps.size > retriesPerRound ? rotatingRetries : 0;
-      this.#release(this.#oldest, retriesPerRound);
+      this.#oldest.iterator = this.#steps.values();
+      this.#rotating.iterator ??= this.#steps.values();
+      this.#rotatingRetriesLeft = this.#steps.size > retriesPerRound ? rotatingRetries : 0;
+      this.#wakeNext(this.#oldest, retriesPerRound);
       return this.#scheduleRound();
     });
   }
@@ -152,29 +152,29 @@ class RetryQueue {
    * target accepts them all.
    */
   #rotate(): void {
-    if (this.#rotatingLeft === 0) return;
-    this.#rotatingLeft -= 1;
-    this.#release(this.#rotating, 1);
+    if (this.#rotatingRetriesLeft === 0) return;
+    this.#rotatingRetriesLeft -= 1;
+    this.#wakeNext(this.#rotating, 1);
   }
 
   /** Wakes the next `count` waiting steps of a cursor. */
-  #release(cursor: Cursor, count: number): void {
-    for (let left = count; left > 0 && cursor.rest !== undefined;) {
-      const next = cursor.rest.next();
-      if (next.done === true) cursor.rest = undefined;
+  #wakeNext(cursor: Cursor, count: number): void {
+    for (let left = count; left > 0 && cursor.iterator !== undefined;) {
+      const next = cursor.iterator.next();
+      if (next.done === true) cursor.iterator = undefined;
       else if (this.#wake(next.value, cursor)) left -= 1;
     }
   }
 
   /** Lets a step retry. Returns false if an attempt is already in progress. */
   #wake(step: WaitingStep, cursor: Cursor): boolean {
-    const { proceed } = step;
-    if (proceed === undefined) return false;
-    step.proceed = undefined;
+    const { wake } = step;
+    if (wake === undefined) return false;
+    step.wake = undefined;
     step.cursor = cursor;
-    if (this.tenant === undefined) proceed();
+    if (this.tenant === undefined) wake();
     // The retries of a tenant count against its share of the CPU, so they wait for its time slice.
-    else void tenantTurnsOf(this.#clock).awaitTurn(this.tenant, acknowledgedDeliveryWeight).then(proceed);
+    else void tenantTurnsOf(this.#clock).awaitTurn(this.tenant, acknowledgedDeliveryWeight).then(wake);
     return true;
   }
 }

@@ -46,8 +46,8 @@ export const alarmsOfTenant: TenantCall<AlarmQuery, AlarmPage> = {
     limit,
   }),
   output: ({ alarms, next, ...rest }, tenant) => {
-    const own = alarms.flatMap((alarm) => findOwnAlarm(alarm, tenant) ?? []);
-    return { ...rest, alarms: own, total: own.length, ...findOwnNext(next, tenant) };
+    const tenantAlarms = alarms.flatMap((alarm) => findOwnAlarm(alarm, tenant) ?? []);
+    return { ...rest, alarms: tenantAlarms, total: tenantAlarms.length, ...findOwnNext(next, tenant) };
   },
 };
 
@@ -78,6 +78,6 @@ function findOwnRule<Row extends RuleRow>(row: Row, tenant: string): Row | undef
 
 /** Translates the paging cursor. It is dropped if it lies beyond the tenant's names, which ends the list. */
 function findOwnNext(next: string | undefined, tenant: string): { readonly next?: string } {
-  const own = next === undefined ? undefined : findOwnName(tenant, next);
-  return own === undefined ? {} : { next: own };
+  const tenantCursor = next === undefined ? undefined : findOwnName(tenant, next);
+  return tenantCursor === undefined ? {} : { next: tenantCursor };
 }

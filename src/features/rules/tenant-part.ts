@@ -13,7 +13,7 @@ import { rolePrefixes } from './state/role-names.js';
 import { repeatLimitMap } from './steps/repeat-limit.js';
 
 /** Timeout for reading the shared map. If no node can serve it, the search for other data must still finish. */
-const sharedMs = 2000;
+const sharedTimeoutMs = 2000;
 
 /**
  * Finds the data that rules store for tenants, so that it can be cleaned up. The returned function reports each item to
@@ -24,19 +24,19 @@ export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     // State and queues are in placement, the cluster's replicated store, under a *role* named `prefix/rule`. The name
     // of a tenant's rule contains the tenant.
-    for (const [what, prefixes] of Object.entries<readonly string[]>(rolePrefixes)) {
-      await searchRoles(host, search, what, (role) => {
-        const prefix = prefixes.find((one) => role.startsWith(`${one}/`));
+    for (const [description, prefixes] of Object.entries<readonly string[]>(rolePrefixes)) {
+      await searchRoles(host, search, description, (role) => {
+        const prefix = prefixes.find((candidate) => role.startsWith(`${candidate}/`));
         return prefix === undefined ? undefined : findTenant(role.slice(prefix.length + 1));
       });
     }
     await searchMutes(host, search);
     if (!hasSharedData(host)) return;
-    const notices = host.api(shared).map(repeatLimitMap);
+    const notificationTimes = host.api(shared).map(repeatLimitMap);
     for (const key of (
-      await within(host.parts.clock, sharedMs, notices.entries(), 'shared data does not answer')
+      await within(host.parts.clock, sharedTimeoutMs, notificationTimes.entries(), 'shared data does not answer')
     ).keys()) {
-      search.shared('times of notices', findTenant(key), () => notices.delete(key));
+      search.shared('times of notices', findTenant(key), () => notificationTimes.delete(key));
     }
   };
 }

@@ -43,11 +43,11 @@ export const operations: Readonly<Record<Name, Operation>> = {
     const amount = Number(value);
     const total = sumOf(entries) + amount;
     if (amount === 0) return { answer: String(total) };
-    const share = Number(collection.read(loadId, nowMs)) + amount;
-    if (!Number.isSafeInteger(total) || !Number.isSafeInteger(share)) {
+    const ownerSum = Number(collection.read(loadId, nowMs)) + amount;
+    if (!Number.isSafeInteger(total) || !Number.isSafeInteger(ownerSum)) {
       throw new ClusterError('too-large', `the shared ${collection.id} would pass 2^53`);
     }
-    return { answer: String(total), writes: [collection.set(loadId, String(share), 0, nowMs)] };
+    return { answer: String(total), writes: [collection.set(loadId, String(ownerSum), 0, nowMs)] };
   },
 };
 

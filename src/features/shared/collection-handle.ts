@@ -11,7 +11,7 @@ import type { SharedClient } from './shared-client.js';
 import { type EntryChange, isExpired, keyBytesMax, type SharedRequest, valueBytesMax } from './shared-wire.js';
 import { findGivenMs } from '../../config/given-time.js';
 
-const writeNames = new Set(['ttl', 'ttlMs']);
+const writeOptionNames = new Set(['ttl', 'ttlMs']);
 /** Maximum time to live: about 300 years. */
 const ttlMsMax = 1e13;
 
@@ -52,7 +52,7 @@ export class CollectionHandle {
     value: unknown,
     options: SharedWriteOptions = {},
   ): Promise<boolean> {
-    checkOptionNames(options, writeNames, 'a shared entry');
+    checkOptionNames(options, writeOptionNames, 'a shared entry');
     const ttlMs = findGivenMs('ttl', options.ttl, options.ttlMs);
     if (ttlMs !== undefined) checkInteger('ttlMs', ttlMs, 1, ttlMsMax);
     return (await this.callKey({ operation, key, value: valueToJson(value), durationMs: ttlMs ?? 0 })) === 'true';

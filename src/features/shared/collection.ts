@@ -189,38 +189,38 @@ export class Collection {
 
 /** Keys grouped by the second in which they expire. An expiry time of 0 means never. */
 class Expiries {
-  readonly #seconds = new Map<number, Set<string>>();
+  readonly #keysBySecond = new Map<number, Set<string>>();
   /** No key expires before this second. */
-  #first = Infinity;
+  #firstSecond = Infinity;
 
   get isEmpty(): boolean {
-    return this.#seconds.size === 0;
+    return this.#keysBySecond.size === 0;
   }
 
   /** Returns the time of the next expiry. It scans every second that has a key, so use it only in simulations. */
   findNextMs(): number {
-    return [...this.#seconds.keys()].reduce((first, second) => Math.min(first, second), Infinity) * 1000;
+    return [...this.#keysBySecond.keys()].reduce((first, second) => Math.min(first, second), Infinity) * 1000;
   }
 
   add(key: string, atMs: number): void {
     if (atMs === 0) return;
     const second = Math.ceil(atMs / 1000);
-    this.#seconds.set(second, (this.#seconds.get(second) ?? new Set<string>()).add(key));
-    this.#first = Math.min(this.#first, second);
+    this.#keysBySecond.set(second, (this.#keysBySecond.get(second) ?? new Set<string>()).add(key));
+    this.#firstSecond = Math.min(this.#firstSecond, second);
   }
 
   delete(key: string, atMs: number): void {
     const second = Math.ceil(atMs / 1000);
-    const keys = this.#seconds.get(second);
-    if (keys?.delete(key) === true && keys.size === 0) this.#seconds.delete(second);
+    const keys = this.#keysBySecond.get(second);
+    if (keys?.delete(key) === true && keys.size === 0) this.#keysBySecond.delete(second);
   }
 
   /** Yields the keys that have expired. The caller must delete each key that it takes. */
-  *due(nowMs: number): Iterable<string> {
+  *expiredKeys(nowMs: number): Iterable<string> {
     // The limit keeps a call short after a jump of the clock.
-    for (let steps = 0; this.#first * 1000 <= nowMs && steps < 100_000; steps += 1) {
-      yield* this.#seconds.get(this.#first) ?? [];
-      this.#first = this.isEmpty ? Infinity : this.#first + 1;
+    for (let steps = 0; this.#firstSecond * 1000 <= nowMs && steps < 100_000; steps += 1) {
+      yield* this.#keysBySecond.get(this.#firstSecond) ?? [];
+      this.#firstSecond = this.isEmpty ? Infinity : this.#firstSecond + 1;
     }
   }
 }

@@ -24,7 +24,7 @@ interface Watchers {
   readonly followers: LongPolls;
   readonly consumers: LongPolls;
   /** Monotonic time of the last poll. */
-  calledAt: number;
+  lastPolledAt: number;
 }
 
 /**
@@ -59,9 +59,9 @@ export class OwnedSlot {
     // The key of a record is `collection id/entry key`.
     for (const { key, record } of records) {
       const slash = key.indexOf('/');
-      this.#open(key.slice(0, slash)).restore(key.slice(slash + 1), record);
+      this.#getOrCreate(key.slice(0, slash)).restore(key.slice(slash + 1), record);
     }
-    for (const collection of this.#collections.values()) this.#tidy(collection);
+    for (const collection of this.#collections.values()) this.#updateTracking(collection);
   }
 
   /** True if `sweep` and `wakeAll` have nothing to do. */
@@ -75,14 +75,14 @@ export class OwnedSlot {
   handle(id: string, request: Required<SharedRequest>): CallResult | Promise<CallResult> {
     const { operation } = request;
     if (operation === 'is-partial') return { answer: textToBytes(String(this.#isPartial())) };
-    const collection = this.#open(id);
+    const collection = this.#getOrCreate(id);
     if (operation === 'follow') return this.#follow(collection, request.cursor);
     if (operation === 'await-item') return this.#awaitItem(collection, request.durationMs);
     let outcome: Outcome;
     try {
       outcome = operations[operation](collection, request, Math.floor(this.#deps.clock.wallMs()));
     } finally {
-      this.#tidy(collection);
+      this.#updateTracking(collection);
     }
     const { answer, writes } = outcome;
     if (writes === undefined) return { answer: textToBytes(answer) };
@@ -95,20 +95,20 @@ export class OwnedSlot {
   /** Drops idle watchers, and deletes a batch of expired entries. Returns the writes to store. */
   sweep(): readonly RecordWrite[] {
     const { clock } = this.#deps;
-    for (const [collection, { calledAt }] of this.#watched) {
-      if (clock.now() - calledAt < idleMs) continue;
+    for (const [collection, { lastPolledAt }] of this.#watched) {
+      if (clock.now() - lastPolledAt < idleMs) continue;
       collection.dropLog();
       this.#watched.delete(collection);
-      this.#tidy(collection);
+      this.#updateTracking(collection);
     }
     const writes: RecordWrite[] = [];
     for (const collection of this.#expiring) {
       // Tell a simulated clock about the next expiry, so that it does not skip past it.
       clock.expect?.(collection.expiries.findNextMs(), 0);
-      const deletions = deleteSome(collection, collection.expiries.due(cautiousMs(clock)));
+      const deletions = deleteSome(collection, collection.expiries.expiredKeys(cautiousMs(clock)));
       if (deletions.length === 0) continue;
       this.#watched.get(collection)?.followers.wakeAll();
-      this.#tidy(collection);
+      this.#updateTracking(collection);
       if (writes.push(...deletions) >= deletesMax) break;
     }
     return writes;
@@ -123,39 +123,39 @@ export class OwnedSlot {
   }
 
   async #follow(collection: Collection, cursor: Cursor): Promise<CallResult> {
-    const { followers } = this.#watch(collection);
+    const { followers } = this.#touchWatchers(collection);
     const page = collection.page(cursor);
     if (page.beginsSnapshot || page.changes.length > 0 || cursor.snapshotAt > 0) return { answer: pageToBytes(page) };
-    await followers.hold(this.#deps.clock, pollMs);
+    await followers.wait(this.#deps.clock, pollMs);
     return { answer: pageToBytes(collection.page(cursor)) };
   }
 
   /** Waits until the queue has an item. It does not take the item, because the caller may be gone by then. */
   async #awaitItem(collection: Collection, waitMs: number): Promise<CallResult> {
-    const { consumers } = this.#watch(collection);
-    if (collection.entries.size === 0) await consumers.hold(this.#deps.clock, Math.min(waitMs, pollMs));
+    const { consumers } = this.#touchWatchers(collection);
+    if (collection.entries.size === 0) await consumers.wait(this.#deps.clock, Math.min(waitMs, pollMs));
     return { answer: emptyBytes };
   }
 
-  #watch(collection: Collection): Watchers {
+  #touchWatchers(collection: Collection): Watchers {
     const watchers = this.#watched.get(collection) ?? {
       followers: new LongPolls(),
       consumers: new LongPolls(),
-      calledAt: 0,
+      lastPolledAt: 0,
     };
-    watchers.calledAt = this.#deps.clock.now();
+    watchers.lastPolledAt = this.#deps.clock.now();
     this.#watched.set(collection, watchers);
     return watchers;
   }
 
-  #open(id: string): Collection {
+  #getOrCreate(id: string): Collection {
     const collection = this.#collections.get(id) ?? new Collection(id, this.#deps.createId(), this.#findCapacityError);
     this.#collections.set(id, collection);
     return collection;
   }
 
   /** Updates `#expiring`, and forgets a collection that is empty and not watched. */
-  #tidy(collection: Collection): void {
+  #updateTracking(collection: Collection): void {
     if (collection.expiries.isEmpty) this.#expiring.delete(collection);
     else this.#expiring.add(collection);
     if (collection.entries.size === 0 && !this.#watched.has(collection)) this.#collections.delete(collection.id);
@@ -167,7 +167,7 @@ class LongPolls {
   readonly #waiting = new Set<() => void>();
 
   /** Resolves when it is woken, or after `durationMs`. */
-  hold(clock: Clock, durationMs: number): Promise<void> {
+  wait(clock: Clock, durationMs: number): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         cancel();

@@ -24,7 +24,7 @@ export class Replica {
     this.cursor = cursor;
     if (beginsSnapshot) this.#snapshot = new Map();
     const snapshot = this.#snapshot;
-    if (snapshot === undefined) return this.#change(changes);
+    if (snapshot === undefined) return this.#applyChanges(changes);
     for (const change of changes) snapshot.set(change.key, change);
     if (cursor.snapshotAt > 0) return undefined;
     this.#snapshot = undefined;
@@ -32,10 +32,10 @@ export class Replica {
     for (const key of this.entries.keys()) {
       if (!snapshot.has(key)) snapshot.set(key, { key, value: '', expiresAtMs: 0 });
     }
-    return this.#change(snapshot.values());
+    return this.#applyChanges(snapshot.values());
   }
 
-  #change(changes: Iterable<EntryChange>): readonly ReplicaChange[] {
+  #applyChanges(changes: Iterable<EntryChange>): readonly ReplicaChange[] {
     const visible: ReplicaChange[] = [];
     for (const change of changes) {
       const { key, value } = change;

@@ -15,7 +15,7 @@ import { SharedOwner } from './shared-owner.js';
 import { bytesToPage, deletesMax, pollMs, requestToBytes, roleName, type SharedRequest } from './shared-wire.js';
 import { findGivenMs } from '../../config/given-time.js';
 
-const takeNames = new Set(['wait', 'waitMs', 'signal']);
+const takeOptionNames = new Set(['wait', 'waitMs', 'signal']);
 const retryMs = 250;
 /** Time limit for loading all pages of a snapshot. */
 const snapshotMsMax = 60_000;
@@ -47,7 +47,7 @@ export class SharedClient {
   readonly #owner: SharedOwner;
   readonly #stopped = new CancelSource();
   readonly #idPrefix: string;
-  #ids = 0;
+  #idCount = 0;
 
   constructor(deps: SharedDeps) {
     const { placement, clock, random, logger, isStrict = false } = deps;
@@ -63,8 +63,8 @@ export class SharedClient {
 
   /** Returns an id that is unique in the cluster, for a queue item or a load of a collection. */
   createId(): string {
-    this.#ids += 1;
-    return `${this.#idPrefix}.${this.#ids.toString(36)}`;
+    this.#idCount += 1;
+    return `${this.#idPrefix}.${this.#idCount.toString(36)}`;
   }
 
   /** Calls the owner of a collection. The calls of this node reach a collection in order. */
@@ -75,16 +75,16 @@ export class SharedClient {
   }
 
   async clear(id: string): Promise<void> {
-    // Each call deletes up to `deletesMax` entries, and returns how many remain. `left` shrinks by at least that much
+    // Each call deletes up to `deletesMax` entries, and returns how many remain. `remaining` shrinks by at least that much
     // with each call, so concurrent writers cannot make the loop endless.
-    for (let left = Infinity; left > 0;) {
-      left = Math.min(left - deletesMax, Number(await this.call(id, { operation: 'clear' })));
+    for (let remaining = Infinity; remaining > 0;) {
+      remaining = Math.min(remaining - deletesMax, Number(await this.call(id, { operation: 'clear' })));
     }
   }
 
   /** Takes the oldest item of a queue, as JSON. Resolves with the empty string if there is none within the wait. */
   async take(id: string, options: SharedTakeOptions): Promise<string> {
-    checkOptionNames(options, takeNames, 'take');
+    checkOptionNames(options, takeOptionNames, 'take');
     const { signal } = options;
     const waitMs = findGivenMs('wait', options.wait, options.waitMs) ?? 0;
     checkInteger('waitMs', waitMs, 0, Number.MAX_SAFE_INTEGER);
@@ -113,7 +113,7 @@ export class SharedClient {
     await this.call(id, { operation: 'size' });
     const replica = new Replica();
     const endAt = after(this.clock.now(), snapshotMsMax);
-    while ((await this.#read(id, replica, new CancelSource())) === undefined) {
+    while ((await this.#fetchPage(id, replica, new CancelSource())) === undefined) {
       if (this.clock.now() > endAt) {
         throw new ClusterError('deadline-exceeded', `the shared ${id} changes too fast to be read`);
       }
@@ -134,7 +134,7 @@ export class SharedClient {
     const isOpen = (): boolean => !cancel.cancelled && !this.#stopped.cancelled;
     const unlisten = this.#stopped.listen(() => cancel.cancel());
     for (let failures = 0; isOpen();) {
-      const [read] = await Promise.allSettled([this.#read(id, replica, cancel)]);
+      const [read] = await Promise.allSettled([this.#fetchPage(id, replica, cancel)]);
       if (!isOpen()) break;
       failures = read.status === 'fulfilled' ? 0 : failures + 1;
       if (read.status === 'rejected') await this.#backOff(id, read.reason, failures);
@@ -156,7 +156,7 @@ export class SharedClient {
   }
 
   /** Fetches and applies one page. Resolves with its changes, or with `undefined` while a snapshot is incomplete. */
-  async #read(id: string, replica: Replica, cancel: CancelToken): Promise<readonly ReplicaChange[] | undefined> {
+  async #fetchPage(id: string, replica: Replica, cancel: CancelToken): Promise<readonly ReplicaChange[] | undefined> {
     return replica.apply(bytesToPage(await this.#poll(id, { operation: 'follow', cursor: replica.cursor }, cancel)));
   }
 

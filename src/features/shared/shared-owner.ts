@@ -4,10 +4,10 @@ import { OwnedSlot, type OwnerDeps } from './owned-slot.js';
 import { mergeRecords } from './shared-record.js';
 import { bytesToRequest, roleName } from './shared-wire.js';
 
-const slots = 64;
+const slotCount = 64;
 const tickMs = 100;
 /** Interval of the ticker, instead of `tickMs`, while no slot has long polls or expiring entries. */
-const restMs = 1000;
+const idleTickMs = 1000;
 
 /**
  * The server side of shared maps, counters, sets and queues. The collections are hashed by name into *slots*, and
@@ -26,22 +26,22 @@ export class SharedOwner {
     this.#ticker = new Ticker(deps.clock, {
       tickMs,
       tick: () => this.#tick(),
-      rest: () => ([...this.#slots.values()].every(({ isIdle }) => isIdle) ? restMs : undefined),
+      idlePeriodMs: () => ([...this.#slots.values()].every(({ isIdle }) => isIdle) ? idleTickMs : undefined),
     });
     // A *role* is one kind of data in placement. Placement calls `merge` for a key that both sides of a network
     // partition have written, and `loaded` or `released` when this node gains or loses a slot. Both discard the cached
     // slot, which is rebuilt from its records when it is next needed.
     this.#role = placement.join({
       name: roleName,
-      slots,
+      slots: slotCount,
       ...role,
       handle: ({ slot, key, body }) => {
         this.#ticker.wake();
-        return this.#open(slot).handle(key, bytesToRequest(body));
+        return this.#getOrLoad(slot).handle(key, bytesToRequest(body));
       },
       merge: (_key, sides, dropped) => mergeRecords(sides, dropped),
-      loaded: (slot) => this.#drop(slot),
-      released: (slot) => this.#drop(slot),
+      loaded: (slot) => this.#evict(slot),
+      released: (slot) => this.#evict(slot),
     });
     this.#ticker.start();
     this.#tick();
@@ -55,13 +55,13 @@ export class SharedOwner {
     this.#isStopping = true;
   }
 
-  #open(slot: number): OwnedSlot {
+  #getOrLoad(slot: number): OwnedSlot {
     const owned = this.#slots.get(slot) ?? new OwnedSlot(this.#role, slot, this.#deps);
     this.#slots.set(slot, owned);
     return owned;
   }
 
-  #drop(slot: number): void {
+  #evict(slot: number): void {
     this.#ticker.wake();
     this.#slots.get(slot)?.wakeAll();
     this.#slots.delete(slot);
@@ -78,11 +78,11 @@ export class SharedOwner {
   }
 
   #sweep(slot: number): void {
-    const writes = this.#open(slot).sweep();
+    const writes = this.#getOrLoad(slot).sweep();
     if (writes.length === 0) return;
     this.#role.writeSlot(slot, writes).catch((error: unknown) => {
       this.#deps.logger.debug('expired entries were not deleted, so their slot is read again', { slot, error });
-      this.#drop(slot);
+      this.#evict(slot);
     });
   }
 }

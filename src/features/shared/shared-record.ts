@@ -36,14 +36,14 @@ export function findRecord(bytes: Uint8Array): SharedRecord | undefined {
  * Resolves a conflict after a network partition. `sides` has the record of one key from each side. A side is *partial*
  * if it began without the records of the previous owner. Of the complete sides, the record written last wins. Returns
  * `undefined` if no side is complete. The order of `sides` is not used, because it shows only whose owner started last.
- * Calls `dropped` if a different value is discarded.
+ * Calls `onDiscarded` if a different value is discarded.
  */
-export function mergeRecords(sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
+export function mergeRecords(sides: readonly RecordSide[], onDiscarded?: () => void): Uint8Array | undefined {
   const complete = sides.filter(({ isPartial }) => isPartial !== true);
   const [winner] = complete.toSorted((left, right) => writtenAtOf(right) - writtenAtOf(left));
   if (winner === undefined) return undefined;
   const value = findRecord(winner.value)?.value;
-  if (sides.some((side) => findRecord(side.value)?.value !== value)) dropped?.();
+  if (sides.some((side) => findRecord(side.value)?.value !== value)) onDiscarded?.();
   return winner.value;
 }
 

@@ -15,18 +15,18 @@ import { roleName } from './shared-wire.js';
 export async function start(host: FeatureHost): Promise<SharedClient> {
   const { clock, random, logger } = host.parts;
   const placement = await placementOf(host);
-  const isStrict = replicationFactorOf(host) !== undefined;
-  const isStored = host.storage !== undefined;
+  const hasReplication = replicationFactorOf(host) !== undefined;
+  const hasDataDirectory = host.storage !== undefined;
   const findSuccessor = async (): Promise<void> => {
     // Stored data must not move to a node that may have no disk.
-    if (isStrict || isStored) return;
+    if (hasReplication || hasDataDirectory) return;
     const ownsRecords = placement.info().some(({ role, records }) => role === roleName && records > 0);
     await new RoleSuccession(host.clusterParts.placementTable, roleName).requestSuccessor(clock, ownsRecords);
   };
-  const abandoned = (entries: number): void => {
+  const onAbandoned = (entries: number): void => {
     // With replication, entries are reported as abandoned even when another node still has their replicas.
-    if (isStrict) return;
-    if (!isStored) logger.warn(lostMessage, { entries });
+    if (hasReplication) return;
+    if (!hasDataDirectory) logger.warn(lostMessage, { entries });
     // The entries are safe on disk, so warn only if other nodes remain that would miss them.
     else if (host.clusterParts.placementTable.nodes().length > 0) logger.warn(storedMessage, { entries });
   };
@@ -35,9 +35,9 @@ export async function start(host: FeatureHost): Promise<SharedClient> {
     clock,
     random: random.fork('shared'),
     logger,
-    isStrict,
+    isStrict: hasReplication,
     findSuccessor,
-    abandoned,
+    abandoned: onAbandoned,
   });
 }
 

@@ -13,12 +13,12 @@ import { type SettleEntry, settleFields, takeFields } from './options.js';
 import { workersContract, workersRef } from './wires.js';
 import { readWorkId, requireWork } from './work-permissions.js';
 
-const wires = wiresOf(workersContract);
+const workerMethods = wiresOf(workersContract);
 /**
  * Timeout for forwarding entries to their node. It is short, so that an unresponsive node does not delay the renewals
  * for other nodes.
  */
-const forwardMs = 2000;
+const forwardTimeoutMs = 2000;
 
 /** The HTTP operations with which programs in any language take and settle work. */
 export const operations = [
@@ -56,14 +56,16 @@ async function settle(entries: readonly SettleEntry[], request: OperationRequest
   const byNode = new Map<string, SettleEntry[]>();
   for (const entry of entries) {
     const { node } = readWorkId(entry.id);
-    const own = byNode.get(node) ?? [];
-    own.push(entry);
-    byNode.set(node, own);
+    const nodeEntries = byNode.get(node) ?? [];
+    nodeEntries.push(entry);
+    byNode.set(node, nodeEntries);
   }
   const results = new Map<SettleEntry | undefined, SettledTask>();
   await Promise.all(
-    Array.from(byNode, async ([node, own]) => {
-      for (const [index, result] of (await forward(node, own, request)).entries()) results.set(own[index], result);
+    Array.from(byNode, async ([node, nodeEntries]) => {
+      for (const [index, result] of (await forward(node, nodeEntries, request)).entries()) {
+        results.set(nodeEntries[index], result);
+      }
     }),
   );
   return entries.flatMap((entry) => results.get(entry) ?? []);
@@ -78,8 +80,8 @@ function readEntry(entry: SettleEntry): SettleEntry {
   const { result, error, code, details, stop } = entry;
   const progress = entry.progress ?? undefined;
   const working = entry.working === true || progress !== undefined;
-  const meanings = [(result ?? null) !== null, error !== undefined, working, stop];
-  if (meanings.filter(Boolean).length > 1) {
+  const requestedActions = [(result ?? null) !== null, error !== undefined, working, stop];
+  if (requestedActions.filter(Boolean).length > 1) {
     throw new ClusterError('invalid-options', 'give only one of result, error, working and stop for a task');
   }
   if (error === undefined && (code ?? details) !== undefined) {
@@ -99,7 +101,7 @@ async function forward(
   { api, invoke, caller }: OperationRequest,
 ): Promise<readonly SettledTask[]> {
   try {
-    return await invoke(wires.settle, { user: caller.name, tasks }, { node, timeoutMs: forwardMs });
+    return await invoke(workerMethods.settle, { user: caller.name, tasks }, { node, timeoutMs: forwardTimeoutMs });
   } catch (error) {
     const members = api(workersRef).members();
     const owner = members.find(({ name, status }) => name === node && (status === 'alive' || status === 'suspect'));

@@ -46,9 +46,9 @@ export class PendingOutcomes {
   async add(id: string, { user, leaseMs, stored }: PendingOutcome): Promise<SettledTask> {
     const outcome: KnownOutcome = { user, status: 'retry' };
     this.#outcomes.set(id, outcome);
-    const known = stored.then((isStored) => (outcome.status = isStored ? 'ok' : 'lost'));
+    const statusUpdated = stored.then((isStored) => (outcome.status = isStored ? 'ok' : 'lost'));
     // A worker abandons its request after a third of the lease, so respond within half of that time.
-    await endsInTime(this.#clock, Math.min(waitMsMax, leaseMs / 6), known);
+    await endsInTime(this.#clock, Math.min(waitMsMax, leaseMs / 6), statusUpdated);
     return { id, status: outcome.status };
   }
 

@@ -25,7 +25,7 @@ const taskBytes = 2048;
 /** The size of a value is estimated only up to this limit, so that the traversal stays short. */
 const estimatedBytesMax = 16 * 1024 * 1024;
 /** Time that the sources get at shutdown to store the last outcomes. */
-const storeMs = 2000;
+const storeTimeoutMs = 2000;
 
 /**
  * The workers that are connected to this node, or that still hold leases from it. A *worker* is a program that takes
@@ -37,16 +37,16 @@ const storeMs = 2000;
 export class NodeWorkers {
   readonly #host: FeatureHost;
   readonly #sessions = new Map<number, WorkerSession>();
-  readonly #ended = new Listeners<void>();
+  readonly #sessionEndListeners = new Listeners<void>();
   readonly #pending: PendingOutcomes;
-  #count = 0;
+  #lastWorkerNumber = 0;
   #draining: Promise<unknown> | undefined;
 
   constructor(host: FeatureHost) {
     this.#host = host;
     this.#pending = new PendingOutcomes(host.parts.clock);
     host.rpc.register(workersContract, {
-      settle: ({ user, tasks }) => Promise.all(tasks.map((entry) => this.#settle(entry, user))),
+      settle: ({ user, tasks }) => Promise.all(tasks.map((entry) => this.#settleEntry(entry, user))),
     });
   }
 
@@ -54,16 +54,17 @@ export class NodeWorkers {
   async take(take: Take, { caller, options }: OperationRequest): Promise<Live<WorkTask>> {
     const host = this.#host;
     const { clock, logger, metrics } = host.parts;
-    const { cancel: gone } = options();
-    const id = { ...toWorkName(take), node: host.name, epoch: host.epoch, worker: (this.#count += 1) };
+    const { cancel: clientGone } = options();
+    const id = { ...toWorkName(take), node: host.name, epoch: host.epoch, worker: (this.#lastWorkerNumber += 1) };
     const attach = await prepareSource({ host, take, id, caller });
     if (host.stopping.aborted) throw new ClusterError('stopped', 'the node stops: try another one', { ran: false });
     if (this.#sessions.size >= workersMax) {
       throw new ClusterError('overloaded', `this node has ${workersMax} workers: try another one`, { ran: false });
     }
     // Counts a request of this size against the caller's quota, and returns the function that releases it.
-    const hold = (bytes: number): (() => void) => usageOf(host).openRequest(caller.principal, taskBytes + bytes);
-    const release = hold(weighPatterns(take.topics ?? []));
+    const reserveMemory = (bytes: number): (() => void) =>
+      usageOf(host).openRequest(caller.principal, taskBytes + bytes);
+    const release = reserveMemory(weighPatterns(take.topics ?? []));
     let source: WorkSource = {};
     const session = new WorkerSession(take, {
       clock,
@@ -75,7 +76,7 @@ export class NodeWorkers {
       // Called for each task. The permission is checked again, because it may have been revoked since `take`.
       admit: (value) => {
         caller.require(id.right, id.name);
-        return hold(toLiveBytes(value, estimatedBytesMax, true));
+        return reserveMemory(toLiveBytes(value, estimatedBytesMax, true));
       },
       onCapacity: (count) => source.setCapacity?.(count),
       onWithdrawn: () => source.withdraw?.(),
@@ -89,7 +90,7 @@ export class NodeWorkers {
       throw error;
     }
     // The response never runs if its client has disconnected or a quota refuses it, so the session is also closed here.
-    gone?.listen(() => session.close());
+    clientGone?.listen(() => session.close());
     return new Live((send, end) => session.run(send, end), { hasOwnLimit: true });
   }
 
@@ -102,10 +103,10 @@ export class NodeWorkers {
   async stop(): Promise<void> {
     await this.drain();
     for (const session of this.#sessions.values()) session.abort(new ClusterError('stopped', 'the node has stopped'));
-    await this.#whenEmpty(storeMs);
+    await this.#whenEmpty(storeTimeoutMs);
   }
 
-  async #settle(entry: SettleEntry, user: string): Promise<SettledTask> {
+  async #settleEntry(entry: SettleEntry, user: string): Promise<SettledTask> {
     // A repeated outcome gets the status of the first one. `working` marks a lease renewal, which is not an outcome.
     if (entry.working !== true && this.#pending.has(entry.id)) return this.#pending.statusOf(entry.id, user);
     return this.#sessions.get(readWorkId(entry.id).worker)?.settle(entry, user) ?? { id: entry.id, status: 'lost' };
@@ -118,12 +119,12 @@ export class NodeWorkers {
       this.#host.parts.logger.warn('the handler of a worker has not stopped', { error });
     }
     this.#sessions.delete(worker);
-    this.#ended.tell();
+    this.#sessionEndListeners.tell();
   }
 
   #whenEmpty(timeoutMs: number): Promise<boolean> {
     const isEmpty = (): boolean => this.#sessions.size === 0;
-    return waitUntil(this.#host.parts.clock, timeoutMs, isEmpty, (check) => this.#ended.add(check));
+    return waitUntil(this.#host.parts.clock, timeoutMs, isEmpty, (check) => this.#sessionEndListeners.add(check));
   }
 }
 

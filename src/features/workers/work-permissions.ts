@@ -12,7 +12,7 @@ import type { PermissionHolder } from '../../host/operations/operation-request.j
 import type { Take } from './options.js';
 
 /** For each kind of work: its permission (`right`), its required fields and its optional fields. */
-const kinds = [
+const workKinds = [
   { right: 'work', needed: ['job'], others: ['options', 'limit', 'waitMs'] },
   { right: 'consume', needed: ['stream', 'consumer'], others: ['options', 'limit', 'waitMs'] },
   { right: 'provide', needed: ['service', 'version', 'methods'], others: ['oneWay'] },
@@ -21,7 +21,7 @@ const kinds = [
 
 /** The name of a job, `stream/consumer`, service or group, with the permission (`right`) that it requires. */
 export interface WorkName {
-  readonly right: (typeof kinds)[number]['right'];
+  readonly right: (typeof workKinds)[number]['right'];
   readonly name: string;
 }
 
@@ -41,8 +41,8 @@ export function writeWorkId({ node, epoch, worker, right, name }: WorkId, task: 
 
 /** Parses the id of a task. Throws `invalid-value`. */
 export function readWorkId(id: string): WorkId {
-  const [, node, epoch, worker, word, name] = /^([^/]+)\/(\d+)\/(\d+)\/\d+\/(\w+)\/(.+)$/s.exec(id) ?? [];
-  const right = kinds.find((kind) => kind.right === word)?.right;
+  const [, node, epoch, worker, permissionName, name] = /^([^/]+)\/(\d+)\/(\d+)\/\d+\/(\w+)\/(.+)$/s.exec(id) ?? [];
+  const right = workKinds.find((kind) => kind.right === permissionName)?.right;
   if (node === undefined || right === undefined || name === undefined) {
     throw new ClusterError('invalid-value', `${JSON.stringify(id)} is not the id of a task`, { ran: false });
   }
@@ -51,13 +51,13 @@ export function readWorkId(id: string): WorkId {
 
 /** Throws `invalid-options` unless the request names exactly one source of work. */
 export function toWorkName(take: Take): WorkName {
-  const kind = kinds.find(({ needed }) => take[needed[0]] !== undefined);
+  const kind = workKinds.find(({ needed }) => take[needed[0]] !== undefined);
   if (kind === undefined) throw new ClusterError('invalid-options', 'give job, stream, service or group');
   const { right, needed, others } = kind;
   const missing = needed.find((field) => take[field] === undefined);
   if (missing !== undefined) throw new ClusterError('invalid-options', `${needed[0]} needs ${missing}`);
-  const known = new Set<string>([...needed, ...others, 'concurrency', 'leaseMs']);
-  const extra = Object.keys(take).find((field) => !known.has(field) && readField(take, field) !== undefined);
+  const allowedFields = new Set<string>([...needed, ...others, 'concurrency', 'leaseMs']);
+  const extra = Object.keys(take).find((field) => !allowedFields.has(field) && readField(take, field) !== undefined);
   if (extra !== undefined) throw new ClusterError('invalid-options', `${needed[0]} cannot be combined with ${extra}`);
   return { right, name: right === 'consume' ? `${take.stream}/${take.consumer}` : (take[needed[0]] ?? '') };
 }
@@ -72,9 +72,9 @@ export function requireWork(take: Take, caller: PermissionHolder): void {
   }
   // Some options need a further permission: `keep` can erase the results of a job, `deadLetter` appends to another
   // stream, and `at` starts runs on a schedule.
-  for (const [spelling, value] of Object.entries(options)) {
-    const option = toCamelCase(spelling);
-    if (isKeep(option)) caller.require('manage', 'registry');
+  for (const [optionKey, value] of Object.entries(options)) {
+    const option = toCamelCase(optionKey);
+    if (isKeepOption(option)) caller.require('manage', 'registry');
     if (option === 'deadLetter') caller.require('append', String(value));
     if (option === 'at') caller.require('start', name);
   }
@@ -100,6 +100,6 @@ export function toSampleTopic(pattern: string): string {
  * True for the job option `keep`, the time for which ended runs are retained. If several programs define a job, the
  * shortest `keep` applies, so one worker could erase the ids and results of the whole job.
  */
-export function isKeep(option: string): boolean {
+export function isKeepOption(option: string): boolean {
   return /^keep(?:Ms)?$/.test(toCamelCase(option));
 }

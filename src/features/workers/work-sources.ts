@@ -29,7 +29,7 @@ import { ConsumedEvent, MergedIterator, toSettings } from '../../state/streams/a
 import { streams } from '../../state/streams/feature.js';
 import { jobs } from '../jobs/feature.js';
 import type { Take } from './options.js';
-import { isKeep, toSampleTopic, type WorkId } from './work-permissions.js';
+import { isKeepOption, toSampleTopic, type WorkId } from './work-permissions.js';
 import { workerMetrics } from './worker-metrics.js';
 import { type Outcome, waitingTasksMax, type WorkerSession } from './worker-session.js';
 
@@ -37,7 +37,7 @@ import { type Outcome, waitingTasksMax, type WorkerSession } from './worker-sess
  * Delay before a returned one-way call is resent to another worker. Workers often die together, and a one-way call to a
  * dead one would be lost, so their nodes get this time to unregister them.
  */
-const withdrawalsMs = 250;
+const resendDelayMs = 250;
 /**
  * Time to wait for another member to handle a forwarded event. The member may take longer, but the publisher then sees
  * a failure.
@@ -70,12 +70,12 @@ type Attach = (session: WorkerSession) => WorkSource;
 
 /** Loads the feature that a source needs. Rejects with `not-found` or `unavailable`. */
 export async function prepareSource(parts: SourceParts): Promise<Attach> {
-  // The permission identifies the kind of source: `work` a job, `consume` a consumer, `provide` a service and `join` a
+  // The permission identifies the kind of source: `work` a job, `consume` a consumer, `provide` a service and `joinGroup` a
   // group.
   const { right } = parts.id;
   if (right === 'work') return prepareJob(parts);
   if (right === 'consume') return prepareConsumer(parts);
-  return (session) => (right === 'provide' ? serve : join)(parts, session);
+  return (session) => (right === 'provide' ? serve : joinGroup)(parts, session);
 }
 
 async function prepareJob({ host, take: { options = {} }, id }: SourceParts): Promise<Attach> {
@@ -84,7 +84,7 @@ async function prepareJob({ host, take: { options = {} }, id }: SourceParts): Pr
   }
   // The shortest `keep` (retention of ended runs) among all definitions of a job applies. A worker that sets none gets
   // ten years, so that it does not shorten the retention.
-  const settings = Object.keys(options).some(isKeep) ? options : { ...options, keep: '3650d' as const };
+  const settings = Object.keys(options).some(isKeepOption) ? options : { ...options, keep: '3650d' as const };
   const nodeJobs = await host.use(jobs);
   return (session) => {
     const job = nodeJobs.defineProxy(id.name, { ...settings, concurrency: session.concurrency }, async (run) => {
@@ -113,7 +113,7 @@ async function prepareJob({ host, take: { options = {} }, id }: SourceParts): Pr
 async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
   const { stream = '', consumer = '', options = {} } = take;
   const { clock, logger } = host.parts;
-  const opened = (await host.api(streams).open(stream)).consumer(consumer, options);
+  const streamConsumer = (await host.api(streams).open(stream)).consumer(consumer, options);
   const errorLog = new WarningLog(clock, logger);
   const renewMs = Math.min(1000, (toSettings(options).ackWaitMs ?? Infinity) / 3);
   const handle = async (event: Delivery, session: WorkerSession): Promise<void> => {
@@ -142,7 +142,7 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
   };
   return (session) =>
     consume(
-      opened[Symbol.asyncIterator](),
+      streamConsumer[Symbol.asyncIterator](),
       session,
       (event) => handle(event, session),
       (run) => every(clock, renewMs, run),
@@ -150,14 +150,14 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
 }
 
 /**
- * Reads the next event only while the worker has capacity, so that other members of the consumer get the rest. `repeat`
+ * Reads the next event only while the worker has capacity, so that other members of the consumer get the rest. `runPeriodically`
  * calls a function periodically.
  */
 function consume(
   events: AsyncIterator<Delivery>,
   session: WorkerSession,
   handle: (event: Delivery) => Promise<void>,
-  repeat: (run: () => void) => CancelTimer,
+  runPeriodically: (run: () => void) => CancelTimer,
 ): WorkSource {
   const running = new Set<Promise<void>>();
   let isReading = false;
@@ -182,7 +182,7 @@ function consume(
   void read();
   // Each partition prefetches one event. Pause the iterator while the worker is busy, so that this event does not wait
   // behind a long task.
-  const cancelTimer = repeat(() => {
+  const cancelTimer = runPeriodically(() => {
     if (!isReading && events instanceof MergedIterator) events.pause();
   });
   return {
@@ -203,8 +203,8 @@ function serve(parts: SourceParts, session: WorkerSession): WorkSource {
     names.map((name) => [name, oneWayMethods.includes(name) ? oneWay<unknown>() : call<unknown, unknown>()]),
   );
   const contract = defineService(id.name, { version, methods });
-  const drop = createDropReport(parts);
-  let withdrawals: Promise<void> | undefined;
+  const reportDrop = createDropReport(parts);
+  let resendDelay: Promise<void> | undefined;
   let client: ServiceClient<typeof methods> | undefined;
   const handleRequest = async (value: unknown, { method, headers, signal }: CallContext): Promise<unknown> =>
     toResult(await session.offer({ task: { attempt: 1, method, headers, value }, signal }));
@@ -214,11 +214,13 @@ function serve(parts: SourceParts, session: WorkerSession): WorkSource {
     if (outcome.kind !== 'returned') return toResult(outcome);
     // An open session returns a task only if its queue is full. Otherwise the worker has left, and another one gets the
     // call.
-    if (session.isOpen) return drop(outcome.error);
-    if (!host.stopping.aborted) await (withdrawals ??= sleep(host.parts.clock, withdrawalsMs));
+    if (session.isOpen) return reportDrop(outcome.error);
+    if (!host.stopping.aborted) await (resendDelay ??= sleep(host.parts.clock, resendDelayMs));
     client ??= host.rpc.client(contract);
     // `passedOn` marks a forwarded call, which does not inherit the deadline of the original.
-    return client[method]?.(value, { headers: { ...headers, [callerHeader]: caller }, [passedOn]: true }).catch(drop);
+    return client[method]?.(value, { headers: { ...headers, [callerHeader]: caller }, [passedOn]: true }).catch(
+      reportDrop,
+    );
   };
   const handlers = Object.fromEntries(
     names.map((name) => [name, oneWayMethods.includes(name) ? handleOneWay : handleRequest]),
@@ -228,16 +230,16 @@ function serve(parts: SourceParts, session: WorkerSession): WorkSource {
 }
 
 /** Subscribes the worker as a member of a group of the bus. */
-function join(parts: SourceParts, session: WorkerSession): WorkSource {
+function joinGroup(parts: SourceParts, session: WorkerSession): WorkSource {
   const { host, take, id, caller } = parts;
-  const drop = createDropReport(parts);
+  const reportDrop = createDropReport(parts);
   const errorLog = new WarningLog(host.parts.clock, host.parts.logger);
   const refusal = new ClusterError('unauthorized', `${caller.name} may not read every event of the group`);
   const handle = async ({ topic, headers, value }: BusEvent): Promise<unknown> => {
     // A broadcast is an event that was published on a pattern, which is not a valid topic.
     const isBroadcast = findTopicError(topic) !== undefined;
     const topics = isBroadcast ? parsePattern(topic).map(({ text }) => toSampleTopic(text)) : [topic];
-    if (!topics.some((one) => caller.principal.allows('receive', { topic: one, value }))) {
+    if (!topics.some((candidate) => caller.principal.allows('receive', { topic: candidate, value }))) {
       // A broadcast can cover more than the topics of the group, so refusing one does not close the session.
       if (!isBroadcast) session.close(refusal);
       // The event is not forwarded, because the other workers may lack the permission too, and each would be closed.
@@ -247,13 +249,17 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
   };
   // Handles a failed delivery. An event that the worker never saw is forwarded to another member. If no member handles
   // it, this throws, so that a publisher that waits for a confirmation sees the failure.
-  const recover = async (event: BusEvent, error: unknown): Promise<void> => {
+  const onDeliveryError = async (event: BusEvent, error: unknown): Promise<void> => {
     if (!isNotExecuted(error)) {
-      const why = error === refusal ? 'lacks the permission subscribe for this topic' : 'failed';
-      errorLog.warn(`a worker ${why}, and its event is lost`, id.name, { group: id.name, topic: event.topic, error });
+      const reason = error === refusal ? 'lacks the permission subscribe for this topic' : 'failed';
+      errorLog.warn(`a worker ${reason}, and its event is lost`, id.name, {
+        group: id.name,
+        topic: event.topic,
+        error,
+      });
       throw error;
     }
-    const isHandled = await (session.isOpen ? Promise.reject(error) : forwardEvent(parts, event)).catch(drop);
+    const isHandled = await (session.isOpen ? Promise.reject(error) : forwardEvent(parts, event)).catch(reportDrop);
     if (isHandled !== true) throw error;
   };
   const options: SubscribeOptions & SinkOptions = {
@@ -268,7 +274,7 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
       try {
         await deliver(event);
       } catch (error) {
-        await recover(event, error);
+        await onDeliveryError(event, error);
       }
     },
   };
@@ -285,11 +291,11 @@ async function forwardEvent({ host, id }: SourceParts, event: BusEvent): Promise
   const peers = links.links().map(({ peer }) => peer);
   // Skip nodes of older releases, which cannot restrict an event to one group and would deliver it twice.
   const olderPeers = findMissingCapability(peers, ({ capabilities }) => capabilities.has(groupOnlyCapability));
-  const { confirmed, missing } = await bus.bypass.passOn(event, id.name, olderPeers, forwardTimeoutMs);
+  const { confirmed, missing } = await bus.bypass.redeliverToGroup(event, id.name, olderPeers, forwardTimeoutMs);
   if (confirmed.length > 0) return true;
   // The other node reports a failure of its handler, and the bus reports a lost link, so neither counts as a drop here.
-  const isTaken = missing.some(({ why }) => why !== 'refused' && why !== 'dropped');
-  if (isTaken) return false;
+  const wasReceived = missing.some(({ why }) => why !== 'refused' && why !== 'dropped');
+  if (wasReceived) return false;
   throw new ClusterError('no-responders', 'the event has expired, or no other member of the group takes it');
 }
 

@@ -10,7 +10,7 @@ import { ClusterError, errorText } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { Alarm } from '../../base/time/alarm.js';
 import { endsInTime, sleep } from '../../base/time/waiting.js';
-import { errorToBody, toMessage, toMessageEnds } from '../../host/operations/live.js';
+import { errorToBody, toMessage, toMessageAffixes } from '../../host/operations/live.js';
 import { writeJsonToSend } from '../../io/codec/json-writer.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { SettledTask, WorkTask } from './api.js';
@@ -29,7 +29,7 @@ export interface Offer {
   readonly stored?: Promise<boolean>;
 }
 
-/** How a task ended. With `lost`, the worker may have begun the task. With `returned`, it certainly has not. */
+/** How a task ended. With `lost`, the worker may have begun the task. With `createReturnedOutcome`, it certainly has not. */
 export type Outcome =
   | { readonly kind: 'done'; readonly result: unknown }
   | { readonly kind: 'failed' | 'lost' | 'returned' | 'cancelled'; readonly error: ClusterError };
@@ -74,7 +74,7 @@ const collectMs = 50;
 /** Delay before retrying a write to a worker that reads too slowly. */
 const slowClientPauseMs = 20;
 /** Maximum time that the response to a renewal waits for the progress to be stored. */
-const progressMs = 500;
+const progressTimeoutMs = 500;
 
 /**
  * One streaming response of `take`, and the leases of its tasks, which outlive the response. A source calls `offer`,
@@ -95,7 +95,7 @@ export class WorkerSession {
   readonly concurrency: number;
   readonly #parts: SessionParts;
   /** The worker's request. With `waitMs` it is a long poll, and with `limit` it ends after that many tasks. */
-  readonly #take: Take;
+  readonly #request: Take;
   /** Tasks that were offered and not sent yet, oldest first. */
   readonly #waiting = new Set<OpenTask>();
   /**
@@ -106,7 +106,7 @@ export class WorkerSession {
   /** Leased tasks that their source has cancelled. */
   readonly #cancelled = new Set<OpenTask>();
   /** Drains the session when a long poll (`waitMs`) is over. */
-  readonly #poll: Alarm;
+  readonly #longPollTimer: Alarm;
   #state: 'open' | 'draining' | 'closed' | 'ended' = 'open';
   /** If set, the response ends with the event `failed` instead of `end`. */
   #failure: ClusterError | undefined;
@@ -117,10 +117,10 @@ export class WorkerSession {
   #wake: (() => void) | undefined;
 
   constructor(take: Take, parts: SessionParts) {
-    this.#take = take;
+    this.#request = take;
     this.#parts = parts;
     this.concurrency = Math.min(take.concurrency ?? take.limit ?? 1, take.limit ?? Infinity);
-    this.#poll = new Alarm(parts.clock, () => this.drain());
+    this.#longPollTimer = new Alarm(parts.clock, () => this.drain());
   }
 
   get isOpen(): boolean {
@@ -138,14 +138,14 @@ export class WorkerSession {
     return outcome;
   }
 
-  /** Writes the response until the session is closed. `gone` is cancelled when the worker disconnects. */
-  async run(send: Send, gone: CancelToken): Promise<void> {
+  /** Writes the response until the session is closed. `disconnected` is cancelled when the worker disconnects. */
+  async run(send: Send, disconnected: CancelToken): Promise<void> {
     const { clock, id } = this.#parts;
-    const { leaseMs, waitMs = Infinity } = this.#take;
+    const { leaseMs, waitMs = Infinity } = this.#request;
     const wait = (resolve: () => void): void => void (this.#wake = resolve);
-    gone.listen(() => this.close());
+    disconnected.listen(() => this.close());
     this.#send = send;
-    this.#poll.set(clock.now() + waitMs);
+    this.#longPollTimer.set(clock.now() + waitMs);
     send(toMessage('ready', { id: writeWorkId(id, 0), leaseMs }));
     while (this.#isSending) {
       const [task] = this.#waiting;
@@ -154,7 +154,9 @@ export class WorkerSession {
       else await new Promise<void>(wait);
     }
     this.#send = undefined;
-    if (!gone.cancelled) send(this.#failure ? toMessage('failed', errorToBody(this.#failure)) : toMessage('end', null));
+    if (!disconnected.cancelled) {
+      send(this.#failure ? toMessage('failed', errorToBody(this.#failure)) : toMessage('end', null));
+    }
   }
 
   /**
@@ -163,20 +165,20 @@ export class WorkerSession {
    */
   async settle(entry: SettleEntry, user: string): Promise<SettledTask> {
     const { id, progress } = entry;
-    const isOwn = user === this.#parts.user;
+    const isSameUser = user === this.#parts.user;
     // Task number 0 identifies the session itself.
-    if (isOwn && entry.stop === true && id === writeWorkId(this.#parts.id, 0)) {
+    if (isSameUser && entry.stop === true && id === writeWorkId(this.#parts.id, 0)) {
       this.drain();
       return { id, status: 'ok' };
     }
-    const task = isOwn && entry.stop !== true ? this.#leased.get(id) : undefined;
+    const task = isSameUser && entry.stop !== true ? this.#leased.get(id) : undefined;
     if (task === undefined) return { id, status: 'lost' };
     const isCancelled = this.#cancelled.has(task);
-    if (entry.working === true) this.#lease(task);
-    else this.#release(task, entryToOutcome(entry));
+    if (entry.working === true) this.#startOrRenewLease(task);
+    else this.#endLease(task, entryToOutcome(entry));
     if (isCancelled) return { id, status: 'lost' };
     if (entry.working !== true && task.stored !== undefined) {
-      return this.#parts.pending.add(id, { user, leaseMs: this.#take.leaseMs, stored: task.stored });
+      return this.#parts.pending.add(id, { user, leaseMs: this.#request.leaseMs, stored: task.stored });
     }
     return { id, status: 'ok', ...(await this.#storeProgress(task, progress)) };
   }
@@ -185,7 +187,7 @@ export class WorkerSession {
   drain(): void {
     if (!this.isOpen) return;
     this.#state = 'draining';
-    this.#poll.stop();
+    this.#longPollTimer.stop();
     this.#parts.onWithdrawn();
     this.#wake?.();
   }
@@ -196,22 +198,22 @@ export class WorkerSession {
     this.drain();
     this.#state = 'closed';
     this.#failure ??= failure;
-    for (const task of this.#waiting) task.end(returned());
+    for (const task of this.#waiting) task.end(createReturnedOutcome());
     this.#onChange();
   }
 
   /** Ends the response and all leases. */
   abort(error: ClusterError): void {
     this.close(error);
-    for (const task of this.#leased.values()) this.#release(task, { kind: 'lost', error });
+    for (const task of this.#leased.values()) this.#endLease(task, { kind: 'lost', error });
   }
 
   async #offer(offer: Offer): Promise<Outcome> {
     if (this.#waiting.size >= waitingTasksMax) {
       return { kind: 'returned', error: new ClusterError('overloaded', 'too many tasks wait for the worker') };
     }
-    const release = this.#admit(offer);
-    if (release === undefined) return returned();
+    const release = this.#reserveQuota(offer);
+    if (release === undefined) return createReturnedOutcome();
     let unlisten: (() => void) | undefined;
     const outcome = await new Promise<Outcome>((resolve) => {
       const id = writeWorkId(this.#parts.id, (this.#offerCount += 1));
@@ -223,8 +225,8 @@ export class WorkerSession {
       this.#waiting.add(task);
       unlisten = offer.signal && onAbort(offer.signal, (error) => this.#cancel(task, error));
       // The timer can only be moved to an earlier time, so later tasks do not extend the long poll.
-      if (this.#take.waitMs !== undefined) this.#poll.set(this.#parts.clock.now() + collectMs);
-      if (this.#offerCount === this.#take.limit) this.drain();
+      if (this.#request.waitMs !== undefined) this.#longPollTimer.set(this.#parts.clock.now() + collectMs);
+      if (this.#offerCount === this.#request.limit) this.drain();
       this.#wake?.();
     });
     unlisten?.();
@@ -233,7 +235,7 @@ export class WorkerSession {
   }
 
   /** Returns the function that releases the task's quota, or `undefined` if the session cannot accept the task. */
-  #admit({ task }: Offer): (() => void) | undefined {
+  #reserveQuota({ task }: Offer): (() => void) | undefined {
     try {
       return this.isOpen ? this.#parts.admit(task.value) : undefined;
     } catch (cause) {
@@ -262,50 +264,50 @@ export class WorkerSession {
   async #deliver(task: OpenTask, send: Send): Promise<void> {
     const { clock } = this.#parts;
     const { value = null, ...rest } = task.task;
-    const untilMs = clock.now() + this.#take.leaseMs;
+    const untilMs = clock.now() + this.#request.leaseMs;
     try {
-      const text = await writeJsonToSend(clock, { id: task.id, ...rest, value }, toMessageEnds('task'));
+      const text = await writeJsonToSend(clock, { id: task.id, ...rest, value }, toMessageAffixes('task'));
       while (this.#waiting.has(task) && !send(text)) {
         if (clock.now() < untilMs) await sleep(clock, slowClientPauseMs);
         else this.close(new ClusterError('deadline-exceeded', 'the worker does not read its tasks'));
       }
-      if (this.#waiting.delete(task)) this.#lease(task);
+      if (this.#waiting.delete(task)) this.#startOrRenewLease(task);
     } catch (error) {
       task.end({ kind: 'failed', error: ClusterError.from(error, 'invalid-value') });
     }
   }
 
-  #lease(task: OpenTask): void {
+  #startOrRenewLease(task: OpenTask): void {
     const { clock } = this.#parts;
     this.#leased.set(task.id, task);
     task.cancelLease?.();
-    task.cancelLease = clock.setTimer(after(clock.now(), this.#take.leaseMs), () => this.#expire(task));
+    task.cancelLease = clock.setTimer(after(clock.now(), this.#request.leaseMs), () => this.#expire(task));
   }
 
   #expire(task: OpenTask): void {
     const { logger, user, id } = this.#parts;
-    const error = new ClusterError('link-lost', `the worker has not renewed its lease of ${this.#take.leaseMs} ms`);
+    const error = new ClusterError('link-lost', `the worker has not renewed its lease of ${this.#request.leaseMs} ms`);
     // Log only the first expired lease of a session.
     if (this.#failure?.code !== error.code) {
       logger.warn('a worker has lost a lease: check that it runs, or raise lease', { user, work: id.name });
     }
     this.#failure = error;
     this.close();
-    this.#release(task, { kind: 'lost', error });
+    this.#endLease(task, { kind: 'lost', error });
   }
 
   async #storeProgress({ progress }: OpenTask, value: unknown): Promise<Pick<SettledTask, 'error'>> {
     if (value === undefined) return {};
     if (progress === undefined) return { error: 'only the run of a job has progress' };
     try {
-      await endsInTime(this.#parts.clock, progressMs, progress(value));
+      await endsInTime(this.#parts.clock, progressTimeoutMs, progress(value));
       return {};
     } catch (error) {
       return { error: errorText(error) };
     }
   }
 
-  #release(task: OpenTask, outcome: Outcome): void {
+  #endLease(task: OpenTask, outcome: Outcome): void {
     task.cancelLease?.();
     task.end(outcome);
     this.#leased.delete(task.id);
@@ -321,7 +323,7 @@ export class WorkerSession {
   }
 }
 
-function returned(): Outcome {
+function createReturnedOutcome(): Outcome {
   return { kind: 'returned', error: new ClusterError('unavailable', 'the worker has left') };
 }
 

@@ -52,7 +52,7 @@ export interface NodeCommandRuntime extends CommandRuntime {
    * then `run` MUST end by itself.
    */
   readonly connect: (
-    run: (work: GuestCommandRuntime) => Promise<void>,
+    run: (runtime: GuestCommandRuntime) => Promise<void>,
     options?: { readonly outlastsInterrupt: boolean },
   ) => Promise<void>;
 }
@@ -90,7 +90,7 @@ export interface Command {
   readonly usesNode: boolean;
   /** Why the command has no HTTP endpoint, for the reference manual. */
   readonly noAddress: string | undefined;
-  run(work: NodeCommandRuntime, input: object): void | Promise<void>;
+  run(runtime: NodeCommandRuntime, input: object): void | Promise<void>;
 }
 
 /** A command prefix that groups subcommands, such as `device`. */
@@ -114,12 +114,12 @@ export type ArgumentsOf<Usage> = Usage extends `${infer Word} ${infer Rest}`
   : ArgumentOf<Usage>;
 
 /** A command as it is declared. `run` gets the arguments by their names in `usage`, and the flags. */
-export interface CommandDeclaration<Usage extends string, S extends Shape, With> {
+export interface CommandDeclaration<Usage extends string, S extends Shape, Runtime> {
   readonly usage: Usage;
   readonly summary: string;
   readonly flags?: Group<S>;
   readonly noAddress?: string;
-  run(work: With, input: ArgumentsOf<Usage> & ResolvedShape<S>): void | Promise<void>;
+  run(runtime: Runtime, input: ArgumentsOf<Usage> & ResolvedShape<S>): void | Promise<void>;
 }
 
 /** The fields of something that takes no input. */
@@ -132,7 +132,7 @@ export function defineCommand<Usage extends string, S extends Shape = NoFields>(
 export function defineCommand(declaration: CommandDeclaration<string, NoFields, GuestCommandRuntime>): Command {
   return defineNodeCommand({
     ...declaration,
-    run: (work, input) => work.connect(async (connected) => declaration.run(connected, input)),
+    run: (runtime, input) => runtime.connect(async (connected) => declaration.run(connected, input)),
   });
 }
 

@@ -10,14 +10,14 @@ export async function importModule(file: string, version?: string): Promise<obje
     return exported;
   } catch (cause) {
     const isTypeScript = cause instanceof Error && 'code' in cause && cause.code === 'ERR_UNKNOWN_FILE_EXTENSION';
-    const todo = isTypeScript
+    const remedy = isTypeScript
       ? '; compile it to JavaScript, or start scalebus with a Node.js that reads TypeScript'
       : '';
-    throw moduleError(file, `${cause instanceof Error ? cause.message : String(cause)}${todo}`, cause);
+    throw moduleError(file, `${cause instanceof Error ? cause.message : String(cause)}${remedy}`, cause);
   }
 }
 
 /** Creates the error for a user's module that cannot be loaded. */
-export function moduleError(file: string, why: string, cause?: unknown): ClusterError {
-  return new ClusterError('invalid-options', `module ${file} cannot be loaded: ${why}`, { cause });
+export function moduleError(file: string, reason: string, cause?: unknown): ClusterError {
+  return new ClusterError('invalid-options', `module ${file} cannot be loaded: ${reason}`, { cause });
 }

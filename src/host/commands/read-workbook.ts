@@ -33,7 +33,7 @@ export interface ChosenSheet {
 }
 
 /** A spreadsheet stores 15 significant digits, so larger integers are not exact. */
-const exactMax = 1e15;
+const exactIntegerMax = 1e15;
 /** Matches the cell type `d`, in which Strict Open XML stores dates as ISO 8601 strings. */
 const dateType = /\st=["']d["']/;
 /** Matches a cell with content, and captures its tag name, attributes and content. */
@@ -64,18 +64,18 @@ export async function readSheet(
   const sheets = await readSheets(bytes).catch((error: unknown) => {
     throw invalid(`this archive is not a workbook of the type .xlsx, or is corrupt: ${errorText(error)}`);
   });
-  const filled = sheets.filter(({ data }) => data.length > 0);
-  const named = filled.filter((one) => one.sheet === (sheet ?? one.sheet));
-  const [chosen, other] = named.length > 1 ? named.filter((one) => hasTable(toRows(one))) : named;
-  if (chosen === undefined || other !== undefined) {
-    const names = filled.map((one) => one.sheet).join(', ');
+  const nonEmpty = sheets.filter(({ data }) => data.length > 0);
+  const candidates = nonEmpty.filter((one) => one.sheet === (sheet ?? one.sheet));
+  const [chosen, secondMatch] = candidates.length > 1 ? candidates.filter((one) => hasTable(toRows(one))) : candidates;
+  if (chosen === undefined || secondMatch !== undefined) {
+    const names = nonEmpty.map((one) => one.sheet).join(', ');
     throw invalid(names === '' ? 'this workbook is empty' : `give --sheet with one of these sheets: ${names}`);
   }
   const exact = new Set<string>();
   for (const row of chosen.data) {
     for (const cell of row) if (typeof cell === 'number' && cellToText(cell).includes('.')) exact.add(cellToText(cell));
   }
-  const others = named.filter((one) => one !== chosen).map((one) => one.sheet);
+  const others = candidates.filter((one) => one !== chosen).map((one) => one.sheet);
   const notes = others.length === 0 ? [] : [`sheet: ${chosen.sheet}; no table was found in ${others.join(', ')}`];
   return { rows: toRows(chosen), exact, notes };
 }
@@ -168,12 +168,15 @@ function fixDateSystem(xml: Uint8Array): Uint8Array {
 /** Adds missing cell addresses, which the library needs. A row or cell without an address follows the previous one. */
 function addAddresses(xml: string): string {
   let [row, column] = [0, ''];
-  return xml.replaceAll(/(<(?:\w+:)?(row|c))(?=[\s/>])([^>]*)/g, (tag, start: string, name: string, rest: string) => {
-    const [given, letters, digits] = /\sr\s*=\s*["']([A-Z]*)(\d+)/.exec(rest) ?? [];
-    row = Number(digits ?? row + Number(name === 'row'));
-    column = name === 'row' ? '' : (letters ?? toNextColumn(column));
-    return given === undefined && name === 'c' ? `${start} r="${column}${row}"${rest}` : tag;
-  });
+  return xml.replaceAll(
+    /(<(?:\w+:)?(row|c))(?=[\s/>])([^>]*)/g,
+    (tag, start: string, name: string, attributes: string) => {
+      const [address, letters, digits] = /\sr\s*=\s*["']([A-Z]*)(\d+)/.exec(attributes) ?? [];
+      row = Number(digits ?? row + Number(name === 'row'));
+      column = name === 'row' ? '' : (letters ?? toNextColumn(column));
+      return address === undefined && name === 'c' ? `${start} r="${column}${row}"${attributes}` : tag;
+    },
+  );
 }
 
 function toNextColumn(letters: string): string {
@@ -202,11 +205,11 @@ function fixZone(cell: string): string {
 
 /** Applies a number format. Placeholders are filled from the right, and the first one takes all remaining digits. */
 function formatDigits(digits: string, format: readonly string[]): string {
-  const left = digits.split('');
+  const remainingDigits = digits.split('');
   const first = format.findIndex((part) => part === '0' || part === '#');
-  return format.reduceRight((shown, part, at) => {
-    if (part !== '0' && part !== '#') return part.replace(/^\\|^"(.*)"$/s, '$1') + shown;
-    return (left.splice(at === first ? 0 : -1).join('') || part.replace('#', '')) + shown;
+  return format.reduceRight((formatted, part, at) => {
+    if (part !== '0' && part !== '#') return part.replace(/^\\|^"(.*)"$/s, '$1') + formatted;
+    return (remainingDigits.splice(at === first ? 0 : -1).join('') || part.replace('#', '')) + formatted;
   }, '');
 }
 
@@ -229,7 +232,7 @@ function cellToText(cell: unknown): string {
   if (typeof cell === 'string' || typeof cell === 'boolean') return String(cell);
   if (typeof cell !== 'number') return '';
   // The exponent form lets an import detect that an id has lost digits.
-  return Math.abs(cell) < exactMax ? String(cell) : cell.toExponential().toUpperCase();
+  return Math.abs(cell) < exactIntegerMax ? String(cell) : cell.toExponential().toUpperCase();
 }
 
 function invalid(message: string): ClusterError {

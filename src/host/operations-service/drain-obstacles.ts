@@ -18,27 +18,27 @@ export function obstaclesToText({ unsettled, rivals }: DrainObstacles): string {
   return [...unsettled, ...rivals.map((name) => `${name} is being drained`)].slice(0, 5).join('; ');
 }
 
-/** Queries each of the `instances` of the operations service for reasons why the node `drained` must not stop yet. */
+/** Queries each of the `instances` of the operations service for reasons why the node `drainedNode` must not stop yet. */
 export async function findDrainObstacles(
   caller: OperationsCaller,
-  drained: string,
+  drainedNode: string,
   members: readonly { readonly name: string; readonly address: string; readonly status: string }[],
   instances: readonly { readonly node: string }[],
 ): Promise<DrainObstacles> {
   const unsettled = members.flatMap(({ name, status }) => (status === 'alive' ? [] : [`${name} is ${status}`]));
   const rivals: string[] = [];
-  const votes = new Map<string, NodeCondition['voters']>();
+  const voterLists = new Map<string, NodeCondition['voters']>();
   const unreached = new Set<string>();
   const queryNode = async (name: string): Promise<void> => {
     try {
       const condition = await fetchCondition(caller, name);
       unsettled.push(...condition.unsettled.map((text) => `on ${name} ${text}`));
       // `needed` lists the nodes that the queried node depends on, each with the reason why it must not stop.
-      for (const { node, reason } of condition.needed ?? []) if (node === drained) unsettled.push(reason);
-      if (name !== drained && condition.isNextToStop) rivals.push(name);
+      for (const { node, reason } of condition.needed ?? []) if (node === drainedNode) unsettled.push(reason);
+      if (name !== drainedNode && condition.isNextToStop) rivals.push(name);
       // A *voter* replicates the registry by Raft. A voter returns the addresses of all of them in `voters`.
       // `unreached` has those that it cannot connect to.
-      votes.set(name, condition.voters);
+      voterLists.set(name, condition.voters);
       for (const address of condition.unreached ?? []) unreached.add(address);
     } catch (error) {
       unsettled.push(`${name} does not answer: ${withoutCode(ClusterError.from(error, 'internal').message)}`);
@@ -46,22 +46,28 @@ export async function findDrainObstacles(
   };
   await Promise.all(instances.map(({ node: name }) => queryNode(name)));
   // Voters that respond to this query over a link that they opened, but cannot be reached at their own address.
-  const cutOff = members.filter(({ name, address }) => name !== drained && votes.has(name) && unreached.has(address));
-  if (isVoteNeeded(votes.get(drained) ?? [], [...votes.values()], cutOff.length)) {
-    const causes = cutOff.map(({ address }) => `, as the voter ${address} does not answer at that address`);
+  const unreachableVoters = members.filter(
+    ({ name, address }) => name !== drainedNode && voterLists.has(name) && unreached.has(address),
+  );
+  if (isVoteNeeded(voterLists.get(drainedNode) ?? [], [...voterLists.values()], unreachableVoters.length)) {
+    const causes = unreachableVoters.map(({ address }) => `, as the voter ${address} does not answer at that address`);
     unsettled.push(`the registry would lose its majority${causes.join('')}`);
   }
   return { unsettled, rivals };
 }
 
 /**
- * Whether the registry would lose its majority without the drained voter, whose list of voters is `own`. `lists` has
- * the list of each node that has responded, and `unreached` counts the voters among them that other voters cannot
+ * Whether the registry would lose its majority without the drained voter, whose list of voters is `drainedVoterList`. `lists` has
+ * the list of each node that has responded, and `unreachableCount` counts the voters among them that other voters cannot
  * reach. Nodes with a different list do not count, since a removed voter may not know of its removal. With fewer than
  * three voters, or with a majority that is already lost, waiting would not help.
  */
-function isVoteNeeded(own: readonly string[], lists: readonly NodeCondition['voters'][], unreached: number): boolean {
-  const present = lists.filter((list = own) => list.join() === own.join()).length;
-  const majority = Math.floor(own.length / 2) + 1;
-  return own.length >= 3 && present >= majority && present - unreached <= majority;
+function isVoteNeeded(
+  drainedVoterList: readonly string[],
+  lists: readonly NodeCondition['voters'][],
+  unreachableCount: number,
+): boolean {
+  const present = lists.filter((list = drainedVoterList) => list.join() === drainedVoterList.join()).length;
+  const majority = Math.floor(drainedVoterList.length / 2) + 1;
+  return drainedVoterList.length >= 3 && present >= majority && present - unreachableCount <= majority;
 }

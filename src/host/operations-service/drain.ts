@@ -36,15 +36,15 @@ export async function drain(node: HostNode, { waitMs }: DrainRequest, signal?: A
   checkInteger('waitMs', waitMs, 0, 86_400_000);
   const { clock, logger } = node.parts;
   const untilMs = clock.now() + waitMs;
-  const claim = {};
-  const own = drainsOf(node).claims;
+  const token = {};
+  const claims = drainsOf(node).claims;
   try {
     if (waitMs > 0) {
-      await awaitTurn(node, waitMs, (isNext) => void (isNext ? own.add(claim) : own.delete(claim)), signal);
+      await awaitTurn(node, waitMs, (isNext) => void (isNext ? claims.add(token) : claims.delete(token)), signal);
     }
     drainsOf(node).isDrained = true;
   } finally {
-    own.delete(claim);
+    claims.delete(token);
   }
   await moveClients(node, untilMs);
   logger.info('this node is drained, and stops');
@@ -86,7 +86,7 @@ async function awaitTurn(
 ): Promise<void> {
   const { clock } = node.parts;
   const untilMs = after(clock.now(), waitMs);
-  let isNext = false;
+  let hasAnnounced = false;
   while (node.state === 'running') {
     const instances = node.rpc.instances(operationsContract.name);
     // `unsettled` describes problems of the cluster, such as missing replicas. `rivals` are the other nodes that have
@@ -94,9 +94,9 @@ async function awaitTurn(
     const { unsettled, rivals } = await findDrainObstacles(node.rpc, node.name, node.members(), instances);
     signal?.throwIfAborted();
     const reasons = obstaclesToText({ unsettled, rivals });
-    if (isNext && reasons === '') return;
-    isNext = unsettled.length === 0 && rivals.every((name) => name > node.name);
-    announce(isNext);
+    if (hasAnnounced && reasons === '') return;
+    hasAnnounced = unsettled.length === 0 && rivals.every((name) => name > node.name);
+    announce(hasAnnounced);
     // Nothing is in the way, so confirm that immediately with a second query, now that the announcement is visible.
     if (reasons === '') continue;
     if (clock.now() >= untilMs) {

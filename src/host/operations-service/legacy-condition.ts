@@ -27,8 +27,11 @@ export async function fetchCondition(
   const condition = await invokeOnNode(caller, { node, timeoutMs, ...retries }, 'condition', undefined);
   if (condition.checksPartitions === true || condition.storage === 'none') return { ...condition, isCorrected: false };
   const partitioned = (await listStreams(caller, node)).filter(({ partitions }) => partitions !== undefined);
-  const wrong = new Set(partitioned.map(describeUnreplicated));
-  const unsettled = [...condition.unsettled.filter((text) => !wrong.has(text)), ...findUnreplicated(node, partitioned)];
+  const falseReports = new Set(partitioned.map(describeUnreplicated));
+  const unsettled = [
+    ...condition.unsettled.filter((text) => !falseReports.has(text)),
+    ...findUnreplicated(node, partitioned),
+  ];
   return { ...condition, unsettled, isCorrected: partitioned.length > 0 };
 }
 

@@ -109,14 +109,14 @@ export async function checkDataDirectory(path: string): Promise<readonly Finding
 }
 
 async function measureSync(directory: string): Promise<number> {
-  const own = await mkdtemp(join(directory, 'doctor-'));
+  const tempDirectory = await mkdtemp(join(directory, 'doctor-'));
   try {
     const before = performance.now();
     for (let count = 0; count < 10; count += 1) {
-      await appendFile(join(own, 'sync'), new Uint8Array(4096), { flush: true });
+      await appendFile(join(tempDirectory, 'sync'), new Uint8Array(4096), { flush: true });
     }
     return (performance.now() - before) / 10;
   } finally {
-    await rm(own, { recursive: true });
+    await rm(tempDirectory, { recursive: true });
   }
 }

@@ -36,6 +36,6 @@ async function repeat(clock: Clock, { durationMs, concurrency, stepSize, step }:
   await Promise.all(Array.from({ length: concurrency }, work));
   const perSecond = (count * stepSize * 1000) / (clock.now() - startedAt);
   const sorted = Float64Array.from(samples).toSorted();
-  const at = (share: number): number => sorted[Math.ceil(sorted.length * share) - 1] ?? 0;
-  return { perSecond, medianMs: at(0.5), p99Ms: at(0.99) };
+  const percentile = (fraction: number): number => sorted[Math.ceil(sorted.length * fraction) - 1] ?? 0;
+  return { perSecond, medianMs: percentile(0.5), p99Ms: percentile(0.99) };
 }

@@ -53,12 +53,12 @@ export const subjectPartMax = 2000;
 const realCommits = new WeakMap<object, object>();
 
 /**
- * Returns `shown`, a tenant's view of a commit, and associates it with `real`. The audit log is for the operator, so it
- * records `real` instead.
+ * Returns `tenantView`, a tenant's view of a commit, and associates it with `fullCommit`. The audit log is for the operator, so it
+ * records `fullCommit` instead.
  */
-export function withRealCommit<Shown extends object>(shown: Shown, real: object): Shown {
-  realCommits.set(shown, real);
-  return shown;
+export function withRealCommit<Shown extends object>(tenantView: Shown, fullCommit: object): Shown {
+  realCommits.set(tenantView, fullCommit);
+  return tenantView;
 }
 
 /** Returns the audit subject of an operation, from its input or its result. */
@@ -66,8 +66,8 @@ export function findSubject(rule: AuditRule, input: unknown, result: unknown, at
   const { subject, isCommit, isBare } = rule;
   if (isCommit === true && readField(result, 'dryRun') === true) return 'dry run';
   if (isCommit === true && isRecord(result)) return commitToSubject(realCommits.get(result) ?? result);
-  const isSubject = isBare === true && (typeof input !== 'object' || Array.isArray(input));
-  const values = isSubject ? [input] : subject.map((field) => (field === 'at' ? at : readSubject(input, field)));
+  const isInputSubject = isBare === true && (typeof input !== 'object' || Array.isArray(input));
+  const values = isInputSubject ? [input] : subject.map((field) => (field === 'at' ? at : readSubject(input, field)));
   const text = joinStrings(values.flat());
   if (text !== '' || isCommit !== true) return text;
   // Rejected documents may be unreadable or contain passwords, so only their file names are recorded.
@@ -99,7 +99,7 @@ function readSubject(input: unknown, field: SubjectField): unknown {
 function commitToSubject(commit: object): readonly string[] {
   const changes = [readField(commit, 'changes')]
     .flat()
-    .map((one) => `${fieldToText(one, 'action')} ${fieldToText(one, 'id')}`);
+    .map((change) => `${fieldToText(change, 'action')} ${fieldToText(change, 'id')}`);
   const head = `revision ${fieldToText(commit, 'revision')}: `;
   const parts: string[] = [];
   let part = '';
@@ -110,5 +110,5 @@ function commitToSubject(commit: object): readonly string[] {
     }
     part += part === '' ? change : `, ${change}`;
   }
-  return [...parts, part || 'no change'].map((one) => head + one);
+  return [...parts, part || 'no change'].map((text) => head + text);
 }

@@ -78,5 +78,5 @@ export async function callEachNode<W extends Wire>(
       ),
     ),
   );
-  return { answers: results.filter((one) => 'answer' in one), missing: results.filter((one) => 'error' in one) };
+  return { answers: results.filter((result) => 'answer' in result), missing: results.filter((one) => 'error' in one) };
 }

@@ -73,18 +73,20 @@ export function unchecked(field: Field = data({ takesNull: true })): Field {
 }
 
 /**
- * Like `unchecked`, for an object whose `null` fields count as absent. `inner` names the fields that contain further
+ * Like `unchecked`, for an object whose `null` fields count as absent. `nestedFields` names the fields that contain further
  * such objects, or lists of them.
  */
-export function uncheckedFields<Value>(...inner: readonly string[]): Field<unknown, Value, 'optional'> {
-  return unchecked<Value>(data({ takesNull: true, prepare: (value) => withoutNulls(value, inner) }));
+export function uncheckedFields<Value>(...nestedFields: readonly string[]): Field<unknown, Value, 'optional'> {
+  return unchecked<Value>(data({ takesNull: true, prepare: (value) => withoutNulls(value, nestedFields) }));
 }
 
 function withoutNulls(value: unknown, inner: readonly string[]): unknown {
   if (Array.isArray(value)) return value.map((item) => withoutNulls(item, inner));
   if (!isRecord(value)) return value;
-  const given = Object.entries(value).filter(([, part]) => part !== null);
-  return Object.fromEntries(given.map(([name, part]) => [name, inner.includes(name) ? withoutNulls(part, []) : part]));
+  const presentFields = Object.entries(value).filter(([, part]) => part !== null);
+  return Object.fromEntries(
+    presentFields.map(([name, part]) => [name, inner.includes(name) ? withoutNulls(part, []) : part]),
+  );
 }
 
 /** Parses a date, or a duration before now such as `2h`, to a timestamp. */

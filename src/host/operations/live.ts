@@ -36,7 +36,7 @@ const slowClientPauseMs = 20;
 export function liveItems<Item>(clock: Clock, open: (cancel: CancelToken) => AsyncIterable<Item>): Live<Item> {
   return new Live(async (send, end) => {
     const write = async (name: string, data: unknown): Promise<void> => {
-      const written = writeJsonToSend(clock, data, toMessageEnds(name));
+      const written = writeJsonToSend(clock, data, toMessageAffixes(name));
       const text = typeof written === 'string' ? written : await written;
       while (!end.cancelled && !send(text)) {
         await sleep(clock, slowClientPauseMs);
@@ -58,12 +58,12 @@ export function toMessage(name: string, data: unknown): string {
 
 /** Formats one server-sent event whose data is already JSON. */
 export function jsonToMessage(name: string, json: string): string {
-  const [before, after] = toMessageEnds(name);
+  const [before, after] = toMessageAffixes(name);
   return before + json + after;
 }
 
 /** Returns the prefix and suffix around the JSON of a server-sent event. */
-export function toMessageEnds(name: string): JsonAffixes {
+export function toMessageAffixes(name: string): JsonAffixes {
   return [`event: ${name}\ndata: `, '\n\n'];
 }
 

@@ -145,7 +145,7 @@ interface Declaration<Http, S extends Shape, W, Result, Cli> extends OperationIn
  * Makes a declaration fail to compile if the default handler cannot serve it. Without a `wire` it needs `answer`. It
  * needs `send` or `answer` if the method's input differs from that of the endpoint.
  */
-type Complete<S extends Shape, W, Http> = W extends Wire
+type RequiredHandlers<S extends Shape, W, Http> = W extends Wire
   ? ResolvedShape<S> extends WireInput<W>
     ? unknown
     : undefined extends WireInput<W> | Http
@@ -186,29 +186,29 @@ export function defineOperation<
     PlainCommand<Usage, Flags, ArgumentsOf<Usage> & ResolvedShape<Flags>, W>
   > &
     // A command with flags of its own needs its own `send`.
-    NoInfer<Complete<S, W, Http> & (S extends Flags ? unknown : { readonly cli: { readonly send: unknown } })>,
+    NoInfer<RequiredHandlers<S, W, Http> & (S extends Flags ? unknown : { readonly cli: { readonly send: unknown } })>,
 ): TypedOperation<Http, GivenShape<S>, Result, W>;
 export function defineOperation(
   declaration: Declaration<Address | undefined, Shape, AnyWire, unknown, PlainCommand>,
 ): object {
   const { http, input, right, wire, audit, recorded, cli } = declaration;
   const isChange = audit !== false && (audit !== undefined || http?.startsWith('POST') === true);
-  const send: Operation['send'] = (given) => (input === undefined ? undefined : given);
+  const send: Operation['send'] = (parsedInput) => (input === undefined ? undefined : parsedInput);
   const operation: Operation = {
     kind: 'operation',
     send,
-    answer: (given, { invoke, caller }) => {
+    answer: (parsedInput, { invoke, caller }) => {
       assert(wire !== undefined, 'an operation needs wire or answer');
-      return invoke(wire, operation.send(given, caller));
+      return invoke(wire, operation.send(parsedInput, caller));
     },
     ...declaration,
     right: typeof right === 'object' ? right : undefined,
-    admit: (given, caller) => {
+    admit: (parsedInput, caller) => {
       if (caller.tenant !== undefined && declaration.tenants === undefined) throw notForTenants();
-      const named = findNamedPermission(operation, caller);
-      const name = named && readField(given, named[1]);
-      if (named !== undefined && typeof name === 'string') caller.require(named[0], name);
-      else admit(right, given, caller);
+      const namedPermission = findNamedPermission(operation, caller);
+      const name = namedPermission && readField(parsedInput, namedPermission[1]);
+      if (namedPermission !== undefined && typeof name === 'string') caller.require(namedPermission[0], name);
+      else checkPermission(right, parsedInput, caller);
     },
     http,
     wire,
@@ -240,7 +240,7 @@ export function describePermissions({ right, namedRight }: Operation): string | 
   return right && `\`${right[0]}: [${right[1]}]\`${other}`;
 }
 
-function admit(right: DeclaredPermission<undefined, object>, input: object, caller: PermissionHolder): void {
+function checkPermission(right: DeclaredPermission<undefined, object>, input: object, caller: PermissionHolder): void {
   if (typeof right === 'function') right(input, caller);
   else if (typeof right === 'object') caller.require(...right);
   else if (right !== 'every-login') {

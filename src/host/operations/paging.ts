@@ -37,7 +37,7 @@ export async function takeRows<Row>(items: AsyncIterable<Row> | Iterable<Row>, r
   return { rows, hasMore: false };
 }
 
-const writtenPages = new WeakMap<object, string>();
+const jsonByPage = new WeakMap<object, string>();
 
 /**
  * Like `takeRows`, for rows of any size. Each row is serialized as soon as it is read, while the source of `items`
@@ -61,14 +61,14 @@ export async function takeHeavyRows<Row>(
     hasMore = bytes > rowBytesMax;
     if (hasMore) break;
   }
-  const taken = { rows, hasMore };
-  writtenPages.set(taken, `{"rows":[${jsonRows.join(',')}],"hasMore":${hasMore}}`);
-  return taken;
+  const result = { rows, hasMore };
+  jsonByPage.set(result, `{"rows":[${jsonRows.join(',')}],"hasMore":${hasMore}}`);
+  return result;
 }
 
 /** The JSON of a result of `takeHeavyRows`; `undefined` for all other values. */
 export function findPageJson(value: unknown): string | undefined {
-  return typeof value === 'object' && value !== null ? writtenPages.get(value) : undefined;
+  return typeof value === 'object' && value !== null ? jsonByPage.get(value) : undefined;
 }
 
 /** Reads all pages of a list. The page without `next` is the last one. */
@@ -76,8 +76,8 @@ export async function* eachPage<Page extends { readonly next?: string | undefine
   read: (after: string) => Promise<Page>,
 ): AsyncGenerator<Page> {
   for (let after: string | undefined = ''; after !== undefined;) {
-    const found: Page = await read(after);
-    yield found;
-    after = found.next;
+    const currentPage: Page = await read(after);
+    yield currentPage;
+    after = currentPage.next;
   }
 }

@@ -8,10 +8,10 @@ import { toClusterName } from '../../base/tenant-names.js';
  */
 export interface TenantCall<Input, Output> {
   /**
-   * Translates the names in the input to cluster names. `given` is unvalidated, and the result MUST refer only to the
+   * Translates the names in the input to cluster names. `request` is unvalidated, and the result MUST refer only to the
    * tenant's own objects.
    */
-  input(given: Input, tenant: string): Input;
+  input(request: Input, tenant: string): Input;
   /**
    * Translates a result or stream item to the tenant's names, and removes the data of others. `undefined` drops an
    * item.
@@ -34,8 +34,8 @@ export function unchanged<Value>(value: Value): Value {
 }
 
 /** Converts a name given by a tenant to its cluster name. Throws `invalid-options` unless it is a string. */
-export function readName(tenant: string, given: unknown): string {
-  if (typeof given === 'string') return toClusterName(tenant, given);
+export function readName(tenant: string, name: unknown): string {
+  if (typeof name === 'string') return toClusterName(tenant, name);
   throw new ClusterError('invalid-options', 'give each name as a string', { ran: false });
 }
 

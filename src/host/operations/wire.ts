@@ -29,8 +29,12 @@ export interface BuiltInService<Name extends string = string> {
  * A typed descriptor of one method of a built-in service. Callers pass this value, which gives them the types of the
  * method.
  */
-export interface Wire<Method extends AnyMethod = AnyMethod, Name extends string = string, Of extends string = string> {
-  readonly service: BuiltInService<Of>;
+export interface Wire<
+  Method extends AnyMethod = AnyMethod,
+  Name extends string = string,
+  ServiceName extends string = string,
+> {
+  readonly service: BuiltInService<ServiceName>;
   readonly name: Name;
   readonly method: Method;
   /**
@@ -53,11 +57,11 @@ export type WireOutput<W extends Wire> = MethodOutput<W['method']>;
 export const idempotent = { idempotent: true } as const;
 
 /** Declares a method of a service. */
-export function defineWire<Of extends string, Name extends string, Method extends AnyMethod>(
-  service: BuiltInService<Of>,
+export function defineWire<ServiceName extends string, Name extends string, Method extends AnyMethod>(
+  service: BuiltInService<ServiceName>,
   name: Name,
   method: Method,
-): Wire<Method, Name, Of> {
+): Wire<Method, Name, ServiceName> {
   return { service, name, method };
 }
 
@@ -73,15 +77,17 @@ export function wiresOf({ name, version, methods }: ServiceContract): object {
   return Object.fromEntries(wires);
 }
 
-type WireIn<Entry, Of extends string> = Entry extends { readonly wire: infer W extends Wire<AnyMethod, string, Of> }
+type WireIn<Entry, ServiceName extends string> = Entry extends {
+  readonly wire: infer W extends Wire<AnyMethod, string, ServiceName>;
+}
   ? W
   : never;
 
 /** Builds the contract of a service from the methods of the operations that refer to it. */
-export function contractOf<Of extends string, Entry extends object>(
-  service: BuiltInService<Of>,
+export function contractOf<ServiceName extends string, Entry extends object>(
+  service: BuiltInService<ServiceName>,
   entries: readonly Entry[],
-): ServiceContract<{ readonly [W in WireIn<Entry, Of> as W['name']]: W['method'] }>;
+): ServiceContract<{ readonly [W in WireIn<Entry, ServiceName> as W['name']]: W['method'] }>;
 export function contractOf(service: BuiltInService, entries: readonly { readonly wire?: Wire }[]): object {
   const methods = entries.flatMap(({ wire }) => (wire?.service === service ? [[wire.name, wire.method] as const] : []));
   return defineService(service.name, { version: service.version, methods: Object.fromEntries(methods) });

@@ -16,7 +16,7 @@ const contract = defineService('scalebus.data-keys', {
 });
 
 /**
- * Table of the state store. Its entries `used` and `erased` hold the ids of the key last used and of the key whose
+ * Table of the state store. Its entries `usedKey` and `erased` hold the ids of the key last used and of the key whose
  * conversion was last completed.
  */
 export const secretsTable = 'secrets';
@@ -30,7 +30,7 @@ const membersMax = 10_000;
 const plainTextWarning =
   'resources or secrets of devices are stored as plain text although this node has a data key, because some members lack it, or their key is not known: give all nodes the same dataKey, and check their links';
 
-type Announced = 'keys' | 'converted' | 'used';
+type AnnouncementId = 'keys' | 'converted' | 'used';
 
 /** What this node knows about the data keys of one member. */
 interface MemberKeys {
@@ -45,7 +45,7 @@ interface MemberKeys {
 }
 
 /** The members that prevent this node from using its data key. */
-export interface OtherMembers {
+export interface BlockingMembers {
   /** Members whose current key differs from this node's, or that have none. */
   readonly different: readonly string[];
   /** Members whose keys are not known yet. */
@@ -57,7 +57,7 @@ export interface OtherMembers {
  * encrypts the secrets in resources and devices at rest. Each node gets its keys from its own options, so members can
  * differ while a key is introduced or rotated. Only the ids of keys are exchanged.
  *
- * A node announces three values as service tags: the ids of its keys (`keys`), the key that it has last used (`used`),
+ * A node announces three values as service tags: the ids of its keys (`keys`), the key that it has last used (`usedKey`),
  * and a marker once it has *converted* (re-encrypted) the secrets for which it is responsible, its *share*
  * (`converted`). `SecretConverter` uses these to decide when to convert and erase old values.
  */
@@ -71,14 +71,14 @@ export class KeyAgreement implements KeyChoice {
   readonly #errorLog: WarningLog;
   #announcedUse: { readonly key: string; readonly registration: ServiceRegistration } | undefined;
   /** The key of the last value that this node has encrypted or decrypted. It is persisted across restarts. */
-  #used: string | undefined;
-  /** True if `#used` has been written to disk. */
+  #usedKey: string | undefined;
+  /** True if `#usedKey` has been written to disk. */
   #isUsedStored: boolean;
   /**
    * The key of the last completed conversion. That conversion may have found no secrets, so this key is not announced
    * and does not bind other members.
    */
-  #completed: string | undefined;
+  #completedKey: string | undefined;
   #converted: { readonly mark: string; readonly registration: ServiceRegistration } | undefined;
 
   constructor(host: FeatureHost, ids: readonly string[]) {
@@ -86,7 +86,7 @@ export class KeyAgreement implements KeyChoice {
     this.#ids = ids;
     const stored = host.storage?.state.table(secretsTable).get('used');
     this.#isUsedStored = stored !== undefined;
-    this.#used = stored && bytesToText(stored);
+    this.#usedKey = stored && bytesToText(stored);
     this.#errorLog = new WarningLog(host.parts.clock, host.parts.logger);
     this.#announce('keys', ids.join(','));
     this.#announceUse();
@@ -109,36 +109,36 @@ export class KeyAgreement implements KeyChoice {
    */
   keyToWrite(): string | undefined {
     const members = this.#keysOfMembers();
-    const all = [...members.values()];
+    const keysOfAll = [...members.values()];
     const key =
-      this.#ids.find((id) => all.every((ids) => ids?.includes(id))) ??
-      this.#used ??
-      [...this.#read('used').values()].find((id) => id !== undefined) ??
+      this.#ids.find((id) => keysOfAll.every((ids) => ids?.includes(id))) ??
+      this.#usedKey ??
+      [...this.#readAnnouncements('used').values()].find((id) => id !== undefined) ??
       this.#findCompletedKey(members);
-    if (key === undefined) this.#errorLog.warn(plainTextWarning, '', { ...this.findOthers() });
+    if (key === undefined) this.#errorLog.warn(plainTextWarning, '', { ...this.findBlockingMembers() });
     return key;
   }
 
   onUsed(key: string): void {
-    if (this.#used === key) return;
-    this.#used = key;
+    if (this.#usedKey === key) return;
+    this.#usedKey = key;
     this.#isUsedStored = false;
   }
 
   /** Records that a conversion to this key has completed, now or before a restart. */
   onCompleted(key: string): void {
-    this.#completed = key;
+    this.#completedKey = key;
   }
 
   /** Announces the key in use to the members, and persists it. Throws if the write to the state store fails. */
   store(): void {
     this.#announceUse();
-    if (this.#isUsedStored || this.#used === undefined) return;
-    this.#host.storage?.state.table(secretsTable).put('used', textToBytes(this.#used));
+    if (this.#isUsedStored || this.#usedKey === undefined) return;
+    this.#host.storage?.state.table(secretsTable).put('used', textToBytes(this.#usedKey));
     this.#isUsedStored = true;
   }
 
-  findOthers(): OtherMembers {
+  findBlockingMembers(): BlockingMembers {
     const all = [...this.#keysOfMembers()];
     return {
       different: all.flatMap(([name, ids]) => (ids === undefined || ids[0] === this.#ids[0] ? [] : name)),
@@ -150,15 +150,16 @@ export class KeyAgreement implements KeyChoice {
    * Announces that this node has converted its share of the secrets, or withdraws that if `mark` is `undefined`. `mark`
    * changes with each conversion, and is empty if nothing had to be rewritten.
    */
-  setConverted(mark: string | undefined): void {
-    if (mark === this.#converted?.mark) return;
+  setConverted(marker: string | undefined): void {
+    if (marker === this.#converted?.mark) return;
     this.#converted?.registration.stop();
-    this.#converted = mark === undefined ? mark : { mark, registration: this.#announce('converted', mark) };
+    this.#converted =
+      marker === undefined ? marker : { mark: marker, registration: this.#announce('converted', marker) };
   }
 
   /** Returns the conversion marker of each member, which is `undefined` if it has not converted its share. */
   readConverted(): ReadonlyMap<string, string | undefined> {
-    return this.#read('converted');
+    return this.#readAnnouncements('converted');
   }
 
   /**
@@ -166,7 +167,7 @@ export class KeyAgreement implements KeyChoice {
    * member may need to decrypt the value.
    */
   #findCompletedKey(members: ReadonlyMap<string, MemberKeys['ids']>): string | undefined {
-    const key = this.#ids.find((id) => id === this.#completed);
+    const key = this.#ids.find((id) => id === this.#completedKey);
     if (key === undefined) return undefined;
     const isMissingOnMember = [...members].some(
       ([name, ids]) => this.#members.get(name)?.wasLinked && !ids?.includes(key),
@@ -181,18 +182,18 @@ export class KeyAgreement implements KeyChoice {
   #keysOfMembers(): ReadonlyMap<string, MemberKeys['ids']> {
     const { membership, links } = this.#host.clusterParts;
     const atMs = this.#host.parts.clock.now();
-    const announced = this.#read('keys');
+    const announced = this.#readAnnouncements('keys');
     for (const { name, epoch } of membership.members()) {
-      const before = this.#members.get(name);
+      const previous = this.#members.get(name);
       const isLinked = links.findLink(name)?.peer.epoch === epoch;
       const ids =
-        announced.get(name)?.split(',') ?? this.#findLastKnownKeys(name, epoch) ?? (isLinked ? [] : before?.ids);
-      this.#members.set(name, { epoch, ids, wasLinked: isLinked || before?.wasLinked === true, atMs });
+        announced.get(name)?.split(',') ?? this.#findLastKnownKeys(name, epoch) ?? (isLinked ? [] : previous?.ids);
+      this.#members.set(name, { epoch, ids, wasLinked: isLinked || previous?.wasLinked === true, atMs });
     }
-    const counting = [...this.#members].filter(
-      ([name, seen]) => announced.has(name) || (seen.wasLinked && atMs - seen.atMs < departedGraceMs),
+    const relevant = [...this.#members].filter(
+      ([name, member]) => announced.has(name) || (member.wasLinked && atMs - member.atMs < departedGraceMs),
     );
-    return new Map(counting.map(([name, { ids }]) => [name, ids]));
+    return new Map(relevant.map(([name, { ids }]) => [name, ids]));
   }
 
   /**
@@ -200,27 +201,27 @@ export class KeyAgreement implements KeyChoice {
    * because it is stopping. A member's keys change only with its epoch.
    */
   #findLastKnownKeys(name: string, epoch: number): MemberKeys['ids'] {
-    const seen = this.#members.get(name);
+    const member = this.#members.get(name);
     const gossiped = this.#gossiped.get(name);
-    const ids = seen?.epoch === epoch && seen.ids?.length ? seen.ids : undefined;
+    const ids = member?.epoch === epoch && member.ids?.length ? member.ids : undefined;
     if (gossiped?.epoch !== epoch) return ids;
     const first = gossiped.hash.toString(16).padStart(8, '0');
     return ids?.[0] === first ? ids : [first];
   }
 
   #announceUse(): void {
-    const key = this.#used;
+    const key = this.#usedKey;
     if (key === undefined || key === this.#announcedUse?.key) return;
     this.#announcedUse?.registration.stop();
     this.#announcedUse = { key, registration: this.#announce('used', key) };
   }
 
-  #announce(id: Announced, value: string): ServiceRegistration {
+  #announce(id: AnnouncementId, value: string): ServiceRegistration {
     return this.#host.clusterParts.rpc.register(contract, { ids: () => this.#ids }, { id, tags: { value } });
   }
 
   /** Returns, for every current member, the value that it has announced under this id, if any. */
-  #read(id: Announced): ReadonlyMap<string, string | undefined> {
+  #readAnnouncements(id: AnnouncementId): ReadonlyMap<string, string | undefined> {
     const instances = this.#host.clusterParts.rpc.instances(contract.name).filter((one) => one.id === id);
     const values = new Map(instances.map(({ node, epoch, tags }) => [`${node} ${epoch}`, tags['value']]));
     return new Map(

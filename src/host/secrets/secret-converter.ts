@@ -8,7 +8,7 @@ import type { DataKeys } from '../data-keys.js';
 import type { FeatureHost } from '../feature.js';
 import { joinTable } from '../join-marks.js';
 import { coreTag } from '../node-version.js';
-import { type KeyAgreement, type OtherMembers, secretsTable } from './key-agreement.js';
+import { type KeyAgreement, type BlockingMembers, secretsTable } from './key-agreement.js';
 import { secretMetrics } from './secret-metrics.js';
 
 /** Dependencies of the converter. `key` is the id of this node's current data key. */
@@ -26,7 +26,7 @@ const roundMs = 2000;
  * How long all members must have had the same key before anything is written. A node that has just started may not have
  * discovered the others yet.
  */
-const settleMs = 30_000;
+const agreementDelayMs = 30_000;
 const waitRemedy = 'wait, and keep the earlier data keys until this is gone on all nodes';
 const notErased: Obstacle = ['their old values have not been erased from the disk yet', waitRemedy];
 const repairLinksRemedy = 'these nodes have no link to this one: mend their certificates or the network, or stop them';
@@ -39,7 +39,7 @@ const repairLinksRemedy = 'these nodes have no link to this one: mend their cert
  * Every node with a data key runs a round every `roundMs`. A round stops at the first incomplete step, and reports that
  * as an `Obstacle`:
  *
- * 1. All members have had the same current key for `settleMs`.
+ * 1. All members have had the same current key for `agreementDelayMs`.
  * 2. Each `SecretHolder` of this node has converted its secrets. The node then announces a marker through
  *    `KeyAgreement`. The marker changes with each conversion, and is empty if nothing had to be rewritten.
  * 3. All members have announced their markers, in two consecutive rounds.
@@ -54,7 +54,7 @@ export class SecretConverter {
   /** The conversion marker of each member at the time of this node's last erasure. */
   readonly #erasedAfter = new Map<string, string>();
   /** The key that was current when the logs were last erased. */
-  #erased: string | undefined;
+  #erasedKey: string | undefined;
   /** Since when all members have had the same key, on the monotonic clock. `undefined` while they disagree. */
   #agreedAt: number | undefined;
   /** Number of conversions that have written something since this node started. */
@@ -69,30 +69,30 @@ export class SecretConverter {
    * a start without data or after a completed conversion, until an old value is seen. While it is true, a round that
    * merely waits raises no warning.
    */
-  #isClean: boolean;
+  #isKnownEncrypted: boolean;
   /**
    * True if the previous round had an obstacle that needs an operator. One such round alone may be caused by a member
    * that is just starting.
    */
-  #neededOperator = false;
+  #lastRoundNeededOperator = false;
   #clearWarning: (() => void) | undefined;
 
   constructor(host: FeatureHost, parts: ConverterParts) {
     this.#host = host;
     this.#parts = parts;
     const erased = host.storage?.state.table(secretsTable).get('erased');
-    this.#erased = erased && bytesToText(erased);
+    this.#erasedKey = erased && bytesToText(erased);
     // A node of `scalebus/core` has no feature that could hold a secret.
     const isCore = host.environment.hostTags?.[coreTag.name] === coreTag.value;
     // These two tables exist even on a new node, and hold no secrets.
     const isEmpty =
       isCore || [...(host.storage?.state.tables() ?? [])].every((name) => name === clockTable || name === joinTable);
-    this.#isClean = (isEmpty || this.#erased === parts.key) && parts.keys.ids.length === 1;
-    if (this.#erased !== undefined) parts.agreement.onCompleted(this.#erased);
-    parts.keys.isNew = this.#erased !== parts.key;
-    this.#cancel = every(host.parts.clock, roundMs, () => void this.#run());
+    this.#isKnownEncrypted = (isEmpty || this.#erasedKey === parts.key) && parts.keys.ids.length === 1;
+    if (this.#erasedKey !== undefined) parts.agreement.onCompleted(this.#erasedKey);
+    parts.keys.isNew = this.#erasedKey !== parts.key;
+    this.#cancel = every(host.parts.clock, roundMs, () => void this.#runRound());
     this.#report(['this node has not looked at its secrets yet', waitRemedy]);
-    parts.keys.oldValues.add(() => this.#onOldValue());
+    parts.keys.oldValueListeners.add(() => this.#onOldValue());
   }
 
   stop(): void {
@@ -104,12 +104,12 @@ export class SecretConverter {
    * nodes can be new, and then no other member signals that plain text exists.
    */
   #onOldValue(): void {
-    if (!this.#isClean) return;
-    this.#isClean = false;
+    if (!this.#isKnownEncrypted) return;
+    this.#isKnownEncrypted = false;
     this.#report([`they are being encrypted with the data key ${this.#parts.key}`, waitRemedy]);
   }
 
-  async #run(): Promise<void> {
+  async #runRound(): Promise<void> {
     // A failed start does not run the stop hooks, so the timer must be cancelled here.
     if (this.#host.state === 'stopped') this.stop();
     if (this.#isRunning || this.#host.state !== 'running') return;
@@ -131,9 +131,9 @@ export class SecretConverter {
     const wasConverted = this.#wasConverted;
     this.#wasConverted = false;
     agreement.store();
-    const others = agreement.findOthers();
+    const others = agreement.findBlockingMembers();
     // A member that has had another key for two rounds may have stored secrets without this node's key.
-    if (others.different.length > 0 && this.#neededOperator) this.#isClean = false;
+    if (others.different.length > 0 && this.#lastRoundNeededOperator) this.#isKnownEncrypted = false;
     const disagreement = findDisagreement(key, others);
     if (disagreement !== undefined) {
       this.#agreedAt = undefined;
@@ -142,19 +142,19 @@ export class SecretConverter {
     }
     const now = this.#host.parts.clock.now();
     this.#agreedAt ??= now;
-    const isSettled = now - this.#agreedAt >= settleMs;
-    if (!(await this.#convert(isSettled))) return [this.#describeWork(), waitRemedy];
-    const marks = agreement.readConverted();
-    const late = [...marks].flatMap(([name, mark]) => (mark === undefined ? name : []));
-    if (late.length > 0) return this.#explainLate(late);
+    const hasAgreedLongEnough = now - this.#agreedAt >= agreementDelayMs;
+    if (!(await this.#convert(hasAgreedLongEnough))) return [this.#describeWork(), waitRemedy];
+    const markers = agreement.readConverted();
+    const unconvertedMembers = [...markers].flatMap(([name, mark]) => (mark === undefined ? name : []));
+    if (unconvertedMembers.length > 0) return this.#explainUnconverted(unconvertedMembers);
     this.#wasConverted = true;
-    const changes = [...marks].filter(([name, mark]) => mark !== '' && mark !== this.#erasedAfter.get(name));
+    const newConversions = [...markers].filter(([name, mark]) => mark !== '' && mark !== this.#erasedAfter.get(name));
     // Without a data directory, another node's conversion leaves no old values on this node.
-    if (changes.length > 0 && this.#host.storage !== undefined) this.#isClean = false;
-    if (this.#erased === key && changes.length === 0) return undefined;
-    if (!isSettled || !wasConverted) return notErased;
+    if (newConversions.length > 0 && this.#host.storage !== undefined) this.#isKnownEncrypted = false;
+    if (this.#erasedKey === key && newConversions.length === 0) return undefined;
+    if (!hasAgreedLongEnough || !wasConverted) return notErased;
     await this.#erase();
-    for (const [name, mark = ''] of changes) this.#erasedAfter.set(name, mark);
+    for (const [name, mark = ''] of newConversions) this.#erasedAfter.set(name, mark);
     return undefined;
   }
 
@@ -164,7 +164,7 @@ export class SecretConverter {
    */
   #describeWork(): string {
     const { key } = this.#parts;
-    if (this.#erased !== key) return `they are being encrypted with the data key ${key}`;
+    if (this.#erasedKey !== key) return `they are being encrypted with the data key ${key}`;
     return `they were all encrypted with the data key ${key} at the last check, and are being checked again`;
   }
 
@@ -172,11 +172,13 @@ export class SecretConverter {
    * Explains why some members have announced no marker. A marker arrives only over a link, so waiting does not help for
    * a member without one.
    */
-  #explainLate(late: readonly string[]): Obstacle {
+  #explainUnconverted(unconvertedMembers: readonly string[]): Obstacle {
     const { key } = this.#parts;
     const { links } = this.#host.clusterParts;
-    const unlinked = late.filter((name) => name !== this.#host.name && links.findLink(name) === undefined);
-    if (unlinked.length === 0) return [`${this.#describeWork()} by ${late.join(', ')}`, waitRemedy];
+    const unlinked = unconvertedMembers.filter(
+      (name) => name !== this.#host.name && links.findLink(name) === undefined,
+    );
+    if (unlinked.length === 0) return [`${this.#describeWork()} by ${unconvertedMembers.join(', ')}`, waitRemedy];
     return [
       `it is not known whether they are encrypted with the data key ${key} on ${unlinked.join(', ')}`,
       repairLinksRemedy,
@@ -208,7 +210,7 @@ export class SecretConverter {
     for (const erase of keys.erasers) await erase();
     await state?.rewrite?.();
     state?.table(secretsTable).put('erased', textToBytes(key));
-    this.#erased = key;
+    this.#erasedKey = key;
     this.#parts.agreement.onCompleted(key);
     this.#host.parts.logger.info('all secrets are encrypted with the data key, and their old values are erased', {
       key,
@@ -222,9 +224,9 @@ export class SecretConverter {
     const { metrics } = this.#host.parts;
     secretMetrics.encrypted.in(metrics, { key: this.#parts.key }).set(obstacle === undefined ? 1 : 0);
     const needsOperator = obstacle !== undefined && obstacle[1] !== waitRemedy;
-    const isQuiet = this.#isClean && !(needsOperator && this.#neededOperator);
-    this.#neededOperator = needsOperator;
-    if (obstacle === undefined) this.#isClean = this.#parts.keys.ids.length === 1;
+    const isQuiet = this.#isKnownEncrypted && !(needsOperator && this.#lastRoundNeededOperator);
+    this.#lastRoundNeededOperator = needsOperator;
+    if (obstacle === undefined) this.#isKnownEncrypted = this.#parts.keys.ids.length === 1;
     if (obstacle === undefined || isQuiet) return this.#clearWarning?.();
     const [message, defaultRemedy] = obstacle;
     const remedy =
@@ -236,7 +238,7 @@ export class SecretConverter {
   }
 }
 
-function findDisagreement(key: string, { different, unknown }: OtherMembers): Obstacle | undefined {
+function findDisagreement(key: string, { different, unknown }: BlockingMembers): Obstacle | undefined {
   const start = `some are not encrypted with the data key ${key}`;
   if (different.length > 0) {
     const remedy = 'update these nodes and give them the same dataKey; a node that has gone counts for an hour';

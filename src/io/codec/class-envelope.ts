@@ -12,9 +12,9 @@ import { decodeInstance, encodeInstance, findClassOf } from './register-class.js
 /** Called with the name of a received class that this process has not registered. */
 export type OnUnknownClass = (name: string) => void;
 
-const mark = 'scalebus.class';
-/** The MessagePack encoding of the start of an envelope's items: an array of two, and `mark`. */
-const markBytes = Uint8Array.of(0x92, 0xa0 + mark.length, ...textToBytes(mark));
+const envelopeTag = 'scalebus.class';
+/** The MessagePack encoding of the start of an envelope's items: an array of two, and `envelopeTag`. */
+const envelopeTagBytes = Uint8Array.of(0x92, 0xa0 + envelopeTag.length, ...textToBytes(envelopeTag));
 /** Maximum number of class names to warn about. A peer chooses the names, so they must be limited. */
 const warnedNamesMax = 256;
 
@@ -25,12 +25,12 @@ const warnedNamesMax = 256;
 export function wrapInstance(value: object): unknown {
   const registered = findClassOf(value);
   const data = encodeInstance(value);
-  return registered === undefined ? data : new Set([mark, [registered.name, data]]);
+  return registered === undefined ? data : new Set([envelopeTag, [registered.name, data]]);
 }
 
 /** Whether the encoded items of a set, which begin at `start`, are those of an envelope. */
 export function isEnvelopeAt(bytes: Uint8Array, start: number): boolean {
-  for (let at = 0; at < markBytes.length; at += 1) if (bytes[start + at] !== markBytes[at]) return false;
+  for (let at = 0; at < envelopeTagBytes.length; at += 1) if (bytes[start + at] !== envelopeTagBytes[at]) return false;
   return true;
 }
 
@@ -41,7 +41,7 @@ export function isEnvelopeAt(bytes: Uint8Array, start: number): boolean {
 export function unwrapSet(set: ReadonlySet<unknown>, onUnknown?: OnUnknownClass): unknown {
   if (set.size !== 2) return set;
   const [first, content] = set;
-  if (first !== mark || !Array.isArray(content) || typeof content[0] !== 'string') return set;
+  if (first !== envelopeTag || !Array.isArray(content) || typeof content[0] !== 'string') return set;
   return decodeInstance(content[0], content[1], onUnknown);
 }
 
@@ -64,8 +64,8 @@ export function unwrapInstances(data: unknown, onUnknown?: OnUnknownClass): unkn
 /** Creates a handler that logs one warning for each unknown class name. */
 export function createUnknownClassWarning(logger: Logger): OnUnknownClass {
   const warned = new Set<string>();
-  return (given) => {
-    const name = given.slice(0, 64);
+  return (fullName) => {
+    const name = fullName.slice(0, 64);
     if (warned.has(name) || warned.size >= warnedNamesMax) return;
     warned.add(name);
     const text =

@@ -5,7 +5,7 @@
  * can restore it.
  */
 import {
-  type CheckWide,
+  type CheckFieldLimits,
   type DataError,
   findDataError,
   isData,
@@ -30,8 +30,8 @@ export const fieldsMax = 65_535;
  */
 export function toEncodable(value: unknown, replace: Replacer = encodeInstance): unknown {
   try {
-    const own = toOwnData(value, replace);
-    if (own !== notData) return own;
+    const data = toOwnData(value, replace);
+    if (data !== notData) return data;
   } catch {
     // A getter or `toJSON` threw. The search below reports it.
   }
@@ -62,7 +62,7 @@ export function countConversions(): number {
  * Like `toEncodable`, for the MessagePack that nodes exchange and streams store. It also wraps registered classes and
  * enforces `fieldsMax`. `check` is called for fields that may exceed that limit, and MUST call `checkWidth`.
  */
-export function toPackable(value: unknown, check: CheckWide = checkWidth): unknown {
+export function toPackable(value: unknown, check: CheckFieldLimits = checkWidth): unknown {
   try {
     if (isData(value, 0, check)) return value;
   } catch (error) {
@@ -70,10 +70,10 @@ export function toPackable(value: unknown, check: CheckWide = checkWidth): unkno
     if (error instanceof ClusterError && error.code === 'invalid-value') throw error;
   }
   conversionCount += 1;
-  const own = toEncodable(value, wrapInstance);
+  const data = toEncodable(value, wrapInstance);
   // The result is known to be data. This second traversal is only for `check`, which throws for oversized objects.
-  isData(own, 0, check);
-  return own;
+  isData(data, 0, check);
+  return data;
 }
 
 /** Whether a field name has more than `fieldsMax` bytes. */
@@ -88,10 +88,10 @@ export function isNameTooLong(name: string): boolean {
 export function checkWidth(name: string, count: number): void {
   const isLong = isNameTooLong(name);
   if (!isLong && count <= fieldsMax) return;
-  const why = isLong
+  const reason = isLong
     ? `the name of a field may have at most ${fieldsMax} bytes; use a Map`
     : `an object may have at most ${fieldsMax} fields; use a Map or a list`;
-  throw dataError({ path: `the object with the field ${JSON.stringify(name.slice(0, 40))}`, why });
+  throw dataError({ path: `the object with the field ${JSON.stringify(name.slice(0, 40))}`, why: reason });
 }
 
 /** The error for a value that a codec cannot carry. */
@@ -101,6 +101,6 @@ export function dataError(problem: DataError): ClusterError {
 }
 
 /** The error for bytes that a codec cannot read. */
-export function malformed(codec: string, why: string, cause?: unknown): ClusterError {
-  return new ClusterError('invalid-value', `malformed ${codec}: ${why}`, cause === undefined ? {} : { cause });
+export function malformed(codec: string, reason: string, cause?: unknown): ClusterError {
+  return new ClusterError('invalid-value', `malformed ${codec}: ${reason}`, cause === undefined ? {} : { cause });
 }

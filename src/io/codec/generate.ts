@@ -4,10 +4,10 @@
  * from strings.
  */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- only the author of the text knows what it returns
-export function generate<Made>(text: string, values: Readonly<Record<string, unknown>> = {}): Made {
+export function generate<Result>(text: string, values: Readonly<Record<string, unknown>> = {}): Result {
   // oxlint-disable-next-line typescript/no-implied-eval -- compiling is what this function is for
-  const made: Made = new Function(...Object.keys(values), `'use strict';\n${text}`)(...Object.values(values));
-  return made;
+  const result: Result = new Function(...Object.keys(values), `'use strict';\n${text}`)(...Object.values(values));
+  return result;
 }
 
 /** Whether this process allows code generation from strings. */

@@ -24,7 +24,7 @@ const responseSteps = 4 * stepsPerChunk;
  * The cost model: the extra steps for each object or array, how many characters or bytes make one step, and the steps
  * for each byte of a typed array that `JSON.stringify` writes as a field with its index.
  */
-const [nestedSteps, charactersPerStep, bytesPerStep, stepsPerNumberedField] = [2, 16, 3, 4];
+const [nestedSteps, charactersPerStep, bytesPerStep, stepsPerIndexedByte] = [2, 16, 3, 4];
 /** Nesting limit, deeper than any valid data. Anything below it is passed to `toJson`, which detects cycles. */
 const depthMax = 100;
 
@@ -53,18 +53,20 @@ const noAffixes: JsonAffixes = ['', ''];
  * `writeJson` for a socket. A long value is returned as UTF-8, because the socket would encode a string in one blocking
  * step.
  */
-export function writeJsonToSend(clock: Clock, value: unknown, ends = noAffixes): string | Promise<Uint8Array> {
-  return writeToSend(clock, value, ends, stepsPerChunk);
+export function writeJsonToSend(clock: Clock, value: unknown, affixes = noAffixes): string | Promise<Uint8Array> {
+  return writeToSend(clock, value, affixes, stepsPerChunk);
 }
 
 /** Like `writeJsonToSend`, with the threshold of `writeResponseJson`. */
-export function writeResponseToSend(clock: Clock, value: unknown, ends = noAffixes): string | Promise<Uint8Array> {
-  return writeToSend(clock, value, ends, responseSteps);
+export function writeResponseToSend(clock: Clock, value: unknown, affixes = noAffixes): string | Promise<Uint8Array> {
+  return writeToSend(clock, value, affixes, responseSteps);
 }
 
-function writeToSend(clock: Clock, value: unknown, ends: JsonAffixes, steps: number): string | Promise<Uint8Array> {
+function writeToSend(clock: Clock, value: unknown, affixes: JsonAffixes, steps: number): string | Promise<Uint8Array> {
   const json = findShortJson(value, steps);
-  return json === undefined ? findCodecQueue(clock).run(toJsonBytesInSlices(value, ends)) : ends[0] + json + ends[1];
+  return json === undefined
+    ? findCodecQueue(clock).run(toJsonBytesInSlices(value, affixes))
+    : affixes[0] + json + affixes[1];
 }
 
 /** The result of `toJson`, or `undefined` if that would take long. */
@@ -91,8 +93,8 @@ export function* toJsonInSlices(value: unknown, steps = stepsPerChunk): Sliced<s
 }
 
 /** Like `toJsonInSlices`, but returns UTF-8. */
-export function toJsonBytesInSlices(value: unknown, ends = noAffixes, steps = stepsPerChunk): Sliced<Uint8Array> {
-  return writeUtf8(value, { steps, isStandard: false }, ends);
+export function toJsonBytesInSlices(value: unknown, affixes = noAffixes, steps = stepsPerChunk): Sliced<Uint8Array> {
+  return writeUtf8(value, { steps, isStandard: false }, affixes);
 }
 
 /**
@@ -150,23 +152,23 @@ function writeWhole(value: unknown, { isStandard }: Style): string {
 /** Estimates the cost of the values that are written together, up to the budget of one chunk. */
 class Chunk {
   readonly #style: Style;
-  #left: number;
+  #stepsLeft: number;
   /** True while plain `JSON.stringify` can write the chunk without a replacer, which is several times faster. */
   #isPlain = true;
 
   constructor(style: Style) {
     this.#style = style;
-    this.#left = style.steps;
+    this.#stepsLeft = style.steps;
   }
 
   /**
    * Adds the cost of a value, and returns false if it does not fit. It traverses no more of the value than would fit.
    */
   add(value: unknown, depth: number): boolean {
-    this.#left -= typeof value === 'string' ? 1 + value.length / charactersPerStep : 1;
+    this.#stepsLeft -= typeof value === 'string' ? 1 + value.length / charactersPerStep : 1;
     if (typeof value === 'bigint') this.#isPlain = false;
     else if (typeof value === 'object' && value !== null) return this.#addObject(value, depth);
-    return this.#left >= 0;
+    return this.#stepsLeft >= 0;
   }
 
   write(value: unknown): string {
@@ -174,37 +176,37 @@ class Chunk {
   }
 
   #addObject(value: object, depth: number): boolean {
-    this.#left -= nestedSteps;
-    if (depth > depthMax || hasOwnJson(value)) return this.#addOther(value);
+    this.#stepsLeft -= nestedSteps;
+    if (depth > depthMax || hasOwnJson(value)) return this.#addOpaque(value);
     if (Array.isArray(value)) {
       for (let at = 0; at < value.length; at += 1) if (!this.add(value[at], depth + 1)) return false;
     } else if (isPlainObject(value)) {
       // `wasWide` recognizes an object that is already known to have very many fields, so it need not be enumerated.
-      if (wasWide(value)) return this.#addTooMuch();
+      if (wasWide(value)) return this.#exceedBudget();
       for (const name in value) {
-        this.#left -= 1 + name.length / charactersPerStep;
+        this.#stepsLeft -= 1 + name.length / charactersPerStep;
         if (!this.add(Reflect.get(value, name), depth + 1)) return false;
       }
     } else if (isList(value, this.#style)) {
       this.#isPlain = false;
       for (const item of value) if (!this.add(item, depth + 1)) return false;
-    } else return this.#addOther(value);
-    return this.#left >= 0;
+    } else return this.#addOpaque(value);
+    return this.#stepsLeft >= 0;
   }
 
-  #addTooMuch(): boolean {
-    this.#left = -1;
+  #exceedBudget(): boolean {
+    this.#stepsLeft = -1;
     return false;
   }
 
-  #addOther(value: object): boolean {
+  #addOpaque(value: object): boolean {
     this.#isPlain = false;
-    if (this.#style.isStandard && ArrayBuffer.isView(value)) this.#left -= value.byteLength * stepsPerNumberedField;
-    else if (value instanceof Uint8Array) this.#left -= value.length / bytesPerStep;
-    else if (ArrayBuffer.isView(value)) this.#left -= value.byteLength;
+    if (this.#style.isStandard && ArrayBuffer.isView(value)) this.#stepsLeft -= value.byteLength * stepsPerIndexedByte;
+    else if (value instanceof Uint8Array) this.#stepsLeft -= value.length / bytesPerStep;
+    else if (ArrayBuffer.isView(value)) this.#stepsLeft -= value.byteLength;
     // Usually a date, which takes as long to format as ten numbers.
-    else this.#left -= 10;
-    return this.#left >= 0;
+    else this.#stepsLeft -= 10;
+    return this.#stepsLeft >= 0;
   }
 }
 
@@ -212,17 +214,22 @@ class Chunk {
  * How the members of a list or an object are written. `toName` returns the JSON before a member's value, and `join`
  * builds a container from a batch of members.
  */
-interface Form<Member> {
-  readonly ends: JsonAffixes;
+interface ContainerFormat<Member> {
+  readonly affixes: JsonAffixes;
   readonly toValue: (member: Member) => unknown;
   readonly toName: (member: Member) => string;
   readonly join: (members: Member[]) => object;
 }
 
-const listForm: Form<unknown> = { ends: ['[', ']'], toValue: (item) => item, toName: () => '', join: (items) => items };
-const bufferForm: Form<unknown> = { ...listForm, ends: ['{"type":"Buffer","data":[', ']}'] };
-const objectForm: Form<readonly [string, unknown]> = {
-  ends: ['{', '}'],
+const listForm: ContainerFormat<unknown> = {
+  affixes: ['[', ']'],
+  toValue: (item) => item,
+  toName: () => '',
+  join: (items) => items,
+};
+const bufferForm: ContainerFormat<unknown> = { ...listForm, affixes: ['{"type":"Buffer","data":[', ']}'] };
+const objectForm: ContainerFormat<readonly [string, unknown]> = {
+  affixes: ['{', '}'],
   toValue: ([, value]) => value,
   toName: ([name]) => `${JSON.stringify(name)}:`,
   join: (fields) => Object.fromEntries(fields),
@@ -232,21 +239,26 @@ const objectForm: Form<readonly [string, unknown]> = {
  * Writes the members of an array or object. Short members are batched into chunks, and a long one is written
  * recursively.
  */
-function* writeMembers<Member>(all: Iterable<Member>, form: Form<Member>, output: Output, depth: number): Sliced<void> {
+function* writeMembers<Member>(
+  source: Iterable<Member>,
+  format: ContainerFormat<Member>,
+  output: Output,
+  depth: number,
+): Sliced<void> {
   let [comma, chunk, members]: [string, Chunk, Member[]] = ['', new Chunk(output), []];
-  const begin = (part: string): void => {
+  const putWithComma = (part: string): void => {
     output.put(comma + part);
     comma = ',';
   };
-  const putInside = (json: string): void => {
-    if (json.length > 2) begin(json.slice(1, -1));
+  const putWithoutBrackets = (json: string): void => {
+    if (json.length > 2) putWithComma(json.slice(1, -1));
   };
   const flush = (): void => {
-    putInside(chunk.write(form.join(members)));
+    putWithoutBrackets(chunk.write(format.join(members)));
     [chunk, members] = [new Chunk(output), []];
   };
-  output.put(form.ends[0]);
-  for (const member of all) {
+  output.put(format.affixes[0]);
+  for (const member of source) {
     if (chunk.add(member, depth)) {
       members.push(member);
       continue;
@@ -257,16 +269,16 @@ function* writeMembers<Member>(all: Iterable<Member>, form: Form<Member>, output
     // alone.
     if (chunk.add(member, depth)) members.push(member);
     else {
-      const value = form.toValue(member);
+      const value = format.toValue(member);
       if (canSplit(value, output)) {
-        begin(form.toName(member));
+        putWithComma(format.toName(member));
         yield* writeValue(value, output, depth);
-      } else putInside(writeWhole(form.join([member]), output));
+      } else putWithoutBrackets(writeWhole(format.join([member]), output));
       chunk = new Chunk(output);
     }
   }
   flush();
-  output.put(form.ends[1]);
+  output.put(format.affixes[1]);
 }
 
 function* writeString(text: string, { put, steps }: Output): Sliced<void> {

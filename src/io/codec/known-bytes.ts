@@ -25,7 +25,7 @@ const messagePartsMax = 256;
  * Number of consecutive misses after which the cache is cleared. A search takes longer than encoding a small value, so
  * a known value that a program holds forever must not slow down all later encoding.
  */
-const searchesMax = 2_000_000;
+const missesMax = 2_000_000;
 
 interface CacheEntry {
   readonly bytes: Uint8Array;
@@ -33,7 +33,7 @@ interface CacheEntry {
   readonly snapshot?: ValueSnapshot;
 }
 
-interface Found {
+interface SearchResult {
   readonly value: unknown;
   readonly note: CacheEntry;
   readonly depth: number;
@@ -48,7 +48,7 @@ let newerBytes = 0;
 let newestString: { readonly bytes: WeakRef<Uint8Array>; readonly byBytes: WeakMap<Uint8Array, string> } | undefined;
 /** Number of known values that have not been garbage collected. While it is 0, encoders skip the search. */
 let liveCount = 0;
-let searchesLeft = 0;
+let missesLeft = 0;
 const collected = new FinalizationRegistry<undefined>(() => void (liveCount -= 1));
 
 /** Whether encoding a value would take long. It stops traversing at the threshold. */
@@ -65,24 +65,24 @@ export function isHeavyString(value: unknown): value is string {
  * Caches the bytes of a heavy value that was just decoded or encoded, so that `packKnown` need not encode it again.
  * Bytes that depend on key lists sent earlier on one connection are not cached.
  *
- * `bytes` MUST NOT change until this generator has finished. If they may change afterwards, the caller sets `isLent`,
- * and they are copied. If user code may have access to the value, `before` MUST be its snapshot from before it was
+ * `bytes` MUST NOT change until this generator has finished. If they may change afterwards, the caller sets `isBufferReused`,
+ * and they are copied. If user code may have access to the value, `earlierSnapshot` MUST be its snapshot from before it was
  * encoded.
  */
 export function* rememberBytes(
   value: unknown,
   bytes: Uint8Array,
-  isLent: boolean,
-  before?: ValueSnapshot,
+  isBufferReused: boolean,
+  earlierSnapshot?: ValueSnapshot,
 ): Sliced<void> {
   if (!isSelfContained(bytes)) return;
   // Do not yield after this: the weakly held bytes of a string are only sure to survive the current turn.
-  if (isHeavyString(value)) rememberString(value, isLent ? new Uint8Array(bytes) : bytes);
+  if (isHeavyString(value)) rememberString(value, isBufferReused ? new Uint8Array(bytes) : bytes);
   if (typeof value !== 'object' || value === null || !isHeavy(value)) return;
   yield;
-  const snapshot = before ?? (yield* ValueSnapshot.take(value));
+  const snapshot = earlierSnapshot ?? (yield* ValueSnapshot.take(value));
   if (newerBytes > generationBytes) [older, newer, newerBytes] = [newer, new WeakMap(), 0];
-  newer.set(value, { bytes: isLent ? new Uint8Array(bytes) : bytes, snapshot });
+  newer.set(value, { bytes: isBufferReused ? new Uint8Array(bytes) : bytes, snapshot });
   newerBytes += bytes.length + snapshot.bytes;
   searchWhileAlive(value);
   yield;
@@ -96,7 +96,7 @@ function rememberString(text: string, bytes: Uint8Array): void {
 /** Enables the search of `packKnown` until `key` is garbage collected. */
 function searchWhileAlive(key: object): void {
   liveCount += 1;
-  searchesLeft = searchesMax;
+  missesLeft = missesMax;
   collected.register(key, undefined);
 }
 
@@ -113,7 +113,7 @@ export function findKnownBytes(value: unknown): Uint8Array | undefined {
  * else, or if the value has changed.
  */
 export function packKnown(message: unknown): Uint8Array | undefined {
-  return searchesLeft === 0 || liveCount === 0 ? undefined : searchAndPack(message);
+  return missesLeft === 0 || liveCount === 0 ? undefined : searchAndPack(message);
 }
 
 /**
@@ -122,17 +122,17 @@ export function packKnown(message: unknown): Uint8Array | undefined {
  */
 function searchAndPack(message: unknown): Uint8Array | undefined {
   if (typeof message !== 'object' && !isHeavyString(message)) return undefined;
-  searchesLeft -= 1;
-  if (searchesLeft === 0) [older, newer, newerBytes, newestString] = [new WeakMap(), new WeakMap(), 0, undefined];
+  missesLeft -= 1;
+  if (missesLeft === 0) [older, newer, newerBytes, newestString] = [new WeakMap(), new WeakMap(), 0, undefined];
   try {
     const found = new Search().run(message);
     if (found === undefined) return undefined;
-    const { value, note, depth } = found;
-    const { snapshot } = note;
+    const { value, note: entry, depth } = found;
+    const { snapshot } = entry;
     if (snapshot !== undefined && (depth + snapshot.depth > dataDepthMax || !snapshot.matches(value))) return undefined;
-    searchesLeft = searchesMax;
-    if (value === message) return note.bytes;
-    return finishNow(packInSlices(message, { value, bytes: note.bytes }))?.bytes;
+    missesLeft = missesMax;
+    if (value === message) return entry.bytes;
+    return finishNow(packInSlices(message, { value, bytes: entry.bytes }))?.bytes;
   } catch {
     // A getter threw. The regular encoder reports that.
     return undefined;
@@ -150,17 +150,17 @@ function findEntry(value: unknown): CacheEntry | undefined {
  * and leaf values.
  */
 class Search {
-  #left = messagePartsMax;
-  #found: Found | undefined;
+  #partsLeft = messagePartsMax;
+  #found: SearchResult | undefined;
 
-  run(message: unknown): Found | undefined {
+  run(message: unknown): SearchResult | undefined {
     return this.#visit(message, 0) ? this.#found : undefined;
   }
 
   /** Returns false if the message is too large or has a part that rules out the cached bytes. */
   #visit(value: unknown, depth: number): boolean {
-    this.#left -= 1;
-    if (this.#left < 0 || depth >= dataDepthMax) return false;
+    this.#partsLeft -= 1;
+    if (this.#partsLeft < 0 || depth >= dataDepthMax) return false;
     const entry = this.#found === undefined ? findEntry(value) : undefined;
     if (entry !== undefined) {
       this.#found = { value, note: entry, depth };

@@ -16,7 +16,7 @@ export function layerCodec(base: LaneCodec, chosen: Codec): LaneCodec {
     capabilities: [...base.capabilities, capability],
     // Requests may go to nodes, and to programs such as the command line, that do not have the chosen codec.
     encode: (value) => base.encode(value),
-    decode: (bytes) => (bytes[0] === layeredByte ? decodeIn(chosen, bytes.subarray(1)) : base.decode(bytes)),
+    decode: (bytes) => (bytes[0] === layeredByte ? decodeWith(chosen, bytes.subarray(1)) : base.decode(bytes)),
     createEncoder: (capabilities) =>
       capabilities.has(capability) ? new LayeredEncoder(chosen) : base.createEncoder(capabilities),
     createDecoder: (heapBytesMax) => new LayeredDecoder(chosen, base.createDecoder(heapBytesMax)),
@@ -32,7 +32,7 @@ const layeredByte = 0x7f;
  */
 class LayeredEncoder implements LaneEncoder {
   readonly definitionCount = 0;
-  readonly needed = 0;
+  readonly definitionsNeeded = 0;
   readonly #codec: Codec;
 
   constructor(codec: Codec) {
@@ -44,7 +44,7 @@ class LayeredEncoder implements LaneEncoder {
   }
 
   encode(value: unknown): Uint8Array {
-    const body = encodeIn(this.#codec, value);
+    const body = encodeWith(this.#codec, value);
     const bytes = new Uint8Array(body.length + 1);
     bytes[0] = layeredByte;
     bytes.set(body, 1);
@@ -52,7 +52,7 @@ class LayeredEncoder implements LaneEncoder {
   }
 
   encodeInto(value: unknown, writer: ByteWriter): void {
-    const body = encodeIn(this.#codec, value);
+    const body = encodeWith(this.#codec, value);
     writer.u8(layeredByte);
     writer.bytes(body);
   }
@@ -77,7 +77,7 @@ class LayeredDecoder implements LaneDecoder {
 
   decode(bytes: Uint8Array, start: number, end: number): unknown {
     if (start >= end || bytes[start] !== layeredByte) return this.#base.decode(bytes, start, end);
-    return decodeIn(this.#codec, bytes.subarray(start + 1, end));
+    return decodeWith(this.#codec, bytes.subarray(start + 1, end));
   }
 
   /** Only values of the base codec are decoded in slices, because the chosen codec cannot yield. */
@@ -88,7 +88,7 @@ class LayeredDecoder implements LaneDecoder {
 }
 
 /** The chosen codec is user code: whatever it throws becomes `invalid-value`. */
-function encodeIn(codec: Codec, value: unknown): Uint8Array {
+function encodeWith(codec: Codec, value: unknown): Uint8Array {
   try {
     return codec.encode(value);
   } catch (error) {
@@ -96,7 +96,7 @@ function encodeIn(codec: Codec, value: unknown): Uint8Array {
   }
 }
 
-function decodeIn(codec: Codec, bytes: Uint8Array): unknown {
+function decodeWith(codec: Codec, bytes: Uint8Array): unknown {
   try {
     return codec.decode(bytes);
   } catch (error) {

@@ -16,8 +16,8 @@ const layoutsMax = 16;
  * Number of values that match no layout before the first one is compiled. The threshold doubles each time, so irregular
  * values cost little.
  */
-const firstMisses = 64;
-const missesMax = 0x1_0000;
+const initialMissThreshold = 64;
+const missThresholdMax = 0x1_0000;
 /** Larger or more deeply nested values get no compiled reader. */
 const valueBytesMax = 2048;
 const depthMax = 8;
@@ -37,13 +37,13 @@ export class LayoutDecoder {
   #misses = 0;
   /**
    * Number of unmatched values at which the next layout is compiled. It is infinite if code generation is not allowed
-   * (`isGenerating` is false).
+   * (`canGenerateCode` is false).
    */
-  #missesNeeded: number;
+  #missThreshold: number;
 
-  constructor(codec: StoredCodec, isGenerating: boolean) {
+  constructor(codec: StoredCodec, canGenerateCode: boolean) {
     this.#codec = codec;
-    this.#missesNeeded = isGenerating ? firstMisses : Number.POSITIVE_INFINITY;
+    this.#missThreshold = canGenerateCode ? initialMissThreshold : Number.POSITIVE_INFINITY;
   }
 
   /** Like `Codec.decode`, for the bytes from `start` to `end`. */
@@ -60,10 +60,10 @@ export class LayoutDecoder {
       if (bytes.length > retainedBytesMax) reader.open(emptyBytes, 0, 0);
       if (value !== undefined) return value;
     }
-    const own = bytes.subarray(start, end);
-    const value = this.#codec.decode(own);
+    const valueBytes = bytes.subarray(start, end);
+    const value = this.#codec.decode(valueBytes);
     this.#misses += 1;
-    if (this.#misses >= this.#missesNeeded) this.#learn(own);
+    if (this.#misses >= this.#missThreshold) this.#compileLayout(valueBytes);
     return value;
   }
 
@@ -73,9 +73,9 @@ export class LayoutDecoder {
     return work === undefined ? this.#codec.decode(bytes) : yield* work;
   }
 
-  #learn(bytes: Uint8Array): void {
+  #compileLayout(bytes: Uint8Array): void {
     this.#misses = 0;
-    this.#missesNeeded = Math.min(missesMax, this.#missesNeeded * 2);
+    this.#missThreshold = Math.min(missThresholdMax, this.#missThreshold * 2);
     if (bytes[0] !== plainByte || bytes.length > valueBytesMax) return;
     const layout = new LayoutCompiler(bytes).compile();
     if (layout !== undefined) this.#layouts = [layout, ...this.#layouts].slice(0, layoutsMax);
@@ -87,23 +87,23 @@ class LayoutCompiler {
   readonly #reader = new LeafReader();
   readonly #lines: string[] = [];
   /** Offset of the first byte that no generated line covers yet. */
-  #fixedAt = 0;
+  #uncoveredAt = 0;
 
   constructor(bytes: Uint8Array) {
     this.#reader.open(bytes, 1, bytes.length);
   }
 
   compile(): LayoutReader | undefined {
-    const value = this.#value(0);
+    const value = this.#compileValue(0);
     if (value === undefined) return undefined;
-    const rest = this.#compare(this.#reader.at);
+    const trailingBytes = this.#emitComparison(this.#reader.at);
     return generate<LayoutReader>(
-      `return (reader) => { const { view, end } = reader; let at; ${this.#lines.join('\n')} if (at + ${rest} === end) return ${value}; };`,
+      `return (reader) => { const { view, end } = reader; let at; ${this.#lines.join('\n')} if (at + ${trailingBytes} === end) return ${value}; };`,
     );
   }
 
   /** Returns the source expression for the next value, or `undefined` if no reader can be compiled for it. */
-  #value(depth: number): string | undefined {
+  #compileValue(depth: number): string | undefined {
     const reader = this.#reader;
     const { at, view } = reader;
     const kind = view.getUint8(at);
@@ -112,21 +112,21 @@ class LayoutCompiler {
     if (isLong || (kind >= 0x80 && kind < 0xa0)) {
       reader.at = at + (isLong ? 3 : 1);
       const count = isLong ? view.getUint16(at + 1) : kind & 0x0f;
-      return depth < depthMax ? this.#items(count, kind === 0xde || kind < 0x90, depth + 1) : undefined;
+      return depth < depthMax ? this.#compileItems(count, kind === 0xde || kind < 0x90, depth + 1) : undefined;
     }
-    if (reader.leaf(at) === undefined) return undefined;
-    const offset = this.#compare(at);
+    if (reader.readLeaf(at) === undefined) return undefined;
+    const offset = this.#emitComparison(at);
     this.#lines.push(`const value${at} = reader.leaf(at + ${offset}); if (value${at} === undefined) return;`);
-    this.#fixedAt = reader.at;
+    this.#uncoveredAt = reader.at;
     return `value${at}`;
   }
 
-  #items(count: number, isObject: boolean, depth: number): string | undefined {
+  #compileItems(count: number, isObject: boolean, depth: number): string | undefined {
     const items: string[] = [];
     for (let index = 0; index < count; index += 1) {
-      const key = isObject ? this.#reader.leaf(this.#reader.at) : '';
+      const key = isObject ? this.#reader.readLeaf(this.#reader.at) : '';
       if (typeof key !== 'string' || key === '__proto__') return undefined;
-      const value = this.#value(depth);
+      const value = this.#compileValue(depth);
       if (value === undefined) return undefined;
       items.push(isObject ? `${JSON.stringify(key)}: ${value}` : value);
     }
@@ -136,14 +136,14 @@ class LayoutCompiler {
   /**
    * Generates a line that compares the bytes since the last leaf, four at a time. Returns the number of those bytes.
    */
-  #compare(end: number): number {
+  #emitComparison(end: number): number {
     const { view } = this.#reader;
-    const length = end - this.#fixedAt;
+    const length = end - this.#uncoveredAt;
     const [method, step] = length < 4 ? (['getUint8', 1] as const) : (['getInt32', 4] as const);
     const tests = [`at + ${length} > end`];
     for (let done = 0; done < length; done += step) {
       const offset = Math.min(done, length - step);
-      tests.push(`view.${method}(at + ${offset}) !== ${view[method](this.#fixedAt + offset)}`);
+      tests.push(`view.${method}(at + ${offset}) !== ${view[method](this.#uncoveredAt + offset)}`);
     }
     this.#lines.push(`at = reader.at; if (${tests.join(' || ')}) return;`);
     return length;

@@ -24,7 +24,7 @@ export class LeafReader {
    * Reads the value at `at`, and advances `this.at` past it. Returns `undefined` for any other kind of value, or a
    * truncated one.
    */
-  leaf(at: number): unknown {
+  readLeaf(at: number): unknown {
     if (at >= this.end) return undefined;
     const kind = this.view.getUint8(at);
     this.at = at + 1;
@@ -33,10 +33,10 @@ export class LeafReader {
     if (kind >= 0xe0) return kind - 0x100;
     if (kind >= 0xa0 && kind < 0xc0) return this.#string(at + 1, kind - 0xa0);
     this.at += payloadBytes[kind] ?? 0;
-    return this.at > this.end ? undefined : this.#sized(kind, at + 1);
+    return this.at > this.end ? undefined : this.#readFixedSize(kind, at + 1);
   }
 
-  #sized(kind: number, at: number): unknown {
+  #readFixedSize(kind: number, at: number): unknown {
     const { view } = this;
     switch (kind) {
       case 0xcb:
@@ -73,14 +73,14 @@ export class LeafReader {
     const codes = codeLists[length];
     const { bytes } = this;
     if (codes !== undefined) {
-      let all = 0;
+      let combinedBits = 0;
       for (let index = 0; index < length; index += 1) {
         const code = bytes[start + index] ?? 0;
         codes[index] = code;
-        all |= code;
+        combinedBits |= code;
       }
       // No byte has its top bit set, so the string is ASCII.
-      if (all < 0x80) return String.fromCharCode.apply(undefined, codes);
+      if (combinedBits < 0x80) return String.fromCharCode.apply(undefined, codes);
     }
     const text = bytesToText(bytes.subarray(start, end));
     // Decoders treat invalid UTF-8 differently, so leave it to the general MessagePack decoder.

@@ -20,7 +20,7 @@ const longValueBytes = 262_144;
 
 /** Receives the decoded values of one stream. The methods MUST NOT throw. */
 export interface ValueReceiver {
-  take(value: unknown): void;
+  onValue(value: unknown): void;
   fail(error: ClusterError): void;
 }
 
@@ -115,6 +115,6 @@ export class LongValueQueue implements ValueQueue {
       this.#receiver.fail(ClusterError.from(error, 'invalid-value'));
       return;
     }
-    this.#receiver.take(value);
+    this.#receiver.onValue(value);
   }
 }

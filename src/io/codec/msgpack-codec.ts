@@ -42,8 +42,8 @@ export interface MsgpackOptions {
  * registered.
  */
 export function createMsgpackCodec(options: MsgpackOptions = {}, logger?: Logger): LaneCodec {
-  const isGenerating = options.codeGeneration !== false && canGenerate();
-  return new MsgpackCodec(isGenerating, options.compiledShapes !== false, true, logger);
+  const canGenerateCode = options.codeGeneration !== false && canGenerate();
+  return new MsgpackCodec(canGenerateCode, options.compiledShapes !== false, true, logger);
 }
 
 /** Creates a MessagePack codec whose decoded byte arrays are views of the input, so neither may be modified. */
@@ -70,38 +70,38 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   readonly name = 'application/msgpack';
   readonly capabilities: readonly string[] = [shapesCapability];
   readonly onUnknownClass: OnUnknownClass | undefined;
-  readonly #isGenerating: boolean;
+  readonly #canGenerateCode: boolean;
   readonly #hasShapes: boolean;
   readonly #copiesBuffers: boolean;
   readonly #plain: Packr;
   readonly #inline = new Packr({ ...commonOptions, useRecords: true, mapsAsObjects: false });
   readonly #scanner = new MsgpackScanner();
 
-  constructor(isGenerating: boolean, hasShapes: boolean, copyBuffers = true, logger?: Logger) {
+  constructor(canGenerateCode: boolean, hasShapes: boolean, copyBuffers = true, logger?: Logger) {
     this.onUnknownClass = logger && createUnknownClassWarning(logger);
     this.#plain = new Packr({ ...commonOptions, useRecords: false, mapsAsObjects: true, copyBuffers });
-    this.#isGenerating = isGenerating;
+    this.#canGenerateCode = canGenerateCode;
     this.#hasShapes = hasShapes;
     this.#copiesBuffers = copyBuffers;
   }
 
   encode(value: unknown): Uint8Array {
     // A very large value that was recently decoded or encoded may still have its bytes in a cache.
-    const known = packKnown(value);
-    if (known !== undefined) return known;
+    const cached = packKnown(value);
+    if (cached !== undefined) return cached;
     // `toPackable` validates the value and converts its class instances. It counts each `Map` that it meets, so an
     // unchanged count means that the value has none, and saves a second traversal.
     const mapCount = countCheckedMaps();
-    const own = toPackable(value);
-    return countCheckedMaps() === mapCount ? pack(this.#plain, own, plainByte) : this.pack(own);
+    const data = toPackable(value);
+    return countCheckedMaps() === mapCount ? pack(this.#plain, data, plainByte) : this.pack(data);
   }
 
   *encodeInSlices(value: unknown): Sliced<Uint8Array> {
-    const known = packKnown(value);
-    if (known !== undefined) return known;
-    const own = toPackable(value);
+    const cached = packKnown(value);
+    if (cached !== undefined) return cached;
+    const data = toPackable(value);
     yield;
-    return (yield* packPlainInSlices(own))?.bytes ?? this.pack(own);
+    return (yield* packPlainInSlices(data))?.bytes ?? this.pack(data);
   }
 
   /** Encodes a value that is already known to be data. */
@@ -110,7 +110,7 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   }
 
   /** Like `pack`, but the result is valid only until the next call. */
-  packBriefly(value: unknown): Uint8Array {
+  packTransient(value: unknown): Uint8Array {
     return hasMap(value) ? this.pack(value) : packBriefly(this.#plain, value, plainByte);
   }
 
@@ -126,12 +126,12 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   }
 
   createEncoder(capabilities: ReadonlySet<string>): LaneEncoder {
-    if (!this.#isGenerating) return new SelfContainedEncoder(this);
+    if (!this.#canGenerateCode) return new SelfContainedEncoder(this);
     return new SharedEncoder(this, this.#hasShapes && capabilities.has(shapesCapability));
   }
 
   createDecoder(heapBytesMax?: number): LaneDecoder {
-    return new SharedDecoder(this, this.#isGenerating, heapBytesMax);
+    return new SharedDecoder(this, this.#canGenerateCode, heapBytesMax);
   }
 
   #unpack(packr: Packr, mode: ScanMode, range: ByteRange): unknown {

@@ -73,21 +73,21 @@ export class MsgpackCursor {
   #advance(count: number, isWhole: boolean): number {
     const bytes = this.#bytes;
     let at = this.#offset;
-    let left = count;
-    while (left > 0) {
+    let pendingValues = count;
+    while (pendingValues > 0) {
       const token = bytes[at++] ?? throwTruncated();
       const layout = layouts[token] ?? throwTruncated();
       let { length } = layout;
       for (let index = layout.lengthBytes; index > 0; index -= 1) length = length * 256 + (bytes[at++] ?? 0);
       // A token completes one value and adds its children. The header of a `Set` completes nothing, because its list
       // follows.
-      if (token !== 0xd4 || bytes[at] !== setType) left += length * layout.valuesPerUnit - 1;
+      if (token !== 0xd4 || bytes[at] !== setType) pendingValues += length * layout.valuesPerUnit - 1;
       if (layout.valuesPerUnit === 0) at += layout.fixedBytes + length;
       if (!isWhole) break;
     }
     if (at > bytes.length) throwTruncated();
     this.#offset = at;
-    return left;
+    return pendingValues;
   }
 }
 

@@ -17,7 +17,7 @@ export interface MsgpackForms extends Codec {
   /** `encode` for a value that was checked to be data. */
   pack(value: unknown): Uint8Array;
   /** Like `pack`, but the result is valid only until the next call of this codec. */
-  packBriefly(value: unknown): Uint8Array;
+  packTransient(value: unknown): Uint8Array;
   /** Decodes a self-contained value that lies inside other bytes. */
   decodeRange(bytes: Uint8Array, start: number, end: number): unknown;
 }
@@ -63,7 +63,7 @@ export function pack(packr: Packr, value: unknown, form: number): Uint8Array {
 
 /** Like `pack`, but reuses the buffer, so the next value overwrites the result. */
 export function packBriefly(packr: Packr, value: unknown, form: number): Uint8Array {
-  const packed = packLent(packr, value, RESERVE_START_SPACE + 1);
+  const packed = packBorrowed(packr, value, RESERVE_START_SPACE + 1);
   const bytes = packed.subarray(packed.start, packed.end);
   bytes[0] = form;
   return bytes;
@@ -80,14 +80,14 @@ export function releaseLongBuffer<Bytes extends Uint8Array>(packr: Packr, packed
 
 /** Like `pack`, but appends to a writer. The value is copied from msgpackr's reusable buffer. */
 export function packInto(packr: Packr, value: unknown, form: number, writer: ByteWriter): void {
-  const packed = packLent(packr, value);
+  const packed = packBorrowed(packr, value);
   writer.u8(form);
-  writeLent(packed, writer);
+  writeBorrowed(packed, writer);
 }
 
 /** Like `packInto`, but without a form byte, for a part of a value. */
 export function packBare(packr: Packr, value: unknown, writer: ByteWriter): void {
-  writeLent(packLent(packr, value), writer);
+  writeBorrowed(packBorrowed(packr, value), writer);
 }
 
 /**
@@ -104,12 +104,12 @@ export function isSelfContained(bytes: Uint8Array): boolean {
   return bytes[0] === plainByte || bytes[0] === inlineByte;
 }
 
-function writeLent(packed: Lent, writer: ByteWriter): void {
+function writeBorrowed(packed: BorrowedBytes, writer: ByteWriter): void {
   // For a value with a new record msgpackr returns exactly its bytes, without `start` and `end`.
   writer.range(packed, packed.start ?? 0, packed.end ?? packed.length);
 }
 
-function packLent(packr: Packr, value: unknown, mode = 0): Lent {
+function packBorrowed(packr: Packr, value: unknown, mode = 0): BorrowedBytes {
   try {
     return releaseLongBuffer(packr, packr.pack(value, REUSE_BUFFER_MODE | RESET_BUFFER_MODE | mode));
   } catch (error) {
@@ -118,7 +118,7 @@ function packLent(packr: Packr, value: unknown, mode = 0): Lent {
 }
 
 /** Bytes that stay valid until the next value is packed. `start` and `end` are set when only a part of them is the value. */
-type Lent = Uint8Array & { readonly start?: number; readonly end?: number };
+type BorrowedBytes = Uint8Array & { readonly start?: number; readonly end?: number };
 
 /**
  * Views a range as a Buffer. msgpackr writes a Buffer as `bin` and a plain `Uint8Array` as an extension, but decodes a

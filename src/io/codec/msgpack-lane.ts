@@ -7,7 +7,7 @@
  */
 import { Packr } from 'msgpackr';
 import { ByteReader, ByteWriter, retainedBytesMax } from '../../base/bytes.js';
-import { type CheckWide, isData } from '../../base/data.js';
+import { type CheckFieldLimits, isData } from '../../base/data.js';
 import { ClusterError } from '../../base/errors.js';
 import { isWellFormed } from '../../base/text.js';
 import type { Sliced } from '../../base/time/slices.js';
@@ -64,7 +64,7 @@ import { wasWide } from './wide-objects.js';
 export class SharedEncoder implements LaneEncoder {
   readonly #definitions: Uint8Array[] = [];
   /** How often each key list has been seen, which decides when it becomes a numbered record. */
-  readonly #sightings = new Map<string, number>();
+  readonly #keyListCounts = new Map<string, number>();
   readonly #codec: MsgpackForms;
   readonly #packr: Packr;
   readonly #shapes: ShapeCache | undefined;
@@ -72,14 +72,14 @@ export class SharedEncoder implements LaneEncoder {
   /** The buffer that short results of `encode` share. Bytes already written to it never change. */
   #block: ByteWriter | undefined;
   /** The reusable buffer of `encodeLent`. */
-  #lent: ByteWriter | undefined;
+  #reusableBuffer: ByteWriter | undefined;
   /** True while a shape or record is being written. A getter of the value may reenter this encoder. */
   #isWriting = false;
   /** True if the most recently checked value contains an object with very many fields. */
   #isWide = false;
   /** Number of msgpackr's shared records that have been added to `#definitions`. */
-  #recordsLearnt = 0;
-  needed = 0;
+  #definedRecordCount = 0;
+  definitionsNeeded = 0;
   readonly takesPacked = true;
 
   constructor(codec: MsgpackForms, hasShapes: boolean) {
@@ -88,7 +88,7 @@ export class SharedEncoder implements LaneEncoder {
       ? new ShapeCache({
           define: (bytes) => this.#definitions.push(bytes),
           isData: (value) => isData(value, 0, checkWidth),
-          pack: (value) => codec.packBriefly(value),
+          pack: (value) => codec.packTransient(value),
         })
       : undefined;
     const structures: string[][] = [];
@@ -99,7 +99,7 @@ export class SharedEncoder implements LaneEncoder {
       maxOwnStructures: sharedRecordsMax,
       mapsAsObjects: false,
       // msgpackr numbers records only when this function exists.
-      saveStructures: (saved) => this.#learn(saved),
+      saveStructures: (saved) => this.#defineNewRecords(saved),
       // Only key lists that repeat get a number. Otherwise objects that are used as maps would use up all numbers.
       shouldShareStructure: (keys) => this.#isRepeated(keys),
     });
@@ -116,63 +116,63 @@ export class SharedEncoder implements LaneEncoder {
   }
 
   encode(value: unknown): Uint8Array {
-    const known = this.#packKnown(value);
-    if (known !== undefined) return known;
+    const cached = this.#packKnown(value);
+    if (cached !== undefined) return cached;
     // Short values share a block, because allocating an array for each takes ten times as long.
     const block = this.#block ?? new ByteWriter(blockBytes);
     // A getter of the value may call this encoder again; it must not write to the same block.
     this.#block = undefined;
     const start = block.length;
-    const bytes = this.#write(value, block) ? block.buffer.subarray(start, block.length) : this.#pack(value);
+    const bytes = this.#tryFastPaths(value, block) ? block.buffer.subarray(start, block.length) : this.#pack(value);
     if (block.length <= blockBytes / 2 && block.buffer.length <= retainedBytesMax) this.#block = block;
     return bytes;
   }
 
   encodeInto(value: unknown, writer: ByteWriter): void {
-    const known = this.#packKnown(value);
-    if (known !== undefined) return writePacked(known, writer);
-    if (this.#write(value, writer)) return;
+    const cached = this.#packKnown(value);
+    if (cached !== undefined) return writePacked(cached, writer);
+    if (this.#tryFastPaths(value, writer)) return;
     // A *raw* value is just a byte array.
     if (!isRaw(value)) return this.#packInto(value, writer);
     writeRaw(value, writer);
-    this.needed = 0;
+    this.definitionsNeeded = 0;
   }
 
   encodeLent(value: unknown): Uint8Array {
-    const known = this.#packKnown(value);
-    if (known !== undefined) return known;
-    const writer = this.#lent ?? new ByteWriter(blockBytes);
-    this.#lent = undefined;
+    const cached = this.#packKnown(value);
+    if (cached !== undefined) return cached;
+    const writer = this.#reusableBuffer ?? new ByteWriter(blockBytes);
+    this.#reusableBuffer = undefined;
     writer.reset();
     // Do not use `writeRaw`: its decoder shares memory among values, but the byte arrays of calls must have their own.
-    if (!this.#write(value, writer)) this.#packInto(value, writer);
-    if (writer.length <= lentBytesMax && writer.buffer.length <= retainedBytesMax) this.#lent = writer;
+    if (!this.#tryFastPaths(value, writer)) this.#packInto(value, writer);
+    if (writer.length <= lentBytesMax && writer.buffer.length <= retainedBytesMax) this.#reusableBuffer = writer;
     return writer.view();
   }
 
   /** Writes a value that fits no shape and no known records. */
   #packInto(value: unknown, writer: ByteWriter): void {
-    const own = this.#check(value);
-    if (this.#isWide) return writer.bytes(this.#packSelfContained(own));
-    packInto(this.#packr, own, sharedByte, writer);
-    this.needed = this.#definitions.length;
+    const data = this.#toCheckedData(value);
+    if (this.#isWide) return writer.bytes(this.#packSelfContained(data));
+    packInto(this.#packr, data, sharedByte, writer);
+    this.definitionsNeeded = this.#definitions.length;
   }
 
   /**
    * Writes a value as a shape or as known records. Returns false, with nothing written, if neither fits. It also does
    * so when a getter reenters it, because those writers handle only one value at a time.
    */
-  #write(value: unknown, writer: ByteWriter): boolean {
+  #tryFastPaths(value: unknown, writer: ByteWriter): boolean {
     // Skip wide objects, because each attempt would list all their keys.
     if (this.#isWriting || wasWide(value)) return false;
     this.#isWriting = true;
     try {
       if (this.#shapes?.write(value, writer) === true) {
-        this.needed = this.#shapes.needed;
+        this.definitionsNeeded = this.#shapes.needed;
         return true;
       }
       if (!this.#records.write(value, writer)) return false;
-      this.needed = this.#definitions.length;
+      this.definitionsNeeded = this.#definitions.length;
       return true;
     } catch (error) {
       // A getter of the value threw.
@@ -188,26 +188,26 @@ export class SharedEncoder implements LaneEncoder {
    * in slices.
    */
   #packKnown(value: unknown): Uint8Array | undefined {
-    const known = isHeavyString(value) ? this.#codec.encode(value) : packKnown(value);
-    if (known !== undefined) this.needed = 0;
-    return known;
+    const cached = isHeavyString(value) ? this.#codec.encode(value) : packKnown(value);
+    if (cached !== undefined) this.definitionsNeeded = 0;
+    return cached;
   }
 
   #pack(value: unknown): Uint8Array {
-    const own = this.#check(value);
-    if (this.#isWide) return this.#packSelfContained(own);
-    const bytes = pack(this.#packr, own, sharedByte);
-    this.needed = this.#definitions.length;
+    const data = this.#toCheckedData(value);
+    if (this.#isWide) return this.#packSelfContained(data);
+    const bytes = pack(this.#packr, data, sharedByte);
+    this.definitionsNeeded = this.#definitions.length;
     return bytes;
   }
 
   /** Validates a value and converts its class instances. Sets `#isWide` if it has an object with very many fields. */
-  #check(value: unknown): unknown {
+  #toCheckedData(value: unknown): unknown {
     this.#isWide = false;
     return toPackable(value, this.#checkWide);
   }
 
-  readonly #checkWide: CheckWide = (name, count) => {
+  readonly #checkWide: CheckFieldLimits = (name, count) => {
     checkWidth(name, count);
     this.#isWide = true;
   };
@@ -217,16 +217,16 @@ export class SharedEncoder implements LaneEncoder {
    */
   #packSelfContained(value: unknown): Uint8Array {
     const bytes = this.#codec.pack(value);
-    this.needed = 0;
+    this.definitionsNeeded = 0;
     return bytes;
   }
 
-  #learn(structures: readonly unknown[]): boolean {
-    for (; this.#recordsLearnt < structures.length; this.#recordsLearnt += 1) {
-      const known = structures[this.#recordsLearnt];
-      const keys = Array.isArray(known) ? known.map(String) : [];
+  #defineNewRecords(structures: readonly unknown[]): boolean {
+    for (; this.#definedRecordCount < structures.length; this.#definedRecordCount += 1) {
+      const structure = structures[this.#definedRecordCount];
+      const keys = Array.isArray(structure) ? structure.map(String) : [];
       this.#definitions.push(writeKeys(keys));
-      this.#records.learn(keys);
+      this.#records.define(keys);
     }
     return true;
   }
@@ -235,17 +235,17 @@ export class SharedEncoder implements LaneEncoder {
     if (keys.length > recordKeysMax) return false;
     const name = keys.join('\u0000');
     if (name.length > recordKeysLengthMax || !isWellFormed(name)) return false;
-    const count = (this.#sightings.get(name) ?? 0) + 1;
-    if (this.#sightings.size >= sightingsMax) this.#sightings.clear();
-    this.#sightings.set(name, count);
-    return count >= sightingsNeeded;
+    const count = (this.#keyListCounts.get(name) ?? 0) + 1;
+    if (this.#keyListCounts.size >= countedKeyListsMax) this.#keyListCounts.clear();
+    this.#keyListCounts.set(name, count);
+    return count >= recordThreshold;
   }
 }
 
 /** The encoder for processes that may not generate code. Each value is self-contained. */
 export class SelfContainedEncoder implements LaneEncoder {
   readonly definitionCount = 0;
-  readonly needed = 0;
+  readonly definitionsNeeded = 0;
   readonly #codec: MsgpackForms;
 
   constructor(codec: MsgpackForms) {
@@ -267,13 +267,13 @@ export class SelfContainedEncoder implements LaneEncoder {
  */
 export class SharedDecoder implements LaneDecoder {
   readonly #codec: MsgpackForms;
-  readonly #isGenerating: boolean;
+  readonly #canGenerateCode: boolean;
   readonly #scanner = new MsgpackScanner();
   readonly #structures: SharedStructures = [];
   /** Number of fields of each defined record. */
-  readonly #sizes: number[] = [];
+  readonly #recordSizes: number[] = [];
   readonly #shapes: ShapeDecoder[] = [];
-  readonly #mode: ScanMode = { records: true, shared: this.#sizes };
+  readonly #mode: ScanMode = { records: true, shared: this.#recordSizes };
   /** Reads the *tail* of a shape value: its long strings and untyped leaves, which follow the fixed-size part. */
   readonly #tail: TailReader;
   readonly #raw = new RawReader();
@@ -289,11 +289,11 @@ export class SharedDecoder implements LaneDecoder {
     mapsAsObjects: false,
   });
 
-  constructor(codec: MsgpackForms, isGenerating: boolean, heapBytesMax = Infinity) {
+  constructor(codec: MsgpackForms, canGenerateCode: boolean, heapBytesMax = Infinity) {
     this.#heapBytesMax = heapBytesMax;
     this.#codec = codec;
-    this.#isGenerating = isGenerating;
-    this.#records = new RecordReader(isGenerating);
+    this.#canGenerateCode = canGenerateCode;
+    this.#records = new RecordReader(canGenerateCode);
     this.#tail = new TailReader((bytes, start, end) => {
       this.#chargeHeap(bytes, start, end);
       return codec.decodeRange(bytes, start, end);
@@ -301,7 +301,7 @@ export class SharedDecoder implements LaneDecoder {
   }
 
   get definitionCount(): number {
-    return this.#sizes.length + this.#shapes.length;
+    return this.#recordSizes.length + this.#shapes.length;
   }
 
   define(bytes: Uint8Array): boolean {
@@ -335,20 +335,20 @@ export class SharedDecoder implements LaneDecoder {
   *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
     if (bytes[0] === plainByte && looksRaw(bytes, 0, bytes.length)) return this.decode(bytes, 0, bytes.length);
     const readLeaf = (range: ByteRange): unknown => this.#unpack(range);
-    const shared = this.#structures.slice(0, this.#sizes.length);
+    const shared = this.#structures.slice(0, this.#recordSizes.length);
     const { onUnknownClass } = this.#codec;
     const reader = new SlicedReader({ shared, heapBytesMax: this.#heapBytesMax, readLeaf, onUnknownClass }, bytes);
     if (bytes[0] !== compiledByte) return yield* reader.read(0, bytes.length);
     // A shape is small, but the values in its tail may be large. The first pass locates them, they are decoded in
     // slices, and the second pass inserts them.
-    const [inner, stringRanges]: [ByteRange[], ByteRange[]] = [[], []];
+    const [valueRanges, stringRanges]: [ByteRange[], ByteRange[]] = [[], []];
     const collectInto = (ranges: ByteRange[]) => (_bytes: Uint8Array, start: number, end: number) => {
       ranges.push({ bytes, start, end });
       return '';
     };
-    this.#decodeShape(bytes, 0, bytes.length, new TailReader(collectInto(inner), collectInto(stringRanges)));
+    this.#decodeShape(bytes, 0, bytes.length, new TailReader(collectInto(valueRanges), collectInto(stringRanges)));
     const [values, strings]: [unknown[], string[]] = [[], []];
-    for (const { start, end } of inner) {
+    for (const { start, end } of valueRanges) {
       if (bytes[start] === sharedByte) throw malformed(this.#codec.name, `it begins with ${sharedByte}`);
       values.push(yield* reader.read(start, end));
     }
@@ -373,7 +373,7 @@ export class SharedDecoder implements LaneDecoder {
     if (this.#heapBytesLeft === undefined) return;
     const form = bytes[start];
     const mode = form === sharedByte ? this.#mode : form === plainByte ? plainMode : inlineMode;
-    const weight = this.#scanner.weigh({ bytes, start: start + 1, end }, mode, this.#heapBytesLeft);
+    const weight = this.#scanner.estimateHeap({ bytes, start: start + 1, end }, mode, this.#heapBytesLeft);
     if (typeof weight === 'string') throw malformed(this.#codec.name, weight);
     this.#heapBytesLeft -= weight;
     if (this.#heapBytesLeft < 0) throw tooManyParts(this.#heapBytesMax);
@@ -395,18 +395,18 @@ export class SharedDecoder implements LaneDecoder {
   #defineShape(reader: ByteReader): boolean {
     const shape = this.#shapes.length < shapesMax ? readShape(reader) : undefined;
     if (shape === undefined) return false;
-    this.#shapes.push(new ShapeDecoder(shape, this.#isGenerating));
+    this.#shapes.push(new ShapeDecoder(shape, this.#canGenerateCode));
     return true;
   }
 
   #defineRecord(count: number, reader: ByteReader): boolean {
-    const keys = this.#sizes.length < sharedRecordsMax ? readKeys(count, reader) : undefined;
+    const keys = this.#recordSizes.length < sharedRecordsMax ? readKeys(count, reader) : undefined;
     if (keys === undefined) return false;
     const structure: SharedStructure = keys;
     structure.isShared = true;
-    this.#structures[this.#sizes.length] = structure;
-    this.#sizes.push(keys.length);
-    this.#structures.sharedLength = this.#sizes.length;
+    this.#structures[this.#recordSizes.length] = structure;
+    this.#recordSizes.push(keys.length);
+    this.#structures.sharedLength = this.#recordSizes.length;
     this.#records.define(keys);
     return true;
   }
@@ -421,9 +421,9 @@ type SharedStructures = SharedStructure[] & { sharedLength?: number };
 const blockBytes = 8192;
 
 /** How often a key list must be seen before it becomes a numbered record. */
-const sightingsNeeded = 2;
+const recordThreshold = 2;
 /** Maximum number of key lists whose occurrences are counted. */
-const sightingsMax = 1024;
+const countedKeyListsMax = 1024;
 /**
  * Maximum number of keys of a numbered record. `recordKeysLengthMax` limits their total length. Larger objects carry their
  * keys each time.

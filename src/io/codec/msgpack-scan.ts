@@ -4,7 +4,7 @@ import { isEnvelopeAt } from './class-envelope.js';
 /**
  * Validates received MessagePack before msgpackr decodes it, without building any values. It checks that all lengths
  * fit into the bytes, that nesting is bounded, that every type is valid for data, and that no key is `__proto__`.
- * `weigh` runs the same scan to estimate the heap size of the decoded value.
+ * `estimateHeap` runs the same scan to estimate the heap size of the decoded value.
  *
  * Records are those of msgpackr: a byte from 0x40 to 0x7f refers to a list of keys. Either the lane (the stream of
  * events from one node) has defined that list earlier, or the value defines it inline (0xd4 0x72 id, keys, first
@@ -30,14 +30,14 @@ export class MsgpackScanner {
   #inlineRecords: Map<number, number> | undefined;
   #mode: ScanMode = plainMode;
   #heapBytes = 0;
-  /** Limit for the estimate in `#heapBytes`. It is `noLimit` outside of `weigh`, which turns the estimate off. */
+  /** Limit for the estimate in `#heapBytes`. It is `noLimit` outside of `estimateHeap`, which turns the estimate off. */
   #heapBytesMax = noLimit;
 
   /**
    * Estimates the heap size of the objects of a value, excluding the contents of strings and byte arrays. It stops soon
    * after exceeding `bytesMax`. Returns an error message if the value is malformed.
    */
-  weigh(
+  estimateHeap(
     { bytes, start, end }: { bytes: Uint8Array; start: number; end: number },
     mode: ScanMode,
     bytesMax: number,
@@ -75,7 +75,7 @@ export class MsgpackScanner {
       }
       this.#remaining[this.#depth] = left - 1;
       if (this.#at >= this.#end) return truncated;
-      const error = this.#item(this.#bytes[this.#at++] ?? 0);
+      const error = this.#scanValue(this.#bytes[this.#at++] ?? 0);
       if (error !== undefined) return error;
       if (this.#at > this.#end) return truncated;
     }
@@ -86,44 +86,44 @@ export class MsgpackScanner {
    * Checks a value by its token. These tokens contain a number or a length: integers (below 0x80, and from 0xe0), maps
    * (0x80), arrays (0x90) and strings (0xa0). With records, 0x40 to 0x7f are record ids instead of integers.
    */
-  #item(token: number): string | undefined {
+  #scanValue(token: number): string | undefined {
     if (token < 0x40 || token >= 0xe0) return undefined;
     if (token < 0x80) return this.#mode.records ? this.#record(token & 0x3f) : undefined;
     if (token < 0x90) return this.#map(token - 0x80);
     if (token < 0xa0) return this.#enter(token - 0x90);
-    if (token < 0xc0) return this.#leaf(token - 0xa0, textCost);
-    return this.#typedItem(token);
+    if (token < 0xc0) return this.#skipLeaf(token - 0xa0, textCost);
+    return this.#scanTypedValue(token);
   }
 
   /**
    * Checks the tokens from 0xc0: nil and booleans (to 0xc3), bin (0xc4), ext (0xc7), numbers (0xca), fixext (0xd4),
    * strings (0xd9), arrays (0xdc) and maps (0xde).
    */
-  #typedItem(token: number): string | undefined {
+  #scanTypedValue(token: number): string | undefined {
     if (token >= 0xca && token <= 0xd3) return this.#skip(numberBytes[token - 0xca] ?? 0);
     if (token >= 0xd4 && token <= 0xd8) return this.#extension(1 << (token - 0xd4));
     if (token < 0xc4) return token === 0xc1 ? 'an unused token' : undefined;
-    const length = this.#length(1 << lengthBytesLog(token));
+    const length = this.#readLength(1 << lengthBytesLog(token));
     if (token >= 0xc7 && token <= 0xc9) return this.#extension(length);
     if (token === 0xdc || token === 0xdd) return this.#enter(length);
     if (token === 0xde || token === 0xdf) return this.#map(length);
-    if (token > 0xc6) return this.#leaf(length, textCost);
+    if (token > 0xc6) return this.#skipLeaf(length, textCost);
     this.arrayBytes += length;
     this.hasBuffer = true;
-    return this.#leaf(length, builtInCost);
+    return this.#skipLeaf(length, builtInCost);
   }
 
-  #leaf(length: number, cost: number): string | undefined {
-    return this.#charge(cost) ?? this.#skip(length);
+  #skipLeaf(length: number, cost: number): string | undefined {
+    return this.#addHeapCost(cost) ?? this.#skip(length);
   }
 
-  #charge(bytes: number): string | undefined {
+  #addHeapCost(bytes: number): string | undefined {
     if (this.#heapBytesMax === noLimit) return undefined;
     this.#heapBytes += bytes;
     return this.#heapBytes > this.#heapBytesMax ? 'it has too many parts' : undefined;
   }
 
-  #length(bytes: number): number {
+  #readLength(bytes: number): number {
     let length = 0;
     for (let index = 0; index < bytes; index += 1) length = length * 256 + (this.#bytes[this.#at++] ?? 0);
     return length;
@@ -140,13 +140,13 @@ export class MsgpackScanner {
     if (this.#depth >= dataDepthMax) return `it is nested deeper than ${dataDepthMax}`;
     this.#depth += 1;
     this.#remaining[this.#depth] = count;
-    return this.#charge(objectCost + count * itemCost);
+    return this.#addHeapCost(objectCost + count * itemCost);
   }
 
   #map(count: number): string | undefined {
     // The keys of plain maps become property names. With records, a map becomes a `Map`, whose keys may be anything.
-    if (this.#mode.records) return this.#charge(builtInCost + count * fieldCost) ?? this.#enter(count * 2);
-    const error = this.#charge(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
+    if (this.#mode.records) return this.#addHeapCost(builtInCost + count * fieldCost) ?? this.#enter(count * 2);
+    const error = this.#addHeapCost(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
     return count === 0 || error !== undefined ? error : this.#object(count);
   }
 
@@ -155,7 +155,7 @@ export class MsgpackScanner {
     if (this.#depth >= dataDepthMax) return `it is nested deeper than ${dataDepthMax}`;
     const outer = this.#depth;
     for (let index = 0; index < count; index += 1) {
-      const error = this.#key() ?? this.#walkOne(outer);
+      const error = this.#scanKey() ?? this.#walkOne(outer);
       if (error !== undefined) return error;
     }
     this.#depth = outer;
@@ -175,18 +175,18 @@ export class MsgpackScanner {
       }
       this.#remaining[this.#depth] = left - 1;
       if (this.#at >= this.#end) return truncated;
-      const error = this.#item(this.#bytes[this.#at++] ?? 0);
+      const error = this.#scanValue(this.#bytes[this.#at++] ?? 0);
       if (error !== undefined) return error;
     }
     return undefined;
   }
 
-  #key(): string | undefined {
+  #scanKey(): string | undefined {
     const token = this.#bytes[this.#at++] ?? 0;
     let length: number;
     if (token >= 0xa0 && token < 0xc0) length = token - 0xa0;
-    else if (token === 0xd9) length = this.#length(1);
-    else if (token === 0xda) length = this.#length(2);
+    else if (token === 0xd9) length = this.#readLength(1);
+    else if (token === 0xda) length = this.#readLength(2);
     else return 'a map has a key that is not a string';
     const start = this.#at;
     this.#at += length;
@@ -202,9 +202,9 @@ export class MsgpackScanner {
   /** Checks an extension. Type 0 is `undefined`, 0x72 a record definition and 0x73 a `Set`. */
   #extension(length: number): string | undefined {
     const type = this.#bytes[this.#at++] ?? 0;
-    const error = this.#charge(type === 0 ? 0 : builtInCost);
+    const error = this.#addHeapCost(type === 0 ? 0 : builtInCost);
     if (error !== undefined) return error;
-    if (type === 0x72 && length === 1) return this.#define();
+    if (type === 0x72 && length === 1) return this.#scanDefinition();
     if (type === 0x73 && length === 1) {
       // A Set: a filler byte, then an array.
       this.#at += 1;
@@ -216,16 +216,16 @@ export class MsgpackScanner {
   }
 
   /** Checks an inline record definition: its id, its keys, and the values of its first use. */
-  #define(): string | undefined {
+  #scanDefinition(): string | undefined {
     const id = (this.#bytes[this.#at++] ?? 0) & 0x3f;
     if (!this.#mode.records) return 'records are not allowed here';
     if (this.#mode.shared !== undefined && id < sharedRecordsMax) return `record ${id} belongs to the lane`;
     const token = this.#bytes[this.#at++] ?? 0;
-    const count = token >= 0x90 && token < 0xa0 ? token - 0x90 : token === 0xdc ? this.#length(2) : -1;
+    const count = token >= 0x90 && token < 0xa0 ? token - 0x90 : token === 0xdc ? this.#readLength(2) : -1;
     if (count < 0) return 'a record without keys';
     if (count > this.#end - this.#at) return truncated;
     for (let index = 0; index < count; index += 1) {
-      const error = this.#charge(builtInCost) ?? this.#key();
+      const error = this.#addHeapCost(builtInCost) ?? this.#scanKey();
       if (error !== undefined) return error;
     }
     this.#inlineRecords ??= new Map();
@@ -306,16 +306,16 @@ export interface TokenLayout {
  * them.
  */
 export function tokenToLayout(token: number): TokenLayout {
-  const bare = { lengthBytes: 0, length: 0, fixedBytes: 0, valuesPerUnit: 0 };
-  if (token < 0x80 || token >= 0xe0) return bare;
-  if (token < 0xa0) return { ...bare, length: token & 0x0f, valuesPerUnit: token < 0x90 ? 2 : 1 };
-  if (token < 0xc4) return { ...bare, length: token < 0xc0 ? token - 0xa0 : 0 };
+  const empty = { lengthBytes: 0, length: 0, fixedBytes: 0, valuesPerUnit: 0 };
+  if (token < 0x80 || token >= 0xe0) return empty;
+  if (token < 0xa0) return { ...empty, length: token & 0x0f, valuesPerUnit: token < 0x90 ? 2 : 1 };
+  if (token < 0xc4) return { ...empty, length: token < 0xc0 ? token - 0xa0 : 0 };
   if (token >= 0xca && token <= 0xd8) {
-    return { ...bare, fixedBytes: numberBytes[token - 0xca] ?? 1 + (1 << (token - 0xd4)) };
+    return { ...empty, fixedBytes: numberBytes[token - 0xca] ?? 1 + (1 << (token - 0xd4)) };
   }
   const lengthBytes = 1 << lengthBytesLog(token);
-  if (token >= 0xdc) return { ...bare, lengthBytes, valuesPerUnit: token < 0xde ? 1 : 2 };
-  return { ...bare, lengthBytes, fixedBytes: Number(token >= 0xc7 && token <= 0xc9) };
+  if (token >= 0xdc) return { ...empty, lengthBytes, valuesPerUnit: token < 0xde ? 1 : 2 };
+  return { ...empty, lengthBytes, fixedBytes: Number(token >= 0xc7 && token <= 0xc9) };
 }
 
 /** Binary logarithm of the size of the length field. There are three sizes for bin, ext and str, and two for arrays and maps. */

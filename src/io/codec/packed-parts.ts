@@ -6,7 +6,7 @@
 import { finishNow } from '../../base/time/slices.js';
 import { type PackedPart, packInSlices } from './sliced-writer.js';
 
-const parts = new WeakMap<object, PackedPart>();
+const partsByMessage = new WeakMap<object, PackedPart>();
 
 /**
  * Records that `value`, which is `message` or a part of it, has already been encoded to `bytes` by `packInSlices`. The
@@ -14,7 +14,9 @@ const parts = new WeakMap<object, PackedPart>();
  * because that may modify and forward it.
  */
 export function withPackedPart<Message>(message: Message, value: unknown, bytes: Uint8Array | undefined): Message {
-  if (bytes !== undefined && typeof message === 'object' && message !== null) parts.set(message, { value, bytes });
+  if (bytes !== undefined && typeof message === 'object' && message !== null) {
+    partsByMessage.set(message, { value, bytes });
+  }
   return message;
 }
 
@@ -23,7 +25,7 @@ export function withPackedPart<Message>(message: Message, value: unknown, bytes:
  * values.
  */
 export function packAroundPart(message: unknown): Uint8Array | undefined {
-  const part = typeof message === 'object' && message !== null ? parts.get(message) : undefined;
+  const part = typeof message === 'object' && message !== null ? partsByMessage.get(message) : undefined;
   if (part === undefined) return undefined;
   return part.value === message ? part.bytes : finishNow(packInSlices(message, part))?.bytes;
 }
@@ -31,7 +33,7 @@ export function packAroundPart(message: unknown): Uint8Array | undefined {
 /** Removes the entry that `withPackedPart` has recorded for a message, and returns its bytes. */
 export function takePackedPart(message: unknown): Uint8Array | undefined {
   if (typeof message !== 'object' || message === null) return undefined;
-  const part = parts.get(message);
-  if (part !== undefined) parts.delete(message);
+  const part = partsByMessage.get(message);
+  if (part !== undefined) partsByMessage.delete(message);
   return part?.bytes;
 }

@@ -23,20 +23,22 @@ class PlainMsgpackCodec implements Codec {
   readonly #scanner = new MsgpackScanner();
 
   encode(value: unknown): Uint8Array {
-    const own = toEncodable(value);
+    const data = toEncodable(value);
     try {
-      return releaseLongBuffer(this.#packr, this.#packr.pack(toIntegers(own)));
+      return releaseLongBuffer(this.#packr, this.#packr.pack(convertLongIntegers(data)));
     } catch (error) {
       throw ClusterError.from(error, 'invalid-value');
     }
   }
 
   *encodeInSlices(value: unknown): Sliced<Uint8Array> {
-    const own = toEncodable(value);
+    const data = toEncodable(value);
     yield;
-    const leaves = new Packr(options);
-    const bytes = yield* packForeignInSlices(own, (leaf, writer) => packBare(leaves, toIntegers(leaf), writer));
-    return bytes ?? this.encode(own);
+    const leafPackr = new Packr(options);
+    const bytes = yield* packForeignInSlices(data, (leaf, writer) =>
+      packBare(leafPackr, convertLongIntegers(leaf), writer),
+    );
+    return bytes ?? this.encode(data);
   }
 
   decode(bytes: Uint8Array): unknown {
@@ -68,27 +70,27 @@ const options: ConstructorParameters<typeof Packr>[0] = {
  * Converts integers beyond 32 bits to bigints. msgpackr writes such numbers as floats, which a typed reader rejects
  * where it expects an integer, but writes bigints as integers. Returns the value itself if it has none.
  */
-function toIntegers(value: unknown): unknown {
+function convertLongIntegers(value: unknown): unknown {
   if (typeof value === 'number') return isLongInteger(value) ? BigInt(value) : value;
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
-  if (Array.isArray(value)) return toIntegerItems(value) ?? value;
+  if (Array.isArray(value)) return convertItems(value) ?? value;
   if (isMap(value)) {
-    const entries = toIntegerItems([...value]);
+    const entries = convertItems([...value]);
     return entries === undefined ? value : new Map(entries as [unknown, unknown][]);
   }
   if (isSet(value)) {
-    const items = toIntegerItems([...value]);
+    const items = convertItems([...value]);
     return items === undefined ? value : new Set(items);
   }
-  const entries = toIntegerItems(Object.entries(value));
+  const entries = convertItems(Object.entries(value));
   return entries === undefined ? value : Object.fromEntries(entries as [string, unknown][]);
 }
 
-/** Applies `toIntegers` to each item. Returns `undefined` if nothing changes. */
-function toIntegerItems(items: readonly unknown[]): unknown[] | undefined {
+/** Applies `convertLongIntegers` to each item. Returns `undefined` if nothing changes. */
+function convertItems(items: readonly unknown[]): unknown[] | undefined {
   let changed: unknown[] | undefined;
   for (const [index, item] of items.entries()) {
-    const integer = toIntegers(item);
+    const integer = convertLongIntegers(item);
     if (integer === item) continue;
     changed ??= [...items];
     changed[index] = integer;

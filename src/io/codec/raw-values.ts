@@ -78,8 +78,8 @@ export class RawReader {
     if (length !== end - from) return undefined;
     gcTrigger.count(length);
     if (length > largeBlockBytes / copiesPerBlockMin) {
-      const own = new Uint8Array(bytes.subarray(from, end));
-      return isBuffer ? Buffer.from(own.buffer) : own;
+      const copy = new Uint8Array(bytes.subarray(from, end));
+      return isBuffer ? Buffer.from(copy.buffer) : copy;
     }
     const blocks = length > smallBlockBytes / copiesPerBlockMin ? this.#large : this.#small;
     return blocks.copy(bytes, from, length, isBuffer);

@@ -11,8 +11,8 @@ import { FastPathGate } from './fast-path-gate.js';
  * anything uncommon, including malformed bytes. The general path then decodes the value or reports the error.
  */
 export class RecordReader {
-  readonly #isGenerating: boolean;
-  readonly #records: ReadRecord[] = [];
+  readonly #canGenerateCode: boolean;
+  readonly #records: RecordDefinition[] = [];
   #bytes: Uint8Array = noBytes;
   #view: DataView = new DataView(noBytes.buffer);
   #start = 0;
@@ -26,16 +26,16 @@ export class RecordReader {
    * All bytes of a short value as one Latin-1 string, created on first use. Slicing it is ten times faster than
    * creating a new string.
    */
-  #run = '';
+  #latin1Text = '';
 
-  /** `isGenerating` allows code generation at run time. */
-  constructor(isGenerating: boolean) {
-    this.#isGenerating = isGenerating;
+  /** `canGenerateCode` allows code generation at run time. */
+  constructor(canGenerateCode: boolean) {
+    this.#canGenerateCode = canGenerateCode;
   }
 
   /** Adds the next record of the lane. Its keys MUST be different from each other and from `__proto__`. */
   define(keys: readonly string[]): void {
-    this.#records.push({ keys, make: undefined, sightings: 0 });
+    this.#records.push({ keys, make: undefined, useCount: 0 });
   }
 
   /** Returns the value, or `notRead`. */
@@ -47,7 +47,7 @@ export class RecordReader {
     this.#end = end;
     this.#depth = 0;
     this.#isFailed = false;
-    this.#run = '';
+    this.#latin1Text = '';
     const value = this.next();
     if (!this.#isComplete()) return notRead;
     this.#gate.succeed();
@@ -141,26 +141,26 @@ export class RecordReader {
     let bits = 0;
     for (let at = start; at < end; at += 1) bits |= this.#bytes[at] ?? 0;
     if (bits > 0x7f) return utf8Slice.call(this.#bytes, start, end);
-    // A substring keeps the whole `#run` in memory, so only short values use it.
-    if (this.#end - this.#start > runBytesMax) return latin1Slice.call(this.#bytes, start, end);
-    if (this.#run === '') this.#run = latin1Slice.call(this.#bytes, this.#start, this.#end);
-    return this.#run.slice(start - this.#start, end - this.#start);
+    // A substring keeps the whole `#latin1Text` in memory, so only short values use it.
+    if (this.#end - this.#start > latin1TextBytesMax) return latin1Slice.call(this.#bytes, start, end);
+    if (this.#latin1Text === '') this.#latin1Text = latin1Slice.call(this.#bytes, this.#start, this.#end);
+    return this.#latin1Text.slice(start - this.#start, end - this.#start);
   }
 
-  #object(number: number): unknown {
-    const record = this.#records[number];
+  #object(recordId: number): unknown {
+    const record = this.#records[recordId];
     if (record === undefined || this.#depth >= dataDepthMax) return this.#fail();
     this.#depth += 1;
-    const value = record.make === undefined ? this.#build(record) : record.make(this);
+    const value = record.make === undefined ? this.#readWithLoop(record) : record.make(this);
     this.#depth -= 1;
     return value;
   }
 
-  #build(record: ReadRecord): unknown {
+  #readWithLoop(record: RecordDefinition): unknown {
     const { keys } = record;
-    if (this.#isGenerating) {
-      record.sightings += 1;
-      if (record.sightings === sightingsNeeded) record.make = generateMaker(keys);
+    if (this.#canGenerateCode) {
+      record.useCount += 1;
+      if (record.useCount === compileThreshold) record.make = generateReader(keys);
     }
     const object: Record<string, unknown> = {};
     for (const key of keys) object[key] = this.next();
@@ -197,20 +197,20 @@ export class RecordReader {
 /** The result for a value that only the general path can read. */
 export const notRead: unique symbol = Symbol('not read');
 
-interface ReadRecord {
+interface RecordDefinition {
   readonly keys: readonly string[];
   make: ((reader: RecordReader) => unknown) | undefined;
-  sightings: number;
+  useCount: number;
 }
 
 /** How often a record must be seen before code is generated for it. */
-const sightingsNeeded = 8;
+const compileThreshold = 8;
 
 /** Number of consecutive failures after which the fast path is only tried occasionally. */
 const failuresMax = 64;
 
-/** Maximum size of a value whose strings are sliced from `#run`. */
-const runBytesMax = 512;
+/** Maximum size of a value whose strings are sliced from `#latin1Text`. */
+const latin1TextBytesMax = 512;
 
 const noBytes = new Uint8Array(0);
 const { latin1Slice, utf8Slice } = Buffer.prototype;
@@ -219,10 +219,10 @@ const { latin1Slice, utf8Slice } = Buffer.prototype;
  * Generates a function that builds a record as an object literal. JavaScript evaluates the properties in order, so they
  * are read in the order of the keys.
  */
-function generateMaker(keys: readonly string[]): ReadRecord['make'] {
+function generateReader(keys: readonly string[]): RecordDefinition['make'] {
   const parts = keys.map((key) => `${JSON.stringify(key)}: r.next()`);
   try {
-    return generate<ReadRecord['make']>(`return function make(r) {\nreturn {${parts.join(', ')}};\n};`);
+    return generate<RecordDefinition['make']>(`return function make(r) {\nreturn {${parts.join(', ')}};\n};`);
   } catch {
     // A policy that was set later forbids generated code. The loop gives the same result, only slower.
     return undefined;

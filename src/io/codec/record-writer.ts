@@ -27,9 +27,9 @@ export class RecordWriter {
   readonly #gate = new FastPathGate(failuresMax);
 
   /** Adds the next record of the lane. `__proto__` MUST NOT be among its keys. */
-  learn(keys: readonly string[]): void {
-    const places = keys.map((): Prediction => ({ record: undefined, isMixed: false }));
-    this.#records.push({ token: firstRecordToken + this.#records.length, keys, places });
+  define(keys: readonly string[]): void {
+    const predictions = keys.map((): Prediction => ({ record: undefined, isMixed: false }));
+    this.#records.push({ token: firstRecordToken + this.#records.length, keys, places: predictions });
   }
 
   /**
@@ -46,7 +46,7 @@ export class RecordWriter {
       this.#at = start;
       this.#reserve(1);
       this.#bytes[this.#at++] = sharedByte;
-      isWritten = this.#value(value, 0, this.#root);
+      isWritten = this.#writeValue(value, 0, this.#root);
     } finally {
       this.#writer = undefined;
       writer.close(isWritten ? this.#at : start);
@@ -72,14 +72,14 @@ export class RecordWriter {
   }
 
   /** Writes one value as MessagePack. Returns false if it needs the general path. */
-  #value(value: unknown, depth: number, prediction: Prediction): boolean {
+  #writeValue(value: unknown, depth: number, prediction: Prediction): boolean {
     if (this.#bytes.length - this.#at < smallValueBytes) this.#reserve(smallValueBytes);
     if (typeof value === 'string') this.#string(value);
     else if (typeof value === 'number') this.#number(value);
     else if (typeof value === 'boolean') this.#bytes[this.#at++] = value ? 0xc3 : 0xc2;
     else if (value === null) this.#bytes[this.#at++] = 0xc0;
     else if (value === undefined) this.#undefined();
-    else return typeof value === 'object' && this.#structure(value, depth, prediction);
+    else return typeof value === 'object' && this.#writeContainer(value, depth, prediction);
     return true;
   }
 
@@ -146,13 +146,13 @@ export class RecordWriter {
     }
     const bytes = this.#bytes;
     const start = this.#at + 1;
-    let units = 0;
+    let combinedBits = 0;
     for (let index = 0; index < length; index += 1) {
       const unit = text.charCodeAt(index);
-      units |= unit;
+      combinedBits |= unit;
       bytes[start + index] = unit;
     }
-    if (units > 0x7f) {
+    if (combinedBits > 0x7f) {
       this.#longString(text);
       return;
     }
@@ -197,40 +197,45 @@ export class RecordWriter {
     return textInto(text, this.#bytes.subarray(start));
   }
 
-  #structure(value: object, depth: number, prediction: Prediction): boolean {
+  #writeContainer(value: object, depth: number, prediction: Prediction): boolean {
     if (depth >= dataDepthMax) return false;
     if (Array.isArray(value)) return this.#array(value, depth, prediction);
     if (Object.getPrototypeOf(value) !== Object.prototype) return false;
     const fields = value as Fields;
-    const guess = prediction.record;
-    if (guess !== undefined && !prediction.isMixed) {
-      const fit = this.#fields(fields, guess, depth);
-      if (fit !== 'other') return fit === 'whole';
+    const predicted = prediction.record;
+    if (predicted !== undefined && !prediction.isMixed) {
+      const result = this.#writeRecord(fields, predicted, depth);
+      if (result !== 'other') return result === 'whole';
       // From now on, compare the keys at this position before writing. Otherwise mispredictions would rewrite nested
       // objects many times.
       prediction.isMixed = true;
     }
-    const record = guess !== undefined && hasKeys(value, guess.keys) ? guess : findRecord(this.#records, value);
+    const record =
+      predicted !== undefined && hasKeys(value, predicted.keys) ? predicted : findRecord(this.#records, value);
     prediction.record = record;
-    return record !== undefined && this.#fields(fields, record, depth) === 'whole';
+    return record !== undefined && this.#writeRecord(fields, record, depth) === 'whole';
   }
 
   /**
    * Writes an object as the given record. Returns `whole` on success, `other` if the object has different keys (nothing
    * is written), and `no` if the value needs the general path.
    */
-  #fields(value: Fields, { token, keys, places }: KnownRecord, depth: number): 'whole' | 'other' | 'no' {
+  #writeRecord(
+    value: Fields,
+    { token, keys, places: predictions }: KnownRecord,
+    depth: number,
+  ): 'whole' | 'other' | 'no' {
     const start = this.#at;
     this.#bytes[start] = token;
     this.#at = start + 1;
     let index = 0;
     for (const key in value) {
-      const prediction = places[index];
+      const prediction = predictions[index];
       if (key !== keys[index] || prediction === undefined) {
         index = -1;
         break;
       }
-      if (!this.#value(value[key], depth + 1, prediction)) return 'no';
+      if (!this.#writeValue(value[key], depth + 1, prediction)) return 'no';
       index += 1;
     }
     if (index === keys.length) return 'whole';
@@ -248,7 +253,9 @@ export class RecordWriter {
       this.#view.setUint16(this.#at + 1, length);
       this.#at += 3;
     }
-    for (let index = 0; index < length; index += 1) if (!this.#value(items[index], depth + 1, prediction)) return false;
+    for (let index = 0; index < length; index += 1) {
+      if (!this.#writeValue(items[index], depth + 1, prediction)) return false;
+    }
     // A getter may have changed the array after its length was written.
     return items.length === length;
   }

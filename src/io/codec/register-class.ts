@@ -53,8 +53,10 @@ export function registerClass<Instance extends object, Data = PlainData<Instance
     throw new ClusterError('invalid-options', `class ${name} has encode or toJSON, so it needs the option decode`);
   }
   // A hot reload evaluates the same class again, so a class with the same name may replace the registration.
-  const owner = byName.get(name)?.className ?? className;
-  if (owner !== className) throw new ClusterError('in-use', `the name ${name} is registered for the class ${owner}`);
+  const registeredClassName = byName.get(name)?.className ?? className;
+  if (registeredClassName !== className) {
+    throw new ClusterError('in-use', `the name ${name} is registered for the class ${registeredClassName}`);
+  }
   const registered: RegisteredClass = { name, className, encode, decode };
   byName.set(name, registered);
   byPrototype.set(prototype, registered);

@@ -38,17 +38,17 @@ export class ShapeCache {
   readonly #host: ShapeCacheHost;
   readonly #tail: TailWriter;
   /** Shapes that have no number yet, by signature. */
-  readonly #sightings = new Map<string, Sighting>();
+  readonly #candidates = new Map<string, CandidateShape>();
   /** The widest numbered shape of each signature. */
   readonly #shapes = new Map<string, KnownShape>();
   /** The numbered shapes for each first key, with recently used ones first. */
   readonly #byFirstKey = new Map<string, KnownShape[]>();
   /** The shape of the last value that was written. */
   #last: KnownShape | undefined;
-  #count = 0;
+  #shapeCount = 0;
   /** Turns the computation of shapes mostly off while it keeps failing. */
   readonly #gate = new FastPathGate(failuresMax);
-  #isGenerating = true;
+  #canGenerateCode = true;
 
   constructor(host: ShapeCacheHost) {
     this.#host = host;
@@ -72,17 +72,17 @@ export class ShapeCache {
   }
 
   #search(value: object, writer: ByteWriter): boolean {
-    const candidates = this.#byFirstKey.get(firstKeyOf(value)) ?? noShapes;
-    for (let index = 0; index < candidates.length && index < triesMax; index += 1) {
-      const shape = candidates[index];
+    const shapesWithKey = this.#byFirstKey.get(firstKeyOf(value)) ?? noShapes;
+    for (let index = 0; index < shapesWithKey.length && index < triesMax; index += 1) {
+      const shape = shapesWithKey[index];
       if (shape === undefined || shape === this.#last || !this.#writeAs(shape, value, writer)) continue;
-      candidates.splice(index, 1);
-      candidates.unshift(shape);
+      shapesWithKey.splice(index, 1);
+      shapesWithKey.unshift(shape);
       this.#last = shape;
       return true;
     }
     // Objects that are used as maps have a new shape each time, so the gate limits the search.
-    const found = this.#isGenerating && this.#gate.isWorthTrying() ? this.#learn(value) : undefined;
+    const found = this.#canGenerateCode && this.#gate.isWorthTrying() ? this.#learn(value) : undefined;
     if (found === undefined || !this.#writeAs(found, value, writer)) return false;
     this.#last = found;
     this.#gate.succeed();
@@ -106,40 +106,40 @@ export class ShapeCache {
 
   #learn(value: object): KnownShape | undefined {
     if (!this.#host.isData(value)) return undefined;
-    const seen = describeShape(value);
-    if (seen === undefined) return undefined;
-    const signature = signatureOf(seen);
+    const valueShape = describeShape(value);
+    if (valueShape === undefined) return undefined;
+    const signature = signatureOf(valueShape);
     const known = this.#shapes.get(signature);
-    if (known !== undefined) return this.#widen(known, seen, signature);
-    const sighting = this.#sightings.get(signature) ?? { shape: seen, count: 0 };
-    sighting.count += 1;
-    sighting.shape = joinShapes(sighting.shape, seen);
-    if (sighting.count >= sightingsNeeded) {
-      this.#sightings.delete(signature);
-      return this.#define(sighting.shape, signature);
+    if (known !== undefined) return this.#widen(known, valueShape, signature);
+    const candidate = this.#candidates.get(signature) ?? { shape: valueShape, count: 0 };
+    candidate.count += 1;
+    candidate.shape = joinShapes(candidate.shape, valueShape);
+    if (candidate.count >= compileThreshold) {
+      this.#candidates.delete(signature);
+      return this.#define(candidate.shape, signature);
     }
-    if (this.#sightings.size >= sightingsMax) this.#sightings.clear();
-    this.#sightings.set(signature, sighting);
+    if (this.#candidates.size >= candidatesMax) this.#candidates.clear();
+    this.#candidates.set(signature, candidate);
     return undefined;
   }
 
-  #widen(known: KnownShape, seen: ObjectShape, signature: string): KnownShape | undefined {
-    const shape = joinShapes(known.shape, seen);
+  #widen(known: KnownShape, valueShape: ObjectShape, signature: string): KnownShape | undefined {
+    const shape = joinShapes(known.shape, valueShape);
     // If the shape is unchanged, its writer fits and was just not among those tried.
     return shape === known.shape ? known : this.#define(shape, signature);
   }
 
   #define(shape: ObjectShape, signature: string): KnownShape | undefined {
-    if (this.#count >= shapesMax) return undefined;
-    const write = this.#generate(shape, this.#count);
+    if (this.#shapeCount >= shapesMax) return undefined;
+    const write = this.#generate(shape, this.#shapeCount);
     if (write === undefined) return undefined;
     const bytesMax = encodedBytesMax(shape);
     const known = { shape, write, bytesMax, definitions: this.#host.define(shapeToBytes(shape)) };
-    this.#count += 1;
+    this.#shapeCount += 1;
     const firstKey = shape.keys[0] ?? '';
     const narrower = this.#shapes.get(signature);
-    const candidates = (this.#byFirstKey.get(firstKey) ?? []).filter((other) => other !== narrower);
-    this.#byFirstKey.set(firstKey, [known, ...candidates]);
+    const shapesWithKey = (this.#byFirstKey.get(firstKey) ?? []).filter((other) => other !== narrower);
+    this.#byFirstKey.set(firstKey, [known, ...shapesWithKey]);
     this.#shapes.set(signature, known);
     return known;
   }
@@ -149,7 +149,7 @@ export class ShapeCache {
       return generateWriter(shape, number);
     } catch {
       // A policy that was set later forbids generated code: no more shapes are learnt.
-      this.#isGenerating = false;
+      this.#canGenerateCode = false;
       return undefined;
     }
   }
@@ -164,15 +164,15 @@ interface KnownShape {
   readonly definitions: number;
 }
 
-interface Sighting {
+interface CandidateShape {
   shape: ObjectShape;
   count: number;
 }
 
 /** How often a shape must be seen before it gets a number. By then most of its fields have shown their types. */
-const sightingsNeeded = 4;
+const compileThreshold = 4;
 /** Maximum number of unnumbered shapes whose occurrences are counted. */
-const sightingsMax = 256;
+const candidatesMax = 256;
 /** Maximum number of writers that are tried before the shape of a value is computed. */
 const triesMax = 8;
 /** Number of consecutive values without a shape after which shapes are only computed occasionally. */

@@ -18,21 +18,21 @@ export type ShapeReader = (bytes: Uint8Array, start: number, end: number, tail: 
 export class ShapeDecoder {
   readonly #shape: ObjectShape;
   readonly #layout: ShapeLayout;
-  #generateAfter: number;
-  #read: ShapeReader | undefined;
+  #readsUntilCompile: number;
+  #compiledReader: ShapeReader | undefined;
 
-  /** `isGenerating` allows code generation at run time. */
-  constructor(shape: ObjectShape, isGenerating: boolean) {
+  /** `canGenerateCode` allows code generation at run time. */
+  constructor(shape: ObjectShape, canGenerateCode: boolean) {
     this.#shape = shape;
     this.#layout = layoutOf(shape);
-    this.#generateAfter = isGenerating ? sightingsNeeded : Number.POSITIVE_INFINITY;
+    this.#readsUntilCompile = canGenerateCode ? compileThreshold : Number.POSITIVE_INFINITY;
   }
 
   read(bytes: Uint8Array, start: number, end: number, tail: TailReader): unknown {
     tail.setBytes(bytes);
-    if (this.#read !== undefined) return this.#read(bytes, start, end, tail);
-    this.#generateAfter -= 1;
-    if (this.#generateAfter <= 0) this.#read = this.#generate();
+    if (this.#compiledReader !== undefined) return this.#compiledReader(bytes, start, end, tail);
+    this.#readsUntilCompile -= 1;
+    if (this.#readsUntilCompile <= 0) this.#compiledReader = this.#generate();
     return readByLoop(this.#shape, this.#layout, { bytes, start, end, tail });
   }
 
@@ -41,7 +41,7 @@ export class ShapeDecoder {
       return generateReader(this.#shape);
     } catch {
       // A policy that was set later forbids generated code. The loop gives the same result, only slower.
-      this.#generateAfter = Number.POSITIVE_INFINITY;
+      this.#readsUntilCompile = Number.POSITIVE_INFINITY;
       return undefined;
     }
   }
@@ -57,7 +57,7 @@ const readUtf8: ReadPart<string> = (bytes, start, end) => utf8Slice.call(bytes, 
 export class TailReader {
   readonly #unpack: ReadPart<unknown>;
   readonly #toText: ReadPart<string>;
-  #viewed: Uint8Array | undefined;
+  #viewedBytes: Uint8Array | undefined;
   #view: DataView = new DataView(new ArrayBuffer(0));
   #bytes: Uint8Array = noBytes;
   #at = 0;
@@ -80,8 +80,8 @@ export class TailReader {
    * view takes longer than reading a value.
    */
   setBytes(bytes: Uint8Array): void {
-    if (bytes === this.#viewed) return;
-    this.#viewed = bytes;
+    if (bytes === this.#viewedBytes) return;
+    this.#viewedBytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
@@ -103,7 +103,7 @@ export class TailReader {
   }
 
   text(): string {
-    const start = this.#block();
+    const start = this.#skipLengthPrefixed();
     return start < 0 ? '' : this.#toText(this.#bytes, start, this.#at);
   }
 
@@ -126,13 +126,13 @@ export class TailReader {
 
   #value(): unknown {
     const bytes = this.#bytes;
-    const start = this.#block();
+    const start = this.#skipLengthPrefixed();
     const end = this.#at;
     return start < 0 ? undefined : this.#unpack(bytes, start, end);
   }
 
   /** Reads a varint length and skips that many bytes. Returns their start offset, or -1 on failure. */
-  #block(): number {
+  #skipLengthPrefixed(): number {
     let length = 0;
     for (let shift = 0; shift < 28 && this.#at < this.#end; shift += 7) {
       const byte = this.#bytes[this.#at++] ?? 0;
@@ -185,7 +185,7 @@ export function generateReader(shape: ObjectShape): ShapeReader {
  * How often a shape must be seen before its reader is generated. Generating it takes as long as reading a hundred
  * values with the loop.
  */
-const sightingsNeeded = 8;
+const compileThreshold = 8;
 
 const noBytes = new Uint8Array(0);
 const { latin1Slice, utf8Slice } = Buffer.prototype;

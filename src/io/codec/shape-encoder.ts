@@ -30,11 +30,11 @@ export type ShapeWriter = (value: unknown, bytes: Uint8Array, at: number, tail: 
  * In the generated code, `v` is the value, `b` the output bytes and `d` their view. `p` is the end of the run so far.
  * For a string, `n` is its length and `or` the bitwise OR of its characters, which is below 256 for Latin-1.
  */
-export function generateWriter(shape: ObjectShape, number: number): ShapeWriter {
+export function generateWriter(shape: ObjectShape, shapeNumber: number): ShapeWriter {
   const { leaves, fixedBytes } = layoutOf(shape);
   const source = new WriterSource(leaves.map(({ offset }) => offset));
   source.add(`let p = at + ${fixedBytes}, i = 0, n = 0, c = 0, or = 0;`);
-  source.add(`b[at] = 3; b[at + 1] = ${number};`);
+  source.add(`b[at] = 3; b[at + 1] = ${shapeNumber};`);
   source.object('v', shape, 1);
   const keys = source.keyLists.map((_, index) => `const K${index} = keys[${index}];`).join('\n');
   const text = `${keys}\nreturn function write(v, b, at, tail) {\nconst d = tail.view;\n${source.text}\nreturn p;\n};`;
@@ -72,11 +72,11 @@ const tailBytes = 256;
  */
 export class TailWriter {
   #bytes = new ByteWriter(tailBytes);
-  readonly #number = new DataView(new ArrayBuffer(8));
-  readonly #numberBytes = new Uint8Array(this.#number.buffer);
+  readonly #floatView = new DataView(new ArrayBuffer(8));
+  readonly #floatBytes = new Uint8Array(this.#floatView.buffer);
   readonly #pack: (value: unknown) => Uint8Array;
-  #viewed: Uint8Array | undefined;
-  #view: DataView = this.#number;
+  #viewedBytes: Uint8Array | undefined;
+  #view: DataView = this.#floatView;
 
   /** `pack` encodes a valid value as MessagePack that needs no definitions. Its result is copied immediately. */
   constructor(pack: (value: unknown) => Uint8Array) {
@@ -95,15 +95,15 @@ export class TailWriter {
   /** Begins the tail of a value whose columns are in `bytes`. */
   begin(bytes: Uint8Array): void {
     this.#bytes.reset();
-    if (bytes === this.#viewed) return;
-    this.#viewed = bytes;
+    if (bytes === this.#viewedBytes) return;
+    this.#viewedBytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   /** Releases the buffers of a long value. */
   end(): void {
     if (this.#bytes.buffer.length > retainedBytesMax) this.#bytes = new ByteWriter(tailBytes);
-    if ((this.#viewed?.length ?? 0) > retainedBytesMax) this.begin(emptyBytes);
+    if ((this.#viewedBytes?.length ?? 0) > retainedBytesMax) this.begin(emptyBytes);
   }
 
   /** The tail so far; valid until the next write. */
@@ -127,8 +127,8 @@ export class TailWriter {
 
   #float(value: number): void {
     this.#bytes.u8(anyTag.float);
-    this.#number.setFloat64(0, value);
-    this.#bytes.bytes(this.#numberBytes);
+    this.#floatView.setFloat64(0, value);
+    this.#bytes.bytes(this.#floatBytes);
   }
 
   #text(value: string): void {
@@ -150,8 +150,8 @@ class WriterSource {
   readonly #offsets: readonly number[];
   readonly #prototypeOf = hasProtoProperty() ? protoProperty : prototypeCall;
   readonly #lines: string[] = [];
-  #leaves = 0;
-  #names = 0;
+  #leafCount = 0;
+  #variableCount = 0;
 
   constructor(offsets: readonly number[]) {
     this.#offsets = offsets;
@@ -172,8 +172,8 @@ class WriterSource {
     this.add(`if (i !== ${shape.keys.length}) return -1;`);
     for (const [index, key] of shape.keys.entries()) {
       const node = shape.nodes[index] ?? 'any';
-      this.#names += 1;
-      const item = `v${this.#names}`;
+      this.#variableCount += 1;
+      const item = `v${this.#variableCount}`;
       // Each field is read once, because a getter may return something else the next time.
       this.add(`const ${item} = ${name}[${JSON.stringify(key)}];`);
       if (typeof node === 'object') this.object(item, node, depth + 1);
@@ -182,8 +182,8 @@ class WriterSource {
   }
 
   #leaf(item: string, kind: LeafKind, depth: number): void {
-    const at = `at + ${this.#offsets[this.#leaves]}`;
-    this.#leaves += 1;
+    const at = `at + ${this.#offsets[this.#leafCount]}`;
+    this.#leafCount += 1;
     this.add(leafSource[kind](item, at, depth));
   }
 }

@@ -123,8 +123,8 @@ export function shapeToBytes(shape: ObjectShape): Uint8Array {
 export function readShape(reader: ByteReader): ObjectShape | undefined {
   const budget = { nodes: nodesMax, text: keysLengthMax };
   const node = readNode(reader, 0, budget);
-  const isWhole = reader.ok && reader.remaining === 0;
-  return isWhole && typeof node === 'object' && layoutOf(node).leaves.length > 0 ? node : undefined;
+  const isFullyRead = reader.ok && reader.remaining === 0;
+  return isFullyRead && typeof node === 'object' && layoutOf(node).leaves.length > 0 ? node : undefined;
 }
 
 /** How many more nodes and key characters a shape may have. */
@@ -150,7 +150,7 @@ function describeObject(value: object, depth: number, budget: Budget): ObjectSha
   const keys: string[] = [];
   const nodes: ShapeNode[] = [];
   for (const key in value) {
-    if (!takeKey(key, budget) || !isWellFormed(key) || !Object.hasOwn(value, key)) return undefined;
+    if (!chargeKey(key, budget) || !isWellFormed(key) || !Object.hasOwn(value, key)) return undefined;
     const item: unknown = Reflect.get(value, key);
     const node = isPlainObject(item) && depth + 1 < depthMax ? describeObject(item, depth + 1, budget) : kindOf(item);
     if (node === undefined) return undefined;
@@ -160,7 +160,7 @@ function describeObject(value: object, depth: number, budget: Budget): ObjectSha
   return { keys, nodes };
 }
 
-function takeKey(key: string, budget: Budget): boolean {
+function chargeKey(key: string, budget: Budget): boolean {
   budget.nodes -= 1;
   budget.text -= key.length;
   return budget.nodes >= 0 && budget.text >= 0 && key !== '__proto__';
@@ -205,7 +205,7 @@ function readNode(reader: ByteReader, depth: number, budget: Budget): ShapeNode 
   const nodes: ShapeNode[] = [];
   for (let index = 0; index < count; index += 1) {
     const key = reader.text(budget.text * 3);
-    if (!reader.ok || !takeKey(key, budget) || keys.has(key)) return undefined;
+    if (!reader.ok || !chargeKey(key, budget) || keys.has(key)) return undefined;
     const node = readNode(reader, depth + 1, budget);
     if (node === undefined) return undefined;
     keys.add(key);

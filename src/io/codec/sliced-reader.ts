@@ -34,13 +34,13 @@ const stringChunkBytes = stepsPerSlice * bytesPerStep;
 const { itemCost, textCost, fieldCost, objectCost, builtInCost } = heapCosts;
 const { utf8Slice } = Buffer.prototype;
 
-/** Sentinel that `#leaf` returns if the next value is a container or a long string. */
+/** Sentinel that `#readLeaf` returns if the next value is a container or a long string. */
 const nested = Symbol('nested');
 
 /** The extension types of a record definition and of a set. */
 const nestedTypes: ReadonlySet<number> = new Set([0x72, 0x73]);
 
-const sizes = new WeakMap<object, number>();
+const decodedSizes = new WeakMap<object, number>();
 /** The size of a container is recorded for `findDecodedSize` only from this size on. */
 const recordedBytesMin = 65_536;
 
@@ -49,7 +49,7 @@ const recordedBytesMin = 65_536;
  * records. Encoding it again to measure it would take long.
  */
 export function findDecodedSize(value: unknown): number | undefined {
-  return typeof value === 'object' && value !== null ? sizes.get(value) : undefined;
+  return typeof value === 'object' && value !== null ? decodedSizes.get(value) : undefined;
 }
 
 /**
@@ -57,7 +57,7 @@ export function findDecodedSize(value: unknown): number | undefined {
  * is kept.
  */
 export function setDecodedSize(value: unknown, bytes: number): void {
-  if (typeof value === 'object' && value !== null && !sizes.has(value)) sizes.set(value, bytes);
+  if (typeof value === 'object' && value !== null && !decodedSizes.has(value)) decodedSizes.set(value, bytes);
 }
 
 /** The error for a value whose objects would take too much of the heap. */
@@ -101,10 +101,10 @@ export class SlicedReader {
     this.#end = end;
     this.#inlineRecords.clear();
     this.#form = this.#unsigned(1);
-    if (![plainByte, inlineByte, sharedByte].includes(this.#form)) throw refuse(`it begins with ${this.#form}`);
-    const leaf = this.#leaf();
-    const value = leaf === nested ? yield* this.#nested(0) : leaf;
-    if (this.#at !== end) throw refuse('there are bytes after the value');
+    if (![plainByte, inlineByte, sharedByte].includes(this.#form)) throw malformedError(`it begins with ${this.#form}`);
+    const leaf = this.#readLeaf();
+    const value = leaf === nested ? yield* this.#readNested(0) : leaf;
+    if (this.#at !== end) throw malformedError('there are bytes after the value');
     return value;
   }
 
@@ -119,7 +119,7 @@ export class SlicedReader {
    * Reads a leaf value, which covers most values without creating a generator. Otherwise returns `nested` and leaves
    * the cursor unchanged.
    */
-  #leaf(): unknown {
+  #readLeaf(): unknown {
     const start = this.#at;
     const token = this.#unsigned(1);
     this.#steps += 1;
@@ -149,13 +149,13 @@ export class SlicedReader {
   /** Finds the end of a byte array, an extension or an uncommon number, and lets msgpackr decode it. */
   #uncommonLeaf(token: number, start: number): unknown {
     if (token >= 0xc4 && token <= 0xc6) {
-      this.#charge(builtInCost);
+      this.#addHeapCost(builtInCost);
       this.#skip(this.#unsigned(1 << (token - 0xc4)));
     } else if (token >= 0xd4 || (token >= 0xc7 && token <= 0xc9)) {
       const length = token >= 0xd4 ? 1 << (token - 0xd4) : this.#unsigned(1 << (token - 0xc7));
       const type = this.#unsigned(1);
       if (token === 0xd4 && nestedTypes.has(type)) return nested;
-      if (type !== 0) this.#charge(builtInCost);
+      if (type !== 0) this.#addHeapCost(builtInCost);
       // A bigint takes longer to decode than a byte array of the same length.
       if (type === 0x42) this.#steps += length;
       this.#skip(length);
@@ -165,16 +165,16 @@ export class SlicedReader {
   }
 
   /** Reads a record (below 0x80), a long string (0xdb), a record definition or set (0xd4), an array or a map. */
-  #nested(depth: number): Sliced<unknown> {
+  #readNested(depth: number): Sliced<unknown> {
     const token = this.#unsigned(1);
     this.#steps += nestedSteps;
     if (token < 0x80) return this.#record(this.#findKeys(token & 0x3f), depth);
     if (token === 0xdb) {
-      this.#charge(textCost);
+      this.#addHeapCost(textCost);
       return this.#longString(this.#unsigned(4));
     }
     if (token === 0xd4) {
-      this.#charge(builtInCost);
+      this.#addHeapCost(builtInCost);
       const [type, id] = [this.#unsigned(1), this.#unsigned(1) & 0x3f];
       return type === 0x72 ? this.#define(id, depth) : this.#set(depth);
     }
@@ -187,17 +187,17 @@ export class SlicedReader {
     const from = this.#plainAt;
     this.#enter(count, depth);
     if (count >= numberListMin && (yield* this.#hasFractions(count))) {
-      return this.#recordSize(yield* this.#numbers(count), from);
+      return this.#rememberSize(yield* this.#numbers(count), from);
     }
     // Preallocate: an array that grows reserves 17 slots, which is more than the heap estimate counts.
     // oxlint-disable-next-line unicorn/no-new-array -- `Array.from` takes 50 times as long
     const items = new Array<unknown>(count);
     for (let index = 0; index < count; index += 1) {
-      const leaf = this.#leaf();
-      items[index] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
+      const leaf = this.#readLeaf();
+      items[index] = leaf === nested ? yield* this.#readNested(depth + 1) : leaf;
       if (this.#isSliceFull()) yield;
     }
-    return this.#recordSize(items, from);
+    return this.#rememberSize(items, from);
   }
 
   /** Whether the next `count` values are all numbers, with at least one float64. It does not move the cursor. */
@@ -221,7 +221,7 @@ export class SlicedReader {
   *#numbers(count: number): Sliced<number[]> {
     const numbers = createNumberList(count);
     for (let index = 0; index < count; index += 1) {
-      numbers[index] = Number(this.#leaf());
+      numbers[index] = Number(this.#readLeaf());
       if (this.#isSliceFull()) yield;
     }
     return numbers;
@@ -231,19 +231,21 @@ export class SlicedReader {
     const from = this.#plainAt;
     // With a heap limit, refuse an object with too many fields. No node writes one, and every traversal of it would
     // list all its keys in one blocking step.
-    if (count > fieldsMax && this.#deps.heapBytesMax !== Infinity) throw refuse(`an object has ${count} fields`);
-    this.#charge(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
-    if (count > 0 && depth >= dataDepthMax) throw refuse(tooDeep);
+    if (count > fieldsMax && this.#deps.heapBytesMax !== Infinity) {
+      throw malformedError(`an object has ${count} fields`);
+    }
+    this.#addHeapCost(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
+    if (count > 0 && depth >= dataDepthMax) throw malformedError(tooDeep);
     const object: Record<string, unknown> = {};
     for (let index = 0; index < count; index += 1) {
       const key = this.#key();
-      const leaf = this.#leaf();
-      object[key] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
+      const leaf = this.#readLeaf();
+      object[key] = leaf === nested ? yield* this.#readNested(depth + 1) : leaf;
       if (this.#isSliceFull()) yield;
     }
     // Mark an object with thousands of fields, so that later code can avoid listing its keys.
     if (isWideCount(count)) markWide(object);
-    return this.#recordSize(object, from);
+    return this.#rememberSize(object, from);
   }
 
   *#record(keys: readonly string[], depth: number): Sliced<unknown> {
@@ -254,18 +256,18 @@ export class SlicedReader {
     const object: Record<string, unknown> = {};
     for (const key of keys) {
       this.#savedBytes += 1 + key.length;
-      const leaf = this.#leaf();
-      object[key] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
+      const leaf = this.#readLeaf();
+      object[key] = leaf === nested ? yield* this.#readNested(depth + 1) : leaf;
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
     if (isWideCount(keys.length)) markWide(object);
-    return this.#recordSize(object, from);
+    return this.#rememberSize(object, from);
   }
 
   *#map(count: number, depth: number): Sliced<unknown> {
     const from = this.#plainAt;
-    this.#charge(builtInCost + count * fieldCost);
+    this.#addHeapCost(builtInCost + count * fieldCost);
     const parts = yield* this.#list(count * 2, depth);
     const map = new Map<unknown, unknown>();
     for (let index = 0; index < parts.length; index += 2) {
@@ -273,13 +275,13 @@ export class SlicedReader {
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
-    return this.#recordSize(map, from);
+    return this.#rememberSize(map, from);
   }
 
   *#set(depth: number): Sliced<unknown> {
     const from = this.#plainAt;
     const [items] = yield* this.#list(1, depth);
-    if (!Array.isArray(items)) throw refuse('a set has no list of items');
+    if (!Array.isArray(items)) throw malformedError('a set has no list of items');
     const set = new Set<unknown>();
     for (const item of items) {
       set.add(item);
@@ -287,19 +289,19 @@ export class SlicedReader {
       if (this.#isSliceFull()) yield;
     }
     // A set may be the envelope of an instance of a registered class, which is then restored.
-    return unwrapSet(this.#recordSize(set, from), this.#deps.onUnknownClass);
+    return unwrapSet(this.#rememberSize(set, from), this.#deps.onUnknownClass);
   }
 
   /** Reads an inline record definition: its keys, and the values of its first use. */
   *#define(id: number, depth: number): Sliced<unknown> {
-    if (this.#form === plainByte) throw refuse('records are not allowed here');
-    if (this.#form === sharedByte && id < sharedRecordsMax) throw refuse(`record ${id} belongs to the lane`);
+    if (this.#form === plainByte) throw malformedError('records are not allowed here');
+    if (this.#form === sharedByte && id < sharedRecordsMax) throw malformedError(`record ${id} belongs to the lane`);
     const start = this.#at;
     const token = this.#unsigned(1);
-    if (token !== 0xdc && (token < 0x90 || token >= 0xa0)) throw refuse('a record without keys');
+    if (token !== 0xdc && (token < 0x90 || token >= 0xa0)) throw malformedError('a record without keys');
     const keys: string[] = [];
     for (let left = token === 0xdc ? this.#unsigned(2) : token - 0x90; left > 0; left -= 1) {
-      this.#charge(builtInCost);
+      this.#addHeapCost(builtInCost);
       keys.push(this.#key());
       if (this.#isSliceFull()) yield;
     }
@@ -333,29 +335,29 @@ export class SlicedReader {
     return this.#at + this.#savedBytes;
   }
 
-  #recordSize<Value extends object>(value: Value, from: number): Value {
-    if (this.#plainAt - from >= recordedBytesMin) sizes.set(value, this.#plainAt - from);
+  #rememberSize<Value extends object>(value: Value, from: number): Value {
+    if (this.#plainAt - from >= recordedBytesMin) decodedSizes.set(value, this.#plainAt - from);
     return value;
   }
 
   #findKeys(id: number): readonly string[] {
     const keys = this.#inlineRecords.get(id) ?? (this.#form === sharedByte ? this.#deps.shared[id] : undefined);
-    if (keys === undefined) throw refuse(`no record ${id} was defined`);
+    if (keys === undefined) throw malformedError(`no record ${id} was defined`);
     return keys;
   }
 
   #key(): string {
     const token = this.#unsigned(1);
     const isShort = token >= 0xa0 && token < 0xc0;
-    if (!isShort && token !== 0xd9 && token !== 0xda) throw refuse('a map has a key that is not a string');
+    if (!isShort && token !== 0xd9 && token !== 0xda) throw malformedError('a map has a key that is not a string');
     const key = this.#decodeUtf8(this.#skip(isShort ? token - 0xa0 : this.#unsigned(token - 0xd8)), this.#at);
-    if (key === '__proto__') throw refuse('the key __proto__ is refused');
+    if (key === '__proto__') throw malformedError('the key __proto__ is refused');
     this.#steps += fieldSteps;
     return key;
   }
 
   #shortString(length: number): string {
-    this.#charge(textCost);
+    this.#addHeapCost(textCost);
     return this.#decodeUtf8(this.#skip(length), this.#at);
   }
 
@@ -365,12 +367,12 @@ export class SlicedReader {
   }
 
   #enter(count: number, depth: number): void {
-    if (count > this.#end - this.#at) throw refuse(truncated);
-    if (depth >= dataDepthMax) throw refuse(tooDeep);
-    this.#charge(objectCost + count * itemCost);
+    if (count > this.#end - this.#at) throw malformedError(truncated);
+    if (depth >= dataDepthMax) throw malformedError(tooDeep);
+    this.#addHeapCost(objectCost + count * itemCost);
   }
 
-  #charge(bytes: number): void {
+  #addHeapCost(bytes: number): void {
     this.#heapBytes += bytes;
     if (this.#heapBytes > this.#deps.heapBytesMax) throw tooManyParts(this.#deps.heapBytesMax);
   }
@@ -383,7 +385,7 @@ export class SlicedReader {
 
   /** Advances the cursor, and returns the start of the skipped bytes. */
   #skip(length: number): number {
-    if (length > this.#end - this.#at) throw refuse(truncated);
+    if (length > this.#end - this.#at) throw malformedError(truncated);
     this.#at += length;
     return this.#at - length;
   }
@@ -398,6 +400,6 @@ export class SlicedReader {
 const truncated = 'it ends too early';
 const tooDeep = `it is nested deeper than ${dataDepthMax}`;
 
-function refuse(why: string): ClusterError {
-  return malformed('application/msgpack', why);
+function malformedError(reason: string): ClusterError {
+  return malformed('application/msgpack', reason);
 }

@@ -84,19 +84,19 @@ interface Definition {
  *
  * The form decides how objects are written: as inline records (`inlineByte`), as maps (`plainByte`), or as maps without
  * a form byte (`undefined`). If the value cannot be written in that form, or a collection changes its size between
- * slices, the writer clears `#fits`, stops, and returns no result.
+ * slices, the writer clears `#isEncodable`, stops, and returns no result.
  */
 class SlicedWriter {
   readonly #writer = new ByteWriter(65_536);
   readonly #packLeaf: PackLeaf;
   readonly #form: number | undefined;
-  readonly #isFull = countSteps(stepsPerSlice);
+  readonly #isSliceFull = countSteps(stepsPerSlice);
   readonly #definitions: Definition[] = [];
   /** Number of inline records defined so far. Their ids are reused round-robin. */
-  #defined = 0;
+  #definedCount = 0;
   /** Bytes that records have saved, compared with writing the keys of each object. */
   #savedBytes = 0;
-  #fits = true;
+  #isEncodable = true;
   /**
    * True if the value contains an object with thousands of fields. It is then marked, so that later code can avoid
    * listing its keys.
@@ -105,8 +105,8 @@ class SlicedWriter {
   readonly #part: PackedPart | undefined;
 
   constructor({ form, part, packLeaf }: SlicedWriterOptions) {
-    const leaves = new Packr({ ...commonOptions, useRecords: true, mapsAsObjects: false });
-    this.#packLeaf = packLeaf ?? ((value, writer) => packBare(leaves, value, writer));
+    const leafPackr = new Packr({ ...commonOptions, useRecords: true, mapsAsObjects: false });
+    this.#packLeaf = packLeaf ?? ((value, writer) => packBare(leafPackr, value, writer));
     this.#form = form;
     this.#part = part;
   }
@@ -116,7 +116,7 @@ class SlicedWriter {
     yield* this.#items([value], 1);
     if (this.#hasWide) markWide(value);
     const bytes = this.#writer.view();
-    return this.#fits ? { bytes, plainBytes: bytes.length + this.#savedBytes } : undefined;
+    return this.#isEncodable ? { bytes, plainBytes: bytes.length + this.#savedBytes } : undefined;
   }
 
   /** Writes a leaf value synchronously. For a container or a long string, returns the task that writes it. */
@@ -127,12 +127,12 @@ class SlicedWriter {
       this.#writer.bytes(this.#part.bytes.subarray(1));
       // The part has reused the record ids for its own records, so the earlier definitions are no longer valid.
       this.#definitions.length = 0;
-      this.#defined = 0;
+      this.#definedCount = 0;
       return undefined;
     }
     if (typeof value === 'string' && value.length > stringChunkLength) return this.#longString(value);
     if (typeof value === 'number' && this.#form !== undefined && !Number.isInteger(value)) {
-      this.#fraction(value);
+      this.#writeFloat(value);
       return undefined;
     }
     if (typeof value === 'object' && value !== null) return this.#beginObject(value);
@@ -156,13 +156,13 @@ class SlicedWriter {
       return this.#begin(toEncodable(value, wrapInstance));
     } catch {
       // The caller falls back to the regular encoder, which reports the error to the sender.
-      this.#fits = false;
+      this.#isEncodable = false;
       return undefined;
     }
   }
 
   /** Writes a float64 as msgpackr does, but without the two objects that msgpackr would allocate. */
-  #fraction(value: number): void {
+  #writeFloat(value: number): void {
     fractionView.setFloat64(0, value);
     this.#writer.u8(0xcb);
     this.#writer.u32(fractionView.getUint32(0));
@@ -170,25 +170,25 @@ class SlicedWriter {
   }
 
   /**
-   * Writes the items of a container whose header already has `count`. Clears `#fits` if a program has added or removed
+   * Writes the items of a container whose header already has `count`. Clears `#isEncodable` if a program has added or removed
    * items since, because the bytes would be malformed.
    */
   *#items(items: Iterable<unknown>, count: number): Sliced<void> {
     let left = count;
     for (const item of items) {
       left -= 1;
-      if (!this.#fits || left < 0) break;
+      if (!this.#isEncodable || left < 0) break;
       const start = this.#writer.length;
       const work = this.#begin(item);
       if (work !== undefined) yield* work;
       const steps = work === undefined ? 1 + (this.#writer.length - start) / charactersPerStep : nestedSteps;
-      if (this.#isFull(steps)) yield;
+      if (this.#isSliceFull(steps)) yield;
     }
-    if (left !== 0) this.#fits = false;
+    if (left !== 0) this.#isEncodable = false;
   }
 
   #list(items: Iterable<unknown>, count: number): Sliced<void> {
-    this.#head(0x90, 0xdc, count);
+    this.#writeHeader(0x90, 0xdc, count);
     return this.#items(items, count);
   }
 
@@ -201,33 +201,33 @@ class SlicedWriter {
   *#map(map: ReadonlyMap<unknown, unknown>): Sliced<void> {
     // In the plain form, a decoder would turn the `Map` into an object.
     if (this.#form === plainByte) {
-      this.#fits = false;
+      this.#isEncodable = false;
       return;
     }
-    this.#head(0x80, 0xde, map.size);
+    this.#writeHeader(0x80, 0xde, map.size);
     yield* this.#items(readEntries(map), 2 * map.size);
   }
 
   *#object(object: object): Sliced<void> {
     const keys = this.#listNames(object);
-    if (this.#form === plainByte && !areReadable(keys)) this.#fits = false;
-    if (this.#isFull(keys.length * fieldSteps)) yield;
-    this.#head(0x80, 0xde, keys.length);
+    if (this.#form === plainByte && !areWithinDecoderLimits(keys)) this.#isEncodable = false;
+    if (this.#isSliceFull(keys.length * fieldSteps)) yield;
+    this.#writeHeader(0x80, 0xde, keys.length);
     yield* this.#items(readFields(object, keys, true), 2 * keys.length);
   }
 
   *#record(object: object): Sliced<void> {
     const keys = this.#listNames(object);
-    if (this.#isFull(keys.length * fieldSteps)) yield;
-    if (!areReadable(keys)) {
-      this.#fits = false;
+    if (this.#isSliceFull(keys.length * fieldSteps)) yield;
+    if (!areWithinDecoderLimits(keys)) {
+      this.#isEncodable = false;
       return;
     }
-    const known = this.#definitions.find((one) => isSameList(one.keys, keys));
-    if (known === undefined) yield* this.#define(keys);
+    const definition = this.#definitions.find((candidate) => isSameList(candidate.keys, keys));
+    if (definition === undefined) yield* this.#define(keys);
     else {
-      this.#writer.u8(known.id);
-      this.#savedBytes += 2 + known.keyBytes;
+      this.#writer.u8(definition.id);
+      this.#savedBytes += 2 + definition.keyBytes;
     }
     yield* this.#items(readFields(object, keys, false), keys.length);
   }
@@ -242,15 +242,15 @@ class SlicedWriter {
   }
 
   *#define(keys: readonly string[]): Sliced<void> {
-    const place = this.#defined % recordsMax;
-    const id = firstRecordId + place;
-    this.#defined += 1;
+    const index = this.#definedCount % recordsMax;
+    const id = firstRecordId + index;
+    this.#definedCount += 1;
     // msgpackr's extension for a record definition (0x72), which is followed by the list of its keys.
     this.#writer.u24(0xd4_72_00 + id);
-    this.#head(0x90, 0xdc, keys.length);
+    this.#writeHeader(0x90, 0xdc, keys.length);
     const start = this.#writer.length;
     yield* this.#items(keys, keys.length);
-    this.#definitions[place] = { id, keys, keyBytes: this.#writer.length - start };
+    this.#definitions[index] = { id, keys, keyBytes: this.#writer.length - start };
   }
 
   *#longString(text: string): Sliced<void> {
@@ -273,7 +273,7 @@ class SlicedWriter {
   }
 
   /** Writes the header of an array or map: the short form, or the token for a 16-bit or 32-bit count. */
-  #head(shortToken: number, longToken: number, count: number): void {
+  #writeHeader(shortToken: number, longToken: number, count: number): void {
     if (count < 16) this.#writer.u8(shortToken + count);
     else if (count < 0x1_0000) this.#writer.u24(longToken * 0x1_0000 + count);
     else {
@@ -283,7 +283,7 @@ class SlicedWriter {
   }
 }
 
-function areReadable(keys: readonly string[]): boolean {
+function areWithinDecoderLimits(keys: readonly string[]): boolean {
   return keys.length <= fieldsMax && !keys.some(isNameTooLong);
 }
 

@@ -4,7 +4,7 @@ const bytesMax = 2048;
 const depthMax = 8;
 const stringLengthMax = 255;
 /** Returned in place of an offset if this writer cannot encode the value. */
-const refused = -1;
+const unsupported = -1;
 
 /**
  * Fast path for encoding the typical events that a stream records: small plain objects with numbers, booleans and short
@@ -26,7 +26,7 @@ export class SmallValueWriter {
     // A getter of the value may publish another event, and so call this method while the buffer is in use.
     if (this.#isWriting) return undefined;
     const end = this.#tryValue(value);
-    if (end === refused) return undefined;
+    if (end === unsupported) return undefined;
     let result = this.#results.get(end);
     if (result === undefined) this.#results.set(end, (result = this.#bytes.subarray(0, end)));
     return result;
@@ -40,22 +40,22 @@ export class SmallValueWriter {
       return this.#value(value, 1, 0);
     } catch {
       // A getter threw. The codec reads it again, and names it in its error.
-      return refused;
+      return unsupported;
     } finally {
       this.#isWriting = false;
     }
   }
 
-  /** Writes a value at `at`, and returns its end offset or `refused`. The largest number takes 9 bytes. */
+  /** Writes a value at `at`, and returns its end offset or `unsupported`. The largest number takes 9 bytes. */
   #value(value: unknown, at: number, depth: number): number {
-    if (at + 9 > bytesMax) return refused;
+    if (at + 9 > bytesMax) return unsupported;
     if (typeof value === 'number') return this.#number(value, at);
     if (typeof value === 'string') return this.#string(value, at);
     if (typeof value === 'boolean' || value === null) {
       this.#bytes[at] = value === null ? 0xc0 : 0xc2 + Number(value);
       return at + 1;
     }
-    return depth < depthMax && isRecord(value) ? this.#fields(value, at, depth + 1) : refused;
+    return depth < depthMax && isRecord(value) ? this.#fields(value, at, depth + 1) : unsupported;
   }
 
   #fields(fields: Readonly<Record<string, unknown>>, start: number, depth: number): number {
@@ -64,11 +64,11 @@ export class SmallValueWriter {
     let count = 0;
     for (const key in fields) {
       // The full codec treats objects with these fields specially.
-      if (key === '__proto__' || key === 'constructor' || key === 'hasOwnProperty') return refused;
-      if (!Object.prototype.hasOwnProperty.call(fields, key)) return refused;
+      if (key === '__proto__' || key === 'constructor' || key === 'hasOwnProperty') return unsupported;
+      if (!Object.prototype.hasOwnProperty.call(fields, key)) return unsupported;
       at = this.#string(key, at);
-      if (at !== refused) at = this.#value(fields[key], at, depth);
-      if (at === refused) return refused;
+      if (at !== unsupported) at = this.#value(fields[key], at, depth);
+      if (at === unsupported) return unsupported;
       count += 1;
     }
     this.#bytes[start] = 0xde;
@@ -78,18 +78,18 @@ export class SmallValueWriter {
 
   #string(text: string, start: number): number {
     const { length } = text;
-    if (length > stringLengthMax || start + 2 + length > bytesMax) return refused;
+    if (length > stringLengthMax || start + 2 + length > bytesMax) return unsupported;
     const bytes = this.#bytes;
     let at = start;
     if (length >= 0x20) bytes[at++] = 0xd9;
     bytes[at++] = length < 0x20 ? 0xa0 + length : length;
-    let all = 0;
+    let combinedBits = 0;
     for (let index = 0; index < length; index += 1) {
       const code = text.charCodeAt(index);
       bytes[at + index] = code;
-      all |= code;
+      combinedBits |= code;
     }
-    return all < 0x80 ? at + length : refused;
+    return combinedBits < 0x80 ? at + length : unsupported;
   }
 
   #number(number: number, at: number): number {

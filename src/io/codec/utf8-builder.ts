@@ -10,19 +10,19 @@ const [chunkLength, copiedBytesPerSlice] = [262_144, 1_048_576];
  */
 export class Utf8Builder {
   readonly #chunks: Uint8Array[] = [];
-  #rest = '';
+  #pendingText = '';
 
   /** Appends a part, which MUST NOT end inside a surrogate pair. */
   readonly add = (part: string): void => {
-    this.#rest += part;
-    if (this.#rest.length < chunkLength) return;
-    this.#chunks.push(textToBytes(this.#rest));
-    this.#rest = '';
+    this.#pendingText += part;
+    if (this.#pendingText.length < chunkLength) return;
+    this.#chunks.push(textToBytes(this.#pendingText));
+    this.#pendingText = '';
   };
 
   /** The bytes of all parts. */
   finish(): Sliced<Uint8Array> {
-    return joinInSlices([...this.#chunks, textToBytes(this.#rest)]);
+    return joinInSlices([...this.#chunks, textToBytes(this.#pendingText)]);
   }
 }
 

@@ -17,19 +17,19 @@ type Fields = Readonly<Record<string, unknown>>;
  */
 export class ValueSnapshot {
   /**
-   * One entry per part, stored off-heap: the number itself, or NaN to refer to the next item of `#others`. The size of
+   * One entry per part, stored off-heap: the number itself, or NaN to refer to the next item of `#nonNumbers`. The size of
    * a collection precedes its parts.
    */
   #numbers = new Float64Array(4096);
   #count = 0;
   /** The parts that are not numbers, and the copies of byte arrays, in traversal order. */
-  readonly #others: unknown[] = [];
+  readonly #nonNumbers: unknown[] = [];
   #copiedBytes = 0;
   #depth = 0;
-  readonly #isFull = countSteps(stepsPerSlice);
+  readonly #isSliceFull = countSteps(stepsPerSlice);
   /** Position of `matches` in `#numbers`. */
   #numberAt = 0;
-  /** Position of `matches` in `#others`. */
+  /** Position of `matches` in `#nonNumbers`. */
   #otherAt = 0;
 
   /**
@@ -49,7 +49,7 @@ export class ValueSnapshot {
 
   /** Approximate memory used by the snapshot. */
   get bytes(): number {
-    return this.#numbers.byteLength + 8 * this.#others.length + this.#copiedBytes;
+    return this.#numbers.byteLength + 8 * this.#nonNumbers.length + this.#copiedBytes;
   }
 
   /**
@@ -72,10 +72,10 @@ export class ValueSnapshot {
       if (typeof part === 'number' && !Number.isNaN(part)) this.#addNumber(part);
       else {
         this.#addNumber(NaN);
-        this.#others.push(part);
+        this.#nonNumbers.push(part);
         if (typeof part === 'object' && part !== null) yield* this.#addInside(part, depth + 1);
       }
-      if (this.#isFull()) yield;
+      if (this.#isSliceFull()) yield;
     }
     this.#numbers[countAt] = count;
   }
@@ -83,7 +83,9 @@ export class ValueSnapshot {
   *#addInside(part: object, depth: number): Sliced<void> {
     const keys = Object.getPrototypeOf(part) === Object.prototype ? Object.keys(part) : undefined;
     const inner = keys === undefined ? findItems(part) : eachOfObject(part, keys);
-    if (this.#isFull(inner === undefined ? this.#addContent(part, depth) : nestedSteps + (keys?.length ?? 0))) yield;
+    if (this.#isSliceFull(inner === undefined ? this.#addContent(part, depth) : nestedSteps + (keys?.length ?? 0))) {
+      yield;
+    }
     if (inner !== undefined) yield* this.#addAll(inner, depth);
   }
 
@@ -95,7 +97,7 @@ export class ValueSnapshot {
     // to a number, because its `valueOf` may throw.
     this.#addNumber(bytes?.length ?? (isData(part, 0) ? Number(part) : NaN));
     if (bytes === undefined) return 1;
-    this.#others.push(new Uint8Array(bytes));
+    this.#nonNumbers.push(new Uint8Array(bytes));
     this.#copiedBytes += 200 + bytes.length;
     return copySteps + bytes.length / bytesPerStep;
   }
@@ -112,25 +114,25 @@ export class ValueSnapshot {
   #matches(part: unknown): boolean {
     const number = this.#numbers[this.#numberAt++];
     if (typeof part === 'number' && !Number.isNaN(part)) return Object.is(part, number);
-    const other = this.#others[this.#otherAt++];
+    const other = this.#nonNumbers[this.#otherAt++];
     if (!Number.isNaN(number) || (part !== other && !Object.is(part, other))) return false;
     return typeof part !== 'object' || part === null || this.#matchesInside(part);
   }
 
   /** Compares the parts of an object in the same order as `#addAll`, but without its iterators. */
   #matchesInside(part: object): boolean {
-    const first = this.#numbers[this.#numberAt++];
+    const sizeOrTime = this.#numbers[this.#numberAt++];
     let count = 0;
-    if (Array.isArray(part)) return part.length === first && this.#matchesItems(part);
-    if (Object.getPrototypeOf(part) === Object.prototype) return this.#matchesFields(part as Fields, first);
+    if (Array.isArray(part)) return part.length === sizeOrTime && this.#matchesItems(part);
+    if (Object.getPrototypeOf(part) === Object.prototype) return this.#matchesFields(part as Fields, sizeOrTime);
     if (part instanceof Map) {
       if (!this.#matchesEntries(part)) return false;
       count = 2 * part.size;
     } else if (part instanceof Set) {
       for (const item of part) if (!this.#matches(item)) return false;
       count = part.size;
-    } else return this.#matchesContent(part, first);
-    return count === first;
+    } else return this.#matchesContent(part, sizeOrTime);
+    return count === sizeOrTime;
   }
 
   /**
@@ -139,7 +141,7 @@ export class ValueSnapshot {
    */
   #matchesFields(fields: Fields, partCount: number | undefined): boolean {
     const numbers = this.#numbers;
-    const others = this.#others;
+    const others = this.#nonNumbers;
     let numberAt = this.#numberAt;
     let otherAt = this.#otherAt;
     let count = 0;
@@ -202,10 +204,10 @@ export class ValueSnapshot {
     return true;
   }
 
-  #matchesContent(part: object, first: number | undefined): boolean {
+  #matchesContent(part: object, sizeOrTime: number | undefined): boolean {
     const bytes = findBytes(part);
-    if (bytes === undefined) return isDate(part) && Object.is(Number(part), first);
-    const copy = this.#others[this.#otherAt++];
+    if (bytes === undefined) return isDate(part) && Object.is(Number(part), sizeOrTime);
+    const copy = this.#nonNumbers[this.#otherAt++];
     return copy instanceof Uint8Array && Buffer.compare(bytes, copy) === 0;
   }
 }

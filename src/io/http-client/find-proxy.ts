@@ -20,8 +20,8 @@ const proxyFlag = '--use-env-proxy';
  * which may contain a password.
  */
 export function urlToProxy(text: string, name: string): HttpProxy {
-  const whole = text.includes('://') ? text : `http://${text}`;
-  const url = URL.canParse(whole) ? new URL(whole) : undefined;
+  const fullUrl = text.includes('://') ? text : `http://${text}`;
+  const url = URL.canParse(fullUrl) ? new URL(fullUrl) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol)) {
     throw new ClusterError('invalid-options', `${name}: give the address of an HTTP proxy, such as http://proxy:3128`);
   }
@@ -57,9 +57,9 @@ export function findProxy(server: Address, isSecure: boolean, variables: Variabl
 
 function matchesNoProxyEntry(entry: string, { host, port }: Address): boolean {
   if (entry === '*') return true;
-  const named = (findIpRange(entry) === undefined ? findAddress(entry, port) : undefined) ?? { host: entry, port };
-  if (named.port !== port) return false;
-  const range = findIpRange(named.host);
+  const excluded = (findIpRange(entry) === undefined ? findAddress(entry, port) : undefined) ?? { host: entry, port };
+  if (excluded.port !== port) return false;
+  const range = findIpRange(excluded.host);
   if (range !== undefined) return isInRange(findIp(host), range);
-  return `.${host.toLowerCase()}`.endsWith(`.${named.host.replace(/^\*?\./, '')}`);
+  return `.${host.toLowerCase()}`.endsWith(`.${excluded.host.replace(/^\*?\./, '')}`);
 }

@@ -75,8 +75,8 @@ export class HttpClient {
     // Use private agents: the global ones of Node.js may have a proxy, which would get requests and credentials that
     // must not go there.
     const limit = options.socketsMax === undefined ? { timeout: idleMs } : { maxSockets: options.socketsMax };
-    const own = { keepAlive: true, ...limit };
-    this.#agents = { plain: new http.Agent(own), secure: new https.Agent(own) };
+    const agentOptions = { keepAlive: true, ...limit };
+    this.#agents = { plain: new http.Agent(agentOptions), secure: new https.Agent(agentOptions) };
   }
 
   /**
@@ -136,22 +136,22 @@ export class HttpClient {
       signal?.throwIfAborted();
       let hasResponse = false;
       const options = { ...head, ...tls, headers: { ...head.headers, ...length }, agent };
-      const sent =
+      const clientRequest =
         proxy === false
           ? (tls === undefined ? http : https).request(options)
           : this.#routeOf(proxy).request({ ...head, ...tls, signal }, tls !== undefined, length);
-      if (signal !== undefined && proxy === false) destroyOnAbort(sent, signal);
-      if (answers !== undefined) sent.once('socket', (socket) => throttleResponse(socket, answers));
-      sent.on('response', (response) => {
+      if (signal !== undefined && proxy === false) destroyOnAbort(clientRequest, signal);
+      if (answers !== undefined) clientRequest.once('socket', (socket) => throttleResponse(socket, answers));
+      clientRequest.on('response', (response) => {
         hasResponse = true;
         resolve(response);
       });
-      sent.on('error', (error) => {
-        const wasIdle = !hasResponse && sent.reusedSocket && readField(error, 'code') === 'ECONNRESET';
+      clientRequest.on('error', (error) => {
+        const wasIdle = !hasResponse && clientRequest.reusedSocket && readField(error, 'code') === 'ECONNRESET';
         if (wasIdle && this.#options.resends === true) resolve(this.#send(request, agent));
         else reject(error);
       });
-      sent.end(body);
+      clientRequest.end(body);
     });
   }
 
@@ -170,14 +170,16 @@ export class HttpClient {
  */
 export function urlToRequest(
   text: string,
-  given: Readonly<Record<string, string | number>>,
+  customHeaders: Readonly<Record<string, string | number>>,
   tls: ConnectTls = {},
 ): Omit<HttpRequest, 'method'> {
   if (!/^https?:\/\//i.test(text)) {
     throw new ClusterError('invalid-value', 'the URL must begin with http:// or https://');
   }
   const url = URL.canParse(text) ? new URL(text) : undefined;
-  const pairs = Object.entries(given).map(([name, value]) => [name.toLowerCase(), String(value).trim()] as const);
+  const pairs = Object.entries(customHeaders).map(
+    ([name, value]) => [name.toLowerCase(), String(value).trim()] as const,
+  );
   const isValid = pairs.every(
     ([name, value]) => /^[\w!#$%&'*+.^`|~-]+$/.test(name) && /^[\t -~\x80-\xff]*$/.test(value),
   );

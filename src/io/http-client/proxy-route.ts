@@ -34,16 +34,16 @@ const proxyHeader =
  */
 export class ProxyRoute {
   readonly #proxy: HttpProxy;
-  readonly #direct: http.Agent;
-  readonly #tunnels: https.Agent;
-  readonly #opening = new Set<http.ClientRequest>();
+  readonly #proxyAgent: http.Agent;
+  readonly #tunnelAgent: https.Agent;
+  readonly #pendingConnects = new Set<http.ClientRequest>();
 
   constructor(proxy: HttpProxy, options: http.AgentOptions) {
     this.#proxy = proxy;
-    this.#direct = new (proxy.isSecure ? https : http).Agent(options);
+    this.#proxyAgent = new (proxy.isSecure ? https : http).Agent(options);
     // Requests must never queue in this agent. Node.js would open the tunnel of a queued request with the signal of an
     // earlier one, and forget the other requests if that fails.
-    this.#tunnels = Object.assign(new https.Agent({ ...options, maxSockets: Infinity }), {
+    this.#tunnelAgent = Object.assign(new https.Agent({ ...options, maxSockets: Infinity }), {
       createConnection: callbackify(async (target: TunnelOptions) =>
         connect({ ...target, socket: await this.#openTunnel(target) }),
       ),
@@ -55,7 +55,7 @@ export class ProxyRoute {
     const { method, path, signal } = request;
     if (isSecure) {
       const options = { ...request, headers: { ...request.headers, ...framing }, tunnelSignal: signal };
-      return https.request({ ...options, agent: this.#tunnels });
+      return https.request({ ...options, agent: this.#tunnelAgent });
     }
     const host = addressToText(request).replace(/:80$/, '');
     const forwarded = Object.entries(request.headers).filter(([name]) => !proxyHeader.test(name));
@@ -65,14 +65,14 @@ export class ProxyRoute {
       // Without a leading slash, the path could extend the host name.
       path: `http://${host}${path.startsWith('/') ? '' : '/'}${path}`,
       headers: { ...Object.fromEntries(forwarded), ...framing, host },
-      agent: this.#direct,
+      agent: this.#proxyAgent,
     });
   }
 
   close(): void {
-    this.#direct.destroy();
-    this.#tunnels.destroy();
-    for (const request of this.#opening) request.destroy();
+    this.#proxyAgent.destroy();
+    this.#tunnelAgent.destroy();
+    for (const request of this.#pendingConnects) request.destroy();
   }
 
   #requestToProxy(
@@ -83,8 +83,8 @@ export class ProxyRoute {
     // Name the proxy explicitly, or Node.js would check its certificate against the header `host`, which names the
     // target. An IP address is not a valid TLS server name, so it gets none.
     const servername = isIP(host) === 0 ? host : '';
-    const all = { ...options, host, port, servername, headers: { ...options.headers, ...login } };
-    return (isSecure ? https : http).request(all);
+    const requestOptions = { ...options, host, port, servername, headers: { ...options.headers, ...login } };
+    return (isSecure ? https : http).request(requestOptions);
   }
 
   #openTunnel(target: TunnelOptions): Promise<Socket> {
@@ -95,9 +95,9 @@ export class ProxyRoute {
       path,
       headers: { host: path },
       signal,
-      agent: this.#direct,
+      agent: this.#proxyAgent,
     });
-    this.#opening.add(connectRequest);
+    this.#pendingConnects.add(connectRequest);
     return new Promise<Socket>((resolve, reject) => {
       const fail = (reason: string, cause?: unknown): void =>
         reject(new ClusterError('unavailable', `the proxy ${addressToText(this.#proxy)} ${reason}`, { cause }));
@@ -108,6 +108,6 @@ export class ProxyRoute {
         return fail(`refuses ${path} with the status ${statusCode}${statusCode === 407 ? ': check its login' : ''}`);
       });
       connectRequest.end();
-    }).finally(() => this.#opening.delete(connectRequest));
+    }).finally(() => this.#pendingConnects.delete(connectRequest));
   }
 }

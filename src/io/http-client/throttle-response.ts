@@ -10,17 +10,17 @@ import type { TurnBudget } from '../../base/time/turn-budget.js';
 export function throttleResponse(socket: Socket, budget: TurnBudget): void {
   const inherited: Socket = Object.getPrototypeOf(socket);
   const push = (chunk: unknown): boolean => inherited.push.call(socket, chunk);
-  const held: unknown[] = [];
+  const delayedChunks: unknown[] = [];
   socket.push = (chunk: unknown): boolean => {
-    if (held.length === 0 && budget.take(1)) {
+    if (delayedChunks.length === 0 && budget.take(1)) {
       socket.push = push;
       return push(chunk);
     }
     // Only the first delayed chunk schedules the release. Returning false pauses the socket.
-    if (held.push(chunk) > 1) return false;
+    if (delayedChunks.push(chunk) > 1) return false;
     void budget.runLater(1, () => {
       socket.push = push;
-      if (!socket.destroyed) for (const one of held) push(one);
+      if (!socket.destroyed) for (const one of delayedChunks) push(one);
     });
     return false;
   };

@@ -17,7 +17,7 @@ export type CounterReading = { readonly name: string; readonly help: string; rea
 export class CounterMetrics {
   readonly #metrics: Metrics;
   readonly #read: () => readonly CounterReading[];
-  readonly #copied = new Map<string, number>();
+  readonly #copiedCounts = new Map<string, number>();
   readonly #cancelTimer: CancelTimer;
 
   /**
@@ -50,9 +50,9 @@ export class CounterMetrics {
 
   #add({ name, help, labels }: CounterReading, event: string, count: number): void {
     const key = JSON.stringify([name, labels, event]);
-    const copied = this.#copied.get(key);
+    const copied = this.#copiedCounts.get(key);
     if (copied === count) return;
-    this.#copied.set(key, count);
+    this.#copiedCounts.set(key, count);
     this.#metrics.counter(name, help, { ...labels, event }).add(count - (copied ?? 0));
   }
 }

@@ -99,10 +99,10 @@ export function declareHistogram<Label extends string = never>(
   help: string,
   buckets: readonly number[],
 ): DeclaredHistogram<Label> {
-  const used = new WeakMap<Metrics, Set<string>>();
-  const limit = (metrics: Metrics, labels: MetricLabels = {}): MetricLabels => {
-    const keys = used.get(metrics) ?? new Set();
-    used.set(metrics, keys);
+  const labelSetsByMetrics = new WeakMap<Metrics, Set<string>>();
+  const limitLabels = (metrics: Metrics, labels: MetricLabels = {}): MetricLabels => {
+    const keys = labelSetsByMetrics.get(metrics) ?? new Set();
+    labelSetsByMetrics.set(metrics, keys);
     const key = JSON.stringify(labels);
     if (keys.size < histogramSeriesMax) keys.add(key);
     return keys.has(key) ? labels : Object.fromEntries(Object.keys(labels).map((label) => [label, '(others)']));
@@ -111,6 +111,6 @@ export function declareHistogram<Label extends string = never>(
     in: (metrics, ...labels) =>
       metrics === noMetrics
         ? undefined
-        : new Latency(() => metrics.histogram(name, help, limit(metrics, labels[0]), buckets)),
+        : new Latency(() => metrics.histogram(name, help, limitLabels(metrics, labels[0]), buckets)),
   };
 }

@@ -2,7 +2,7 @@ import type { Clock, MonotonicMs } from '../../base/clock.js';
 import type { Histogram } from './api.js';
 
 /** Number of operations per window that are all timed. Further ones are sampled. */
-const exactMax = 100;
+const unsampledMax = 100;
 const windowMs = 100;
 /** Sampling interval. It is a prime, so that batches of a round size do not always have the same member timed. */
 const sampleEvery = 61;
@@ -13,18 +13,18 @@ const sampleEvery = 61;
  * a burst keeps its share of the quantiles.
  */
 export class Latency {
-  readonly #open: () => Histogram;
+  readonly #createHistogram: () => Histogram;
   #histogram: Histogram | undefined;
   #windowEndsAt = -Infinity;
-  #exactLeft = 0;
+  #unsampledLeft = 0;
   #skipped = 0;
 
   /**
-   * `open` is called only at the first measurement. A histogram adds many lines to `/metrics`, and most methods of a
+   * `createHistogram` is called only at the first measurement. A histogram adds many lines to `/metrics`, and most methods of a
    * node are never called, so they should not get one.
    */
-  constructor(open: () => Histogram) {
-    this.#open = open;
+  constructor(createHistogram: () => Histogram) {
+    this.#createHistogram = createHistogram;
   }
 
   /**
@@ -34,10 +34,10 @@ export class Latency {
   begin(clock: Clock, approximateNow: MonotonicMs = clock.now()): Timing | undefined {
     if (approximateNow >= this.#windowEndsAt) {
       this.#windowEndsAt = approximateNow + windowMs;
-      this.#exactLeft = exactMax;
+      this.#unsampledLeft = unsampledMax;
     }
-    if (this.#exactLeft > 0) {
-      this.#exactLeft -= 1;
+    if (this.#unsampledLeft > 0) {
+      this.#unsampledLeft -= 1;
       return new Timing(this, clock, 1);
     }
     this.#skipped += 1;
@@ -48,7 +48,7 @@ export class Latency {
 
   /** Counts `count` operations of this duration. */
   record(durationMs: number, count = 1): void {
-    const histogram = (this.#histogram ??= this.#open());
+    const histogram = (this.#histogram ??= this.#createHistogram());
     const seconds = durationMs / 1000;
     if (histogram.observeMany !== undefined) return histogram.observeMany(seconds, count);
     // A program's own histogram has no `observeMany`.

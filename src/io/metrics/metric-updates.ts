@@ -40,8 +40,8 @@ export function keepUpdated(
   update: () => void,
 ): Unlisten {
   if (metrics === noMetrics) return () => undefined;
-  const all = updates.get(metrics);
-  if (all === undefined) return onGrid(clock, ageMaxMs, update);
+  const registered = updates.get(metrics);
+  if (registered === undefined) return onGrid(clock, ageMaxMs, update);
   let updatedAt = -Infinity;
   const updateIfOld = (): void => {
     const now = clock.now();
@@ -49,6 +49,6 @@ export function keepUpdated(
     updatedAt = now;
     update();
   };
-  all.add(updateIfOld);
-  return () => void all.delete(updateIfOld);
+  registered.add(updateIfOld);
+  return () => void registered.delete(updateIfOld);
 }

@@ -60,12 +60,12 @@ export async function readMetricLines(
     written.push({ name: family.name, head: headToText(family), lines });
   }
   const build = { ...usageMetrics.build, labels: { version: packageVersion, commit: buildCommit ?? '' }, value: 1 };
-  const own = [build, { ...usageMetrics.leftOut, value: missing }, ...readProcessUsage()].map((figure) => ({
-    name: figure.name,
-    head: headToText(figure),
-    lines: textToBytes(seriesToText(figure.name, { labels: {}, ...figure }, label)),
+  const processFamilies = [build, { ...usageMetrics.leftOut, value: missing }, ...readProcessUsage()].map((metric) => ({
+    name: metric.name,
+    head: headToText(metric),
+    lines: textToBytes(seriesToText(metric.name, { labels: {}, ...metric }, label)),
   }));
-  return [...own, ...written];
+  return [...processFamilies, ...written];
 }
 
 async function writeFamily(
@@ -91,13 +91,13 @@ export async function mergeMetricLines(clock: Clock, all: readonly FamilyLines[]
   const families = new Map<string, Uint8Array[]>();
   let [bytes, headBytes] = [0, 0];
   await visitInTurns(clock, all, ({ name, head, lines }) => {
-    const known = families.get(name) ?? [];
-    const added = known.length === 0 ? [textToBytes(head), lines] : [lines];
-    if (known.length === 0) headBytes += utf8Length(head);
+    const parts = families.get(name) ?? [];
+    const added = parts.length === 0 ? [textToBytes(head), lines] : [lines];
+    if (parts.length === 0) headBytes += utf8Length(head);
     // Prometheus also reads series without a description.
-    if (known.length === 0 && headBytes > headBytesMax) added.shift();
+    if (parts.length === 0 && headBytes > headBytesMax) added.shift();
     bytes += added.reduce((sum, { length }) => sum + length, 0);
-    families.set(name, [...known, ...added]);
+    families.set(name, [...parts, ...added]);
   });
   const page = new Uint8Array(bytes);
   let at = 0;

@@ -50,18 +50,19 @@ export function headToText({ name, help, kind }: Omit<MetricFamily, 'series'>): 
   return `# HELP ${name} ${escapeHelp(help)}\n# TYPE ${name} ${kind}\n`;
 }
 
-/** Formats the lines of one series. `first` is an extra label to put first, such as `process="1"`. */
-export function seriesToText(name: string, sample: SeriesSample, first = ''): string {
-  const own = formatLabels(sample.labels);
-  const labels = first === '' ? own : `{${first}${own === '' ? '}' : `,${own.slice(1)}`}`;
-  if ('value' in sample) return `${name}${labels} ${toNumber(sample.value)}\n`;
+/** Formats the lines of one series. `extraLabel` is an extra label to put first, such as `process="1"`. */
+export function seriesToText(name: string, sample: SeriesSample, extraLabel = ''): string {
+  const sampleLabels = formatLabels(sample.labels);
+  const labels =
+    extraLabel === '' ? sampleLabels : `{${extraLabel}${sampleLabels === '' ? '}' : `,${sampleLabels.slice(1)}`}`;
+  if ('value' in sample) return `${name}${labels} ${formatNumber(sample.value)}\n`;
   const start = labels === '' ? '{' : `${labels.slice(0, -1)},`;
   let [text, total] = ['', 0];
   for (const { upTo, count } of sample.buckets) {
     total += count;
-    text += `${name}_bucket${start}le="${toNumber(upTo)}"} ${total}\n`;
+    text += `${name}_bucket${start}le="${formatNumber(upTo)}"} ${total}\n`;
   }
-  return `${text}${name}_sum${labels} ${toNumber(sample.sum)}\n${name}_count${labels} ${sample.count}\n`;
+  return `${text}${name}_sum${labels} ${formatNumber(sample.sum)}\n${name}_count${labels} ${sample.count}\n`;
 }
 
 /** Cache of formatted labels. A series always uses the same labels object, so they are escaped only once. */
@@ -69,8 +70,8 @@ const formattedLabels = new WeakMap<MetricLabels, string>();
 
 /** Formats the labels that follow the name of a series, and caches the result. */
 export function formatLabels(labels: MetricLabels): string {
-  const known = formattedLabels.get(labels);
-  if (known !== undefined) return known;
+  const cached = formattedLabels.get(labels);
+  if (cached !== undefined) return cached;
   const text = labelsToText(labels);
   formattedLabels.set(labels, text);
   return text;
@@ -82,7 +83,7 @@ function labelsToText(labels: MetricLabels): string {
   return `{${entries.map(([name, value]) => `${name}="${escapeLabel(value)}"`).join(',')}}`;
 }
 
-function toNumber(value: number): string {
+function formatNumber(value: number): string {
   if (value === Number.POSITIVE_INFINITY) return '+Inf';
   return value === Number.NEGATIVE_INFINITY ? '-Inf' : String(value);
 }

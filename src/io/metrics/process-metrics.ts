@@ -32,7 +32,7 @@ export class ProcessMetrics implements Metrics {
   readonly #gauges: SeriesTable<Sum>;
   readonly #histograms: SeriesTable<Distribution>;
   /** The non-zero contribution of each overflowed gauge to its overflow series, by name and labels. */
-  readonly #shares = new Map<string, { readonly sum: Sum; readonly value: number }>();
+  readonly #contributions = new Map<string, { readonly sum: Sum; readonly value: number }>();
 
   constructor(options: ProcessMetricsOptions = {}) {
     const limits = { seriesMax: options.seriesMax ?? 1000, bytes: 0 };
@@ -49,25 +49,25 @@ export class ProcessMetrics implements Metrics {
   }
 
   counter(name: string, help: string, labels: MetricLabels = {}): Counter {
-    this.#claim(name, 'counter');
+    this.#registerKind(name, 'counter');
     return this.#counters.get(name, help, labels).store;
   }
 
   gauge(name: string, help: string, labels: MetricLabels = {}): Gauge {
-    this.#claim(name, 'gauge');
+    this.#registerKind(name, 'gauge');
     const { store, isOverflow } = this.#gauges.get(name, help, labels);
-    if (isOverflow) return this.#createShare(name + labelsToKey(labels), store);
-    if (this.#shares.size > 0) this.#dropShare(name + labelsToKey(labels));
+    if (isOverflow) return this.#createOverflowGauge(name + labelsToKey(labels), store);
+    if (this.#contributions.size > 0) this.#removeContribution(name + labelsToKey(labels));
     return store;
   }
 
   histogram(name: string, help: string, labels: MetricLabels = {}, buckets?: readonly number[]): Histogram {
-    this.#claim(name, 'histogram');
+    this.#registerKind(name, 'histogram');
     return this.#histograms.get(name, help, labels, buckets).store;
   }
 
   forget(name: string, labels: MetricLabels): void {
-    this.#dropShare(name + labelsToKey(labels));
+    this.#removeContribution(name + labelsToKey(labels));
     for (const table of [this.#counters, this.#gauges, this.#histograms]) table.forget(name, labels);
   }
 
@@ -145,44 +145,44 @@ export class ProcessMetrics implements Metrics {
   }
 
   /**
-   * Sums the series of a counter or gauge whose labels pass `counts`. Unlike the other readers, it does not refresh the
+   * Sums the series of a counter or gauge whose labels pass `isIncluded`. Unlike the other readers, it does not refresh the
    * values first, so the caller MUST run the functions of `updatesOf`.
    */
-  sum(name: string, counts: (labels: MetricLabels) => boolean): number {
+  sum(name: string, isIncluded: (labels: MetricLabels) => boolean): number {
     const series = [...this.#counters.seriesOf(name), ...this.#gauges.seriesOf(name)];
-    return series.reduce((sum, { labels, store }) => sum + (counts(labels) ? store.value : 0), 0);
+    return series.reduce((sum, { labels, store }) => sum + (isIncluded(labels) ? store.value : 0), 0);
   }
 
   /**
    * Creates a gauge that adds its value to an overflow series. If such gauges set the series directly, the 0 of a
    * healthy one would hide the failure of another.
    */
-  #createShare(key: string, sum: Sum): Gauge {
+  #createOverflowGauge(key: string, sum: Sum): Gauge {
     return {
       set: (value) => {
-        this.#dropShare(key);
+        this.#removeContribution(key);
         // Infinity could not be subtracted again.
-        if (value === 0 || !Number.isFinite(value) || this.#shares.size >= sharesMax) return;
-        this.#shares.set(key, { sum, value });
+        if (value === 0 || !Number.isFinite(value) || this.#contributions.size >= contributionsMax) return;
+        this.#contributions.set(key, { sum, value });
         sum.add(value);
       },
     };
   }
 
-  #dropShare(key: string): void {
-    const share = this.#shares.get(key);
-    share?.sum.add(-share.value);
-    this.#shares.delete(key);
+  #removeContribution(key: string): void {
+    const contribution = this.#contributions.get(key);
+    contribution?.sum.add(-contribution.value);
+    this.#contributions.delete(key);
   }
 
   #update(): void {
     for (const update of updatesOf(this)) update();
   }
 
-  #claim(name: string, kind: MetricFamily['kind']): void {
-    const known = this.#kinds.get(name);
-    if (known === kind) return;
-    assert(known === undefined, `${name} to stay a ${known}`);
+  #registerKind(name: string, kind: MetricFamily['kind']): void {
+    const existingKind = this.#kinds.get(name);
+    if (existingKind === kind) return;
+    assert(existingKind === undefined, `${name} to stay a ${existingKind}`);
     assert(/^[A-Za-z_:][\w:]*$/.test(name), `a metric name of letters, digits and _, not ${name}`);
     this.#kinds.set(name, kind);
   }
@@ -205,7 +205,7 @@ const retainedLabels: ReadonlySet<string> = new Set(['event', 'state', 'reason']
  */
 const overflowSeriesMax = 50;
 /** Maximum number of tracked gauge contributions, which take about 10 MB. Further gauges are missing from the sums. */
-const sharesMax = 50_000;
+const contributionsMax = 50_000;
 
 /** Whether a metric is exempt from all limits. The health checks have few series, and none of them may be hidden. */
 export function isUnlimited(name: string): boolean {
@@ -263,8 +263,8 @@ class SeriesTable<T> {
       family = { name, help, buckets, byLabels: new Map(), overflows: 0, bytes: 0 };
       this.#families.set(name, family);
     }
-    const known = family.byLabels.get(labelsToKey(labels));
-    if (known !== undefined) return known;
+    const existing = family.byLabels.get(labelsToKey(labels));
+    if (existing !== undefined) return existing;
     const { size } = family.byLabels;
     const { seriesMax, bytes } = this.#limits;
     const isFull = size >= seriesMax || (bytes > textBytesMax && size * this.#lines >= smallFamilyLines);
@@ -318,12 +318,12 @@ class SeriesTable<T> {
 
   #add(family: Family<T>, labels: MetricLabels, isOverflow: boolean): Series<T> {
     const key = labelsToKey(labels);
-    const known = family.byLabels.get(key);
-    if (known !== undefined) return known;
-    const own = Object.fromEntries(truncateLabels(labels));
+    const existing = family.byLabels.get(key);
+    if (existing !== undefined) return existing;
+    const truncatedLabels = Object.fromEntries(truncateLabels(labels));
     // The 24 bytes per line are an estimate for the value and the suffix of the name.
-    const bytes = this.#lines * (family.name.length + utf8Length(formatLabels(own)) + 24);
-    const series = { labels: own, bytes, isOverflow, store: this.#create(family.name, family.buckets) };
+    const bytes = this.#lines * (family.name.length + utf8Length(formatLabels(truncatedLabels)) + 24);
+    const series = { labels: truncatedLabels, bytes, isOverflow, store: this.#create(family.name, family.buckets) };
     this.#limits.bytes += bytes;
     family.bytes += bytes;
     family.byLabels.set(key, series);

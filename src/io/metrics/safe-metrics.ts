@@ -4,7 +4,7 @@ import type { MetricLabels, Metrics } from './api.js';
 /**
  * Wraps the `Metrics` of a program, so that an error thrown by them is logged and does not affect any event or call.
  */
-export function protectMetrics(given: Metrics, logger: Pick<Logger, 'error'>): Metrics {
+export function protectMetrics(metrics: Metrics, logger: Pick<Logger, 'error'>): Metrics {
   const attempt = <T>(name: string, run: () => T): T | undefined => {
     try {
       return run();
@@ -26,17 +26,17 @@ export function protectMetrics(given: Metrics, logger: Pick<Logger, 'error'>): M
   };
   return {
     counter: (name, help, labels) => {
-      const counter = attempt(name, () => given.counter(name, help, labels));
+      const counter = attempt(name, () => metrics.counter(name, help, labels));
       return { add: (count) => attempt(name, () => counter?.add(count)) };
     },
     gauge: (name, help, labels) => {
-      const gauge = attempt(name, () => given.gauge(name, help, labels));
+      const gauge = attempt(name, () => metrics.gauge(name, help, labels));
       return { set: (value) => attempt(name, () => gauge?.set(value)) };
     },
     histogram: (name, help, labels, buckets) => {
-      const histogram = attemptUntilBroken(name, () => given.histogram(name, help, labels, buckets));
+      const histogram = attemptUntilBroken(name, () => metrics.histogram(name, help, labels, buckets));
       return { observe: (value) => attemptUntilBroken(name, () => histogram?.observe(value)) };
     },
-    forget: (name: string, labels: MetricLabels) => attempt(name, () => given.forget?.(name, labels)),
+    forget: (name: string, labels: MetricLabels) => attempt(name, () => metrics.forget?.(name, labels)),
   };
 }

@@ -10,7 +10,7 @@ export interface ClientOwner<Token> extends ClientEffects<Token>, Pick<Connectio
    * Called after bytes were read, the socket drained, or a timer fired. The owner publishes what it can, and then MUST
    * call `flush`.
    */
-  proceed(readBytes: number): void;
+  onActivity(readBytes: number): void;
 }
 
 /**
@@ -51,15 +51,15 @@ export class ClientConnection<Token> {
       onBytes: (bytes) => {
         if (this.#isEnded) return;
         this.machine.receive(this.#clock.now(), bytes);
-        owner.proceed(bytes.length);
+        owner.onActivity(bytes.length);
       },
-      onDrain: () => owner.proceed(0),
+      onDrain: () => owner.onActivity(0),
       onClosed: (...end) => {
         this.#alarm.stop();
         owner.onClosed(...end);
       },
     });
-    owner.proceed(0);
+    owner.onActivity(0);
   }
 
   /**
@@ -92,6 +92,6 @@ export class ClientConnection<Token> {
 
   #tick(): void {
     this.machine.tick(this.#clock.now(), this.#isBusy);
-    this.#owner.proceed(0);
+    this.#owner.onActivity(0);
   }
 }

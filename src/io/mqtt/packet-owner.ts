@@ -41,7 +41,7 @@ export interface PacketConnection {
    * Suspends the idle timeout while the owner delays a packet. Many clients schedule their next ping only when they get
    * the response.
    */
-  excuseSilence(isExcused: boolean): void;
+  suspendIdleTimeout(isSuspended: boolean): void;
   /**
    * Sends a packet, or its next part. The bytes MUST NOT be modified afterwards. All packets of one event loop turn are
    * sent in one write.

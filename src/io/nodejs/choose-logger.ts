@@ -35,21 +35,21 @@ interface PrintOptions {
  * option is absent.
  */
 export function chooseLogger(
-  given: GivenLogger | TextLogger | false | undefined,
+  logger: GivenLogger | TextLogger | false | undefined,
   name: string,
   { logLevel, logFormat }: PrintOptions = {},
 ): Logger {
-  if (given === false) return silentLogger;
+  if (logger === false) return silentLogger;
   // This is the command line's logger. It is not wrapped, so that the node can change its level.
-  if (given instanceof RepeatLimitLogger) return given;
-  const print = (notice: LogEntry, timeMs: number): void => {
+  if (logger instanceof RepeatLimitLogger) return logger;
+  const print = (entry: LogEntry, timeMs: number): void => {
     const line =
-      logFormat === 'json' ? logEntryToJson(notice, timeMs) : `scalebus ${name}: ${logEntryToLine(notice, timeMs)}`;
+      logFormat === 'json' ? logEntryToJson(entry, timeMs) : `scalebus ${name}: ${logEntryToLine(entry, timeMs)}`;
     printOrDrop(`${line}\n`);
   };
   const printer = new RepeatLimitLogger(new NodeClock(), print, logLevel);
-  if (given === undefined) return printer;
-  return completeLogger(adaptLogger(given), (error) =>
+  if (logger === undefined) return printer;
+  return completeLogger(adaptLogger(logger), (error) =>
     printer.error('the logger of this program threw: correct it', { error }),
   );
 }
@@ -58,17 +58,17 @@ export function chooseLogger(
  * Adapts pino and NestJS loggers to their calling conventions. Any other logger is called with the message first, then
  * the fields.
  */
-export function adaptLogger(given: GivenLogger | TextLogger): GivenLogger {
-  if (!('info' in given)) {
+export function adaptLogger(logger: GivenLogger | TextLogger): GivenLogger {
+  if (!('info' in logger)) {
     return createLogger((level, text, fields) => {
       const line = logEntryToString({ text, fields, repeats: 0 });
-      if (level === 'info') given.log(line);
-      else if (given[level] === undefined) given.error(line);
-      else given[level](line);
+      if (level === 'info') logger.log(line);
+      else if (logger[level] === undefined) logger.error(line);
+      else logger[level](line);
     });
   }
-  if (!isPino(given)) return given;
-  const pino: FieldsFirstLogger = given;
+  if (!isPino(logger)) return logger;
+  const pino: FieldsFirstLogger = logger;
   return createLogger((level, text, fields) => {
     // pino serializes an error's message only in the field `err`, so convert errors to plain objects.
     const plain = Object.entries(fields).map(
@@ -93,8 +93,8 @@ function errorToPlain(error: unknown, causesMax = 3): LogFields {
 
 type FieldsFirstLogger = Record<keyof Logger, (fields: LogFields, text: string) => void>;
 
-function isPino(given: object): given is FieldsFirstLogger {
-  return typeof readField(given, 'bindings') === 'function' && readField(given, 'levels') !== undefined;
+function isPino(logger: object): logger is FieldsFirstLogger {
+  return typeof readField(logger, 'bindings') === 'function' && readField(logger, 'levels') !== undefined;
 }
 
 /** Validates the `logger` option. */

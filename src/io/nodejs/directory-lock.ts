@@ -66,10 +66,10 @@ function listen(server: Server, path: string): Promise<void> {
 }
 
 /** Returns the PID of another process that holds the lock, if any. Removes stale sockets. */
-async function findOwner(directory: string, own: string): Promise<string | undefined> {
+async function findOwner(directory: string, ownSocketName: string): Promise<string | undefined> {
   for (const name of await readdir(directory)) {
     const owner = namePattern.exec(name)?.[1];
-    if (owner === undefined || name === own) continue;
+    if (owner === undefined || name === ownSocketName) continue;
     if (await atShortPath(directory, name, isListening)) return owner;
     await rm(join(directory, name), { force: true });
   }

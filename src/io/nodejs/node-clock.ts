@@ -25,7 +25,7 @@ import { runOutside } from './async-context.js';
 let realTimers = { ...timers };
 /** The real `setTimeout`, or `undefined` if a test had replaced it before this file was loaded. */
 const realSetTimeout = isReal(realTimers.setTimeout) ? realTimers.setTimeout : undefined;
-const realNow: unknown = Reflect.get(ownPerformance, 'now');
+const realPerformanceNow: unknown = Reflect.get(ownPerformance, 'now');
 const readRealNow = ownPerformance.now.bind(ownPerformance);
 
 /** Whether a timer function is Node's own. Only those have a getter for `promisify.custom`. */
@@ -46,17 +46,17 @@ function findRealTimers(): typeof realTimers {
  * Offset that is added to a fake `performance.now`, which starts at 0 and does not advance by itself. It belongs to one
  * installed fake `setTimeout`, and is in whole milliseconds, so that delays stay exact.
  */
-let fakeTime: { readonly setTimeout: unknown; aheadMs: number } | undefined;
+let fakeOffset: { readonly setTimeout: unknown; aheadMs: number } | undefined;
 
-function findFakeTime(): { aheadMs: number } {
-  if (fakeTime?.setTimeout !== setTimeout) {
-    fakeTime = { setTimeout, aheadMs: isTimeFake() ? Math.ceil(readRealNow() - performance.now()) : 0 };
+function getFakeOffset(): { aheadMs: number } {
+  if (fakeOffset?.setTimeout !== setTimeout) {
+    fakeOffset = { setTimeout, aheadMs: isTimeFake() ? Math.ceil(readRealNow() - performance.now()) : 0 };
   }
-  return fakeTime;
+  return fakeOffset;
 }
 
 function isTimeFake(): boolean {
-  return setTimeout !== findRealTimers().setTimeout && Reflect.get(performance, 'now') !== realNow;
+  return setTimeout !== findRealTimers().setTimeout && Reflect.get(performance, 'now') !== realPerformanceNow;
 }
 
 let hasSeenFakeDate = false;
@@ -74,11 +74,11 @@ export function wasDateFake(): boolean {
 }
 
 function readNow(): number {
-  return setTimeout === realTimers.setTimeout ? performance.now() : findFakeTime().aheadMs + performance.now();
+  return setTimeout === realTimers.setTimeout ? performance.now() : getFakeOffset().aheadMs + performance.now();
 }
 
 /** Used to schedule microtasks. A test runner may replace `queueMicrotask`, but not promise callbacks. */
-const settled = Promise.resolve();
+const resolvedPromise = Promise.resolve();
 
 /**
  * The real clock. Its timers do not keep the process alive. A turn ends in the check phase of Node's event loop
@@ -132,7 +132,7 @@ export class NodeClock implements Clock {
    * Like `afterTurn`, but runs the callback in a microtask if nothing else is waiting for the end of the turn by then.
    */
   afterTurnOrSooner(run: () => void): void {
-    if (this.#callbacks.push(run) === 1 && !this.#isScheduled) void settled.then(this.#endEarly);
+    if (this.#callbacks.push(run) === 1 && !this.#isScheduled) void resolvedPromise.then(this.#runInMicrotask);
   }
 
   /**
@@ -151,7 +151,7 @@ export class NodeClock implements Clock {
     if (setImmediate !== realTimers.setImmediate) findRealTimers().setImmediate(this.#endTurn);
   };
 
-  readonly #endEarly = (): void => {
+  readonly #runInMicrotask = (): void => {
     if (this.#isScheduled) return;
     try {
       runOutside(this.#runAll);
@@ -194,7 +194,7 @@ export class NodeClock implements Clock {
  * Wraps a clock so that its timers keep the process alive. Used for a caller's deadlines: a program that awaits a
  * response must not exit before it gets the response or an error.
  */
-export function holdProcess(clock: NodeClock): Clock {
+export function withProcessKeptAlive(clock: NodeClock): Clock {
   return {
     now: () => clock.now(),
     wallMs: () => clock.wallMs(),
@@ -254,7 +254,7 @@ class Timer {
     const timeout = realTimers.setTimeout(() => {
       this.cancel();
       const behindMs = Math.ceil(this.#at - readNow());
-      if (behindMs > 0 && isTimeFake()) findFakeTime().aheadMs += behindMs;
+      if (behindMs > 0 && isTimeFake()) getFakeOffset().aheadMs += behindMs;
       this.#expire();
     }, delayMs);
     return timeout;

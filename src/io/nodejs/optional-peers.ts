@@ -121,23 +121,23 @@ const loaded = new Set<keyof Peers>();
  * Loads an optional package. If it is missing or its version is unsupported, rejects with `invalid-options` and says
  * what to install.
  *
- * @param user - The subject of the error message, such as `this bridge`.
+ * @param subject - The subject of the error message, such as `this bridge`.
  */
-export async function loadPeer<Name extends keyof Peers>(name: Name, user: string): Promise<Peers[Name]> {
+export async function loadPeer<Name extends keyof Peers>(name: Name, subject: string): Promise<Peers[Name]> {
   const peer = peers[name];
   const install = `npm install ${peer.install}`;
   for (const [packageName, range] of loaded.has(name) ? [] : Object.entries(peer.versions)) {
     const version = findVersion(packageName);
     if (version === undefined) continue;
     if (!isInRange(version, range)) {
-      throw new ClusterError('invalid-options', `${user} does not work with ${packageName} ${version}: ${install}`);
+      throw new ClusterError('invalid-options', `${subject} does not work with ${packageName} ${version}: ${install}`);
     }
   }
   const library = await peer.load((cause) => {
     const isMissing = String(readField(cause, 'code')).endsWith('MODULE_NOT_FOUND');
     const problem = isMissing ? 'needs a client library' : `cannot load its client library (${errorText(cause)})`;
     // A restart is needed because Node.js caches a failed import until the process exits.
-    throw new ClusterError('invalid-options', `${user} ${problem}: ${install}, then restart the node`, { cause });
+    throw new ClusterError('invalid-options', `${subject} ${problem}: ${install}, then restart the node`, { cause });
   });
   loaded.add(name);
   return library;
@@ -147,7 +147,7 @@ export async function loadPeer<Name extends keyof Peers>(name: Name, user: strin
  * Returns the message with which `loadPeer` would reject, if any. A package that is installed in a supported version is
  * not loaded.
  */
-export async function findPeerError(name: keyof Peers, user: string): Promise<string | undefined> {
+export async function findPeerError(name: keyof Peers, subject: string): Promise<string | undefined> {
   if (
     Object.entries(peers[name].versions).every(([packageName, range]) =>
       isInRange(findVersion(packageName) ?? '0', range),
@@ -155,7 +155,7 @@ export async function findPeerError(name: keyof Peers, user: string): Promise<st
   ) {
     return undefined;
   }
-  const [result] = await Promise.allSettled([loadPeer(name, user)]);
+  const [result] = await Promise.allSettled([loadPeer(name, subject)]);
   return result.status === 'rejected' ? withoutCode(errorText(result.reason)) : undefined;
 }
 

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../base/errors.js';
-import { hasHeavierParts, weighInSlices } from '../../base/json-size.js';
+import { exceedsStructureBytes, exceedsStructureBytesInSlices } from '../../base/json-size.js';
 import { parseJson } from '../../base/parse-json.js';
 import { parseExactJsonInSlices } from '../../base/sliced-json.js';
 import type { Sliced } from '../../base/time/slices.js';
@@ -13,7 +13,7 @@ import { readHeapLimit } from './read-heap.js';
  */
 export function parseWithinHeap(text: string, heapLimitBytes: number = readHeapLimit()): unknown {
   const bytesMax = shareOfHeap('decodedValue', heapLimitBytes);
-  if (!hasHeavierParts(text, bytesMax)) return parseJson(text);
+  if (!exceedsStructureBytes(text, bytesMax)) return parseJson(text);
   throw new ClusterError('too-large', `the parts of this JSON would take more than ${bytesMax} bytes of memory`);
 }
 
@@ -23,8 +23,8 @@ export function parseWithinHeap(text: string, heapLimitBytes: number = readHeapL
  */
 export function* findJsonInSlices(text: string): Sliced<unknown> {
   yield;
-  // `weighInSlices` returns true if the parsed value would exceed the heap limit.
-  if (yield* weighInSlices(text, shareOfHeap('decodedValue', readHeapLimit()))) return undefined;
+  // `exceedsStructureBytesInSlices` returns true if the parsed value would exceed the heap limit.
+  if (yield* exceedsStructureBytesInSlices(text, shareOfHeap('decodedValue', readHeapLimit()))) return undefined;
   try {
     return yield* parseExactJsonInSlices(text);
   } catch {

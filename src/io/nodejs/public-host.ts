@@ -27,11 +27,11 @@ export async function findPublicHost(seeds: readonly string[], sources: HostSour
     const route = to === undefined ? undefined : await sources.findRoute(to);
     if (candidates.some(({ address }) => address === route) && route !== undefined) return route;
   }
-  const equal = candidates.filter(({ rank }) => rank === first.rank).map(({ address }) => address);
-  if (equal.length > 1) {
+  const equallyRanked = candidates.filter(({ rank }) => rank === first.rank).map(({ address }) => address);
+  if (equallyRanked.length > 1) {
     const text =
       'this machine has several addresses and other nodes get the first: give option advertise if they cannot reach it';
-    sources.logger.warn(text, { address: first.address, others: equal.slice(1) });
+    sources.logger.warn(text, { address: first.address, others: equallyRanked.slice(1) });
   }
   return first.address;
 }
@@ -54,7 +54,7 @@ interface Candidate {
 /** Lists the addresses that other machines may be able to reach, the most likely first. */
 function listCandidates(interfaces: ReturnType<HostSources['interfaces']>): readonly Candidate[] {
   return Object.entries(interfaces)
-    .flatMap(([name, addresses = []]) => addresses.map((one) => ({ name, ...one })))
+    .flatMap(([name, addresses = []]) => addresses.map((info) => ({ name, ...info })))
     .filter(({ internal, address }) => !internal && !address.startsWith('fe80'))
     .map(({ name, address, family }) => ({ address, rank: rankOf(name, address) + (family === 'IPv4' ? 0 : 10) }))
     .toSorted((left, right) => left.rank - right.rank);

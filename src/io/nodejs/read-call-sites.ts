@@ -2,10 +2,10 @@
 export function readCallSites(framesMax: number): readonly NodeJS.CallSite[] {
   // oxlint-disable-next-line typescript/unbound-method -- it is only put back
   const { prepareStackTrace, stackTraceLimit } = Error;
-  let found: readonly NodeJS.CallSite[] = [];
+  let callSites: readonly NodeJS.CallSite[] = [];
   // Read the structured frames, because source maps or the program's tools may rewrite the stack string.
   const read = (_error: Error, sites: readonly NodeJS.CallSite[]): void => {
-    found = sites.slice(1);
+    callSites = sites.slice(1);
   };
   // Unlike an assignment, `Reflect.set` does not throw if `Error` is frozen.
   Reflect.set(Error, 'prepareStackTrace', read);
@@ -16,5 +16,5 @@ export function readCallSites(framesMax: number): readonly NodeJS.CallSite[] {
     Reflect.set(Error, 'prepareStackTrace', prepareStackTrace);
     Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
   }
-  return found;
+  return callSites;
 }

@@ -14,8 +14,8 @@ import type { Unlisten } from '../../base/listeners.js';
 type HeapReading = { readonly liveBytes: number; readonly limitBytes: number; readonly isOld: boolean };
 
 const listeners = new Set<(reading: HeapReading) => void>();
-let knownLimitBytes: number | undefined;
-let knownMemoryBytes: number | undefined;
+let cachedHeapLimitBytes: number | undefined;
+let cachedMemoryLimitBytes: number | undefined;
 let isObserving = false;
 /** Size of the old generation after the last major GC. */
 let survivedBytes = 0;
@@ -57,20 +57,20 @@ export function watchHeap(listener: (reading: HeapReading) => void): Unlisten {
 
 /** Returns the heap size at which this process runs out of memory. */
 export function readHeapLimit(): number {
-  return (knownLimitBytes ??= findLimitBytes());
+  return (cachedHeapLimitBytes ??= findLimitBytes());
 }
 
 /** Reads the total memory use of this process. The limit is that of its container, or else the machine's memory. */
 export function readMemory(): { residentBytes: number; externalBytes: number; limitBytes: number } {
   // Without a container limit, `constrainedMemory` returns 0 or a huge number.
-  knownMemoryBytes ??= Math.min(totalmem(), process.constrainedMemory() || Infinity);
+  cachedMemoryLimitBytes ??= Math.min(totalmem(), process.constrainedMemory() || Infinity);
   return {
     // A getter, because reading the resident size opens a file.
     get residentBytes() {
       return readResidentBytes();
     },
     externalBytes: getHeapStatistics().external_memory,
-    limitBytes: knownMemoryBytes,
+    limitBytes: cachedMemoryLimitBytes,
   };
 }
 

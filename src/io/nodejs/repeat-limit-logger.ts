@@ -42,7 +42,7 @@ const messagesMax = 256;
 export class RepeatLimitLogger implements Logger {
   readonly #clock: PrinterClock;
   readonly #print: (entry: LogEntry) => void;
-  readonly #series = new Map<string, Series>();
+  readonly #repeatStates = new Map<string, RepeatState>();
   readonly #defaultLevel: LogLevel;
   /** The temporary level that `setLevel` has set, if any. */
   #override: { readonly level: LogLevel; readonly untilMs: number; readonly cancel: CancelTimer } | undefined;
@@ -105,19 +105,19 @@ export class RepeatLimitLogger implements Logger {
 
   #printOrCount(entry: LogEntry): void {
     // Beyond `messagesMax`, all further messages share the empty key.
-    const key = this.#series.has(entry.text) || this.#series.size < messagesMax ? entry.text : '';
-    let series = this.#series.get(key);
-    if (series === undefined) {
-      series = { compared: 0, lines: new Set(), repeats: 0, last: entry };
-      this.#series.set(key, series);
+    const key = this.#repeatStates.has(entry.text) || this.#repeatStates.size < messagesMax ? entry.text : '';
+    let state = this.#repeatStates.get(key);
+    if (state === undefined) {
+      state = { compared: 0, lines: new Set(), repeats: 0, last: entry };
+      this.#repeatStates.set(key, state);
       this.#scheduleSummary(key);
     }
     const { handlerStack, ...fields } = entry.fields;
-    series.last = { ...entry, fields };
+    state.last = { ...entry, fields };
     // Always print an entry with `handlerStack`, the stack of an error in a program's handler. `StackLimit` has already
     // rate-limited those, so it may be a different bug with the same message.
-    if (isNew(series, series.last) || handlerStack !== undefined) this.#print(entry);
-    else series.repeats += 1;
+    if (isNew(state, state.last) || handlerStack !== undefined) this.#print(entry);
+    else state.repeats += 1;
   }
 
   #scheduleSummary(key: string): void {
@@ -125,19 +125,19 @@ export class RepeatLimitLogger implements Logger {
   }
 
   #printRepeats(key: string): void {
-    const series = this.#series.get(key);
-    if (series === undefined || series.repeats === 0) {
-      this.#series.delete(key);
+    const state = this.#repeatStates.get(key);
+    if (state === undefined || state.repeats === 0) {
+      this.#repeatStates.delete(key);
       return;
     }
-    this.#print({ ...series.last, repeats: series.repeats });
-    series.repeats = 0;
+    this.#print({ ...state.last, repeats: state.repeats });
+    state.repeats = 0;
     this.#scheduleSummary(key);
   }
 }
 
 /** Suppression state of one message. It is dropped after a period without repeats. */
-interface Series {
+interface RepeatState {
   compared: number;
   readonly lines: Set<string>;
   repeats: number;
@@ -148,12 +148,12 @@ interface Series {
  * Records an entry, and returns true if it differs from the earlier ones with its message. Only `comparedMax` entries
  * are compared, because an error may recur with every event.
  */
-function isNew(series: Series, entry: LogEntry): boolean {
-  if (series.compared === comparedMax) return false;
-  series.compared += 1;
+function isNew(state: RepeatState, entry: LogEntry): boolean {
+  if (state.compared === comparedMax) return false;
+  state.compared += 1;
   const line = `${entry.level} ${logEntryToString(entry)}`;
-  if (series.lines.has(line)) return false;
-  series.lines.add(line);
+  if (state.lines.has(line)) return false;
+  state.lines.add(line);
   return true;
 }
 

@@ -29,12 +29,12 @@ const semiSpaceBytes = 12 * 2 ** 20;
  * Largest heap that is shrunk. At this size, the GC pauses the process for up to 360 ms. In a larger heap, the pause
  * could be so long that the node's time-limited leases in the cluster expire.
  */
-const shrunkBytesMax = 320 * 2 ** 20;
+const shrinkableHeapBytesMax = 320 * 2 ** 20;
 /**
  * Event loop utilization, over a sample of at least `sampleMs`, above which the process is busy. It stays busy until
  * `calmMs` after the last such sample.
  */
-const busyShare = 0.8;
+const busyUtilization = 0.8;
 const sampleMs = 1000;
 const calmMs = 10_000;
 
@@ -52,7 +52,7 @@ export function sizeHeap(): void {
   new PerformanceObserver(() => {
     const { idle, active, utilization } = performance.eventLoopUtilization(sampled);
     if (idle + active >= sampleMs) {
-      quietMs = utilization > busyShare ? 0 : quietMs + idle + active;
+      quietMs = utilization > busyUtilization ? 0 : quietMs + idle + active;
       sampled = performance.eventLoopUtilization();
     }
     const next = chooseFlags(quietMs >= calmMs);
@@ -68,7 +68,7 @@ export function sizeHeap(): void {
 function chooseFlags(isCalm: boolean): readonly string[] {
   const young = isCalm ? getHeapSpaceStatistics().find((space) => space.space_name === 'new_space') : undefined;
   const youngBytes = young === undefined ? 0 : young.space_used_size + young.space_available_size;
-  const shrinks = youngBytes > 2 * semiSpaceBytes && getHeapStatistics().used_heap_size < shrunkBytesMax;
+  const shrinks = youngBytes > 2 * semiSpaceBytes && getHeapStatistics().used_heap_size < shrinkableHeapBytesMax;
   return [
     // A growing percent of 0 selects V8's default. A growth factor of 1 stops the semi-space from growing.
     `--heap-growing-percent=${isCalm && readHeapLimit() > smallLimitBytes ? growingPercent : 0}`,

@@ -35,8 +35,8 @@ export class WatchedFiles {
   static async readAllNow(): Promise<readonly string[]> {
     const reads = [...WatchedFiles.#running].flatMap((files) =>
       files.#watches.map(async (watch) => {
-        watch.seen = await stampOf(watch.paths);
-        return (await files.#read(watch)) ? watch.paths : [];
+        watch.polledStamp = await stampOf(watch.paths);
+        return (await files.#reloadAndLog(watch)) ? watch.paths : [];
       }),
     );
     return [...new Set((await Promise.all(reads)).flat())];
@@ -66,7 +66,7 @@ export class WatchedFiles {
         throw error;
       }
     };
-    const watch: Watch = { paths, reload, onSettled, loaded: stamp, seen: stamp, settlesAt: Infinity };
+    const watch: Watch = { paths, reload, onSettled, loadedStamp: stamp, polledStamp: stamp, settlesAt: Infinity };
     if (paths.length > 0 && this.#watches.push(watch) === 1) this.#schedulePoll();
     return () => value;
   }
@@ -103,25 +103,25 @@ export class WatchedFiles {
     if (this.#isStopped) return;
     WatchedFiles.#running.add(this);
     this.#cancel = this.clock.setTimer(after(this.clock.now(), pollIntervalMs), () => {
-      void Promise.all(this.#watches.map((watch) => this.#check(watch))).then(() => this.#schedulePoll());
+      void Promise.all(this.#watches.map((watch) => this.#pollWatch(watch))).then(() => this.#schedulePoll());
     });
   }
 
-  async #check(watch: Watch): Promise<void> {
-    const before = watch.seen;
-    watch.seen = await stampOf(watch.paths);
-    if (watch.seen !== before) watch.settlesAt = Infinity;
+  async #pollWatch(watch: Watch): Promise<void> {
+    const previousStamp = watch.polledStamp;
+    watch.polledStamp = await stampOf(watch.paths);
+    if (watch.polledStamp !== previousStamp) watch.settlesAt = Infinity;
     else if (this.clock.now() >= watch.settlesAt) {
       watch.settlesAt = Infinity;
       watch.onSettled?.();
     }
     // Wait until the stamp is stable, because a file that is still changing may be partly written.
-    if (watch.seen !== before || watch.seen === watch.loaded) return;
-    await this.#read(watch);
+    if (watch.polledStamp !== previousStamp || watch.polledStamp === watch.loadedStamp) return;
+    await this.#reloadAndLog(watch);
   }
 
-  async #read(watch: Watch): Promise<boolean> {
-    watch.loaded = watch.seen;
+  async #reloadAndLog(watch: Watch): Promise<boolean> {
+    watch.loadedStamp = watch.polledStamp;
     try {
       await watch.reload();
       watch.settlesAt = this.clock.now() + settleMs;
@@ -141,9 +141,9 @@ interface Watch {
   /** When `onSettled` is due, or `Infinity` if it is not. */
   settlesAt: number;
   /** Stamp of the files at the last attempt to load them. */
-  loaded: string;
+  loadedStamp: string;
   /** Stamp of the files at the last poll. */
-  seen: string;
+  polledStamp: string;
 }
 
 /**

@@ -28,8 +28,8 @@ export function toDiskPath(root: string, path: string): string {
 /** Reverses the escaping of `toDiskPath` for one file name. */
 export function fromDiskName(name: string): string {
   // The escapes are those of `a`, `c`, `l`, `n` and `p`, with which reserved names begin, and of a trailing dot.
-  const plain = name.replace(/^%(?:6[13ce]|70)/, decodeURIComponent).replace(/(?<=.)%2e$/, '.');
-  return escapeName(plain) === name ? plain : name;
+  const unescaped = name.replace(/^%(?:6[13ce]|70)/, decodeURIComponent).replace(/(?<=.)%2e$/, '.');
+  return escapeName(unescaped) === name ? unescaped : name;
 }
 
 function escapeName(name: string): string {

@@ -1,5 +1,5 @@
 import { converted, secret } from '../../config/kinds.js';
-import { standIn } from '../../config/read-leaf.js';
+import { dummyVariableValue } from '../../config/read-leaf.js';
 import { findDatabaseKind } from './database-kind.js';
 
 /**
@@ -7,8 +7,8 @@ import { findDatabaseKind } from './database-kind.js';
  * string.
  */
 export const database = converted(secret(), (url) => {
-  // When a file is only validated, its variables are not resolved, and `standIn` replaces each. That can be any part of
+  // When a file is only validated, its variables are not resolved, and `dummyVariableValue` replaces each. That can be any part of
   // the URL, so such a URL is accepted.
-  if (findDatabaseKind(url) !== undefined || url.includes(standIn)) return url;
+  if (findDatabaseKind(url) !== undefined || url.includes(dummyVariableValue)) return url;
   throw new Error('give an address with postgres://, postgresql://, mysql:// or mariadb://, with or without jdbc:');
 });

@@ -111,8 +111,8 @@ function isOn(values: ReadonlyMap<string, string>, name: string): boolean {
 }
 
 function readMode(values: ReadonlyMap<string, string>, ca: string | undefined, hasFiles: boolean): TlsMode {
-  const word = values.get('sslmode') ?? values.get('sslaccept');
-  if (word !== undefined) return parseTlsMode(word.toLowerCase(), ca);
+  const modeName = values.get('sslmode') ?? values.get('sslaccept');
+  if (modeName !== undefined) return parseTlsMode(modeName.toLowerCase(), ca);
   if (values.get('ssl') === 'no-verify') return 'encrypt';
   if (tlsNames.checked.some((name) => isOn(values, name))) return 'full';
   if (tlsNames.unchecked.some((name) => isOn(values, name))) return parseTlsMode('require', ca);
@@ -121,13 +121,13 @@ function readMode(values: ReadonlyMap<string, string>, ca: string | undefined, h
 }
 
 /** Maps a value of `sslmode` or `sslaccept` to a mode. An unknown value gets the safest mode, `full`. */
-function parseTlsMode(word: string, ca: string | undefined): TlsMode {
-  if (word.startsWith('disable')) return 'off';
-  if (word.startsWith('prefer')) return 'prefer';
-  if (word.startsWith('allow')) return 'allow';
-  if (word === 'no-verify' || word === 'accept_invalid_certs') return 'encrypt';
-  const isRequired = /^(?:require|trust)/.test(word);
+function parseTlsMode(modeName: string, ca: string | undefined): TlsMode {
+  if (modeName.startsWith('disable')) return 'off';
+  if (modeName.startsWith('prefer')) return 'prefer';
+  if (modeName.startsWith('allow')) return 'allow';
+  if (modeName === 'no-verify' || modeName === 'accept_invalid_certs') return 'encrypt';
+  const isRequired = /^(?:require|trust)/.test(modeName);
   if (ca === undefined) return isRequired ? 'encrypt' : 'full';
   // As in libpq, a CA that the URL names is always verified.
-  return ca !== 'system' && (isRequired || /^verify.ca$/.test(word)) ? 'authority' : 'full';
+  return ca !== 'system' && (isRequired || /^verify.ca$/.test(modeName)) ? 'authority' : 'full';
 }

@@ -22,7 +22,7 @@ export interface PoolOptions {
 interface PoolEntry {
   readonly handle: ConnectionHandle;
   readonly connection: Promise<PooledConnection>;
-  stopIdling?: CancelTimer;
+  cancelIdleTimer?: CancelTimer;
 }
 
 const waitingMax = 10_000;
@@ -54,15 +54,15 @@ export class DatabasePool {
   async run(sql: string, values: readonly string[]): Promise<readonly unknown[]> {
     if (this.#waiting.size >= waitingMax) throw new ClusterError('unavailable', 'too many calls wait for the database');
     let entry: PoolEntry | undefined;
-    let take = (_given: PoolEntry | undefined): void => undefined;
+    let assign = (_entry: PoolEntry | undefined): void => undefined;
     const rows = new Promise<PooledConnection>((resolve, reject) => {
-      take = (given) => {
-        entry = given;
-        if (given === undefined) reject(new ClusterError('stopped', 'the connections to the database are closed'));
-        else resolve(given.connection);
+      assign = (assigned) => {
+        entry = assigned;
+        if (assigned === undefined) reject(new ClusterError('stopped', 'the connections to the database are closed'));
+        else resolve(assigned.connection);
       };
     }).then((connection) => connection.run(sql, values));
-    this.#waiting.add(take);
+    this.#waiting.add(assign);
     this.#assignConnections();
     try {
       return await within(this.#options.clock, this.#options.timeoutMs, rows, 'the database gave no answer');
@@ -70,7 +70,7 @@ export class DatabasePool {
       entry?.handle.destroy();
       throw error;
     } finally {
-      this.#waiting.delete(take);
+      this.#waiting.delete(assign);
       if (entry !== undefined) this.#release(entry);
     }
   }
@@ -84,16 +84,16 @@ export class DatabasePool {
   }
 
   #assignConnections(): void {
-    for (const take of this.#waiting) {
+    for (const assign of this.#waiting) {
       if (!this.#isClosed && this.#busy.size >= this.#options.connectionsMax) return;
-      this.#waiting.delete(take);
-      take(this.#isClosed ? undefined : this.#acquire());
+      this.#waiting.delete(assign);
+      assign(this.#isClosed ? undefined : this.#acquire());
     }
   }
 
   #acquire(): PoolEntry {
     let entry = this.#idle.pop();
-    entry?.stopIdling?.();
+    entry?.cancelIdleTimer?.();
     if (entry?.handle.destroyed !== false) {
       // The socket is never connected. It is only a handle: destroying it aborts the connection that `connect` opens.
       const handle = new Socket();
@@ -108,7 +108,7 @@ export class DatabasePool {
     if (!entry.handle.destroyed) {
       const { clock } = this.#options;
       this.#idle.push(entry);
-      entry.stopIdling = clock.setTimer(after(clock.now(), idleMs), () => {
+      entry.cancelIdleTimer = clock.setTimer(after(clock.now(), idleMs), () => {
         this.#idle.splice(this.#idle.indexOf(entry), 1);
         void this.#end(entry);
       });
@@ -120,8 +120,8 @@ export class DatabasePool {
    * Closes a connection gracefully, because servers log abrupt disconnects. If that fails, the connection is just
    * destroyed.
    */
-  async #end({ handle, connection, stopIdling }: PoolEntry): Promise<void> {
-    stopIdling?.();
+  async #end({ handle, connection, cancelIdleTimer }: PoolEntry): Promise<void> {
+    cancelIdleTimer?.();
     const { clock, timeoutMs } = this.#options;
     if (!handle.destroyed) await Promise.allSettled([within(clock, timeoutMs, (await connection).end())]);
     handle.destroy();

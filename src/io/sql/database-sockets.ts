@@ -66,7 +66,7 @@ export class DatabaseSockets {
    * Records that the latest socket has logged in. `cancel` must use the new socket that it is given to cancel the
    * running statement.
    */
-  opened(cancel: (socket: Socket) => Promise<void>): void {
+  onLoggedIn(cancel: (socket: Socket) => Promise<void>): void {
     this.#cancel = cancel;
     this.#socket?.once('close', () => this.#handle.destroy());
   }

@@ -53,17 +53,19 @@ export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseA
   if (/^\s*jdbc:/i.test(text)) return readDatabaseUrl({ url: text, ...(tls && { tls }) });
   const url = new URL(text);
   const query = new URLSearchParams(url.search);
-  const read = readDatabaseParameters(query, tls);
+  const parameters = readDatabaseParameters(query, tls);
   if (findDatabaseKind(text) === 'postgresql') {
-    const strict = (tls === undefined ? findStrictPgParameters(query) : undefined) ?? read;
+    const strict = (tls === undefined ? findStrictPgParameters(query) : undefined) ?? parameters;
     return { ...readForDriver(url, strict), unused: strict.unused.filter((name) => name !== 'sslnegotiation') };
   }
   // mysql2 interprets `ssl` as JSON options, or as the name of a CA bundle.
-  const hasOwnTls = tls === undefined && /^\s*\{|^Amazon RDS$/.test(query.get('ssl') ?? '');
-  const address = hasOwnTls ? readForDriver(url, { ...read, tls: undefined }, 'ssl') : readForDriver(url, read);
+  const hasDriverTls = tls === undefined && /^\s*\{|^Amazon RDS$/.test(query.get('ssl') ?? '');
+  const address = hasDriverTls
+    ? readForDriver(url, { ...parameters, tls: undefined }, 'ssl')
+    : readForDriver(url, parameters);
   // `serverPublicKey` is the key with which the password is encrypted on a connection without TLS. If it is given, TLS
   // is not tried: over TLS, mysql2 would ignore that key and send the password to an unverified server.
-  const optionalTls = hasOwnTls || query.has('serverPublicKey') ? undefined : read.optionalTls;
+  const optionalTls = hasDriverTls || query.has('serverPublicKey') ? undefined : parameters.optionalTls;
   return { ...address, optionalTls, database: decode(url.pathname.slice(1)) };
 }
 
@@ -71,14 +73,14 @@ export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseA
  * Builds an address whose `driverUrl` has only the parameters that `readDatabaseParameters` does not handle, plus
  * `retainedName`.
  */
-function readForDriver(url: URL, read: DatabaseParameters, retainedName?: string): DatabaseAddress {
-  const rest = new URL(url);
+function readForDriver(url: URL, parameters: DatabaseParameters, retainedName?: string): DatabaseAddress {
+  const driverUrl = new URL(url);
   for (const name of url.searchParams.keys()) {
-    if (isDatabaseParameter(name) && name !== retainedName) rest.searchParams.delete(name);
+    if (isDatabaseParameter(name) && name !== retainedName) driverUrl.searchParams.delete(name);
   }
-  const { host = '', port, database = '', user = '', password = '' } = parseIntoClientConfig(rest.href);
-  const login = { user: read.user ?? user, password: read.password ?? String(password) };
-  return { ...read, ...login, host, port, database, driverUrl: rest.href };
+  const { host = '', port, database = '', user = '', password = '' } = parseIntoClientConfig(driverUrl.href);
+  const login = { user: parameters.user ?? user, password: parameters.password ?? String(password) };
+  return { ...parameters, ...login, host, port, database, driverUrl: driverUrl.href };
 }
 
 /**

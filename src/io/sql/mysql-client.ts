@@ -57,7 +57,7 @@ export async function connectMysql(
   const tag = `/* scalebus ${randomUUID()} */ `;
   // Register how a running statement is cancelled: by logging in again on a new socket, and killing the first
   // connection.
-  sockets.opened(async (socket) => killTagged(await open(socket), client.threadId, tag));
+  sockets.onLoggedIn(async (socket) => killTagged(await open(socket), client.threadId, tag));
   return {
     query: (sql, values) => sockets.run(() => client.query(tag + sql, values)),
     execute: (sql, values) => sockets.run(() => client.execute(tag + sql, values)),
@@ -118,8 +118,12 @@ function offersTls(greeting: Buffer): boolean {
 
 function toOptions(login: DatabaseLogin): ConnectionOptions {
   const { host, port, database, user, password, tls, checksName, driverUrl, mayAskForKey } = login;
-  const more = withoutUndefined({ port, uri: driverUrl, allowPublicKeyRetrieval: mayAskForKey || undefined });
-  const baseOptions = { host, database, user, password, ...more };
+  const optionalOptions = withoutUndefined({
+    port,
+    uri: driverUrl,
+    allowPublicKeyRetrieval: mayAskForKey || undefined,
+  });
+  const baseOptions = { host, database, user, password, ...optionalOptions };
   if (tls === undefined || tls === false) return baseOptions;
   // mysql2 compares the certificate with `host`.
   const verifyIdentity = checksName && tls.rejectUnauthorized !== false;

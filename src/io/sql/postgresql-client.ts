@@ -38,18 +38,20 @@ export async function connectPostgresql(
   onError: (error: unknown) => void,
 ): Promise<PostgresqlClient> {
   const client = (await logIn(create, sockets, login)).on('error', onError);
-  sockets.opened((socket) => requestCancel(client, socket));
+  sockets.onLoggedIn((socket) => requestCancel(client, socket));
   const setSchema =
     login.schema === undefined ? '' : `SELECT set_config('search_path', ${client.escapeLiteral(login.schema)}, true);`;
   // A query with several statements returns a list of results, of which the last is the caller's.
   const send = async <Row extends QueryResultRow>(statement: PostgresqlStatement): Promise<QueryResult<Row>> =>
     must([await sockets.run(() => client.query<Row>(statement))].flat().at(-1), 'a result');
   const inOrder = createSerializer();
-  const query = async <Row extends QueryResultRow>(statement: PostgresqlStatement, first: string) => {
+  const query = async <Row extends QueryResultRow>(statement: PostgresqlStatement, preamble: string) => {
     // A multi-statement query runs as one transaction. A parameterized query can hold only one statement, so it needs
     // an explicit BEGIN.
-    if (first === '' || !statement.values?.length) return send<Row>({ ...statement, text: first + statement.text });
-    await send({ text: `BEGIN;${first}` });
+    if (preamble === '' || !statement.values?.length) {
+      return send<Row>({ ...statement, text: preamble + statement.text });
+    }
+    await send({ text: `BEGIN;${preamble}` });
     const result = await send<Row>(statement).catch(async (error: unknown) => {
       // If the rollback fails too, the connection is lost, and the first error has the reason.
       await Promise.allSettled([send({ text: 'ROLLBACK' })]);
@@ -91,14 +93,14 @@ async function logIn(
   };
   const { optionalTls, tls, host } = login;
   // `pg` also requires TLS for `sslnegotiation=direct`, or if the program has changed `pg.defaults`.
-  const isUpToDriver = tls === undefined && Boolean(process.env['PGSSLMODE'] || create(toOptions(login)).ssl);
+  const driverDecidesTls = tls === undefined && Boolean(process.env['PGSSLMODE'] || create(toOptions(login)).ssl);
   // A host that begins with a slash is the directory of a Unix socket, which has no TLS.
-  if (optionalTls === undefined || isUpToDriver || host.startsWith('/')) return attempt(tls);
+  if (optionalTls === undefined || driverDecidesTls || host.startsWith('/')) return attempt(tls);
   const isTlsFirst = optionalTls === 'prefer';
-  return attempt(isTlsFirst && uncheckedTls).catch((first: unknown) => {
-    if (!hasConnected || noFallbackStates.test(String(readField(first, 'code')))) throw first;
-    return attempt(!isTlsFirst && uncheckedTls).catch((second: unknown) => {
-      const [secure, plain] = isTlsFirst ? [first, second] : [second, first];
+  return attempt(isTlsFirst && uncheckedTls).catch((firstError: unknown) => {
+    if (!hasConnected || noFallbackStates.test(String(readField(firstError, 'code')))) throw firstError;
+    return attempt(!isTlsFirst && uncheckedTls).catch((secondError: unknown) => {
+      const [secure, plain] = isTlsFirst ? [firstError, secondError] : [secondError, firstError];
       if (/does not support SSL/.test(errorText(secure)) || errorText(secure) === errorText(plain)) throw plain;
       throw new Error(`with TLS: ${errorText(secure)}; without TLS: ${errorText(plain)}`, { cause: secure });
     });
@@ -121,8 +123,8 @@ async function requestCancel(client: Client, socket: Socket): Promise<void> {
 }
 
 function toOptions({ host, port, database, user, password, tls, checksName, driverUrl }: DatabaseLogin): ClientConfig {
-  const rest = driverUrl === undefined ? {} : parseIntoClientConfig(driverUrl);
-  const baseOptions = { ...rest, host, database, user, password, ...withoutUndefined({ port }) };
+  const driverOptions = driverUrl === undefined ? {} : parseIntoClientConfig(driverUrl);
+  const baseOptions = { ...driverOptions, host, database, user, password, ...withoutUndefined({ port }) };
   if (tls === undefined || tls === false) return { ...baseOptions, ...withoutUndefined({ ssl: tls }) };
   // `pg` replaces `servername` by the host, and some of its versions compare an IP address with `localhost`.
   const check: typeof checkServerIdentity = (name, certificate) =>

@@ -24,30 +24,40 @@ export type Connect<Options, Result> = (
   options: Options,
 ) => Promise<Result>;
 
-/** Loads `mysql2`. If it is not installed, rejects with `invalid-options`; `user` is the subject of that message. */
-export async function loadMysqlDriver(user: string): Promise<Connect<ConnectionOptions, MysqlClient>> {
-  const { createConnection } = await loadPeer('mysql', user);
+/** Loads `mysql2`. If it is not installed, rejects with `invalid-options`; `subject` is the subject of that message. */
+export async function loadMysqlDriver(subject: string): Promise<Connect<ConnectionOptions, MysqlClient>> {
+  const { createConnection } = await loadPeer('mysql', subject);
   return (login, handle, onError, options) => {
     const sockets = new DatabaseSockets(handle, login);
-    return connectMysql((own) => waitForLogin(createConnection({ ...own, ...options })), sockets, login, onError);
+    return connectMysql(
+      (loginOptions) => waitForLogin(createConnection({ ...loginOptions, ...options })),
+      sockets,
+      login,
+      onError,
+    );
   };
 }
 
-/** Loads `pg`. If it is not installed, rejects with `invalid-options`; `user` is the subject of that message. */
-export async function loadPostgresqlDriver(user: string): Promise<Connect<ClientConfig, PostgresqlClient>> {
-  const { Client } = await loadPeer('pg', user);
+/** Loads `pg`. If it is not installed, rejects with `invalid-options`; `subject` is the subject of that message. */
+export async function loadPostgresqlDriver(subject: string): Promise<Connect<ClientConfig, PostgresqlClient>> {
+  const { Client } = await loadPeer('pg', subject);
   return (login, handle, onError, options) => {
     // Only an address that the driver interprets (`driverUrl`) may take its port from the environment.
     const port = login.driverUrl === undefined ? { port: databasePorts.postgresql } : {};
     const sockets = new DatabaseSockets(handle, login);
-    return connectPostgresql((own) => new Client({ ...port, ...own, ...options }), sockets, login, onError);
+    return connectPostgresql(
+      (loginOptions) => new Client({ ...port, ...loginOptions, ...options }),
+      sockets,
+      login,
+      onError,
+    );
   };
 }
 
 /** Loads the driver for the connections of a pool. */
-export async function loadPoolDriver(kind: DatabaseKind, user: string): Promise<Connect<void, PooledConnection>> {
+export async function loadPoolDriver(kind: DatabaseKind, subject: string): Promise<Connect<void, PooledConnection>> {
   if (kind === 'mysql') {
-    const connect = await loadMysqlDriver(user);
+    const connect = await loadMysqlDriver(subject);
     return async (login, handle, onError) => {
       const client = await connect(login, handle, onError, {});
       return {
@@ -56,7 +66,7 @@ export async function loadPoolDriver(kind: DatabaseKind, user: string): Promise<
       };
     };
   }
-  const connect = await loadPostgresqlDriver(user);
+  const connect = await loadPostgresqlDriver(subject);
   return async (login, handle, onError) => {
     const client = await connect(login, handle, onError, {});
     return {

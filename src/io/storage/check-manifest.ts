@@ -38,12 +38,12 @@ const [mainFile] = manifestFileNames;
  */
 export async function checkManifest(files: Files, opener: Opener): Promise<boolean> {
   const manifestFiles = await readAll(files);
-  const own = { format: directoryFormat, writtenBy: packageVersion, node: opener.nodeName };
-  const found = [...manifestFiles.values()].find(({ sign }) => sign !== undefined)?.sign;
-  const isNew = found === undefined && !manifestFiles.has(mainFile);
+  const newManifest = { format: directoryFormat, writtenBy: packageVersion, node: opener.nodeName };
+  const storedManifest = [...manifestFiles.values()].find(({ sign }) => sign !== undefined)?.sign;
+  const isNew = storedManifest === undefined && !manifestFiles.has(mainFile);
   if (isNew) {
-    await write(files, mainFile, encodeManifest(own));
-    manifestFiles.set(mainFile, { sign: own, text: encodeManifest(own) });
+    await write(files, mainFile, encodeManifest(newManifest));
+    manifestFiles.set(mainFile, { sign: newManifest, text: encodeManifest(newManifest) });
   }
   // Create `logs` on every start: a power failure during the first start can preserve the manifest but lose this
   // directory.
@@ -51,10 +51,12 @@ export async function checkManifest(files: Files, opener: Opener): Promise<boole
   // Sync the root, because logs sync only their own directories, and the process that created `logs` may have died
   // before syncing it.
   await files.syncFolder('');
-  if (found !== undefined) checkFormat(found);
+  if (storedManifest !== undefined) checkFormat(storedManifest);
   const main = manifestFiles.get(mainFile);
-  if (main !== undefined && main.sign === undefined) await reportCorruption(files, main.cause, found, opener.logger);
-  await updateManifest(files, manifestFiles, found ?? own, opener);
+  if (main !== undefined && main.sign === undefined) {
+    await reportCorruption(files, main.cause, storedManifest, opener.logger);
+  }
+  await updateManifest(files, manifestFiles, storedManifest ?? newManifest, opener);
   return isNew;
 }
 

@@ -61,7 +61,7 @@ export interface DataDirectory {
  */
 export async function openDataDirectory(parts: DataDirectoryDeps): Promise<DataDirectory> {
   const files = new SnapshotFiles(parts.files);
-  const { unlock, renewFolder } = await lockDirectory(files, parts);
+  const { unlock, renewFolder: restoreDirectory } = await lockDirectory(files, parts);
   try {
     const isNew = await checkManifest(files, parts);
     const metrics = new StorageMetrics(parts.metrics);
@@ -77,18 +77,18 @@ export async function openDataDirectory(parts: DataDirectoryDeps): Promise<DataD
       gate: new SyncGate(),
       newId: () => bytesToHex(parts.secrets.randomBytes(16), 0, 16),
     });
-    const { state, mark, check } = await openState(logs, { ...parts, files }, renewFolder);
+    const { state, mark: lengthMark, check: scrubber } = await openState(logs, { ...parts, files }, restoreDirectory);
     const close = (): Promise<void> => {
-      check.stop();
-      return mark.stop().then(() => closeDirectory(logs, state, unlock));
+      scrubber.stop();
+      return lengthMark.stop().then(() => closeDirectory(logs, state, unlock));
     };
-    const watched = { readHeadroom: () => disk.readHeadroom(), readSpeed: () => disk.speed };
+    const diskReaders = { readHeadroom: () => disk.readHeadroom(), readSpeed: () => disk.speed };
     return {
       logs,
       state,
       loss: state.loss,
       pause: () => files.pause(),
-      ...watched,
+      ...diskReaders,
       lastSpace: () => disk.space,
       isNew,
       isLow: () => disk.level !== 'free',
@@ -136,14 +136,14 @@ async function openState(
   try {
     // The records depend on each other, so `cut` truncates the log at corruption after which nothing was acknowledged.
     const log = await logs.open('$state', { damage: 'cut', fileBytes: stateFileBytes });
-    const reached = await readLengthMark(files);
-    const state = await LogStateStore.open(log, logger, reached);
-    const mark = new LengthMark({ files, clock, logger, log, state }, reached);
+    const recordedEnd = await readLengthMark(files);
+    const state = await LogStateStore.open(log, logger, recordedEnd);
+    const lengthMark = new LengthMark({ files, clock, logger, log, state }, recordedEnd);
     if (state.loss !== undefined) {
       logger.error('the stored state of this node is damaged: check the disk', { damage: state.loss });
-      await mark.mark();
+      await lengthMark.mark();
     }
-    const check = new LogScrubber({
+    const scrubber = new LogScrubber({
       clock,
       logger,
       log,
@@ -152,7 +152,7 @@ async function openState(
       isKnown: (gap) => state.hasLost(gap),
       restoreDirectory,
     });
-    return { state, mark, check };
+    return { state, mark: lengthMark, check: scrubber };
   } catch (error) {
     await logs.close();
     throw error;

@@ -41,13 +41,13 @@ export class DiskWatch {
   readonly #files: Files;
   readonly #logger: Logger;
   readonly #metrics: StorageMetrics;
-  readonly #disk: string;
+  readonly #diskDescription: string;
   #level: DiskLevel = 'free';
   #space: DiskSpace = { freeBytes: 0, totalBytes: 0 };
 
   /** `nodeName` goes into the disk-full error, which often reaches its caller through another node. */
   constructor(files: Files, logger: Logger, metrics: StorageMetrics, nodeName?: string) {
-    this.#disk = nodeName === undefined ? 'the disk' : `the disk of node ${nodeName}`;
+    this.#diskDescription = nodeName === undefined ? 'the disk' : `the disk of node ${nodeName}`;
     this.#files = files;
     this.#logger = logger;
     this.#metrics = metrics;
@@ -71,7 +71,10 @@ export class DiskWatch {
 
   fullError(): ClusterError {
     const { freeBytes, totalBytes } = this.#space;
-    return new ClusterError('disk-full', `only ${freeBytes} of ${totalBytes} bytes of ${this.#disk} are free`);
+    return new ClusterError(
+      'disk-full',
+      `only ${freeBytes} of ${totalBytes} bytes of ${this.#diskDescription} are free`,
+    );
   }
 
   /**
@@ -88,9 +91,9 @@ export class DiskWatch {
   }
 
   noteSync(durationMs: number): void {
-    const last = this.#lastSyncsMs;
-    if (last.push(durationMs) > syncWindowSize) last.shift();
-    if (isSlow(durationMs) && 2 * last.filter(isSlow).length > syncWindowSize) this.#slowSyncs += 1;
+    const recentSyncsMs = this.#lastSyncsMs;
+    if (recentSyncsMs.push(durationMs) > syncWindowSize) recentSyncsMs.shift();
+    if (isSlow(durationMs) && 2 * recentSyncsMs.filter(isSlow).length > syncWindowSize) this.#slowSyncs += 1;
   }
 
   /** Polls the free space and updates the level. If that fails, the level is unchanged. */
@@ -99,8 +102,8 @@ export class DiskWatch {
     this.#metrics.freeBytes.set(this.#space.freeBytes);
     const level = levelOf(this.#space);
     if (level === this.#level) return;
-    const write = level === 'full' || level === 'short' ? 'error' : 'info';
-    this.#logger[write]('disk space', { level, was: this.#level, ...this.#space });
+    const logLevel = level === 'full' || level === 'short' ? 'error' : 'info';
+    this.#logger[logLevel]('disk space', { level, was: this.#level, ...this.#space });
     this.#level = level;
   }
 

@@ -21,7 +21,7 @@ export interface CleanerHost {
 /**
  * A replacement segment that is being written. `old` lists the segments that it replaces, and `at` is the write offset.
  */
-interface Draft {
+interface Replacement {
   readonly file: OpenFile;
   readonly rewriter: SegmentRewriter;
   readonly old: Segment[];
@@ -57,24 +57,24 @@ export class LogCleaner {
     // A segment without a valid header is unreadable, so skip it.
     if (head.kind !== 'good') return { next, kept: 0, removed: 0 };
     const rewriter = new SegmentRewriter(head.header, isNeeded, this.#log.shared.checksum);
-    const draft = { file: await segments.createReplacement(rewriter.name), rewriter, old: [first], at: 0 };
+    const replacement = { file: await segments.createReplacement(rewriter.name), rewriter, old: [first], at: 0 };
     let isReplaced = false;
     try {
-      await this.#write(draft, [rewriter.begin()]);
-      const end = await this.#copy(draft, limit);
+      await this.#write(replacement, [rewriter.begin()]);
+      const end = await this.#copy(replacement, limit);
       if (end === undefined) return undefined;
-      await this.#write(draft, rewriter.finish());
+      await this.#write(replacement, rewriter.finish());
       const { kept, removed } = rewriter;
-      if (removed > 0 || draft.old.length > 1) {
+      if (removed > 0 || replacement.old.length > 1) {
         // Sync the log first: a removed record may have been superseded by one that is not durable yet.
         await this.#host.syncAll();
         // The gate limits how many syncs the logs of a node run concurrently.
-        await this.#log.shared.gate.run('normal', () => draft.file.sync());
-        isReplaced = await segments.replace(draft.old, draft.at);
+        await this.#log.shared.gate.run('normal', () => replacement.file.sync());
+        isReplaced = await segments.replace(replacement.old, replacement.at);
       }
       return { next: end, kept, removed };
     } finally {
-      await draft.file.close();
+      await replacement.file.close();
       if (!isReplaced) await segments.removeReplacement(rewriter.name);
     }
   }
@@ -89,9 +89,9 @@ export class LogCleaner {
    * Copies the needed records, adding further segments while the draft is small. Returns the sequence after the copied
    * range, or `undefined` if the log was closed or deleted the records meanwhile.
    */
-  async #copy(draft: Draft, limit: number): Promise<number | undefined> {
+  async #copy(replacement: Replacement, limit: number): Promise<number | undefined> {
     const { segments, shared } = this.#log;
-    const { old, rewriter } = draft;
+    const { old, rewriter } = replacement;
     const [first] = old;
     let end = first === undefined ? 0 : segments.limitOf(first);
     // A view of the log that ends at `end`. The reader never waits for new records, so `more` and `forget` do nothing.
@@ -111,12 +111,12 @@ export class LogCleaner {
     try {
       while (reader.position < end) {
         for (const batch of await reader.next(stepBytes)) {
-          if (batch.kind === 'records') await this.#write(draft, rewriter.add(batch));
+          if (batch.kind === 'records') await this.#write(replacement, rewriter.add(batch));
           else if (batch.reason === 'removed') return undefined;
         }
         if (this.#host.isClosing()) return undefined;
         const next = segments.find(end);
-        const hasRoom = draft.at < this.#log.options.segmentBytes / 2 && old.length < filesMax;
+        const hasRoom = replacement.at < this.#log.options.segmentBytes / 2 && old.length < filesMax;
         if (reader.position < end || !hasRoom || !this.#isComplete(next, limit)) continue;
         old.push(next);
         end = segments.limitOf(next);
@@ -127,9 +127,9 @@ export class LogCleaner {
     }
   }
 
-  async #write(draft: Draft, parts: readonly Uint8Array[]): Promise<void> {
+  async #write(replacement: Replacement, parts: readonly Uint8Array[]): Promise<void> {
     if (parts.length === 0) return;
-    await draft.file.write(parts, draft.at);
-    for (const { length } of parts) draft.at += length;
+    await replacement.file.write(parts, replacement.at);
+    for (const { length } of parts) replacement.at += length;
   }
 }

@@ -39,7 +39,7 @@ export class LogDisk implements WriterEffects {
    */
   #falselyRemoved: WriterSegment | undefined;
   /** The last I/O error, which is passed on as the cause when records are dropped or may be lost. */
-  #cause: unknown;
+  #lastError: unknown;
 
   constructor(log: LogContext, events: LogDiskEvents) {
     this.#log = log;
@@ -61,7 +61,7 @@ export class LogDisk implements WriterEffects {
     const { segments } = this.#log;
     const closed = segments
       .close(segment.name)
-      .catch((cause: unknown) => this.#report('closing a log file failed', cause));
+      .catch((cause: unknown) => this.#logError('closing a log file failed', cause));
     // Each attempt on a failing disk creates a temporary file. Remove it, or these files would fill the disk.
     if (segment.replaces) segments.removeDraft(segment.name, closed);
   }
@@ -71,7 +71,7 @@ export class LogDisk implements WriterEffects {
   }
 
   dropped(from: number, error: DiskErrorCode): void {
-    this.#events.dropped(from, error, this.#cause);
+    this.#events.dropped(from, error, this.#lastError);
   }
 
   durabilityLost(from: number, next: number): void {
@@ -80,7 +80,7 @@ export class LogDisk implements WriterEffects {
       from,
       next,
     });
-    this.#events.durabilityLost(from, this.#cause);
+    this.#events.durabilityLost(from, this.#lastError);
   }
 
   async #write(segment: WriterSegment, at: number, parts: readonly Uint8Array[]): Promise<void> {
@@ -119,8 +119,8 @@ export class LogDisk implements WriterEffects {
       // If `isRemoved` fails, fall back to checking the directory listing.
       const seemsRemoved = segment === this.#falselyRemoved ? undefined : file.isRemoved().catch(() => true);
       await this.#syncTimed(file);
-      if (await seemsRemoved) await this.#checkName(segment);
-      if (this.#unsyncedNames.has(segment)) await this.#syncName(segment);
+      if (await seemsRemoved) await this.#checkNotDeleted(segment);
+      if (this.#unsyncedNames.has(segment)) await this.#syncDirectoryEntry(segment);
     } catch (cause) {
       shared.gate.leave();
       this.#events.syncFailed(this.#recordError('syncing a log failed', cause));
@@ -135,11 +135,11 @@ export class LogDisk implements WriterEffects {
   /** Syncs a file and records the duration. Syncs are slow enough that every one can be timed. */
   async #syncTimed(file: OpenFile): Promise<void> {
     const { clock, metrics, disk } = this.#log.shared;
-    const [begunAt, busyBeforeMs] = [clock.now(), clock.busyMs?.() ?? 0];
+    const [startedAt, busyBeforeMs] = [clock.now(), clock.busyMs?.() ?? 0];
     try {
       await file.sync();
     } finally {
-      const durationMs = clock.now() - begunAt;
+      const durationMs = clock.now() - startedAt;
       metrics.syncLatency?.record(durationMs);
       // Subtract the time that the event loop was busy, because that delay is not the disk's. Otherwise a busy node
       // would conclude that its disk is slow and hand over the streams that it leads, which adds even more load.
@@ -147,10 +147,10 @@ export class LogDisk implements WriterEffects {
     }
   }
 
-  async #syncName(segment: WriterSegment): Promise<void> {
+  async #syncDirectoryEntry(segment: WriterSegment): Promise<void> {
     const { segments } = this.#log;
     if (segment.replaces) await segments.publish(segment.name);
-    await segments.syncNames();
+    await segments.syncDirectoryEntries();
     segment.replaces = false;
     segments.noteSynced(segment.name);
   }
@@ -159,23 +159,23 @@ export class LogDisk implements WriterEffects {
    * Throws if the segment was deleted externally: syncing a deleted file succeeds but stores nothing. Deletion by
    * retention is not an error.
    */
-  async #checkName(segment: WriterSegment): Promise<void> {
+  async #checkNotDeleted(segment: WriterSegment): Promise<void> {
     const { name } = segment;
     await this.#events.checkFiles();
-    if (this.#log.segments.all.some((one) => one.name === name && one.isMissing)) {
+    if (this.#log.segments.all.some((stored) => stored.name === name && stored.isMissing)) {
       throw new ClusterError('disk-failed', `the file ${name} was deleted or replaced`);
     }
     this.#falselyRemoved = segment;
   }
 
   #recordError(message: string, cause: unknown): DiskErrorCode {
-    this.#cause = cause;
+    this.#lastError = cause;
     this.#log.shared.metrics.diskErrors.add();
-    this.#report(message, cause);
+    this.#logError(message, cause);
     return cause instanceof ClusterError && cause.code === 'disk-full' ? 'disk-full' : 'disk-failed';
   }
 
-  #report(message: string, cause: unknown): void {
+  #logError(message: string, cause: unknown): void {
     this.#log.shared.logger.error(message, { log: this.#log.name, cause });
   }
 }

@@ -36,7 +36,7 @@ export async function cutLog(log: IdleLog, next: number, { segments, shared }: L
     await file.write([header], 0);
     await file.sync();
     await segments.publish(segment.name);
-    await segments.syncNames();
+    await segments.syncDirectoryEntries();
   });
   if (log.segment !== undefined) await segments.close(log.segment.name);
   segments.add({ name: segment.name, first: next, life: generation, bytes: header.length }, segment.seed);

@@ -28,15 +28,15 @@ export interface ResolvedLogOptions {
 }
 
 /** Applies defaults and validates the options. Throws `invalid-options`, naming the invalid option. */
-export function resolveLogOptions(given: LogOptions): ResolvedLogOptions {
-  checkOptionNames(given, optionNames, 'a log');
-  const options = { ...defaults, ...withoutUndefined(given) };
+export function resolveLogOptions(userOptions: LogOptions): ResolvedLogOptions {
+  checkOptionNames(userOptions, optionNames, 'a log');
+  const options = { ...defaults, ...withoutUndefined(userOptions) };
   checkWord('durability', options.durability, durabilities);
   checkInteger('syncIntervalMs', options.syncIntervalMs, 10, 600_000);
   checkWord('damage', options.damage, corruptionPolicies);
   checkWord('priority', options.priority, priorities);
   checkRetention(options.retention);
-  const { fileBytes = segmentBytesOf(options.retention), onDropped, mayDrop } = given;
+  const { fileBytes = segmentBytesOf(options.retention), onDropped, mayDrop } = userOptions;
   if (onDropped !== undefined) checkFunction('onDropped', onDropped);
   if (mayDrop !== undefined) checkFunction('mayDrop', mayDrop);
   checkInteger('fileBytes', fileBytes, segmentBytesMin, 0x4000_0000);
@@ -49,8 +49,8 @@ export function resolveLogOptions(given: LogOptions): ResolvedLogOptions {
     priority,
     onDropped,
     mayDrop,
-    findGrace: given.findGrace,
-    usesReserve: given.usesReserve,
+    findGrace: userOptions.findGrace,
+    usesReserve: userOptions.usesReserve,
     segmentBytes: fileBytes,
     waitingBytesMax,
   };

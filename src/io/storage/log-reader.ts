@@ -46,7 +46,7 @@ export class SegmentLogReader implements LogReader {
    * Whether reads may use the cache of recent writes. The first read always goes to the disk, because a new reader may
    * be checking for corruption.
    */
-  #isFollowing = false;
+  #mayUseCache = false;
 
   /** `findFirst` returns the oldest sequence that this reader may see. It MUST still be in the files. */
   constructor(log: ReadableLog, from: number, findFirst = (): number => log.first) {
@@ -118,12 +118,12 @@ export class SegmentLogReader implements LogReader {
       // small a window.
       const withHeaderBytes = Math.min(walk.neededBytes + batchHeaderBytes, segment.bytes - base);
       const lengthBytes = Math.max(requestedBytes, walk.neededBytes, withHeaderBytes);
-      const recent = this.#isFollowing ? this.#log.files.findRecent(segment, base, lengthBytes) : undefined;
+      const recent = this.#mayUseCache ? this.#log.files.findRecent(segment, base, lengthBytes) : undefined;
       const bytes = recent ?? (await readWindow(file, base, lengthBytes));
-      this.#isFollowing = true;
+      this.#mayUseCache = true;
       const batches: LogBatch[] = [];
-      const isEnd = this.#collect(current, { bytes, base, isEnd: bytes.length < lengthBytes }, limit, batches);
-      if (isEnd) await this.#finish(current, limit, batches);
+      const isEnd = this.#collectBatches(current, { bytes, base, isEnd: bytes.length < lengthBytes }, limit, batches);
+      if (isEnd) await this.#handleEndOfWalk(current, limit, batches);
       if (isEnd || batches.length > 0) return batches;
       // The window held no complete batch, or only corrupt bytes, so read again.
       requestedBytes = Math.min(maxBytes, segment.bytes - walk.at);
@@ -134,7 +134,7 @@ export class SegmentLogReader implements LogReader {
    * Adds the batches and gaps in the window to `batches`. Returns true at the end of what can currently be read from
    * the segment.
    */
-  #collect(
+  #collectBatches(
     { walk, segment }: OpenSegment,
     window: { readonly bytes: Uint8Array; readonly base: number; readonly isEnd: boolean },
     limit: number,
@@ -153,7 +153,7 @@ export class SegmentLogReader implements LogReader {
       }
       const { header, bodyAt } = walk;
       // Remember the offset of this batch in the segment's sparse index, so that later seeks can start here.
-      index.note(header.first, walk.at - header.totalBytes);
+      index.record(header.first, walk.at - header.totalBytes);
       const body = window.bytes.subarray(bodyAt, bodyAt + header.bodyBytes);
       const batch = readBatch(header, body, { from: this.#position, limit });
       if (batch === undefined) continue;
@@ -167,7 +167,7 @@ export class SegmentLogReader implements LogReader {
    * reported as a gap. The segment is closed, unless the reader has only caught up with the writer and more records
    * will follow in it.
    */
-  async #finish({ walk, segment }: OpenSegment, limit: number, batches: LogBatch[]): Promise<void> {
+  async #handleEndOfWalk({ walk, segment }: OpenSegment, limit: number, batches: LogBatch[]): Promise<void> {
     if (walk.expected < limit) batches.push(this.#gapTo(limit, 'damaged'));
     else if (this.#position < this.#log.files.limitOf(segment)) return;
     await this.#closeSegment();
@@ -207,8 +207,8 @@ export class SegmentLogReader implements LogReader {
     seed: number,
   ): Promise<{ readonly at: number; readonly first: number }> {
     const index = seekIndexOf(segment);
-    const known = index.find(this.#position) ?? { sequence: segment.first, at: segmentStart };
-    let from = { at: known.at, first: known.sequence };
+    const indexed = index.find(this.#position) ?? { sequence: segment.first, at: segmentStart };
+    let from = { at: indexed.at, first: indexed.sequence };
     const walk = new SegmentWalk({ ...from, seed, life: 0, limit: this.#position }, this.#log.checksum);
     // The file offset by which the requested batch has ended, as far as the index knows. It keeps the reads short.
     const end = index.findEnd(this.#position) ?? segment.bytes;
@@ -223,7 +223,7 @@ export class SegmentLogReader implements LogReader {
         if (step === 'gap') continue;
         const { header, at } = walk;
         from = { at: at - header.totalBytes, first: header.first };
-        index.note(from.first, from.at);
+        index.record(from.first, from.at);
       }
       if (step === 'end') break;
     }

@@ -31,18 +31,18 @@ export class LogStore implements Logs {
     this.#scheduleMaintenance();
   }
 
-  async open(name: string, given: LogOptions = {}): Promise<SegmentLog> {
-    const options = resolveLogOptions(given);
+  async open(name: string, logOptions: LogOptions = {}): Promise<SegmentLog> {
+    const options = resolveLogOptions(logOptions);
     const directory = `logs/${logDirectoryName(name)}`;
-    this.#claim(name);
+    this.#reserveName(name);
     try {
       const { files, logger, checksum } = this.#context;
-      const found = this.#correctTime(
+      const scanned = this.#correctTime(
         await openLog({ name, folder: directory, files, logger, checksum }, options.damage),
         options,
       );
-      if (found.loss !== undefined) this.#reportLoss(name, found.loss);
-      const opened = isClean(found) ? found : await this.#recoverTail(name, found, options);
+      if (scanned.loss !== undefined) this.#reportLoss(name, scanned.loss);
+      const opened = isClean(scanned) ? scanned : await this.#recoverTail(name, scanned, options);
       // The start marker is a file that records where the log begins, so that the deletion of its oldest segments is
       // noticed. `opened.note` is its stored content, and `opened.lostFrom` is the first sequence of segments that it
       // shows to be missing. Only logs that skip corruption need a marker. The others know from their snapshots where
@@ -72,7 +72,7 @@ export class LogStore implements Logs {
 
   async remove(name: string): Promise<void> {
     const directory = `logs/${logDirectoryName(name)}`;
-    this.#claim(name);
+    this.#reserveName(name);
     try {
       const { files } = this.#context;
       for (const { name: file } of await files.list(directory)) await files.remove(`${directory}/${file}`);
@@ -93,7 +93,7 @@ export class LogStore implements Logs {
   }
 
   /** Reserves the name while a log is opened or removed. Throws if it is in use or the store is closed. */
-  #claim(name: string): void {
+  #reserveName(name: string): void {
     if (this.#isClosed) throw new ClusterError('stopped', 'the data directory is closed');
     if (this.#logs.has(name)) throw new ClusterError('in-use', `log ${name} is open already`);
     this.#logs.set(name, undefined);
@@ -137,12 +137,12 @@ export class LogStore implements Logs {
    * arrived. `ownMs` is the latest time that this node stored from its own clock. If the clock is behind it, the clock
    * is wrong and the stored times are used.
    */
-  #correctTime(found: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
+  #correctTime(opened: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
     const wallMs = this.#context.clock.wallMs();
-    const { hasOrigins = false, ownMs = 0 } = found;
-    if (!hasOrigins) return found;
-    if (wallMs < ownMs) return { ...found, timeMs: Math.max(found.timeMs, ownMs) };
-    return { ...found, timeMs: retention.ageMs === undefined ? Math.min(found.timeMs, wallMs) : wallMs };
+    const { hasOrigins = false, ownMs = 0 } = opened;
+    if (!hasOrigins) return opened;
+    if (wallMs < ownMs) return { ...opened, timeMs: Math.max(opened.timeMs, ownMs) };
+    return { ...opened, timeMs: retention.ageMs === undefined ? Math.min(opened.timeMs, wallMs) : wallMs };
   }
 
   #reportLoss(name: string, loss: LogLoss): void {
@@ -186,9 +186,9 @@ export class LogStore implements Logs {
   async #checkFiles(): Promise<void> {
     this.#isChecking = true;
     const logs = [...this.#logs.values()].filter((log) => log !== undefined);
-    const due = new Set([logs[this.#checkCursor % logs.length], logs[(this.#checkCursor + 1) % logs.length]]);
+    const logsToCheck = new Set([logs[this.#checkCursor % logs.length], logs[(this.#checkCursor + 1) % logs.length]]);
     this.#checkCursor += 2;
-    for (const log of logs) if (due.has(log) || (await log.files.hasRemovedFile())) await log.checkFiles();
+    for (const log of logs) if (logsToCheck.has(log) || (await log.files.hasRemovedFile())) await log.checkFiles();
     if (this.#hasFoundMissing) {
       for (const log of logs) await log.checkFiles();
       this.#hasFoundMissing = false;
@@ -213,7 +213,7 @@ async function syncEnd(
   for (const segment of files.all) {
     if (files.limitOf(segment) > synced) await sync(async () => (await files.writable(segment.name)).sync());
   }
-  await files.syncNames();
+  await files.syncDirectoryEntries();
   await files.closeAll();
 }
 

@@ -29,12 +29,12 @@ export class LogWaiters {
     if (durability === 'written' && this.#logDurability === 'synced') {
       // `writtenNext`, `syncedNext` and `storedNext` are the sequences before which all records have reached that
       // durability.
-      return writer.writtenNext >= next ? done : (this.#written ??= new StoredWaiters()).wait(next);
+      return writer.writtenNext >= next ? resolvedPromise : (this.#written ??= new StoredWaiters()).wait(next);
     }
     if (durability === 'synced' && this.#logDurability !== 'synced') {
-      return writer.syncedNext >= next ? done : (this.#synced ??= new StoredWaiters()).wait(next);
+      return writer.syncedNext >= next ? resolvedPromise : (this.#synced ??= new StoredWaiters()).wait(next);
     }
-    return writer.storedNext >= next ? done : (this.#stored ??= new StoredWaiters()).wait(next);
+    return writer.storedNext >= next ? resolvedPromise : (this.#stored ??= new StoredWaiters()).wait(next);
   }
 
   /** True if a caller waits for a sync that the log's own durability would not trigger. */
@@ -72,7 +72,7 @@ export class LogWaiters {
   }
 }
 
-const done = Promise.resolve();
+const resolvedPromise = Promise.resolve();
 
 /**
  * A queue of promises that wait for the log to reach a sequence. All callers in one event loop turn share a promise.

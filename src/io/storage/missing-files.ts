@@ -54,7 +54,7 @@ export class MissingFiles {
   }
 
   /** Resolves when all pending checks have finished. */
-  ended(): Promise<void> {
+  whenIdle(): Promise<void> {
     return this.#serialize(() => Promise.resolve());
   }
 
@@ -62,11 +62,11 @@ export class MissingFiles {
     const { name, segments, shared } = this.#context;
     const expected = segments.all.filter((segment) => this.#log.mustExist(segment));
     // A directory listing can miss a file that is being renamed, so confirm with a second one.
-    const found = new Set(await segments.findAbsent(await segments.findAbsent(expected)));
-    for (const segment of this.#chooseDue(expected)) {
-      if (!found.has(segment) && (await this.#isSwapped(segment))) found.add(segment);
+    const absentOrReplaced = new Set(await segments.findAbsent(await segments.findAbsent(expected)));
+    for (const segment of this.#chooseSegmentsToVerify(expected)) {
+      if (!absentOrReplaced.has(segment) && (await this.#wasReplaced(segment))) absentOrReplaced.add(segment);
     }
-    const missing = expected.filter((segment) => found.has(segment) && segments.has(segment));
+    const missing = expected.filter((segment) => absentOrReplaced.has(segment) && segments.has(segment));
     const [oldest] = missing;
     if (oldest === undefined) return;
     this.#from = Math.min(this.#from ?? Infinity, oldest.first);
@@ -89,7 +89,7 @@ export class MissingFiles {
    * Whether a file was replaced. A read error is only logged, so that it does not hide the other findings of this
    * check.
    */
-  #isSwapped(segment: Segment): Promise<boolean> {
+  #wasReplaced(segment: Segment): Promise<boolean> {
     const { name, segments, shared } = this.#context;
     return segments.isSwapped(segment).catch((cause: unknown) => {
       shared.logger.error('a file of a log could not be checked: check the disk', { log: name, cause });
@@ -101,7 +101,7 @@ export class MissingFiles {
    * Chooses the segments whose headers this check reads: the last one, and the next few older ones in round-robin
    * order.
    */
-  #chooseDue(segments: readonly Segment[]): readonly Segment[] {
+  #chooseSegmentsToVerify(segments: readonly Segment[]): readonly Segment[] {
     const older = segments.slice(0, -1);
     const from = this.#headerCursor < older.length ? this.#headerCursor : 0;
     this.#headerCursor = from + headersPerCheck;

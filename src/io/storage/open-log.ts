@@ -74,43 +74,50 @@ export async function openLog(location: LogLocation, policy: CorruptionPolicy): 
       await location.files.remove(`${location.folder}/${name}`);
     }
   }
-  const found = await findEnds(location, new SegmentFiles(location, arrangeSegments(segments)), policy);
-  const note = new StartMarker(location, entries);
-  const oldest = found.files.all[0]?.first ?? 0;
+  const recovered = await recoverState(location, new SegmentFiles(location, arrangeSegments(segments)), policy);
+  const startMarker = new StartMarker(location, entries);
+  const oldest = recovered.files.all[0]?.first ?? 0;
   // Where the log should begin. Only the policy `skip` uses the start marker; `Infinity` means that nothing is
   // expected. If the oldest segment begins later, segments were deleted externally.
-  const noted = policy === 'skip' ? Math.max(note.first ?? Infinity, found.first) : Infinity;
-  const lostFrom = noted < oldest ? noted : undefined;
-  return { ...found, note, lostFrom, first: lostFrom ?? Math.max(found.first, oldest) };
+  const expectedFirst = policy === 'skip' ? Math.max(startMarker.first ?? Infinity, recovered.first) : Infinity;
+  const lostFrom = expectedFirst < oldest ? expectedFirst : undefined;
+  return { ...recovered, note: startMarker, lostFrom, first: lostFrom ?? Math.max(recovered.first, oldest) };
 }
 
 /** The recovered state before the start marker is applied. `first` comes from the closing mark, or is 1. */
 type FoundLog = Omit<OpenedLog, 'note' | 'lostFrom'>;
 
-async function findEnds(location: LogLocation, files: SegmentFiles, policy: CorruptionPolicy): Promise<FoundLog> {
+async function recoverState(location: LogLocation, files: SegmentFiles, policy: CorruptionPolicy): Promise<FoundLog> {
   const last = files.all.at(-1);
   if (last === undefined) return newLog(files);
   const head = await files.head(last);
-  if (head.kind === 'newer') refuseNewer(location.name, head.version);
+  if (head.kind === 'newer') throwNewerFormat(location.name, head.version);
   const closing = head.kind === 'good' && policy !== 'refuse' ? await findClosing(location, files, last) : undefined;
   if (closing !== undefined) {
     const segment = await resume(files, last, closing.next);
     // Tell the writer that the file already ends with a closing mark, so that it does not append a second one.
     segment?.takeMark(0);
-    return { ...closing, files, segment, ...(await identify(files, closing)), synced: closing.next, loss: undefined };
+    return {
+      ...closing,
+      files,
+      segment,
+      ...(await findIdAndGeneration(files, closing)),
+      synced: closing.next,
+      loss: undefined,
+    };
   }
-  const ends = await searchEnds(location, files, policy);
+  const ends = await scanLastSegments(location, files, policy);
   const end = { ...findLogEnd(ends, policy !== 'skip'), hasOrigins: ends.some((one) => one.hasOrigins === true) };
   const corrupt = end.damaged[0];
-  if (policy === 'refuse' && corrupt !== undefined) refuseCorrupt(location.name, corrupt);
-  const isWhole = end.lostBytes === 0 && corrupt === undefined;
+  if (policy === 'refuse' && corrupt !== undefined) throwCorrupt(location.name, corrupt);
+  const isIntact = end.lostBytes === 0 && corrupt === undefined;
   const segment = end.canContinue ? await resume(files, last, end.next) : undefined;
-  const { id, first, life } = await identify(files, end);
+  const { id, first, life } = await findIdAndGeneration(files, end);
   // If batches are unreadable, the generation jumps by 1000. Those batches may have had higher generations than any
   // readable one, and other nodes may have received them, so reusing such a number would make new records look like
   // duplicates.
   const loss = end.lostBytes === 0 ? undefined : { from: end.next, bytes: end.lostBytes };
-  return { ...end, files, segment, id, first, life: isWhole ? life : life + 1000, loss };
+  return { ...end, files, segment, id, first, life: isIntact ? life : life + 1000, loss };
 }
 
 function newLog(files: SegmentFiles): FoundLog {
@@ -118,7 +125,7 @@ function newLog(files: SegmentFiles): FoundLog {
   return { ...start, files, segment: undefined, loss: undefined };
 }
 
-async function identify(
+async function findIdAndGeneration(
   files: SegmentFiles,
   end: { readonly life: number; readonly first?: number },
 ): Promise<Pick<OpenedLog, 'id' | 'first' | 'life'>> {
@@ -153,29 +160,29 @@ async function findClosing(location: LogLocation, files: SegmentFiles, last: Seg
  * Scans the last segment, and older ones as long as they may be incomplete. With the policy `refuse`, it scans all
  * segments.
  */
-async function searchEnds(
+async function scanLastSegments(
   location: LogLocation,
   files: SegmentFiles,
   policy: CorruptionPolicy,
 ): Promise<readonly SegmentEnd[]> {
   const ends: SegmentEnd[] = [];
   for (const segment of files.all.toReversed()) {
-    const end = await searchSegment(location, files, segment);
+    const end = await scanSegment(location, files, segment);
     ends.unshift(end);
     if (policy !== 'refuse' && confirmsOlder(end)) break;
   }
   return ends;
 }
 
-async function searchSegment({ checksum }: LogLocation, files: SegmentFiles, segment: Segment): Promise<SegmentEnd> {
+async function scanSegment({ checksum }: LogLocation, files: SegmentFiles, segment: Segment): Promise<SegmentEnd> {
   const { first, life, bytes } = segment;
   const limit = files.limitOf(segment);
   const head = await files.head(segment);
   // Without a valid header there is no checksum seed, so no batch can be verified.
   const start = { seed: head.kind === 'good' ? head.seed : 0, at: segmentStart, first, life: 0, limit };
   const walk = new SegmentWalk(start, checksum);
-  const search = new SegmentScan(walk, { first, next: limit }, head.kind === 'good' ? head.header.createdMs : 0);
-  if (head.kind !== 'good') return { ...search.finish(bytes), life, restBytes: bytes };
+  const scan = new SegmentScan(walk, { first, next: limit }, head.kind === 'good' ? head.header.createdMs : 0);
+  if (head.kind !== 'good') return { ...scan.finish(bytes), life, restBytes: bytes };
   const file = await files.openForReading(segment);
   try {
     for (;;) {
@@ -185,20 +192,20 @@ async function searchSegment({ checksum }: LogLocation, files: SegmentFiles, seg
       const leftBytes = base <= bytes ? bytes - base + 1 : windowBytes;
       const lengthBytes = Math.max(Math.min(windowBytes, leftBytes), walk.neededBytes);
       const window = await readWindow(file, base, lengthBytes);
-      if (search.feed({ bytes: window, base, isEnd: window.length < lengthBytes })) return search.finish(bytes);
+      if (scan.feed({ bytes: window, base, isEnd: window.length < lengthBytes })) return scan.finish(bytes);
     }
   } finally {
     await file.close();
   }
 }
 
-function refuseCorrupt(name: string, { first, next }: { readonly first: number; readonly next: number }): never {
+function throwCorrupt(name: string, { first, next }: { readonly first: number; readonly next: number }): never {
   throw new ClusterError('damaged', `log ${name}: records ${first} to ${next - 1} cannot be read`, {
     details: { log: name, first, next },
   });
 }
 
-function refuseNewer(name: string, version: number): never {
+function throwNewerFormat(name: string, version: number): never {
   const text = `log ${name} has format ${version}, this release reads up to ${logFormatVersion}; use a newer release`;
   throw new ClusterError('incompatible', text);
 }

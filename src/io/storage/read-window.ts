@@ -31,11 +31,11 @@ function boundaryIn(start: number, end: number): number | undefined {
 }
 
 async function zeroBlock(file: OpenFile, into: Uint8Array, at: number, cause: unknown): Promise<number> {
-  const left = (await file.size()) - at;
+  const remainingBytes = (await file.size()) - at;
   // The read failed beyond the end of the file, so the cause is not a bad block.
-  if (left <= 0) throw cause;
+  if (remainingBytes <= 0) throw cause;
   into.fill(0);
-  return Math.min(into.length, left);
+  return Math.min(into.length, remainingBytes);
 }
 
 const blockBytes = 4096;

@@ -42,7 +42,7 @@ export class RetentionManager {
    * Time of the newest record in each segment that was rolled by age. The next segment's creation time is a poor
    * substitute, because it may be much later.
    */
-  #endedMs: WeakMap<Segment, number> | undefined;
+  #newestMsBySegment: WeakMap<Segment, number> | undefined;
   #first: number;
   #firstRetained: number;
   #grace: LogGrace | undefined;
@@ -83,7 +83,7 @@ export class RetentionManager {
 
   /** True if a deferred deletion can now proceed, because the last segment is durable. */
   get isRemovalDue(): boolean {
-    return this.#isRemovalWaiting && this.#isLastFileSafe();
+    return this.#isRemovalWaiting && this.#isLastSegmentDurable();
   }
 
   hold(from: number): LogHold {
@@ -98,8 +98,8 @@ export class RetentionManager {
     const grace = this.#log.options.findGrace?.();
     // During a grace period, trimmed records are only hidden, unless the period allows trimming and nothing is hidden
     // yet.
-    const deletes = grace === undefined || (grace.allowsTrim && this.#firstRetained === this.#first);
-    this.#moveTo(Math.min(before, this.heldFrom), deletes ? Infinity : this.#firstRetained);
+    const mayDeleteFiles = grace === undefined || (grace.allowsTrim && this.#firstRetained === this.#first);
+    this.#moveTo(Math.min(before, this.heldFrom), mayDeleteFiles ? Infinity : this.#firstRetained);
   }
 
   /** Adjusts to a truncation. The log now ends before `next` or, if `isAhead`, has jumped ahead and begins there. */
@@ -122,9 +122,11 @@ export class RetentionManager {
     const createdMs = this.#findCreatedMs(last) ?? (newestMs > 0 ? newestMs : Number.POSITIVE_INFINITY);
     // If the segment seems much newer than its newest record, the clock has jumped back. Its age is then meaningless,
     // so it is rolled now.
-    const hasGoneBack = newestMs > 0 && createdMs - newestMs > lagMsMax;
-    if (!hasGoneBack && this.#log.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, fileMsMin)) return false;
-    if (newestMs > 0) (this.#endedMs ??= new WeakMap()).set(last, newestMs);
+    const hasClockJumpedBack = newestMs > 0 && createdMs - newestMs > lagMsMax;
+    if (!hasClockJumpedBack && this.#log.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, fileMsMin)) {
+      return false;
+    }
+    if (newestMs > 0) (this.#newestMsBySegment ??= new WeakMap()).set(last, newestMs);
     return true;
   }
 
@@ -154,8 +156,8 @@ export class RetentionManager {
     // clamped, because a hold may point before the first record.
     const neededFrom = Math.max(this.#first, Math.min(from, state.heldFrom));
     // Drop one segment at a time. The next poll of the disk shows whether more must go.
-    const second = segments[1]?.first ?? from;
-    if (isSpaceShort && second > from && this.#mayDrop(second)) from = second;
+    const secondSegmentFirst = segments[1]?.first ?? from;
+    if (isSpaceShort && secondSegmentFirst > from && this.#mayDrop(secondSegmentFirst)) from = secondSegmentFirst;
     if (from > neededFrom) this.#reportDropped(neededFrom, from);
     this.#moveTo(from, graceFrom);
     this.#isFull =
@@ -184,7 +186,7 @@ export class RetentionManager {
     const lastFirst = this.#files.all.at(-1)?.first ?? Number.POSITIVE_INFINITY;
     // Retain the previous segment until the last one is durable. If no file survived a crash, the log would restart at
     // 1 with a new id.
-    this.#isRemovalWaiting = this.#firstRetained >= lastFirst && !this.#isLastFileSafe();
+    this.#isRemovalWaiting = this.#firstRetained >= lastFirst && !this.#isLastSegmentDurable();
     this.#files.removeBefore(this.#isRemovalWaiting ? lastFirst - 1 : this.#firstRetained);
   }
 
@@ -194,7 +196,7 @@ export class RetentionManager {
    * little traffic often has all its records in a new file, so that file must be synced regardless of the log's
    * durability.
    */
-  #isLastFileSafe(): boolean {
+  #isLastSegmentDurable(): boolean {
     const last = this.#files.all.at(-1);
     if (last?.lacksSync !== true) return true;
     return this.#retention.ageMs === undefined && last.first < this.#writer.storedNext;
@@ -202,12 +204,12 @@ export class RetentionManager {
 
   /**
    * Describes a segment for `retainedFrom`. Its newest record is no newer than the next segment's creation time. For
-   * the last segment, it is the log's newest record (`logMs`).
+   * the last segment, it is the log's newest record (`logNewestMs`).
    */
-  #describeSegment(segment: Segment, next: Segment | undefined, logMs: number): RetentionSegment {
+  #describeSegment(segment: Segment, next: Segment | undefined, logNewestMs: number): RetentionSegment {
     const { first, bytes } = segment;
-    const lastMs = logMs > 0 ? logMs : undefined;
-    const storedMs = next === undefined ? lastMs : (this.#endedMs?.get(segment) ?? this.#findCreatedMs(next));
+    const lastMs = logNewestMs > 0 ? logNewestMs : undefined;
+    const storedMs = next === undefined ? lastMs : (this.#newestMsBySegment?.get(segment) ?? this.#findCreatedMs(next));
     return { first, bytes, newestMs: storedMs };
   }
 

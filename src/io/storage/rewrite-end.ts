@@ -31,14 +31,14 @@ export async function rewriteEnd(opened: OpenedLog, options: RewriteOptions): Pr
   const bytes = [segment.takeHeader(), ...batches.map((batch) => seal(batch, segment.seed, options))];
   segment.at = bytes.reduce((sum, part) => sum + part.length, 0);
   segment.next = next;
-  // The file is created under a temporary name. `publish` renames it after the sync, and `syncNames` syncs the
+  // The file is created under a temporary name. `publish` renames it after the sync, and `syncDirectoryEntries` syncs the
   // directory.
   const file = await files.create(segment.name, true);
   await file.write(bytes, 0);
   await options.sync(async () => {
     await file.sync();
     await files.publish(segment.name);
-    await files.syncNames();
+    await files.syncDirectoryEntries();
   });
   files.add({ name: segment.name, first: from, life, bytes: segment.at }, segment.seed);
   files.removeReplaced();

@@ -74,7 +74,7 @@ export class SegmentFiles {
   /** Cache of the latest writes to the last segment. */
   #recent: { readonly segment: Segment; readonly bytes: RecentBytes } | undefined;
   /** Tail of the chain that serializes deletions, replacements and moves of the start marker. */
-  #removing: Promise<void> = Promise.resolve();
+  #pendingRemovals: Promise<void> = Promise.resolve();
   /**
    * Whether the log directory's own entry is known to be durable. It starts as false, because the process that created
    * it may have died before syncing it.
@@ -160,9 +160,9 @@ export class SegmentFiles {
     const marker = this.#startMarker;
     if (marker === undefined) return;
     const first = this.#segments[0]?.first;
-    const hasMany = this.#segments.length > 1;
-    this.#removing = this.#removing.then(() =>
-      hasMany || marker.first !== undefined ? marker.move(first) : undefined,
+    const hasSeveralSegments = this.#segments.length > 1;
+    this.#pendingRemovals = this.#pendingRemovals.then(() =>
+      hasSeveralSegments || marker.first !== undefined ? marker.move(first) : undefined,
     );
   }
 
@@ -240,9 +240,17 @@ export class SegmentFiles {
       // The header matches, but the file may still be a copy. It is one if the write handle's file is unlinked while
       // the file under the segment's name is not. Both are checked, because some file systems report every file as
       // unlinked, or cannot report it at all.
-      const [written, named] = await Promise.allSettled([this.#isUnlinked(segment.name), file.isRemoved()]);
-      const isLost = written.status === 'fulfilled' && written.value;
-      return isLost && named.status === 'fulfilled' && !named.value && this.has(segment);
+      const [writeHandleUnlinked, namedFileUnlinked] = await Promise.allSettled([
+        this.#isUnlinked(segment.name),
+        file.isRemoved(),
+      ]);
+      const isWriteHandleUnlinked = writeHandleUnlinked.status === 'fulfilled' && writeHandleUnlinked.value;
+      return (
+        isWriteHandleUnlinked &&
+        namedFileUnlinked.status === 'fulfilled' &&
+        !namedFileUnlinked.value &&
+        this.has(segment)
+      );
     } finally {
       await file.close();
     }
@@ -277,7 +285,7 @@ export class SegmentFiles {
     } finally {
       await file.close();
     }
-    await this.syncNames();
+    await this.syncDirectoryEntries();
     // Retention may have dropped the segment while its placeholder was being written.
     if (!this.has(segment)) this.#remove(segment.name);
   }
@@ -300,8 +308,8 @@ export class SegmentFiles {
    * report an earlier failed write.
    */
   writable(name: string): Promise<OpenFile> {
-    const known = this.#writable?.get(name);
-    if (known !== undefined) return known;
+    const existing = this.#writable?.get(name);
+    if (existing !== undefined) return existing;
     const opened = this.#files.open(`${this.folder}/${name}`, 'write');
     (this.#writable ??= new Map()).set(name, opened);
     return opened;
@@ -327,11 +335,11 @@ export class SegmentFiles {
 
   async closeAll(): Promise<void> {
     for (const name of this.#writable?.keys() ?? []) await this.close(name);
-    await this.#removing;
+    await this.#pendingRemovals;
   }
 
   /** Makes the directory entries of new files durable. */
-  async syncNames(): Promise<void> {
+  async syncDirectoryEntries(): Promise<void> {
     await this.#files.syncFolder(this.folder);
     if (this.#isDirectorySynced) return;
     await this.#files.syncFolder(this.folder.slice(0, this.folder.lastIndexOf('/')));
@@ -348,7 +356,7 @@ export class SegmentFiles {
 
   /** Deletes an abandoned draft after `closed` has resolved. */
   removeDraft(name: string, closed: Promise<void>): void {
-    this.#removing = this.#removing.then(() => this.#removeAfter(closed, `${name}${draftSuffix}`));
+    this.#pendingRemovals = this.#pendingRemovals.then(() => this.#removeAfter(closed, `${name}${draftSuffix}`));
   }
 
   /** Deletes the oldest files as long as all their records come before `first`. */
@@ -367,8 +375,8 @@ export class SegmentFiles {
     const file = await this.openForReading(segment);
     try {
       const head = readSegmentHeader(await readWindow(file, 0, segmentStart), this.#checksum);
-      const isOther = head.kind === 'good' && head.seed !== (segment.seed ??= head.seed);
-      segment.head = isOther ? { kind: 'damaged' } : head;
+      const isForeignFile = head.kind === 'good' && head.seed !== (segment.seed ??= head.seed);
+      segment.head = isForeignFile ? { kind: 'damaged' } : head;
       return segment.head;
     } finally {
       await file.close();
@@ -418,8 +426,8 @@ export class SegmentFiles {
    * Returns false, and changes nothing, if one of them is gone. Readers that have an old file open continue with it.
    */
   async replace(old: readonly Segment[], bytes: number): Promise<boolean> {
-    const replacing = this.#removing.then(() => this.#replace(old, bytes));
-    this.#removing = replacing.then(
+    const replacing = this.#pendingRemovals.then(() => this.#replace(old, bytes));
+    this.#pendingRemovals = replacing.then(
       () => undefined,
       () => undefined,
     );
@@ -453,7 +461,7 @@ export class SegmentFiles {
    * the log.
    */
   #remove(name: string): void {
-    this.#removing = this.#removeAfter(this.#removing, name);
+    this.#pendingRemovals = this.#removeAfter(this.#pendingRemovals, name);
   }
 
   async #removeAfter(earlier: Promise<void>, name: string): Promise<void> {
@@ -476,8 +484,8 @@ export interface FoundSegments {
 
 function toSegment(file: SegmentFile): Segment {
   const { name, first, life, bytes } = file;
-  const unknown = { head: undefined, index: undefined, endedAt: undefined, seed: undefined };
-  return { name, first, life, bytes, ...unknown, isDraft: false, isMissing: false, lacksSync: false };
+  const notYetRead = { head: undefined, index: undefined, endedAt: undefined, seed: undefined };
+  return { name, first, life, bytes, ...notYetRead, isDraft: false, isMissing: false, lacksSync: false };
 }
 
 /** Whether an error means that a file or directory does not exist. */

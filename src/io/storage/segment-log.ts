@@ -55,15 +55,15 @@ export class SegmentLog implements Log, ReadableLog {
   readonly #onClosed: () => void;
   #readers: Set<SegmentLogReader> | undefined;
   /** Readers that wait for `end` to advance. */
-  #moreWaits: (() => void)[] = [];
+  #waitingReaders: (() => void)[] = [];
   /** Callers of `ready` that wait for the overload to end. */
-  #readyWaits: (() => void)[] = [];
+  #waitingAppenders: (() => void)[] = [];
   #isTurnScheduled = false;
   /** Wall-clock time of the current turn. Valid while `#isTurnScheduled`. */
   #turnMs = 0;
   #tick: WriteTick | undefined;
-  #cancelSync: CancelTimer | undefined;
-  /** Number of segments when `#advance` last applied retention. */
+  #cancelSyncTimer: CancelTimer | undefined;
+  /** Number of segments when `#onWriterProgress` last applied retention. */
   #segmentCount = 0;
   /** True if a write was scheduled since the last `maintain`. */
   #wasUsed = false;
@@ -90,7 +90,7 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#retention.shouldRollByAge(next, timeMs)) this.endFile();
   }
 
-  get #missing(): MissingFiles {
+  get #missingFiles(): MissingFiles {
     const writer = this.#writer;
     this.#lazyMissing ??= new MissingFiles(this.#log, {
       // A file must exist if it has stored records, or if it is being written under its final name (`replaces` marks a
@@ -108,11 +108,11 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   checkFiles(): Promise<void> {
-    return this.#closing === undefined ? this.#missing.check() : Promise.resolve();
+    return this.#closing === undefined ? this.#missingFiles.check() : Promise.resolve();
   }
 
   listenMissing(listener: () => void): void {
-    this.#missing.listeners.add(listener);
+    this.#missingFiles.listeners.add(listener);
     if (this.missingFrom !== undefined) listener();
   }
 
@@ -130,7 +130,7 @@ export class SegmentLog implements Log, ReadableLog {
       writeFailed: (code) => this.#writer.writeFailed(code, this.#disk),
       synced: () => this.#writer.synced(this.#disk),
       syncFailed: (code) => this.#writer.syncFailed(code, this.#disk),
-      advanced: () => this.#advance(),
+      advanced: () => this.#onWriterProgress(),
       dropped: (from, code, cause) => this.#onDropped(from, code, cause),
       durabilityLost: (from, cause) => this.#waiters.failSynced(from, toError('disk-failed', cause)),
     });
@@ -209,7 +209,7 @@ export class SegmentLog implements Log, ReadableLog {
     if (!(batch.count >= 1) || !hasRecords(batch.body, batch.count)) {
       throw new ClusterError('invalid-value', `the batch does not hold ${batch.count} records`);
     }
-    return this.#writer.appendBatch(batch, this.#beginTurn(), this.#disk);
+    return this.#writer.appendBatch(batch, this.#scheduleEndOfTurn(), this.#disk);
   }
 
   stored(durability: Durability = this.#log.options.durability, timing: WriteTiming = 'turn'): Promise<void> {
@@ -218,13 +218,13 @@ export class SegmentLog implements Log, ReadableLog {
     if (timing === 'turn') this.#tick?.noteWait();
     // Make sure that the wait ends soon: schedule the sync that it needs, or write the records that were held for the
     // tick.
-    if (this.#waiters.needsSync || (timing === 'turn' && this.#writer.isHolding)) this.#beginTurn();
+    if (this.#waiters.needsSync || (timing === 'turn' && this.#writer.isHolding)) this.#scheduleEndOfTurn();
     return promise;
   }
 
   ready(): Promise<void> {
     if (!this.#writer.isOverloaded) return Promise.resolve();
-    return new Promise((resolve) => this.#readyWaits.push(resolve));
+    return new Promise((resolve) => this.#waitingAppenders.push(resolve));
   }
 
   read(from: number): LogReader {
@@ -238,7 +238,7 @@ export class SegmentLog implements Log, ReadableLog {
   #addReader(reader: SegmentLogReader): LogReader {
     if (this.#closing !== undefined) throw stoppedError(this.name);
     // Write held records now. The reader may want only the records up to now, and must not wait for the tick.
-    if (this.#writer.isHolding) this.#beginTurn();
+    if (this.#writer.isHolding) this.#scheduleEndOfTurn();
     (this.#readers ??= new Set()).add(reader);
     return reader;
   }
@@ -363,7 +363,7 @@ export class SegmentLog implements Log, ReadableLog {
 
   /** Resolves when `end` has advanced or the log has been closed. */
   more(): Promise<void> {
-    return new Promise((resolve) => this.#moreWaits.push(resolve));
+    return new Promise((resolve) => this.#waitingReaders.push(resolve));
   }
 
   forget(reader: SegmentLogReader): void {
@@ -386,9 +386,9 @@ export class SegmentLog implements Log, ReadableLog {
   /** Schedules the write of a record that is being appended, and returns its timestamp. */
   #scheduleWrite(timing: WriteTiming): number {
     const writer = this.#writer;
-    if (timing === 'turn' || this.#isTurnScheduled || !writer.mayHold) return this.#beginTurn();
+    if (timing === 'turn' || this.#isTurnScheduled || !writer.mayHold) return this.#scheduleEndOfTurn();
     const { clock } = this.#log.shared;
-    if (!(this.#tick ??= new WriteTick(clock, this.#endTick)).tryDefer()) return this.#beginTurn();
+    if (!(this.#tick ??= new WriteTick(clock, this.#onTick)).tryDefer()) return this.#scheduleEndOfTurn();
     // Callers that already wait must not share a promise with this held record, or they would be delayed until the
     // tick.
     if (!writer.isHolding) this.#waiters.endTurn();
@@ -397,12 +397,12 @@ export class SegmentLog implements Log, ReadableLog {
     return clock.wallMs();
   }
 
-  readonly #endTick = (): void => {
+  readonly #onTick = (): void => {
     if (this.#writer.isHolding && !this.#isTurnScheduled) this.#endTurn();
   };
 
   /** Schedules a write for the end of this turn. Returns the wall-clock time, which is read once per turn. */
-  #beginTurn(): number {
+  #scheduleEndOfTurn(): number {
     if (this.#isTurnScheduled) return this.#turnMs;
     this.#isTurnScheduled = true;
     this.#wasUsed = true;
@@ -418,10 +418,10 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#waiters.needsSync) this.#writer.requestSync(this.#disk);
   };
 
-  #advance(): void {
+  #onWriterProgress(): void {
     this.#waiters.settle();
-    if (this.#moreWaits.length > 0) this.#wakeReaders();
-    if (this.#readyWaits.length > 0 && !this.#writer.isOverloaded) this.#wakeWriters();
+    if (this.#waitingReaders.length > 0) this.#wakeReaders();
+    if (this.#waitingAppenders.length > 0 && !this.#writer.isOverloaded) this.#wakeWriters();
     if (this.#log.options.durability === 'interval') this.#syncLater();
     if (this.files.all.length === this.#segmentCount && !this.#retention.isRemovalDue) return;
     this.#segmentCount = this.files.all.length;
@@ -430,10 +430,10 @@ export class SegmentLog implements Log, ReadableLog {
 
   #syncLater(): void {
     const { writtenNext, syncedNext } = this.#writer;
-    if (this.#cancelSync !== undefined || writtenNext <= syncedNext) return;
+    if (this.#cancelSyncTimer !== undefined || writtenNext <= syncedNext) return;
     const { clock } = this.#log.shared;
-    this.#cancelSync = clock.setTimer(after(clock.now(), this.#log.options.syncIntervalMs), () => {
-      this.#cancelSync = undefined;
+    this.#cancelSyncTimer = clock.setTimer(after(clock.now(), this.#log.options.syncIntervalMs), () => {
+      this.#cancelSyncTimer = undefined;
       this.#writer.requestSync(this.#disk);
     });
   }
@@ -444,14 +444,14 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   #wakeReaders(): void {
-    const waits = this.#moreWaits;
-    this.#moreWaits = [];
+    const waits = this.#waitingReaders;
+    this.#waitingReaders = [];
     for (const resolve of waits) resolve();
   }
 
   #wakeWriters(): void {
-    const waits = this.#readyWaits;
-    this.#readyWaits = [];
+    const waits = this.#waitingAppenders;
+    this.#waitingAppenders = [];
     for (const resolve of waits) resolve();
   }
 
@@ -488,12 +488,12 @@ export class SegmentLog implements Log, ReadableLog {
         this.#writer.requestSync(this.#disk);
         await stored;
       }
-      await this.#lazyMissing?.ended();
+      await this.#lazyMissing?.whenIdle();
       await this.#preserveEnd();
       await markEnd(this.#idleState(), this.#log);
     } finally {
-      this.#cancelSync?.();
-      await this.#lazyMissing?.ended();
+      this.#cancelSyncTimer?.();
+      await this.#lazyMissing?.whenIdle();
       await this.files.closeAll();
       this.#onClosed();
     }

@@ -29,7 +29,7 @@ export class SnapshotFiles implements Files {
   readonly #files: Files;
   /** Set during a pause, and resolved when it ends. */
   #paused: Promise<void> | undefined;
-  #changing = 0;
+  #runningChanges = 0;
   #onIdle: (() => void) | undefined;
 
   constructor(files: Files) {
@@ -46,7 +46,7 @@ export class SnapshotFiles implements Files {
     this.#paused = paused;
     const idle = new Promise<void>((resolve) => {
       this.#onIdle = resolve;
-      if (this.#changing === 0) resolve();
+      if (this.#runningChanges === 0) resolve();
     });
     const resume = (): void => {
       if (this.#paused !== paused) return;
@@ -101,12 +101,12 @@ export class SnapshotFiles implements Files {
 
   async #change<T>(change: () => Promise<T>): Promise<T> {
     while (this.#paused !== undefined) await this.#paused;
-    this.#changing += 1;
+    this.#runningChanges += 1;
     try {
       return await change();
     } finally {
-      this.#changing -= 1;
-      if (this.#changing === 0) this.#onIdle?.();
+      this.#runningChanges -= 1;
+      if (this.#runningChanges === 0) this.#onIdle?.();
     }
   }
 

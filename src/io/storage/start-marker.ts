@@ -45,17 +45,17 @@ export class StartMarker {
     if (first === this.first && this.#marked.length <= 1) return;
     const { folder, logger } = this.#deps;
     try {
-      await this.#move(first);
+      await this.#moveFiles(first);
     } catch (cause) {
       logger.info('a log could not note where it begins, and retries with its next file', { folder, cause });
       // Delete the stale marker, or the segments that retention deletes next would be reported as missing.
-      await this.#move(undefined).catch((error: unknown) => {
+      await this.#moveFiles(undefined).catch((error: unknown) => {
         logger.error('a file of a log cannot be deleted', { folder, cause: error });
       });
     }
   }
 
-  async #move(first: number | undefined): Promise<void> {
+  async #moveFiles(first: number | undefined): Promise<void> {
     const { files, folder } = this.#deps;
     const { first: old } = this;
     const others = this.#marked.filter((one) => one !== first);

@@ -20,7 +20,7 @@ export class WriteTick {
 
   /** Returns true if the write of a new record may be deferred. `write` is then called within one tick. */
   tryDefer(): boolean {
-    if (!this.#coalescer.take(this.#clock.now())) return false;
+    if (!this.#coalescer.shouldDefer(this.#clock.now())) return false;
     if (this.#cancel === undefined) this.#schedule();
     return true;
   }

@@ -62,7 +62,9 @@ export class WatchedTls {
 
   /** The options for a new connection. After a failure, the next call retries. */
   async current(): Promise<ConnectTls> {
-    this.#watch ??= watchCertificates(this.#files, this.#tls, (read) => toConnectTls({ ...this.#tls, ...read }));
+    this.#watch ??= watchCertificates(this.#files, this.#tls, (certificates) =>
+      toConnectTls({ ...this.#tls, ...certificates }),
+    );
     try {
       return (await this.#watch)();
     } catch (error) {
@@ -86,8 +88,8 @@ function toCertificates(tls: Certificates, contents: readonly string[]): Certifi
   const paths = listTlsFiles(tls);
   const certificates: { -readonly [Name in keyof Certificates]: Certificates[Name] } = {};
   for (const name of pemFields) {
-    const given = tls[name];
-    if (given !== undefined) certificates[name] = contents[paths.indexOf(given)] ?? given;
+    const pemOrPath = tls[name];
+    if (pemOrPath !== undefined) certificates[name] = contents[paths.indexOf(pemOrPath)] ?? pemOrPath;
   }
   if (tls.passphrase !== undefined) certificates.passphrase = tls.passphrase;
   // This throws for a wrong passphrase, and for a key that does not match the certificate, as in the middle of a

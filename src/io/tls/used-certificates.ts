@@ -20,7 +20,7 @@ export interface Validity {
   readonly others?: readonly Validity[];
 }
 
-interface Use {
+interface CertificateSource {
   readonly current: () => readonly Validity[];
   /** Returns the errors of files that currently cannot be loaded. */
   readonly failures: () => readonly unknown[];
@@ -29,17 +29,17 @@ interface Use {
 /**
  * The certificates in use, keyed by the node's clock: the only object that its links, listeners and clients all share.
  */
-const used = new WeakMap<Clock, Set<Use>>();
+const sourcesByClock = new WeakMap<Clock, Set<CertificateSource>>();
 
 /** Registers certificates as used by the node with this clock, until the returned function is called. */
 export function registerCertificates(
   clock: Clock,
-  current: Use['current'],
-  failures: Use['failures'] = () => [],
+  current: CertificateSource['current'],
+  failures: CertificateSource['failures'] = () => [],
 ): Unlisten {
   const use = { current, failures };
-  const all = used.get(clock) ?? new Set();
-  used.set(clock, all.add(use));
+  const all = sourcesByClock.get(clock) ?? new Set();
+  sourcesByClock.set(clock, all.add(use));
   return () => void all.delete(use);
 }
 
@@ -47,33 +47,33 @@ export function registerCertificates(
  * Lists the certificates that a node uses. If several have the same name, only the one that expires first is listed.
  */
 export function listCertificates(clock: Clock): readonly Validity[] {
-  const all = [...(used.get(clock) ?? [])].flatMap(({ current }) => current());
+  const all = [...(sourcesByClock.get(clock) ?? [])].flatMap(({ current }) => current());
   return [...new Map(all.toSorted(latestFirst).map((one) => [one.name, one])).values()];
 }
 
 /** Lists the errors of a node's certificate and key files. Each message names its files. */
 export function listCertificateFailures(clock: Clock): readonly string[] {
-  const errors = [...(used.get(clock) ?? [])].flatMap(({ failures }) => failures());
+  const errors = [...(sourcesByClock.get(clock) ?? [])].flatMap(({ failures }) => failures());
   return [...new Set(errors.map((error) => withoutCode(errorText(error))))];
 }
 
 /**
- * Reads the validity periods of the `cert` and `ca` PEM strings. `given` has the original options, whose file paths are
+ * Reads the validity periods of the `cert` and `ca` PEM strings. `paths` has the original options, whose file paths are
  * used as names.
  *
  * A chain (`cert`) expires when its first or second certificate does, that is the leaf or its issuer. Later ones, such
  * as a cross-signed root, are ignored because clients can do without them. A CA list (`ca`) expires with the
  * certificate that lasts longest, because it also contains old ones during a rotation.
  */
-export function readValidities(pems: Certificates, given: Certificates = {}): readonly Validity[] {
+export function readValidities(pems: Certificates, paths: Certificates = {}): readonly Validity[] {
   return (['cert', 'ca'] as const).flatMap((field) => {
     // Node.js also accepts bytes and arrays.
     const blocks = [pems[field]].join().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
     const all = blocks.flatMap((block) => findValidity(block) ?? []);
-    const decisive = (field === 'ca' ? all : all.slice(0, 2)).toSorted(latestFirst).at(field === 'ca' ? 0 : -1);
-    if (decisive === undefined) return [];
-    const file = listTlsFiles(given).find((path) => path === given[field]);
-    const { name, createdMs, expiresMs } = decisive;
+    const expiryDefining = (field === 'ca' ? all : all.slice(0, 2)).toSorted(latestFirst).at(field === 'ca' ? 0 : -1);
+    if (expiryDefining === undefined) return [];
+    const file = listTlsFiles(paths).find((path) => path === paths[field]);
+    const { name, createdMs, expiresMs } = expiryDefining;
     const starts = all.map((one) => one.createdMs);
     const usableMs = field === 'ca' ? Math.min(...starts) : Math.max(...starts.slice(0, 2));
     return {
@@ -81,7 +81,7 @@ export function readValidities(pems: Certificates, given: Certificates = {}): re
       createdMs,
       expiresMs,
       usableMs,
-      others: all.filter((one) => one !== decisive),
+      others: all.filter((one) => one !== expiryDefining),
     };
   });
 }

@@ -21,9 +21,9 @@ export class AwakeLoop {
   #until: MonotonicMs | undefined;
   #isScheduled = false;
   /** Number of sends to ignore after the next wait that times out. */
-  #skipNext = 1;
+  #nextSkipCount = 1;
   /** Sends that are still to be ignored. */
-  #skip = 0;
+  #sendsToSkip = 0;
 
   constructor(options: AwakeLoopOptions) {
     this.#clock = options.clock;
@@ -33,8 +33,8 @@ export class AwakeLoop {
   onSent(): void {
     // A send does not extend the current wait. Otherwise a process that sends continuously would poll forever.
     if (this.#until !== undefined) return;
-    if (this.#skip > 0) {
-      this.#skip -= 1;
+    if (this.#sendsToSkip > 0) {
+      this.#sendsToSkip -= 1;
       return;
     }
     this.#until = after(this.#clock.now(), this.#awakeMaxMs);
@@ -44,7 +44,7 @@ export class AwakeLoop {
   onReceived(): void {
     if (this.#until === undefined) return;
     this.#until = undefined;
-    this.#skipNext = Math.max(this.#skipNext / 2, 1);
+    this.#nextSkipCount = Math.max(this.#nextSkipCount / 2, 1);
   }
 
   /** Schedules another turn, which makes the event loop poll for I/O instead of sleeping. */
@@ -59,8 +59,8 @@ export class AwakeLoop {
     if (this.#until === undefined) return;
     if (this.#clock.now() < this.#until) return this.#scheduleTurn();
     this.#until = undefined;
-    this.#skip = this.#skipNext;
-    this.#skipNext = Math.min(this.#skipNext * 2, skipMax);
+    this.#sendsToSkip = this.#nextSkipCount;
+    this.#nextSkipCount = Math.min(this.#nextSkipCount * 2, skipMax);
   };
 }
 

@@ -21,14 +21,14 @@ export class ByteQueue {
 
   /** Moves the first `count` bytes to the start of `target`. The queue MUST hold at least that many. */
   takeInto(target: Uint8Array, count: number): void {
-    let taken = 0;
-    while (taken < count) {
+    let copied = 0;
+    while (copied < count) {
       const chunk = must(this.#chunks[this.#head], 'the queue has as many bytes as are taken');
-      const part = Math.min(chunk.length - this.#offset, count - taken);
+      const part = Math.min(chunk.length - this.#offset, count - copied);
       // Avoid `subarray` where possible: a view of a short array makes V8 move it off the heap, which costs far more
       // than the copy.
-      target.set(part === chunk.length ? chunk : chunk.subarray(this.#offset, this.#offset + part), taken);
-      taken += part;
+      target.set(part === chunk.length ? chunk : chunk.subarray(this.#offset, this.#offset + part), copied);
+      copied += part;
       this.#offset += part;
       if (this.#offset === chunk.length) this.#dropHead();
     }

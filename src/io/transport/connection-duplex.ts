@@ -3,14 +3,14 @@ import type { Connection } from './connections.js';
 
 /** Wraps a connection in a Node.js `Duplex`, so that TLS can run over it. Closing either one closes the other. */
 export function connectionToDuplex(connection: Connection): Duplex {
-  let written: (() => void) | undefined;
+  let pendingWriteCallback: (() => void) | undefined;
   const duplex = new Duplex({
     allowHalfOpen: false,
     read: () => connection.resume(),
     write: (chunk: Uint8Array, _encoding, done) => {
       connection.write(chunk);
       if (connection.bufferedBytes === 0) done();
-      else written = done;
+      else pendingWriteCallback = done;
     },
     final: (done) => {
       connection.end();
@@ -26,8 +26,8 @@ export function connectionToDuplex(connection: Connection): Duplex {
       if (!duplex.push(new Uint8Array(bytes))) connection.pause();
     },
     onDrain: () => {
-      const done = written;
-      written = undefined;
+      const done = pendingWriteCallback;
+      pendingWriteCallback = undefined;
       done?.();
     },
     onClosed: (reason) => {

@@ -10,22 +10,24 @@ export type PortUsers = 'clients' | 'operators';
 /**
  * Closes new connections that would use the last file descriptors of the process. Without spare descriptors, no log can
  * start a new file, and Node.js never retries a module that it failed to load. Call it after all `connection` listeners
- * have been added to the server. `refused` is called for each closed connection, with the open file limit.
+ * have been added to the server. `onRefused` is called for each closed connection, with the open file limit.
  */
-export function keepFileReserve(server: Server, users: PortUsers, refused: (filesMax: number) => void): void {
+export function keepFileReserve(server: Server, users: PortUsers, onRefused: (filesMax: number) => void): void {
   let filesMax = readFilesMax() ?? Infinity;
   if (filesMax === Infinity) return;
   const listeners = server.listeners('connection');
   // The system assigns the lowest free descriptor, so its number shows how many are in use.
-  const fits = ({ _handle: handle }: Socket & { readonly _handle?: { readonly fd?: number } | null }): boolean =>
+  const leavesReserve = ({
+    _handle: handle,
+  }: Socket & { readonly _handle?: { readonly fd?: number } | null }): boolean =>
     (handle?.fd ?? -1) < filesMax - reserveOf(filesMax, users);
   server.removeAllListeners('connection').on('connection', (socket) => {
     // An operator can raise the limit of a running process.
-    if (!fits(socket)) filesMax = readFilesMax() ?? filesMax;
-    if (fits(socket)) for (const listener of listeners) Reflect.apply(listener, server, [socket]);
+    if (!leavesReserve(socket)) filesMax = readFilesMax() ?? filesMax;
+    if (leavesReserve(socket)) for (const listener of listeners) Reflect.apply(listener, server, [socket]);
     else {
       socket.destroy();
-      refused(filesMax);
+      onRefused(filesMax);
     }
   });
 }

@@ -64,14 +64,14 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
   failed = 0;
   readonly #options: LayeredListenerOptions;
   /** Limits the time that all connections together spend reading in one event loop turn. */
-  readonly #reading: ReadTimeSlice;
+  readonly #readTimeSlice: ReadTimeSlice;
   readonly #log: LimitedLog;
-  readonly #pending = new Map<Socket, UnauthenticatedConnection>();
+  readonly #handshaking = new Map<Socket, UnauthenticatedConnection>();
   readonly #unauthenticated: UnauthenticatedLimit;
 
   constructor(options: LayeredListenerOptions) {
     this.#options = options;
-    this.#reading = new ReadTimeSlice(options.clock, deviceReading.readingMsMax);
+    this.#readTimeSlice = new ReadTimeSlice(options.clock, deviceReading.readingMsMax);
     this.#log = new LimitedLog(options.logger, options.clock);
     const { port, handshakesMax: connectionsMax, handshakeMs: timeoutMs } = options;
     this.#unauthenticated = new UnauthenticatedLimit(options, { port, connectionsMax, timeoutMs });
@@ -91,7 +91,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
     const failures = { counter: countAcceptFailures(metrics), faults: new WarningLog(clock, logger) };
     const listening = await startListening(server, local, failures, true);
     const close = (): Promise<void> => {
-      for (const socket of this.#pending.keys()) socket.destroy();
+      for (const socket of this.#handshaking.keys()) socket.destroy();
       return listening.close();
     };
     return { local: listening.local, close };
@@ -103,43 +103,43 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       this.#log.warn('the handshake of a client failed', { remote, reason });
       socket.destroy();
     };
-    const drop = (why: UnauthenticatedDropReason): void => refuse(reasons[why]);
+    const drop = (why: UnauthenticatedDropReason): void => refuse(dropMessages[why]);
     // Counts the socket against the handshake limits under the address `from`, replacing an earlier count. Drops it and
     // returns false if there is no room.
     const admit = (from: string): boolean => {
-      this.#settle(socket);
-      const before = socket.bytesRead;
+      this.#endHandshake(socket);
+      const bytesReadBefore = socket.bytesRead;
       const admission = this.#unauthenticated.enter({
         remote: from,
         drop,
-        countBytes: () => socket.bytesRead - before,
+        countBytes: () => socket.bytesRead - bytesReadBefore,
       });
       if (admission === undefined) drop('full');
-      else this.#pending.set(socket, admission);
+      else this.#handshaking.set(socket, admission);
       return admission !== undefined;
     };
     // Runs the layer at `index`. After the last layer, the connection is accepted.
-    const enter = (index: number, incoming: IncomingStream): void => {
+    const runLayer = (index: number, incoming: IncomingStream): void => {
       const layer = this.#options.layers[index];
-      if (layer === undefined) this.#settle(socket);
+      if (layer === undefined) this.#endHandshake(socket);
       if (socket.destroyed) return;
       if (layer === undefined) return accept(this.#wrap(incoming, socket));
       const pass = (next: IncomingStream): void => {
         // After a PROXY header, count the connection against the client's address instead of the load balancer's.
-        if (next.remote === incoming.remote || admit(next.remote)) enter(index + 1, next);
+        if (next.remote === incoming.remote || admit(next.remote)) runLayer(index + 1, next);
       };
       layer(incoming, { pass, refuse });
     };
     // Errors are not logged, because load balancer probes routinely reset their connections.
     socket.on('error', () => socket.destroy());
-    socket.once('close', () => this.#settle(socket));
-    if (admit(remote)) enter(0, { stream: socket, remote, certificate: undefined });
+    socket.once('close', () => this.#endHandshake(socket));
+    if (admit(remote)) runLayer(0, { stream: socket, remote, certificate: undefined });
   }
 
   /** Stops counting a socket as being in its handshake. */
-  #settle(socket: Socket): void {
-    this.#pending.get(socket)?.leave();
-    this.#pending.delete(socket);
+  #endHandshake(socket: Socket): void {
+    this.#handshaking.get(socket)?.leave();
+    this.#handshaking.delete(socket);
   }
 
   #wrap({ stream, remote, certificate }: IncomingStream, socket: Socket): Connection {
@@ -148,7 +148,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       socket: stream,
       clock: this.#options.clock,
       lingerMs: lingerDefaultMs,
-      reading: this.#reading,
+      reading: this.#readTimeSlice,
       heldBytesMax: deviceReading.receiveBytesMax,
       awake: undefined,
       remote,
@@ -166,7 +166,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
   }
 }
 
-const reasons: Readonly<Record<UnauthenticatedDropReason, string>> = {
+const dropMessages: Readonly<Record<UnauthenticatedDropReason, string>> = {
   full: 'too many connections are in their handshake',
   bytes: 'it sent too much',
   late: 'it took too long',

@@ -53,7 +53,7 @@ export class MemoryConnection implements Connection {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined = undefined;
   readonly #fabric: Fabric;
-  readonly #ends: ConnectionEndpoints;
+  readonly #endpoints: ConnectionEndpoints;
   readonly #outgoing = new ByteQueue();
   /** Bytes that have arrived, but have not been delivered to the handlers. */
   readonly #arrived = new ByteQueue();
@@ -61,16 +61,16 @@ export class MemoryConnection implements Connection {
   #handlers: ConnectionHandlers | undefined;
   #writing: 'open' | 'ending' | 'ended' = 'open';
   #reading: 'open' | 'ended' = 'open';
-  #closed: ConnectionEnd | undefined;
+  #closeReason: ConnectionEnd | undefined;
   #inFlightBytes = 0;
   #endArrived = false;
   #paused = false;
   /** True once `onClosed` has been called, or must never be called. */
   #isCloseReported = false;
-  #flushPlanned = false;
-  #pumpPlanned = false;
+  #isFlushScheduled = false;
+  #isDeliveryScheduled = false;
   /** True from a `write` until the following `onDrain`. */
-  #drainOwed = false;
+  #isDrainPending = false;
   /** Arrival time of the last thing that was sent. Nothing sent later arrives before it. */
   #arrivesAt = 0;
   #retries = 0;
@@ -79,7 +79,7 @@ export class MemoryConnection implements Connection {
 
   constructor(fabric: Fabric, ends: ConnectionEndpoints) {
     this.#fabric = fabric;
-    this.#ends = ends;
+    this.#endpoints = ends;
     this.remote = ends.remote;
   }
 
@@ -99,15 +99,15 @@ export class MemoryConnection implements Connection {
   }
 
   write(bytes: Uint8Array): void {
-    if (this.#closed !== undefined || this.#writing !== 'open' || bytes.length === 0) return;
+    if (this.#closeReason !== undefined || this.#writing !== 'open' || bytes.length === 0) return;
     this.#outgoing.push(bytes);
-    this.#drainOwed = true;
-    this.#planFlush();
+    this.#isDrainPending = true;
+    this.#scheduleFlush();
   }
 
   listen(handlers: ConnectionHandlers): void {
     this.#handlers = handlers;
-    this.#planPump();
+    this.#scheduleDelivery();
   }
 
   pause(): void {
@@ -117,21 +117,21 @@ export class MemoryConnection implements Connection {
   resume(): void {
     if (!this.#paused) return;
     this.#paused = false;
-    this.#planPump();
+    this.#scheduleDelivery();
   }
 
   end(): void {
-    if (this.#closed !== undefined || this.#writing !== 'open') return;
+    if (this.#closeReason !== undefined || this.#writing !== 'open') return;
     this.#writing = 'ending';
-    this.#planFlush();
+    this.#scheduleFlush();
     const { clock, lingerMs } = this.#fabric;
     this.#cancelLinger = clock.setTimer(after(clock.now(), lingerMs), () => {
-      this.#arriveAt(this.#ends.host, () => this.destroy());
+      this.#runOnHost(this.#endpoints.host, () => this.destroy());
     });
   }
 
   destroy(): void {
-    if (this.#closed !== undefined) return;
+    if (this.#closeReason !== undefined) return;
     this.#sendReset();
     this.#close('destroyed');
   }
@@ -141,25 +141,25 @@ export class MemoryConnection implements Connection {
    * resets the connection.
    */
   crash(how: 'reset' | 'silent'): void {
-    if (how === 'reset' && this.#closed === undefined) this.#sendReset();
+    if (how === 'reset' && this.#closeReason === undefined) this.#sendReset();
     this.#isCloseReported = true;
     this.#handlers = undefined;
-    if (this.#closed === undefined) this.#close('destroyed');
+    if (this.#closeReason === undefined) this.#close('destroyed');
   }
 
-  #planFlush(): void {
-    if (this.#flushPlanned || this.#cancelRetry !== undefined) return;
-    this.#flushPlanned = true;
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled || this.#cancelRetry !== undefined) return;
+    this.#isFlushScheduled = true;
     this.#fabric.clock.afterTurn(this.#flush);
   }
 
   readonly #flush = (): void => {
-    this.#flushPlanned = false;
-    while (this.#closed === undefined && this.#canSend()) {
-      if (!this.#sendSome()) return;
+    this.#isFlushScheduled = false;
+    while (this.#closeReason === undefined && this.#canSend()) {
+      if (!this.#sendChunk()) return;
     }
-    if (this.#closed !== undefined || this.#outgoing.length > 0) return;
-    if (this.#drainOwed) this.#defer(this.#notifyDrain);
+    if (this.#closeReason !== undefined || this.#outgoing.length > 0) return;
+    if (this.#isDrainPending) this.#defer(this.#notifyDrain);
     if (this.#writing === 'ending') this.#sendEnd();
   };
 
@@ -168,19 +168,19 @@ export class MemoryConnection implements Connection {
   }
 
   /** Sends one chunk from the queue. Returns false if the network currently lets nothing through. */
-  #sendSome(): boolean {
+  #sendChunk(): boolean {
     const { conditions, receiveBuffer } = this.#fabric;
     const capacity = Math.min(windowBytes - this.#inFlightBytes, receiveBuffer.length);
     let count = Math.min(this.#outgoing.length, capacity);
     const peer = this.#peer;
     if (conditions === undefined && peer?.isReady() === true) {
       this.#outgoing.takeInto(receiveBuffer, count);
-      peer.#handOver(receiveBuffer.subarray(0, count));
+      peer.#deliverDirectly(receiveBuffer.subarray(0, count));
       return true;
     }
     let delayMs: number | undefined = 0;
     if (conditions !== undefined) {
-      const { host, peerHost } = this.#ends;
+      const { host, peerHost } = this.#endpoints;
       delayMs = conditions.streamDelayMs(host, peerHost);
       if (delayMs === undefined) return this.#retryLater();
       const chunkBytes = conditions.chunkBytes(host, peerHost, count);
@@ -190,7 +190,7 @@ export class MemoryConnection implements Connection {
     const chunk = new Uint8Array(count);
     this.#outgoing.takeInto(chunk, count);
     this.#inFlightBytes += count;
-    if (peer !== undefined) this.#travel(delayMs, () => peer.#arriveBytes(chunk));
+    if (peer !== undefined) this.#runAtPeer(delayMs, () => peer.#receiveBytes(chunk));
     return true;
   }
 
@@ -198,14 +198,14 @@ export class MemoryConnection implements Connection {
   isReady(): boolean {
     return (
       this.#handlers !== undefined &&
-      this.#closed === undefined &&
+      this.#closeReason === undefined &&
       !this.#paused &&
       this.#arrived.length === 0 &&
       this.#peer?.inFlightBytes === 0
     );
   }
 
-  #handOver(bytes: Uint8Array): void {
+  #deliverDirectly(bytes: Uint8Array): void {
     this.#handlers?.onBytes(bytes);
   }
 
@@ -223,7 +223,7 @@ export class MemoryConnection implements Connection {
 
   #sendEnd(): void {
     const { conditions } = this.#fabric;
-    const { host, peerHost } = this.#ends;
+    const { host, peerHost } = this.#endpoints;
     const delayMs = conditions === undefined ? 0 : conditions.streamDelayMs(host, peerHost);
     if (delayMs === undefined) {
       this.#retryLater();
@@ -231,66 +231,66 @@ export class MemoryConnection implements Connection {
     }
     this.#writing = 'ended';
     const peer = this.#peer;
-    if (peer !== undefined) this.#travel(delayMs, () => peer.#arriveEnd());
+    if (peer !== undefined) this.#runAtPeer(delayMs, () => peer.#receiveEnd());
     if (this.#reading === 'ended') this.#close('ended');
   }
 
   #sendReset(): void {
     const { conditions } = this.#fabric;
-    const { host, peerHost } = this.#ends;
+    const { host, peerHost } = this.#endpoints;
     const delayMs = conditions === undefined ? 0 : conditions.streamDelayMs(host, peerHost);
     const peer = this.#peer;
     // A reset is not retransmitted. If it is lost, the peer's next bytes trigger another one.
     if (delayMs === undefined || peer === undefined) return;
-    this.#travel(delayMs, () => peer.#close('reset'));
+    this.#runAtPeer(delayMs, () => peer.#close('reset'));
   }
 
-  #arriveBytes(chunk: Uint8Array): void {
-    if (this.#closed !== undefined) {
+  #receiveBytes(chunk: Uint8Array): void {
+    if (this.#closeReason !== undefined) {
       this.#sendReset();
       return;
     }
     this.#arrived.push(chunk);
-    this.#pump();
+    this.#deliverArrived();
   }
 
-  #arriveEnd(): void {
-    if (this.#closed !== undefined) return;
+  #receiveEnd(): void {
+    if (this.#closeReason !== undefined) return;
     this.#endArrived = true;
-    this.#pump();
+    this.#deliverArrived();
   }
 
-  #planPump(): void {
-    if (this.#pumpPlanned) return;
-    this.#pumpPlanned = true;
-    this.#defer(this.#pump);
+  #scheduleDelivery(): void {
+    if (this.#isDeliveryScheduled) return;
+    this.#isDeliveryScheduled = true;
+    this.#defer(this.#deliverArrived);
   }
 
   /**
    * Delivers the received bytes and then the end. Bytes are held while there are no handlers or the connection is
    * paused.
    */
-  readonly #pump = (): void => {
-    this.#pumpPlanned = false;
+  readonly #deliverArrived = (): void => {
+    this.#isDeliveryScheduled = false;
     if (this.#handlers === undefined) return;
     const { receiveBuffer } = this.#fabric;
-    while (this.#closed === undefined && !this.#paused && this.#arrived.length > 0) {
+    while (this.#closeReason === undefined && !this.#paused && this.#arrived.length > 0) {
       const count = Math.min(this.#arrived.length, receiveBuffer.length);
       this.#arrived.takeInto(receiveBuffer, count);
       this.#peer?.confirm(count);
       this.#handlers.onBytes(receiveBuffer.subarray(0, count));
     }
-    if (this.#closed !== undefined) this.#notifyClosed();
-    else if (this.#endArrived && this.#arrived.length === 0) this.#takeEnd();
+    if (this.#closeReason !== undefined) this.#notifyClosed();
+    else if (this.#endArrived && this.#arrived.length === 0) this.#handlePeerEnd();
   };
 
   /** Called by the peer when it has consumed `count` bytes, which opens the window. */
   confirm(count: number): void {
     this.#inFlightBytes -= count;
-    if (this.#outgoing.length > 0) this.#planFlush();
+    if (this.#outgoing.length > 0) this.#scheduleFlush();
   }
 
-  #takeEnd(): void {
+  #handlePeerEnd(): void {
     if (this.#reading === 'ended') return;
     this.#reading = 'ended';
     if (this.#writing === 'ended') this.#close('ended');
@@ -298,42 +298,42 @@ export class MemoryConnection implements Connection {
   }
 
   #close(reason: ConnectionEnd): void {
-    if (this.#closed !== undefined) return;
-    this.#closed = reason;
+    if (this.#closeReason !== undefined) return;
+    this.#closeReason = reason;
     this.#outgoing.clear();
     this.#arrived.clear();
     this.#cancelRetry?.();
     this.#cancelLinger?.();
-    this.#ends.forget(this);
+    this.#endpoints.forget(this);
     this.#defer(() => this.#notifyClosed());
   }
 
   readonly #notifyDrain = (): void => {
-    if (this.#closed !== undefined || this.#outgoing.length > 0 || !this.#drainOwed) return;
-    this.#drainOwed = false;
+    if (this.#closeReason !== undefined || this.#outgoing.length > 0 || !this.#isDrainPending) return;
+    this.#isDrainPending = false;
     this.#handlers?.onDrain();
   };
 
   #notifyClosed(): void {
-    if (this.#isCloseReported || this.#handlers === undefined || this.#closed === undefined) return;
+    if (this.#isCloseReported || this.#handlers === undefined || this.#closeReason === undefined) return;
     this.#isCloseReported = true;
-    this.#handlers.onClosed(this.#closed);
+    this.#handlers.onClosed(this.#closeReason);
   }
 
   /** Calls `run` after this turn, once this side's host is able to process it. */
   #defer(run: () => void): void {
-    this.#fabric.clock.afterTurn(() => this.#arriveAt(this.#ends.host, run));
+    this.#fabric.clock.afterTurn(() => this.#runOnHost(this.#endpoints.host, run));
   }
 
   /** Calls `run` when the host can process it. The simulated conditions may have paused the host. */
-  #arriveAt(host: string, run: () => void): void {
+  #runOnHost(host: string, run: () => void): void {
     const { conditions } = this.#fabric;
     if (conditions === undefined) run();
     else conditions.arrive(host, 'stream', run);
   }
 
   /** Runs `run` at the other side after a delay, and never before anything that was sent earlier. */
-  #travel(delayMs: number, run: () => void): void {
+  #runAtPeer(delayMs: number, run: () => void): void {
     const { clock, conditions } = this.#fabric;
     if (conditions === undefined) {
       clock.afterTurn(run);
@@ -342,6 +342,6 @@ export class MemoryConnection implements Connection {
     // Use an absolute time. Adding a difference again could round, and let a later chunk arrive first.
     const at = toMonotonicMs(Math.max(this.#arrivesAt, clock.now() + delayMs));
     this.#arrivesAt = at;
-    clock.setTimer(at, () => this.#arriveAt(this.#ends.peerHost, run));
+    clock.setTimer(at, () => this.#runOnHost(this.#endpoints.peerHost, run));
   }
 }

@@ -45,8 +45,8 @@ export class MemoryNetwork {
 
   /** Returns the host of this name, the same object each time. */
   host(name: string): MemoryHost {
-    const known = this.#hostTable.find(name);
-    if (known !== undefined) return known;
+    const existing = this.#hostTable.find(name);
+    if (existing !== undefined) return existing;
     const host = new Host(name, this.#fabric, this.#hostTable);
     this.#hostTable.add(host);
     return host;
@@ -80,8 +80,8 @@ class HostTable {
 
   /** Parses `host:port`. An invalid address yields a target without a socket. */
   target(to: string): Target {
-    const known = this.#targets.get(to);
-    if (known !== undefined) return known;
+    const cached = this.#targets.get(to);
+    if (cached !== undefined) return cached;
     const colon = to.lastIndexOf(':');
     const host = to.startsWith('[') ? to.slice(1, colon - 1) : to.slice(0, colon);
     const target = new Target(this, host, Number(to.slice(colon + 1)));
@@ -136,7 +136,7 @@ class Host implements MemoryHost, Datagrams, Connections {
 
   async bind(local: Address): Promise<DatagramSocket> {
     this.#checkLocal(local);
-    const port = local.port === 0 ? this.#freePort((one) => this.#sockets.has(one)) : local.port;
+    const port = local.port === 0 ? this.#findFreePort((one) => this.#sockets.has(one)) : local.port;
     if (this.#sockets.has(port)) throw bindError(local, addressInUseError());
     const socket = new MemorySocket(this.#fabric, {
       host: this.name,
@@ -152,7 +152,7 @@ class Host implements MemoryHost, Datagrams, Connections {
     const isPath = local.host.startsWith('/');
     if (!isPath) this.#checkLocal(local);
     const isTaken = (one: number): boolean => this.#servers.has(String(one));
-    const port = local.port === 0 && !isPath ? this.#freePort(isTaken) : local.port;
+    const port = local.port === 0 && !isPath ? this.#findFreePort(isTaken) : local.port;
     const key = isPath ? local.host : String(port);
     if (this.#servers.has(key)) throw bindError(local, addressInUseError());
     const server: MemoryServer = {
@@ -171,36 +171,36 @@ class Host implements MemoryHost, Datagrams, Connections {
     return new Promise((resolve, reject) => {
       const { clock, conditions } = this.#fabric;
       const peerHost = to.host.startsWith('/') ? this.name : to.host;
-      let open = true;
-      const settle = (run: () => void): void => {
-        if (!open) return;
-        open = false;
+      let isPending = true;
+      const finishOnce = (run: () => void): void => {
+        if (!isPending) return;
+        isPending = false;
         cancelTimeout();
         run();
       };
       const cancelTimeout = clock.setTimer(after(clock.now(), options.timeoutMs), () =>
-        this.#atHost(this.name, () => settle(() => reject(dialError(to, 'silent')))),
+        this.#runOnHost(this.name, () => finishOnce(() => reject(dialError(to, 'silent')))),
       );
       // With `silence`, the request is lost and the dial times out.
-      const fate = conditions?.dialFate(this.name, peerHost) ?? 'open';
-      if (fate === 'silence') return;
+      const outcome = conditions?.dialFate(this.name, peerHost) ?? 'open';
+      if (outcome === 'silence') return;
       const respond = (run: () => void): void =>
         this.#sendHandshake(
           peerHost,
           this.name,
-          () => this.#atHost(this.name, run),
-          () => open,
+          () => this.#runOnHost(this.name, run),
+          () => isPending,
         );
       this.#sendHandshake(
         this.name,
         peerHost,
         () => {
-          const own = this.#connect(to, peerHost, fate);
-          if (own === undefined) respond(() => settle(() => reject(dialError(to, 'refused'))));
+          const dialerSide = this.#connect(to, peerHost, outcome);
+          if (dialerSide === undefined) respond(() => finishOnce(() => reject(dialError(to, 'refused'))));
           // If the dial has timed out meanwhile, reset the connection, so that the other side does not keep it open.
-          else respond(() => (open ? settle(() => resolve(own)) : own.destroy()));
+          else respond(() => (isPending ? finishOnce(() => resolve(dialerSide)) : dialerSide.destroy()));
         },
-        () => open,
+        () => isPending,
       );
     });
   }
@@ -225,18 +225,18 @@ class Host implements MemoryHost, Datagrams, Connections {
    * Handles a connection request as the remote operating system would, without involving its processes. Returns the
    * dialer's side, or `undefined` if refused.
    */
-  #connect(to: Address, peerHost: string, fate: string): MemoryConnection | undefined {
+  #connect(to: Address, peerHost: string, outcome: string): MemoryConnection | undefined {
     const other = this.#hostTable.find(peerHost);
     const server = other?.findServer(to.host.startsWith('/') ? to.host : String(to.port));
     // A middlebox accepts the connection but forwards nothing, so this side gets no peer.
-    if (fate === 'swallow') return this.#newConnection(peerHost, targetToText(to));
-    if (fate === 'refuse' || other === undefined || server === undefined) return undefined;
-    const own = this.#newConnection(peerHost, targetToText(to));
-    const from = addressToText({ host: this.name, port: this.#freePort(() => false) });
+    if (outcome === 'swallow') return this.#newConnection(peerHost, targetToText(to));
+    if (outcome === 'refuse' || other === undefined || server === undefined) return undefined;
+    const dialerSide = this.#newConnection(peerHost, targetToText(to));
+    const from = addressToText({ host: this.name, port: this.#findFreePort(() => false) });
     const accepted = other.#newConnection(this.name, from);
-    MemoryConnection.join(own, accepted);
-    this.#atHost(peerHost, () => server.accept(accepted));
-    return own;
+    MemoryConnection.join(dialerSide, accepted);
+    this.#runOnHost(peerHost, () => server.accept(accepted));
+    return dialerSide;
   }
 
   #newConnection(peerHost: string, remote: string): MemoryConnection {
@@ -251,7 +251,7 @@ class Host implements MemoryHost, Datagrams, Connections {
   }
 
   /** Calls `run` when the host can process it. The simulated conditions may have paused the host. */
-  #atHost(host: string, run: () => void): void {
+  #runOnHost(host: string, run: () => void): void {
     const { conditions } = this.#fabric;
     if (conditions === undefined) run();
     else conditions.arrive(host, 'stream', run);
@@ -281,7 +281,7 @@ class Host implements MemoryHost, Datagrams, Connections {
     throw bindError(local, `host ${this.name} has no such address`);
   }
 
-  #freePort(isTaken: (port: number) => boolean): number {
+  #findFreePort(isTaken: (port: number) => boolean): number {
     for (let tries = firstFreePort; tries <= 65_535; tries += 1) {
       const port = this.#nextPort;
       this.#nextPort = port === 65_535 ? firstFreePort : port + 1;

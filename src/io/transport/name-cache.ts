@@ -70,8 +70,8 @@ export class NameCache {
     if (this.#deps.clock.now() >= entry.staleAt) {
       // Start a lookup if none is pending. One that is pending but has no waiters is past its deadline, and counts as
       // another failure.
-      if (entry.cancelDeadline === undefined) this.#request(entry);
-      else if (entry.waiters === undefined) this.#failed(entry, 'no answer');
+      if (entry.cancelDeadline === undefined) this.#startLookup(entry);
+      else if (entry.waiters === undefined) this.#recordFailure(entry, 'no answer');
     }
     return entry.addresses;
   }
@@ -115,12 +115,12 @@ export class NameCache {
     return entry;
   }
 
-  #request(entry: Entry): void {
+  #startLookup(entry: Entry): void {
     const { clock } = this.#deps;
     entry.waiters = [];
     entry.cancelDeadline = setSharedTimer(clock, after(clock.now(), deadlineMs), () => {
-      this.#failed(entry, 'no answer');
-      release(entry);
+      this.#recordFailure(entry, 'no answer');
+      notifyWaiters(entry);
     });
     if (this.#running < runningMax) void this.#lookUp(entry);
     else this.#queue.push(entry);
@@ -146,13 +146,13 @@ export class NameCache {
       entry.addresses = found;
       entry.failingSince = undefined;
       entry.hasWarned = false;
-    } else this.#failed(entry, reason);
-    release(entry);
+    } else this.#recordFailure(entry, reason);
+    notifyWaiters(entry);
     const next = this.#queue.shift();
     if (next !== undefined) void this.#lookUp(next);
   }
 
-  #failed(entry: Entry, reason: string): void {
+  #recordFailure(entry: Entry, reason: string): void {
     const now = this.#deps.clock.now();
     entry.failingSince ??= now;
     if (entry.hasWarned || now - entry.failingSince < warnAfterMs) return;
@@ -164,7 +164,7 @@ export class NameCache {
 const unresolvedMessage =
   'the host name of a node does not resolve, so gossip may not reach it: if that node runs, check its option advertise and the DNS of this machine';
 
-function release(entry: Entry): void {
+function notifyWaiters(entry: Entry): void {
   const waiters = entry.waiters ?? [];
   entry.waiters = undefined;
   for (const waiter of waiters) waiter(entry.addresses);

@@ -11,7 +11,7 @@ const socketCount = 32;
  * Number of connections after which the additional sockets are opened. It is low, because connections that have queued
  * up at the first socket stay there.
  */
-const fleetConnections = 20;
+const connectionsBeforeMoreSockets = 20;
 
 /**
  * Whether the system can distribute the connections of a port over several sockets. Node.js supports `reusePort` since
@@ -31,7 +31,7 @@ export function canReusePort(): boolean {
  */
 export class PortSockets {
   readonly #server: Server;
-  readonly #others: Server[] = [];
+  readonly #additionalServers: Server[] = [];
 
   constructor(server: Server) {
     this.#server = server;
@@ -40,28 +40,30 @@ export class PortSockets {
   /** Makes the server listen. Rejects if the port is in use. */
   async listen(local: Address, backlog: number): Promise<void> {
     // Probe for `reusePort`, because some sandboxes reject it.
-    const [reused] = await Promise.allSettled([tryPort({ host: local.host, port: 0, reusePort: true })]);
+    const [reusePortProbe] = await Promise.allSettled([tryPort({ host: local.host, port: 0, reusePort: true })]);
     // Check that the port is free. With `reusePort` alone, a second node on the same port would silently take half of
     // the clients.
     const address = await tryPort({ host: local.host, port: local.port });
-    const options = { ...address, backlog, exclusive: true, reusePort: reused.status === 'fulfilled' };
+    const options = { ...address, backlog, exclusive: true, reusePort: reusePortProbe.status === 'fulfilled' };
     let count = 0;
     this.#server.listen(options).on('connection', () => {
       count += 1;
-      if (count === fleetConnections && options.reusePort && this.#server.listening) this.#addSockets(options);
+      if (count === connectionsBeforeMoreSockets && options.reusePort && this.#server.listening) {
+        this.#addSockets(options);
+      }
     });
   }
 
   close(): void {
-    for (const other of this.#others.splice(0)) other.close();
+    for (const other of this.#additionalServers.splice(0)) other.close();
   }
 
   #addSockets(options: ListenOptions): void {
     const server = this.#server;
     const pauseOnConnect = readField(server, 'pauseOnConnect') === true;
-    while (this.#others.length < socketCount - 1) {
+    while (this.#additionalServers.length < socketCount - 1) {
       const other = createServer({ pauseOnConnect, noDelay: true }, (socket) => server.emit('connection', socket));
-      this.#others.push(other.on('error', (error) => server.emit('error', error)).listen(options));
+      this.#additionalServers.push(other.on('error', (error) => server.emit('error', error)).listen(options));
     }
   }
 }

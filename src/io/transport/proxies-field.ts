@@ -1,9 +1,9 @@
 import { converted, list, text } from '../../config/kinds.js';
 import { findIpRange, type IpRange } from '../../base/ip-range.js';
 
-const proxy = converted(text(), (given) => {
-  if (findIpRange(given) !== undefined) return given;
-  throw new Error(`give an IP address, or a range such as 10.0.0.0/8, not ${given}`);
+const proxy = converted(text(), (address) => {
+  if (findIpRange(address) !== undefined) return address;
+  throw new Error(`give an IP address, or a range such as 10.0.0.0/8, not ${address}`);
 });
 
 /** The trusted proxies, which may report the address of a client. */

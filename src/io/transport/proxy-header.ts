@@ -71,6 +71,6 @@ function readBinary(bytes: Uint8Array): ReturnType<typeof readProxyHeader> {
 
 /** Formats an address in the same canonical form as the remote address of a socket. */
 function toRemote(host: string, port: number): string {
-  const short = host.includes(':') ? new SocketAddress({ address: host, family: 'ipv6' }).address : host;
-  return addressToText({ host: short.replace(/^::ffff:(?=\d+\.)/, ''), port });
+  const canonical = host.includes(':') ? new SocketAddress({ address: host, family: 'ipv6' }).address : host;
+  return addressToText({ host: canonical.replace(/^::ffff:(?=\d+\.)/, ''), port });
 }

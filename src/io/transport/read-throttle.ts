@@ -28,51 +28,51 @@ const startsPerTurn = waitingReadsPerTurn / 2;
  */
 export class ReadThrottle {
   readonly #waitingReads: TurnBudget;
-  readonly #slices: SliceQueue;
-  readonly #started = new Set<Stream>();
+  readonly #restartQueue: SliceQueue;
+  readonly #readingStreams = new Set<Stream>();
   /** Stopped connections, in the order in which they are restarted. */
-  readonly #stopped = new Set<Stream>();
+  readonly #stoppedStreams = new Set<Stream>();
 
   constructor(clock: Clock) {
     this.#waitingReads = new TurnBudget(clock, waitingReadsPerTurn);
-    this.#slices = new SliceQueue(clock);
+    this.#restartQueue = new SliceQueue(clock);
   }
 
   /** Registers a connection. `delete` MUST be called for it later. */
   add(stream: Stream): void {
-    this.#started.add(stream);
+    this.#readingStreams.add(stream);
   }
 
   /** Unregisters a connection that was closed or handed to another owner. */
   delete(stream: Stream): void {
-    if (this.#stopped.delete(stream)) start(stream);
-    this.#started.delete(stream);
+    if (this.#stoppedStreams.delete(stream)) start(stream);
+    this.#readingStreams.delete(stream);
   }
 
   /** Called when a connection has read bytes that cannot be processed in this turn. */
   onWaiting(): void {
     this.#waitingReads.spend(1);
     // Stop the connections at the moment at which this turn's budget of deferred reads is used up.
-    if (this.#waitingReads.left !== 0 || this.#started.size === 0) return;
+    if (this.#waitingReads.left !== 0 || this.#readingStreams.size === 0) return;
     // If connections are stopped already, the running restart loop picks up the new ones too.
-    if (this.#stopped.size === 0) this.#slices.add(this.#startAll());
-    for (const stream of this.#started) {
+    if (this.#stoppedStreams.size === 0) this.#restartQueue.add(this.#restartGradually());
+    for (const stream of this.#readingStreams) {
       const { _handle: handle } = stream;
       if (handle?.reading === true) handle.readStop?.();
-      this.#stopped.add(stream);
+      this.#stoppedStreams.add(stream);
     }
-    this.#started.clear();
+    this.#readingStreams.clear();
   }
 
   /** Restarts the stopped connections. Each `yield` waits for the next event loop turn. */
-  *#startAll(): Sliced<void> {
+  *#restartGradually(): Sliced<void> {
     let count = 0;
-    for (const stream of this.#stopped) {
-      this.#stopped.delete(stream);
-      this.#started.add(stream);
+    for (const stream of this.#stoppedStreams) {
+      this.#stoppedStreams.delete(stream);
+      this.#readingStreams.add(stream);
       start(stream);
       count += 1;
-      if (count % startsPerTurn === 0 && this.#stopped.size > 0) yield;
+      if (count % startsPerTurn === 0 && this.#stoppedStreams.size > 0) yield;
     }
   }
 }

@@ -16,24 +16,24 @@ export class ReadTimeSlice {
   readonly #clock: Clock;
   readonly #sliceMs: number;
   /**
-   * Reads within this time after `#begunAt` belong to the same slice, even in a later turn. That saves scheduling an
+   * Reads within this time after `#sliceStartedAt` belong to the same slice, even in a later turn. That saves scheduling an
    * end-of-turn callback for each of many calls in quick succession. It is 0 if the slice is shorter than
    * `readingMsMax`, the slice of connections between nodes; client connections use such short slices.
    */
   readonly #graceMs: number;
   #waiting: (() => void)[] = [];
   /** True while a callback is scheduled that ends the slice and runs the queued reads. */
-  #isTurn = false;
+  #isTurnEndScheduled = false;
   /** True once the current slice has used up its time. */
-  #isSpent = false;
-  #begunAt: MonotonicMs;
+  #isTimeUsedUp = false;
+  #sliceStartedAt: MonotonicMs;
   #reserved: ReadTimeSlice | undefined;
 
   constructor(clock: Clock, sliceMs: number) {
     this.#clock = clock;
     this.#sliceMs = sliceMs;
     this.#graceMs = sliceMs < readingMsMax ? 0 : 1;
-    this.#begunAt = clock.now();
+    this.#sliceStartedAt = clock.now();
   }
 
   /**
@@ -47,8 +47,8 @@ export class ReadTimeSlice {
 
   /** Whether a connection may deliver bytes now. After delivering, it MUST call `mayReadMore`. */
   mayRead(): boolean {
-    if (!this.#isTurn && !this.#isInGrace(this.#clock.now())) this.#beginTurn();
-    return !this.#isSpent;
+    if (!this.#isTurnEndScheduled && !this.#isInGrace(this.#clock.now())) this.#startSlice();
+    return !this.#isTimeUsedUp;
   }
 
   /** Accounts for a delivery, and returns whether the connection may deliver more in this turn. */
@@ -56,15 +56,15 @@ export class ReadTimeSlice {
     const now = this.#clock.now();
     // The delivery began within the grace time and ended after it. Its slice keeps the earlier start, so that the
     // delivery is counted.
-    if (!this.#isTurn && !this.#isInGrace(now)) this.#beginTurn(this.#begunAt);
-    this.#isSpent ||= now - this.#begunAt >= this.#sliceMs;
-    return !this.#isSpent;
+    if (!this.#isTurnEndScheduled && !this.#isInGrace(now)) this.#startSlice(this.#sliceStartedAt);
+    this.#isTimeUsedUp ||= now - this.#sliceStartedAt >= this.#sliceMs;
+    return !this.#isTimeUsedUp;
   }
 
   /** Queues `read` for the end of this turn or a later one, in FIFO order. */
   readLater(read: () => void): void {
     this.#waiting.push(read);
-    if (!this.#isTurn) this.#beginTurn();
+    if (!this.#isTurnEndScheduled) this.#startSlice();
   }
 
   /** Runs other work of a connection now if the slice has time left, and otherwise queues it like `readLater`. */
@@ -76,38 +76,38 @@ export class ReadTimeSlice {
 
   #isInGrace(now: MonotonicMs): boolean {
     // Use the absolute value, because time jumps back when a test removes its fake timers.
-    return Math.abs(now - this.#begunAt) < this.#graceMs;
+    return Math.abs(now - this.#sliceStartedAt) < this.#graceMs;
   }
 
-  #beginTurn(begunAt = this.#clock.now()): void {
-    this.#isTurn = true;
-    this.#begunAt = begunAt;
+  #startSlice(begunAt = this.#clock.now()): void {
+    this.#isTurnEndScheduled = true;
+    this.#sliceStartedAt = begunAt;
     this.#clock.afterTurn(this.#runQueuedReads);
   }
 
   readonly #runQueuedReads = (): void => {
-    this.#isSpent = false;
+    this.#isTimeUsedUp = false;
     if (this.#waiting.length === 0) {
-      this.#isTurn = false;
+      this.#isTurnEndScheduled = false;
       return;
     }
-    this.#begunAt = this.#clock.now();
+    this.#sliceStartedAt = this.#clock.now();
     const waiting = this.#waiting;
     this.#waiting = [];
-    let done = 0;
+    let readCount = 0;
     let hasTime = true;
     try {
       for (const read of waiting) {
-        done += 1;
+        readCount += 1;
         read();
         hasTime = this.mayReadMore();
         if (!hasTime) break;
       }
     } finally {
-      if (done < waiting.length) this.#waiting = [...waiting.slice(done), ...this.#waiting];
+      if (readCount < waiting.length) this.#waiting = [...waiting.slice(readCount), ...this.#waiting];
       // If connections still wait, the rest of this turn and the next turn share one time limit.
       if (!hasTime || this.#waiting.length > 0) this.#clock.afterTurn(this.#afterNextTurn);
-      else this.#isTurn = false;
+      else this.#isTurnEndScheduled = false;
     }
   };
 

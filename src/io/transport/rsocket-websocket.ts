@@ -36,13 +36,13 @@ class FrameMessages implements Connection {
   readonly #incomplete = new ByteWriter();
   #handlers: ConnectionHandlers | undefined;
   #bufferedBytes = 0;
-  #end: ConnectionEnd | undefined;
+  #closeReason: ConnectionEnd | undefined;
 
   constructor(socket: WebSocket, remote: string) {
     this.remote = remote;
     this.#socket = socket;
     socket.pause();
-    socket.on('error', () => (this.#end ??= 'failed'));
+    socket.on('error', () => (this.#closeReason ??= 'failed'));
   }
 
   get bufferedBytes(): number {
@@ -59,7 +59,7 @@ class FrameMessages implements Connection {
     });
     this.#socket.once('close', (code) => {
       this.#handlers = undefined;
-      handlers.onClosed(this.#end ?? (code === closedWithoutHandshake ? 'reset' : 'ended'));
+      handlers.onClosed(this.#closeReason ?? (code === closedWithoutHandshake ? 'reset' : 'ended'));
     });
     this.#socket.resume();
   }
@@ -69,14 +69,14 @@ class FrameMessages implements Connection {
     this.#incomplete.bytes(bytes);
     const all = this.#incomplete.view();
     const reader = new ByteReader(all);
-    let sent = 0;
+    let sentBytes = 0;
     // Send each complete frame. `reader.ok` becomes false at the first incomplete one, which stays buffered.
     for (let frame = reader.bytes(reader.u24()); reader.ok; frame = reader.bytes(reader.u24())) {
       this.#send(frame.slice());
-      sent = reader.offset;
+      sentBytes = reader.offset;
     }
-    if (sent === 0) return;
-    const rest = all.slice(sent);
+    if (sentBytes === 0) return;
+    const rest = all.slice(sentBytes);
     this.#incomplete.reset();
     this.#incomplete.bytes(rest);
   }
@@ -94,7 +94,7 @@ class FrameMessages implements Connection {
   }
 
   destroy(): void {
-    this.#end ??= 'destroyed';
+    this.#closeReason ??= 'destroyed';
     this.#socket.terminate();
   }
 

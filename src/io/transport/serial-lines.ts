@@ -31,7 +31,7 @@ class SerialLine implements Connection {
   readonly certificate: undefined = undefined;
   readonly #port: SerialPort;
   #handlers: ConnectionHandlers | undefined;
-  #end: ConnectionEnd | undefined;
+  #closeReason: ConnectionEnd | undefined;
   #isClosed = false;
 
   constructor(port: SerialPort) {
@@ -47,14 +47,14 @@ class SerialLine implements Connection {
   }
 
   write(bytes: Uint8Array): void {
-    if (this.#end !== undefined || this.#isClosed) return;
+    if (this.#closeReason !== undefined || this.#isClosed) return;
     this.#port.write(bytes, () => {
       if (this.bufferedBytes === 0 && !this.#isClosed) this.#handlers?.onDrain();
     });
   }
 
   listen(handlers: ConnectionHandlers): void {
-    if (this.#isClosed) return handlers.onClosed(this.#end ?? 'failed');
+    if (this.#isClosed) return handlers.onClosed(this.#closeReason ?? 'failed');
     this.#handlers = handlers;
     this.#port.on('data', (bytes: Buffer) => {
       if (!this.#isClosed) handlers.onBytes(bytes);
@@ -79,8 +79,8 @@ class SerialLine implements Connection {
   }
 
   #close(end: ConnectionEnd): void {
-    if (this.#end !== undefined) return;
-    this.#end = end;
+    if (this.#closeReason !== undefined) return;
+    this.#closeReason = end;
     // Ignore the error: a port that fails to close is unusable too.
     this.#port.close(() => this.#onClosed());
   }
@@ -88,6 +88,6 @@ class SerialLine implements Connection {
   #onClosed(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#handlers?.onClosed(this.#end ?? 'failed');
+    this.#handlers?.onClosed(this.#closeReason ?? 'failed');
   }
 }

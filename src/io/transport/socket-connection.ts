@@ -55,32 +55,32 @@ export class SocketConnection implements InnerConnection {
   readonly #socket: Duplex;
   readonly #clock: Clock;
   readonly #lingerMs: number;
-  #reading: ReadTimeSlice;
+  #readTimeSlice: ReadTimeSlice;
   readonly #heldBytesMax: number;
   readonly #awake: AwakeLoop | undefined;
   readonly #reset: () => void;
   readonly #directWriteBytesMax: number;
   /** Received bytes that have not been delivered yet. */
   readonly #received = new ByteQueue();
-  readonly #unread: UnreadBytes | undefined;
+  readonly #sendBufferLimit: UnreadBytes | undefined;
   /**
-   * Reports this connection's unsent bytes to `#unread`, which destroys the connections with the most when the total is
+   * Reports this connection's unsent bytes to `#sendBufferLimit`, which destroys the connections with the most when the total is
    * too large. Created on first use.
    */
-  #reader: SlowReader | undefined;
-  /** The part of the buffered bytes that belongs to shared packets, which `#reader` counts separately. */
+  #sendBufferAccount: SlowReader | undefined;
+  /** The part of the buffered bytes that belongs to shared packets, which `#sendBufferAccount` counts separately. */
   #sharedBytes = 0;
   #handlers: ConnectionHandlers | undefined;
   #state: 'open' | 'ending' | 'destroyed' | 'closed' | 'reported' = 'open';
   /** How the connection ended. Valid from the state `closed` on. */
-  #end: ConnectionEnd = 'ended';
+  #closeReason: ConnectionEnd = 'ended';
   #failure: unknown;
   #cancelLinger: CancelTimer | undefined;
   /** True while the system has not accepted all written bytes. `onDrain` is called once it has. */
-  #isDrainOwed = false;
+  #isDrainPending = false;
   #isPaused = false;
   /** Set by `readLater`: stop reading for a millisecond after the current delivery. */
-  #readsLater = false;
+  #shouldDelayNextRead = false;
   /** True if `take` has stopped the socket, which `#deliver` must resume. */
   #isReadingStopped = false;
   #isDeliveryScheduled = false;
@@ -92,11 +92,11 @@ export class SocketConnection implements InnerConnection {
     this.#socket = deps.socket;
     this.#clock = deps.clock;
     this.#lingerMs = deps.lingerMs;
-    this.#reading = deps.reading;
+    this.#readTimeSlice = deps.reading;
     this.#heldBytesMax = deps.heldBytesMax;
     this.#awake = deps.awake;
     this.#reset = deps.reset;
-    this.#unread = deps.unread;
+    this.#sendBufferLimit = deps.unread;
     this.#directWriteBytesMax = deps.atOnceBytesMax ?? 0;
     deps.socket.on('error', (cause) => {
       this.#failure ??= cause;
@@ -107,15 +107,15 @@ export class SocketConnection implements InnerConnection {
 
   get bufferedBytes(): number {
     // Fast path, because this is read for every frame: if no drain is pending, the system has accepted every byte.
-    return this.#isDrainOwed && this.#state !== 'closed' && this.#state !== 'reported'
+    return this.#isDrainPending && this.#state !== 'closed' && this.#state !== 'reported'
       ? this.#socket.writableLength
       : 0;
   }
 
   write(bytes: Uint8Array): void {
     if (this.#state !== 'open' || bytes.length === 0) return;
-    const taken = bytes.length <= this.#directWriteBytesMax ? writeDirectly(this.#socket, bytes) : 0;
-    if (taken < bytes.length) this.#writeRest(bytes, taken);
+    const writtenBytes = bytes.length <= this.#directWriteBytesMax ? writeDirectly(this.#socket, bytes) : 0;
+    if (writtenBytes < bytes.length) this.#writeRest(bytes, writtenBytes);
     this.#awake?.onSent();
   }
 
@@ -124,34 +124,36 @@ export class SocketConnection implements InnerConnection {
    * broker passes the same array to all subscribers, and without TLS nothing copies it, so its memory counts only once
    * toward the limit.
    */
-  #writeRest(bytes: Uint8Array, taken: number): void {
-    const rest = taken === 0 ? bytes : bytes.subarray(taken);
+  #writeRest(bytes: Uint8Array, writtenBytes: number): void {
+    const rest = writtenBytes === 0 ? bytes : bytes.subarray(writtenBytes);
     const isShared = bytes.length > sharedBytesMin && bytes.length <= this.#directWriteBytesMax;
-    const reader = isShared ? this.#findReader() : undefined;
-    if (reader === undefined) this.#socket.write(rest, this.#onWritten);
-    else this.#writeShared(reader, bytes, rest);
+    const account = isShared ? this.#getSendBufferAccount() : undefined;
+    if (account === undefined) this.#socket.write(rest, this.#onWritten);
+    else this.#writeShared(account, bytes, rest);
     if (this.#socket.writableLength === 0) return;
-    this.#isDrainOwed = true;
-    this.#countUnread();
+    this.#isDrainPending = true;
+    this.#reportUnsentBytes();
   }
 
-  #writeShared(reader: SlowReader, bytes: Uint8Array, rest: Uint8Array): void {
+  #writeShared(account: SlowReader, bytes: Uint8Array, rest: Uint8Array): void {
     this.#sharedBytes += rest.length;
     this.#socket.write(rest, (failure) => {
       this.#sharedBytes -= rest.length;
-      reader.release(bytes);
+      account.release(bytes);
       this.#onWritten(failure);
     });
-    reader.hold(bytes);
+    account.hold(bytes);
   }
 
-  #findReader(): SlowReader | undefined {
-    if (this.#unread !== undefined) this.#reader ??= new SlowReader(this.#unread, this.destroy.bind(this));
-    return this.#reader;
+  #getSendBufferAccount(): SlowReader | undefined {
+    if (this.#sendBufferLimit !== undefined) {
+      this.#sendBufferAccount ??= new SlowReader(this.#sendBufferLimit, this.destroy.bind(this));
+    }
+    return this.#sendBufferAccount;
   }
 
-  #countUnread(): void {
-    this.#findReader()?.count(Math.max(0, this.#socket.writableLength - this.#sharedBytes));
+  #reportUnsentBytes(): void {
+    this.#getSendBufferAccount()?.count(Math.max(0, this.#socket.writableLength - this.#sharedBytes));
   }
 
   listen(handlers: ConnectionHandlers): void {
@@ -170,11 +172,11 @@ export class SocketConnection implements InnerConnection {
   }
 
   readLater(): void {
-    this.#readsLater = true;
+    this.#shouldDelayNextRead = true;
   }
 
   reserveReadTime(): void {
-    this.#reading = this.#reading.reserved;
+    this.#readTimeSlice = this.#readTimeSlice.reserved;
   }
 
   end(): void {
@@ -193,7 +195,7 @@ export class SocketConnection implements InnerConnection {
     this.wasClosedByPeer = isConnected(this.#socket);
     // Keep Node.js from ending this side by itself.
     this.#socket.allowHalfOpen = true;
-    this.#reading.runSoon(() => this.#endSocket());
+    this.#readTimeSlice.runSoon(() => this.#endSocket());
   }
 
   #endSocket(): void {
@@ -204,10 +206,10 @@ export class SocketConnection implements InnerConnection {
   }
 
   destroy(): void {
-    if (this.#isOver()) return;
+    if (this.#isDestroyedOrClosed()) return;
     const isEnding = this.#state === 'ending';
     this.#state = 'destroyed';
-    this.#reader?.end();
+    this.#sendBufferAccount?.end();
     this.#received.clear();
     // A socket that is shutting down cannot be reset any more.
     if (isEnding) this.#socket.destroy();
@@ -219,14 +221,14 @@ export class SocketConnection implements InnerConnection {
    * the socket is resumed.
    */
   take(bytes: Uint8Array): boolean {
-    if (this.#isOver()) return true;
+    if (this.#isDestroyedOrClosed()) return true;
     this.#awake?.onReceived();
     if (this.#handlers !== undefined && !this.#isPaused && this.#received.length === 0) {
-      const isTaken = this.#reading.mayRead();
-      if (isTaken) this.#handlers.onBytes(bytes);
+      const canDeliver = this.#readTimeSlice.mayRead();
+      if (canDeliver) this.#handlers.onBytes(bytes);
       else this.#received.push(bytes.slice());
       // Keep reading, unless the handler has called `readLater`.
-      if (isTaken && this.#reading.mayReadMore()) return !this.#readsLater || this.#delayReading();
+      if (canDeliver && this.#readTimeSlice.mayReadMore()) return !this.#shouldDelayNextRead || this.#delayReading();
       // The time slice is used up, so this connection queues for a later turn.
       this.#isReadingStopped = true;
       this.#scheduleDelivery();
@@ -238,20 +240,20 @@ export class SocketConnection implements InnerConnection {
   }
 
   #delayReading(): false {
-    this.#readsLater = false;
+    this.#shouldDelayNextRead = false;
     this.#isReadingStopped = true;
     this.#clock.setTimer(after(this.#clock.now(), 1), () => this.#scheduleDelivery());
     return false;
   }
 
-  #isOver(): boolean {
+  #isDestroyedOrClosed(): boolean {
     return this.#state !== 'open' && this.#state !== 'ending';
   }
 
   #scheduleDelivery(): void {
     if (this.#isDeliveryScheduled) return;
     this.#isDeliveryScheduled = true;
-    this.#reading.readLater(this.#deliver);
+    this.#readTimeSlice.readLater(this.#deliver);
   }
 
   /** Delivers the buffered bytes, resumes reading, and reports a close that followed the bytes. */
@@ -263,7 +265,7 @@ export class SocketConnection implements InnerConnection {
       this.#received.takeInto(bytes, bytes.length);
       this.#handlers.onBytes(bytes);
     }
-    if (this.#isReadingStopped && this.#received.length < this.#heldBytesMax && !this.#isOver()) {
+    if (this.#isReadingStopped && this.#received.length < this.#heldBytesMax && !this.#isDestroyedOrClosed()) {
       this.#isReadingStopped = false;
       this.#socket.resume();
     }
@@ -271,27 +273,27 @@ export class SocketConnection implements InnerConnection {
   };
 
   readonly #onWritten = (failure?: Error | null): void => {
-    if (!this.#isDrainOwed || this.#isOver() || (failure !== undefined && failure !== null)) return;
-    this.#countUnread();
+    if (!this.#isDrainPending || this.#isDestroyedOrClosed() || (failure !== undefined && failure !== null)) return;
+    this.#reportUnsentBytes();
     if (this.#socket.writableLength > 0) return;
-    this.#isDrainOwed = false;
+    this.#isDrainPending = false;
     this.#handlers?.onDrain();
   };
 
   #onClose(): void {
     this.#cancelLinger?.();
-    this.#reader?.end();
-    this.#end = this.#state === 'destroyed' ? 'destroyed' : failureToEnd(this.#failure);
+    this.#sendBufferAccount?.end();
+    this.#closeReason = this.#state === 'destroyed' ? 'destroyed' : errorToCloseReason(this.#failure);
     this.#state = 'closed';
-    if (this.#end !== 'ended') this.#received.clear();
-    this.#reading.runSoon(() => this.#reportClosed());
+    if (this.#closeReason !== 'ended') this.#received.clear();
+    this.#readTimeSlice.runSoon(() => this.#reportClosed());
   }
 
   /** Calls `onClosed`. A graceful close is reported after the buffered bytes; after a failure, they are discarded. */
   #reportClosed(): void {
     if (this.#state !== 'closed' || this.#handlers === undefined || this.#received.length > 0) return;
     this.#state = 'reported';
-    this.#handlers.onClosed(this.#end);
+    this.#handlers.onClosed(this.#closeReason);
   }
 }
 
@@ -311,7 +313,7 @@ function isConnected(socket: Duplex & { readonly _handle?: { getpeername?(out: o
   return handle?.getpeername?.({}) === 0;
 }
 
-function failureToEnd(failure: unknown): ConnectionEnd {
+function errorToCloseReason(failure: unknown): ConnectionEnd {
   if (failure === undefined) return 'ended';
   return resetCodes.has(findSystemCode(failure) ?? '') ? 'reset' : 'failed';
 }

@@ -31,13 +31,13 @@ export function awaitDial<S extends Socket, T>(dial: SocketDial<S, T>): Promise<
       reject(dialError(dial.to, 'failed', cause));
       return;
     }
-    const settle = (): void => {
+    const cleanUp = (): void => {
       cancel();
       socket.off('error', onError);
       socket.off(dial.event, onReady);
     };
     const fail = (failure: DialFailure, cause?: unknown): void => {
-      settle();
+      cleanUp();
       // Without a listener, a later error of this socket would end the process.
       socket.on('error', () => undefined);
       socket.destroy();
@@ -49,7 +49,7 @@ export function awaitDial<S extends Socket, T>(dial: SocketDial<S, T>): Promise<
         fail('refused');
         return;
       }
-      settle();
+      cleanUp();
       resolve(dial.wrap(socket));
     };
     const until = after(dial.clock.now(), dial.timeoutMs);
@@ -64,12 +64,12 @@ export function awaitDial<S extends Socket, T>(dial: SocketDial<S, T>): Promise<
  * routable address of the name has refused.
  */
 function classifyDialError(cause: unknown): DialFailure {
-  const found = listAttemptErrors(cause)
+  const failures = listAttemptErrors(cause)
     .map((error) => findSystemCode(error) ?? '')
     .filter((code) => !noRouteCodes.has(code))
     .map((code) => failuresByCode[code] ?? 'failed');
-  if (found.length === 0 || found.includes('failed')) return 'failed';
-  return found.includes('silent') ? 'silent' : 'refused';
+  if (failures.length === 0 || failures.includes('failed')) return 'failed';
+  return failures.includes('silent') ? 'silent' : 'refused';
 }
 
 /** Errors for an IPv6 address on an IPv4-only machine, and vice versa. */

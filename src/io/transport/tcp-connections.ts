@@ -89,7 +89,7 @@ export class TcpConnections implements Connections {
       // The port was closed while the connection waited for its batch.
       if (!server.listening) return void accepted.destroy();
       const reader = new SharedBufferReader(this.#buffer);
-      const socket = adopt(accepted, reader);
+      const socket = moveToSharedBuffer(accepted, reader);
       throttleEnd(socket, this.#clock);
       return accept(this.#wrap(socket, reader, remote, this.#unread));
     };
@@ -97,12 +97,12 @@ export class TcpConnections implements Connections {
     // `next` must run only after the event loop has polled for connections again. One `afterTurn` is not enough: a
     // callback that is queued at the end of a turn can still run in that turn.
     const turns = { now: () => clock.now(), next: (run: () => void) => clock.afterTurn(() => clock.afterTurn(run)) };
-    const take = this.#isForClients ? batchAccepts(turns, open) : open;
-    // Paused, so that nothing is read before `adopt` has moved the handle.
+    const onAccepted = this.#isForClients ? batchAccepts(turns, open) : open;
+    // Paused, so that nothing is read before `moveToSharedBuffer` has moved the handle.
     const server = createServer({ pauseOnConnect: true, noDelay: true }, (accepted) => {
       // After a reset the system no longer knows the address. Use a placeholder, so that per-address limits and rules
       // still apply to the bytes that have arrived.
-      take([accepted, remoteOf(accepted) ?? `${local.host}#client`]);
+      onAccepted([accepted, remoteOf(accepted) ?? `${local.host}#client`]);
     });
     return startListening(server, local, this.#failures, this.#isForClients);
   }
@@ -178,7 +178,7 @@ class SharedBufferReader {
  * of a receiver's CPU time, but Node.js offers it only for outgoing sockets. Node.js itself moves handles between
  * processes in this way. If a version of Node.js has no `_handle`, the accepted socket is read through `data` events.
  */
-function adopt(accepted: Socket, reader: SharedBufferReader): Socket {
+function moveToSharedBuffer(accepted: Socket, reader: SharedBufferReader): Socket {
   const handle: unknown = Reflect.get(accepted, '_handle');
   if (typeof handle !== 'object' || handle === null) return readByEvents(accepted, reader);
   Reflect.set(accepted, '_handle', null);

@@ -31,18 +31,18 @@ function createThrottle(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
   return {
     push(this: Socket, chunk: unknown, encoding?: BufferEncoding): boolean {
       // A `null` chunk is the EOF. It passes immediately only while this turn's budget lasts.
-      if (chunk !== null || budget.take(1)) return findInherited(this).push.call(this, chunk, encoding);
+      if (chunk !== null || budget.take(1)) return prototypeOf(this).push.call(this, chunk, encoding);
       endedSockets.add(this);
       deferClose(budget, this, undefined);
       return false;
     },
-    destroy(this: Socket, ...given: [error?: Error]): Socket {
-      const [error] = given;
+    destroy(this: Socket, ...args: [error?: Error]): Socket {
+      const [error] = args;
       const syscall = readField(error, 'syscall');
       // The peer has closed, but its EOF is still deferred, so the user of the socket kept writing and the write
       // failed. Destroy the socket without the error, which would make the user drop the bytes received before the EOF.
-      if (syscall === 'write' && endedSockets.has(this)) return findInherited(this).destroy.call(this);
-      if (syscall !== 'read' || budget.take(1)) return findInherited(this).destroy.apply(this, given);
+      if (syscall === 'write' && endedSockets.has(this)) return prototypeOf(this).destroy.call(this);
+      if (syscall !== 'read' || budget.take(1)) return prototypeOf(this).destroy.apply(this, args);
       deferClose(budget, this, error);
       return this;
     },
@@ -53,13 +53,13 @@ function deferClose(budget: TurnBudget, socket: Socket, error: Error | undefined
   void budget.runLater(1, () => {
     if (socket.destroyed) return;
     if (error === undefined) {
-      findInherited(socket).push.call(socket, null);
+      prototypeOf(socket).push.call(socket, null);
       // A stream that is not flowing reports its end only after a read.
       socket.read(0);
-    } else findInherited(socket).destroy.call(socket, error);
+    } else prototypeOf(socket).destroy.call(socket, error);
   });
 }
 
-function findInherited(socket: Socket): Socket {
+function prototypeOf(socket: Socket): Socket {
   return Object.getPrototypeOf(socket);
 }

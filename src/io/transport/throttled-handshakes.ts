@@ -27,15 +27,15 @@ export function throttleHandshakes(server: EventEmitter, clock: Clock, findRemot
   const reading = new Set<unknown>();
   /** Paused sockets by client address, in round-robin order. No set is empty. */
   const waiting = new Map<string | undefined, Set<unknown>>();
-  let cancel: CancelTimer | undefined;
-  const hold = (socket: unknown): void => {
+  let cancelRotation: CancelTimer | undefined;
+  const pause = (socket: unknown): void => {
     const source = sources.get(socket);
     waiting.set(source, (waiting.get(source) ?? new Set()).add(socket));
     reading.delete(socket);
     setReading(socket, false);
   };
   // Resumes a paused socket, and moves its address to the end of the round-robin order.
-  const release = (socket: unknown): void => {
+  const unpause = (socket: unknown): void => {
     const source = sources.get(socket);
     const sockets = waiting.get(source);
     if (sockets?.delete(socket) !== true) return;
@@ -43,37 +43,37 @@ export function throttleHandshakes(server: EventEmitter, clock: Clock, findRemot
     if (sockets.size > 0) waiting.set(source, sockets);
     setReading(socket, true);
   };
-  const fill = (): void => {
-    // An address that `release` moves to the end of the map is visited again by this loop.
+  const fillReadSlots = (): void => {
+    // An address that `unpause` moves to the end of the map is visited again by this loop.
     for (const [socket] of waiting.values()) {
       if (reading.size >= handshakesReadMax) break;
-      release(socket);
+      unpause(socket);
       reading.add(socket);
     }
-    if (waiting.size > 0) cancel ??= clock.setTimer(after(clock.now(), handshakeRotationMs), rotate);
+    if (waiting.size > 0) cancelRotation ??= clock.setTimer(after(clock.now(), handshakeRotationMs), rotate);
   };
   const rotate = (): void => {
-    cancel = undefined;
+    cancelRotation = undefined;
     // Pause as many of the sockets being read as there are waiting ones, oldest first.
-    for (const socket of [...reading].slice(0, sources.size - reading.size)) hold(socket);
-    fill();
+    for (const socket of [...reading].slice(0, sources.size - reading.size)) pause(socket);
+    fillReadSlots();
   };
-  const leave = (socket: unknown): void => {
-    release(socket);
+  const unregister = (socket: unknown): void => {
+    unpause(socket);
     reading.delete(socket);
     sources.delete(socket);
-    fill();
+    fillReadSlots();
   };
   server.on('connection', (socket: Socket) => {
     sources.set(socket, remoteToSource(findRemote(socket) ?? 'unknown'));
-    socket.once('close', () => leave(socket));
+    socket.once('close', () => unregister(socket));
     if (reading.size < handshakesReadMax) reading.add(socket);
-    else hold(socket);
-    fill();
+    else pause(socket);
+    fillReadSlots();
   });
   server.prependListener('secureConnection', (secure: Socket) => {
     // `_parent` is the TCP socket under the TLS socket, which the `connection` event has registered.
-    leave(readField(secure, '_parent'));
+    unregister(readField(secure, '_parent'));
     throttleEnd(secure, clock);
   });
 }

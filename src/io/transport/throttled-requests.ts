@@ -40,7 +40,7 @@ export function throttleRequests(server: Server, clock: Clock, openMax: number):
 class ParserFeed {
   readonly #stream: Duplex;
   readonly #budget: TurnBudget;
-  readonly #reads: ReadThrottle;
+  readonly #readThrottle: ReadThrottle;
   readonly #openMax: number;
   readonly #parse: (bytes: Buffer) => void;
   /**
@@ -51,25 +51,25 @@ class ParserFeed {
    */
   #state: 'reading' | 'waitsForTurn' | 'hasTurn' | 'waitsForAnswer' = 'reading';
   /** Number of requests whose response has not finished. */
-  #open = 0;
+  #pendingRequests = 0;
   /** Remaining bytes of a body with a known length. They are not charged to the budget. */
   #bodyBytes = 0;
 
   constructor(stream: Duplex, budget: TurnBudget, reads: ReadThrottle, openMax: number) {
     this.#stream = stream;
     this.#budget = budget;
-    this.#reads = reads;
+    this.#readThrottle = reads;
     this.#openMax = openMax;
     const parse = stream.listeners('data').at(-1);
     assert(parse !== undefined, 'the HTTP server reads its new connection');
     this.#parse = (bytes) => void Reflect.apply(parse, stream, [bytes]);
     // Adding a `data` listener also disables the fast path from the socket directly to the parser.
-    stream.removeAllListeners('data').on('data', this.#onBytes).on('close', this.#leave);
+    stream.removeAllListeners('data').on('data', this.#onBytes).on('close', this.#detach);
     reads.add(stream);
   }
 
   onRequest(request: IncomingMessage, response: ServerResponse): void {
-    this.#open += 1;
+    this.#pendingRequests += 1;
     this.#bodyBytes = Number(request.headers['content-length'] ?? 0);
     response.on('finish', this.#onResponseFinished);
   }
@@ -85,7 +85,7 @@ class ParserFeed {
       rest = rest.subarray(length);
       // Node.js removes the parser from the socket when a request upgrades it, for example to a WebSocket.
       const isUpgraded = readField(stream, 'parser') === null;
-      if (isUpgraded) this.#leave();
+      if (isUpgraded) this.#detach();
       if (isUpgraded || stream.isPaused()) return rest.length > 0 ? stream.unshift(rest) : undefined;
     }
     return undefined;
@@ -101,7 +101,7 @@ class ParserFeed {
       this.#bodyBytes -= length;
       return length;
     }
-    if (this.#open > this.#openMax) {
+    if (this.#pendingRequests > this.#openMax) {
       this.#state = 'waitsForAnswer';
       return 0;
     }
@@ -110,13 +110,13 @@ class ParserFeed {
     this.#state = mayParse ? 'reading' : 'waitsForTurn';
     if (mayParse) return length;
     void this.#budget.runLater(lines + requestLines, this.#onTurn);
-    this.#reads.onWaiting();
+    this.#readThrottle.onWaiting();
     return 0;
   }
 
-  readonly #leave = (): void => {
-    this.#stream.off('data', this.#onBytes).off('close', this.#leave);
-    this.#reads.delete(this.#stream);
+  readonly #detach = (): void => {
+    this.#stream.off('data', this.#onBytes).off('close', this.#detach);
+    this.#readThrottle.delete(this.#stream);
   };
 
   readonly #onTurn = (): void => {
@@ -125,7 +125,7 @@ class ParserFeed {
   };
 
   readonly #onResponseFinished = (): void => {
-    this.#open -= 1;
+    this.#pendingRequests -= 1;
     if (this.#state !== 'waitsForAnswer') return;
     this.#state = 'reading';
     this.#stream.resume();

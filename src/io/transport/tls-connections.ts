@@ -79,7 +79,7 @@ const handshakesMax = 2048;
  */
 export class TlsConnections implements Connections {
   #options: TlsConnectionsOptions;
-  readonly #reading: ReadTimeSlice;
+  readonly #readTimeSlice: ReadTimeSlice;
   #context: SecureContext;
   readonly #servers = new Set<Server>();
   readonly #failures: ListenFailures;
@@ -90,7 +90,7 @@ export class TlsConnections implements Connections {
 
   constructor(options: TlsConnectionsOptions) {
     this.#options = options;
-    this.#reading = new ReadTimeSlice(options.clock, readingMsMax);
+    this.#readTimeSlice = new ReadTimeSlice(options.clock, readingMsMax);
     this.#context = createContext(secureOptions(options));
     const metrics = options.metrics ?? noMetrics;
     this.#errorLog = new WarningLog(options.clock, options.logger ?? silentLogger);
@@ -149,7 +149,7 @@ export class TlsConnections implements Connections {
     server.on('tlsClientError', (error, socket) => {
       this.#handshakeFailures.add();
       // Omit the port: it changes with each attempt, which would defeat the per-address rate limit of the log.
-      this.#report(socket.remoteAddress ?? 'unknown', error, socket);
+      this.#logTlsError(socket.remoteAddress ?? 'unknown', error, socket);
       // Node.js leaves the socket open after a handshake timeout.
       socket.destroy();
     });
@@ -177,7 +177,7 @@ export class TlsConnections implements Connections {
       timeoutMs: until - clock.now(),
       event: 'secureConnect',
       open: () =>
-        connect(this.#dialOptions(to, tcpSocket)).once('error', (error) => this.#report(addressToText(to), error)),
+        connect(this.#dialOptions(to, tcpSocket)).once('error', (error) => this.#logTlsError(addressToText(to), error)),
       wrap: (socket) => this.#wrap(socket, remoteOf(tcpSocket) ?? 'unknown', () => resetSocket(tcpSocket)),
     });
   }
@@ -203,7 +203,7 @@ export class TlsConnections implements Connections {
     return this.#steps;
   }
 
-  #report(address: string, error: unknown, socket?: TLSSocket): void {
+  #logTlsError(address: string, error: unknown, socket?: TLSSocket): void {
     const tlsError = findTlsError(error, socket === undefined ? undefined : Reflect.get(socket, 'authorizationError'));
     if (tlsError !== undefined) this.#errorLog.warn(tlsError.text, address, { address, reason: tlsError.reason });
   }
@@ -226,7 +226,7 @@ export class TlsConnections implements Connections {
       socket,
       clock: this.#options.clock,
       lingerMs: this.#options.lingerMs ?? lingerDefaultMs,
-      reading: this.#reading,
+      reading: this.#readTimeSlice,
       heldBytesMax: pausedBytesMax,
       awake: this.#options.awake,
       remote,

@@ -18,17 +18,17 @@ export class TlsLayer {
   /** @param clients - Whether clients must present a certificate. */
   constructor(clients: 'none' | 'optional' | 'required', clock: Clock) {
     this.#server = createServer({ requestCert: clients !== 'none', rejectUnauthorized: false }, (socket) => {
-      const waiting = this.#take(socket);
+      const handshake = this.#removeHandshake(socket);
       socket.on('error', () => socket.destroy());
       if (clients === 'required' && !socket.authorized) {
-        waiting?.exit.refuse(`it has no valid certificate of tls.ca: ${String(socket.authorizationError)}`);
-      } else waiting?.exit.pass({ ...waiting.arrival, stream: socket, certificate: toCertificate(socket) });
+        handshake?.exit.refuse(`it has no valid certificate of tls.ca: ${String(socket.authorizationError)}`);
+      } else handshake?.exit.pass({ ...handshake.arrival, stream: socket, certificate: toCertificate(socket) });
     });
     throttleHandshakes(this.#server, clock, (socket) => this.#handshakes.get(socket)?.arrival.remote);
     this.#server.on('tlsClientError', (error, socket) => {
       const code = findSystemCode(error) ?? error.message;
       // Load balancer probes connect and close, which is not worth reporting.
-      if (code !== 'ECONNRESET') this.#take(socket)?.exit.refuse(`TLS failed: ${code}`);
+      if (code !== 'ECONNRESET') this.#removeHandshake(socket)?.exit.refuse(`TLS failed: ${code}`);
       socket.destroy();
     });
   }
@@ -43,11 +43,11 @@ export class TlsLayer {
     this.#server.emit('connection', arrival.stream);
   };
 
-  #take(socket: TLSSocket): { readonly arrival: IncomingStream; readonly exit: LayerExit } | undefined {
-    const below: unknown = Reflect.get(socket, '_parent');
-    if (typeof below !== 'object' || below === null) return undefined;
-    const waiting = this.#handshakes.get(below);
-    this.#handshakes.delete(below);
-    return waiting;
+  #removeHandshake(socket: TLSSocket): { readonly arrival: IncomingStream; readonly exit: LayerExit } | undefined {
+    const underlying: unknown = Reflect.get(socket, '_parent');
+    if (typeof underlying !== 'object' || underlying === null) return undefined;
+    const handshake = this.#handshakes.get(underlying);
+    this.#handshakes.delete(underlying);
+    return handshake;
   }
 }

@@ -104,7 +104,7 @@ class UdpSocket implements DatagramSocket {
   readonly #failures: SendFailures;
   readonly #clock: Clock;
   /** DNS cache for destinations given by host name. Undefined without a resolver. */
-  readonly #names: NameCache | undefined;
+  readonly #dnsCache: NameCache | undefined;
   readonly #isIPv6: boolean;
   /** Cache of parsed destination addresses. */
   readonly #targets = new Map<string, Target | undefined>();
@@ -122,7 +122,7 @@ class UdpSocket implements DatagramSocket {
     this.#clock = clock;
     // An IPv6 socket reaches IPv4 addresses only if it is bound to the wildcard `::`.
     const canReach = (host: string): boolean => (isIPv4(host) ? !this.#isIPv6 || bound === '::' : this.#isIPv6);
-    this.#names = resolver && new NameCache({ clock, logger, resolver, canReach });
+    this.#dnsCache = resolver && new NameCache({ clock, logger, resolver, canReach });
     socket.on('error', (cause) => this.#onFailed(cause));
     socket.on('message', this.#onMessage);
   }
@@ -130,7 +130,7 @@ class UdpSocket implements DatagramSocket {
   send(to: string, bytes: Uint8Array): void {
     assert(bytes.length <= datagramBytesMax, `at most ${datagramBytesMax} bytes, not ${bytes.length}`);
     if (this.#closing !== undefined) return;
-    const target = this.#target(to);
+    const target = this.#findTarget(to);
     if (target === undefined) {
       this.#failures.counter.add();
       return;
@@ -149,14 +149,14 @@ class UdpSocket implements DatagramSocket {
     const sendTo = (hosts: readonly string[]): void => {
       for (const host of this.#chooseHosts(hosts, port)) this.#socket.send(bytes, port, host, this.#onSent);
     };
-    const known = names.find(name);
-    sendTo(known);
+    const cached = names.find(name);
+    sendTo(cached);
     const isWaiting = names.wait(name, (found) => {
       if (found.length === 0) this.#failures.counter.add();
-      sendTo(found.filter((host) => !known.includes(host)));
+      sendTo(found.filter((host) => !cached.includes(host)));
     });
     // No address is cached and no lookup can be waited for, so the datagram is dropped.
-    if (known.length === 0 && !isWaiting) this.#failures.counter.add();
+    if (cached.length === 0 && !isWaiting) this.#failures.counter.add();
   }
 
   /**
@@ -164,7 +164,7 @@ class UdpSocket implements DatagramSocket {
    * recently arrived from one of them.
    */
   #chooseHosts(addresses: readonly string[], port: number): readonly string[] {
-    const hosts = addresses.map((address) => this.#toOwnFamily(address));
+    const hosts = addresses.map((address) => this.#toSocketFamily(address));
     if (hosts.length < 2) return hosts;
     const since = this.#clock.now() - reachableMs;
     const recent = hosts.find((host) => {
@@ -175,16 +175,16 @@ class UdpSocket implements DatagramSocket {
   }
 
   /** An IPv6 socket must address an IPv4 host by its IPv4-mapped form. */
-  #toOwnFamily(host: string): string {
+  #toSocketFamily(host: string): string {
     return this.#isIPv6 && isIPv4(host) ? `${mappedPrefix}${host}` : host;
   }
 
   /** Whether `address`, which may have a host name, currently resolves to the sender `origin`. */
   leadsTo(address: string, origin: string): boolean {
-    const [target, sender] = [this.#target(address), this.#target(origin)];
+    const [target, sender] = [this.#findTarget(address), this.#findTarget(origin)];
     if (target === undefined || target.port !== sender?.port) return false;
     if (target.names === undefined) return target.host === sender.host;
-    return target.names.find(target.host).some((host) => this.#toOwnFamily(host) === sender.host);
+    return target.names.find(target.host).some((host) => this.#toSocketFamily(host) === sender.host);
   }
 
   listen(handle: DatagramHandler): void {
@@ -193,7 +193,7 @@ class UdpSocket implements DatagramSocket {
 
   close(): Promise<void> {
     this.#handle = undefined;
-    this.#names?.close();
+    this.#dnsCache?.close();
     this.#closing ??= new Promise((resolve) => {
       this.#socket.close(() => resolve());
     });
@@ -214,19 +214,19 @@ class UdpSocket implements DatagramSocket {
     if (this.#handle === undefined) return;
     // Do not pass the Buffer itself: `Buffer.slice` shares memory, whereas `Uint8Array.slice` copies.
     const bytes = new Uint8Array(message.buffer, message.byteOffset, message.length);
-    this.#handle(this.#originText(from), bytes);
+    this.#handle(this.#recordSender(from), bytes);
   };
 
   /**
    * Records the sender and returns its `host:port`. The same sender gets the same string object, so that a Map keyed by
    * it does not hash it again for each datagram.
    */
-  #originText(from: RemoteInfo): string {
-    const known = this.#origins.get(from.address);
+  #recordSender(from: RemoteInfo): string {
+    const origin = this.#origins.get(from.address);
     const heardAt = this.#clock.now();
-    if (known !== undefined && known.port === from.port) {
-      known.heardAt = heardAt;
-      return known.text;
+    if (origin !== undefined && origin.port === from.port) {
+      origin.heardAt = heardAt;
+      return origin.text;
     }
     const host = from.address.startsWith(mappedPrefix) ? from.address.slice(mappedPrefix.length) : from.address;
     const text = host.includes(':') ? `[${host}]:${from.port}` : `${host}:${from.port}`;
@@ -236,9 +236,9 @@ class UdpSocket implements DatagramSocket {
     return text;
   }
 
-  #target(to: string): Target | undefined {
-    const known = this.#targets.get(to);
-    if (known !== undefined) return known;
+  #findTarget(to: string): Target | undefined {
+    const cached = this.#targets.get(to);
+    if (cached !== undefined) return cached;
     if (this.#targets.size >= addressesMax) this.#targets.clear();
     const target = this.#parseTarget(to);
     this.#targets.set(to, target);
@@ -251,8 +251,8 @@ class UdpSocket implements DatagramSocket {
     if (address === undefined || address.port === 0) return undefined;
     const { port } = address;
     const host = address.host === 'localhost' ? '127.0.0.1' : address.host;
-    if (isIPv4(host)) return { host: this.#toOwnFamily(host), port };
-    if (!host.includes(':')) return this.#names && { host, port, names: this.#names };
+    if (isIPv4(host)) return { host: this.#toSocketFamily(host), port };
+    if (!host.includes(':')) return this.#dnsCache && { host, port, names: this.#dnsCache };
     return isIPv6(host) && this.#isIPv6 ? { host, port } : undefined;
   }
 }

@@ -104,9 +104,9 @@ export class UnauthenticatedLimit {
   /** The addresses, grouped by their number of connections. `#largestSize` is the highest key, or 0. */
   readonly #sourcesBySize = new Map<number, Set<Source>>();
   /** Connections that have sent more than `allowanceBytes`. */
-  readonly #large = new Set<Entry>();
+  readonly #overAllowance = new Set<Entry>();
   /** Connections whose `countBytes` is polled. */
-  readonly #counted = new Set<Entry>();
+  readonly #polled = new Set<Entry>();
   #largestSize = 0;
   #size = 0;
   /** Sum over all connections of the bytes beyond `allowanceBytes`. */
@@ -132,13 +132,13 @@ export class UnauthenticatedLimit {
     if (this.#size >= connectionsMax && !this.makeSpace(connection.remote)) return undefined;
     const source = this.#toSource(connection.remote);
     const entry: Entry = { newcomer: connection, source, bytes: 0, cancelTimer: undefined };
-    this.#join(entry, true);
+    this.#addToSource(entry, true);
     if (timeoutMs !== undefined) {
       entry.cancelTimer = whenOverdue(clock, after(clock.now(), timeoutMs), () => this.#drop(entry, 'late'));
     }
     if (connection.countBytes !== undefined) {
-      this.#counted.add(entry);
-      this.#cancelCounting ??= every(clock, countEveryMs, () => this.#countAll());
+      this.#polled.add(entry);
+      this.#cancelCounting ??= every(clock, countEveryMs, () => this.#pollByteCounts());
     }
     return {
       addReceivedBytes: (bytes) => this.#updateBytes(entry, entry.bytes + bytes),
@@ -153,18 +153,18 @@ export class UnauthenticatedLimit {
    */
   makeSpace(remote: string): boolean {
     const name = remoteToSource(remote);
-    const own = this.#sources.get(name);
+    const ownSource = this.#sources.get(name);
     // Evict from an address with the most connections. If the new connection's own address is among them, evict from
     // that.
-    const [largest] =
-      (own?.all.size ?? 0) < this.#largestSize ? (this.#sourcesBySize.get(this.#largestSize) ?? []) : [own];
+    const [victimSource] =
+      (ownSource?.all.size ?? 0) < this.#largestSize ? (this.#sourcesBySize.get(this.#largestSize) ?? []) : [ownSource];
     // A connection never evicts an active one of its own address, only a silent one. Otherwise no login would finish
     // when a whole fleet behind one address connects simultaneously.
-    const [oldest] = largest === own ? [] : (largest?.all ?? []);
-    const found = (largest && this.#findSilent(largest)) ?? oldest;
-    if (found === undefined) this.#report(name, 'full');
-    else this.#drop(found, 'full');
-    return found !== undefined;
+    const [oldest] = victimSource === ownSource ? [] : (victimSource?.all ?? []);
+    const victim = (victimSource && this.#findSilent(victimSource)) ?? oldest;
+    if (victim === undefined) this.#report(name, 'full');
+    else this.#drop(victim, 'full');
+    return victim !== undefined;
   }
 
   /** Whether another address has more than 16 times as many unauthenticated connections as this one. */
@@ -177,20 +177,20 @@ export class UnauthenticatedLimit {
     return this.#sources.get(name) ?? { name, all: new Set(), silent: new Set() };
   }
 
-  #join(entry: Entry, isSilent: boolean): void {
+  #addToSource(entry: Entry, isSilent: boolean): void {
     const { source } = entry;
     this.#sources.set(source.name, source);
     source.all.add(entry);
     if (isSilent) source.silent.add(entry);
-    this.#resize(source, 1);
+    this.#updateSizeIndex(source, 1);
   }
 
   /** Removes an entry from its address. Returns false if it was already removed. */
-  #leaveSource(entry: Entry): boolean {
+  #removeFromSource(entry: Entry): boolean {
     const { source } = entry;
     if (!source.all.delete(entry)) return false;
     source.silent.delete(entry);
-    this.#resize(source, -1);
+    this.#updateSizeIndex(source, -1);
     if (source.all.size === 0) this.#sources.delete(source.name);
     return true;
   }
@@ -198,9 +198,9 @@ export class UnauthenticatedLimit {
   #move(entry: Entry, remote: string): void {
     const source = this.#toSource(remote);
     const isSilent = entry.source.silent.has(entry);
-    if (source === entry.source || !this.#leaveSource(entry)) return;
+    if (source === entry.source || !this.#removeFromSource(entry)) return;
     entry.source = source;
-    this.#join(entry, isSilent);
+    this.#addToSource(entry, isSilent);
   }
 
   /** Returns the oldest connection that has sent nothing. Polled byte counts may be stale, so each is read again. */
@@ -212,19 +212,19 @@ export class UnauthenticatedLimit {
     return undefined;
   }
 
-  #countAll(): void {
-    for (const entry of this.#counted) this.#updateBytes(entry, entry.newcomer.countBytes?.() ?? 0);
+  #pollByteCounts(): void {
+    for (const entry of this.#polled) this.#updateBytes(entry, entry.newcomer.countBytes?.() ?? 0);
   }
 
   #updateBytes(entry: Entry, total: number): void {
     if (total <= entry.bytes || !entry.source.all.has(entry)) return;
     entry.source.silent.delete(entry);
-    this.#extraBytes += extraOf(total) - extraOf(entry.bytes);
+    this.#extraBytes += bytesOverAllowance(total) - bytesOverAllowance(entry.bytes);
     entry.bytes = total;
     if (total <= allowanceBytes) return;
-    this.#large.add(entry);
+    this.#overAllowance.add(entry);
     const bytesMax = Math.max(extraBytesMin, this.#options.extraBytesMax ?? 0);
-    for (const oldest of this.#large) {
+    for (const oldest of this.#overAllowance) {
       if (this.#extraBytes <= bytesMax) return;
       this.#drop(oldest, 'bytes');
     }
@@ -237,11 +237,11 @@ export class UnauthenticatedLimit {
   }
 
   #remove(entry: Entry): boolean {
-    if (!this.#leaveSource(entry)) return false;
-    this.#large.delete(entry);
-    this.#extraBytes -= extraOf(entry.bytes);
+    if (!this.#removeFromSource(entry)) return false;
+    this.#overAllowance.delete(entry);
+    this.#extraBytes -= bytesOverAllowance(entry.bytes);
     entry.cancelTimer?.();
-    if (this.#counted.delete(entry) && this.#counted.size === 0) {
+    if (this.#polled.delete(entry) && this.#polled.size === 0) {
       this.#cancelCounting?.();
       this.#cancelCounting = undefined;
     }
@@ -249,7 +249,7 @@ export class UnauthenticatedLimit {
   }
 
   /** Updates the size index. Sizes change by one, so the maximum can be maintained without a search. */
-  #resize(source: Source, change: 1 | -1): void {
+  #updateSizeIndex(source: Source, change: 1 | -1): void {
     const bySize = this.#sourcesBySize;
     const { size } = source.all;
     const before = bySize.get(size - change);
@@ -268,7 +268,7 @@ export class UnauthenticatedLimit {
   }
 }
 
-function extraOf(bytes: number): number {
+function bytesOverAllowance(bytes: number): number {
   return Math.max(0, bytes - allowanceBytes);
 }
 

@@ -80,19 +80,19 @@ export class SlowReader {
    * asynchronously.
    */
   readonly close: () => void;
-  readonly #all: UnreadBytes;
+  readonly #limit: UnreadBytes;
   readonly #chunks: Uint8Array[] = [];
-  #ownBytes = 0;
+  #unsharedBytes = 0;
   #chunkBytes = 0;
   #isEnded = false;
 
   constructor(all: UnreadBytes, close: () => void) {
-    this.#all = all;
+    this.#limit = all;
     this.close = close;
   }
 
   get bytes(): number {
-    return this.#ownBytes + this.#chunkBytes;
+    return this.#unsharedBytes + this.#chunkBytes;
   }
 
   /**
@@ -100,15 +100,15 @@ export class SlowReader {
    * many readers frees nothing.
    */
   weigh(): number {
-    return this.#chunks.reduce((sum, chunk) => sum + this.#all.partOf(chunk), this.#ownBytes);
+    return this.#chunks.reduce((sum, chunk) => sum + this.#limit.partOf(chunk), this.#unsharedBytes);
   }
 
   /** Sets the number of bytes queued now, excluding the chunks passed to `hold`. */
   count(bytes: number): void {
-    const addedBytes = bytes - this.#ownBytes;
+    const addedBytes = bytes - this.#unsharedBytes;
     if (addedBytes === 0 || this.#isEnded) return;
-    this.#ownBytes = bytes;
-    this.#all.change(this, addedBytes);
+    this.#unsharedBytes = bytes;
+    this.#limit.change(this, addedBytes);
   }
 
   /** Counts a chunk that may be queued for other connections too. Its memory counts only once in the total. */
@@ -116,7 +116,7 @@ export class SlowReader {
     if (this.#isEnded) return;
     this.#chunks.push(chunk);
     this.#chunkBytes += chunk.length;
-    this.#all.change(this, this.#all.share(chunk, 1));
+    this.#limit.change(this, this.#limit.share(chunk, 1));
   }
 
   /** Releases a chunk passed to `hold`, after it has been sent. */
@@ -125,7 +125,7 @@ export class SlowReader {
     if (at < 0) return;
     this.#chunks.splice(at, 1);
     this.#chunkBytes -= chunk.length;
-    this.#all.change(this, this.#all.share(chunk, -1));
+    this.#limit.change(this, this.#limit.share(chunk, -1));
   }
 
   /** Releases all bytes and stops counting. Idempotent. */

@@ -24,11 +24,11 @@ export interface WebSocketLayerOptions {
  * frames as a byte stream, as for MQTT over WebSocket. Frame boundaries have no meaning.
  */
 export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOptions): Layer {
-  const waiting = new WeakMap<Duplex, { readonly arrival: IncomingStream; readonly exit: LayerExit }>();
+  const handshakes = new WeakMap<Duplex, { readonly arrival: IncomingStream; readonly exit: LayerExit }>();
   const reading = new ReadTimeSlice(clock, deviceReading.readingMsMax);
   const refuse = (stream: Duplex, status: string, reason: string): void => {
     const response = `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n${reason}\n`;
-    stream.end(response, () => waiting.get(stream)?.exit.refuse(reason));
+    stream.end(response, () => handshakes.get(stream)?.exit.refuse(reason));
   };
   const upgrades = new WebSocketServer({
     noServer: true,
@@ -53,14 +53,14 @@ export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOption
     upgrades.handleUpgrade(request, stream, head, (socket) => {
       limitFrames(socket, reading);
       respondToPings(socket);
-      const found = waiting.get(stream);
-      waiting.delete(stream);
-      found?.exit.pass({ ...found.arrival, stream: toStream(socket) });
+      const handshake = handshakes.get(stream);
+      handshakes.delete(stream);
+      handshake?.exit.pass({ ...handshake.arrival, stream: toStream(socket) });
     });
   });
   // The HTTP server listens on no port. It only parses the upgrade requests of the streams that are handed to it here.
   return (arrival, exit) => {
-    waiting.set(arrival.stream, { arrival, exit });
+    handshakes.set(arrival.stream, { arrival, exit });
     http.emit('connection', arrival.stream);
     arrival.stream.resume();
   };

@@ -50,17 +50,17 @@ const unsentPongsMax = 16;
  */
 export function respondToPings(socket: WebSocket): void {
   let unsent = 0;
-  let latest: Buffer | undefined;
+  let latestUnansweredPing: Buffer | undefined;
   // Errors are ignored here: a failed write closes the socket, which notifies its owner.
   const onSent = (): void => {
     unsent -= 1;
-    const data = latest;
-    latest = undefined;
+    const data = latestUnansweredPing;
+    latestUnansweredPing = undefined;
     if (data !== undefined) sendPong(data);
   };
   const sendPong = (data: Buffer): void => {
     if (socket.readyState !== socket.OPEN) return;
-    if (unsent >= unsentPongsMax) return void (latest = data);
+    if (unsent >= unsentPongsMax) return void (latestUnansweredPing = data);
     unsent += 1;
     return socket.pong(data, undefined, onSent);
   };

@@ -46,13 +46,13 @@ export const findWriteTimeSlice: (clock: Clock) => WriteTimeSlice = perClock((cl
 export class WriteTimeSlice {
   readonly #clock: Clock;
   /** Queued writes in FIFO order. The steps that resume senders are queued here too. */
-  readonly #waiting = new Set<ClientWrite>();
+  readonly #writeQueue = new Set<ClientWrite>();
   /** Callbacks that resume the paused senders, in FIFO order. */
-  readonly #senders = new Set<() => void>();
+  readonly #pausedSenders = new Set<() => void>();
   #isBehind = false;
-  /** Time spent writing since `#runWaiting` last started. */
+  /** Time spent writing since `#runQueue` last started. */
   #spentMs = 0;
-  /** True while `#runWaiting` is scheduled or running. New writes are then queued. */
+  /** True while `#runQueue` is scheduled or running. New writes are then queued. */
   #isScheduled = false;
   /** Bytes of the messages produced since senders were last resumed. */
   #producedBytes = 0;
@@ -60,7 +60,7 @@ export class WriteTimeSlice {
    * The part of `#producedBytes` that takes no extra memory, because the same chunk was already counted for another client.
    */
   #repeatedBytes = 0;
-  #chunks = new WeakSet<Uint8Array>();
+  #countedChunks = new WeakSet<Uint8Array>();
   #messagesUntilCheck = messagesPerClockCheck;
   #packetsUntilCheck = packetsPerClockCheck;
   /** Time accumulated by `countBacklog`. Reset when it reaches `producingMsMax`. */
@@ -79,12 +79,12 @@ export class WriteTimeSlice {
   write(write: ClientWrite): void {
     let hasMore = true;
     while (hasMore && !this.#isScheduled) hasMore = this.#run(write);
-    if (hasMore) this.#waiting.add(write);
+    if (hasMore) this.#writeQueue.add(write);
   }
 
   /** Queues `write`. It is never called synchronously. */
   writeLater(write: ClientWrite): void {
-    this.#waiting.add(write);
+    this.#writeQueue.add(write);
     this.#schedule();
   }
 
@@ -99,8 +99,8 @@ export class WriteTimeSlice {
   countChunk(chunk: Uint8Array): void {
     this.count(chunk.length);
     if (chunk.length < sharedBytesMin) return;
-    if (this.#chunks.has(chunk)) this.#repeatedBytes += chunk.length;
-    else this.#chunks.add(chunk);
+    if (this.#countedChunks.has(chunk)) this.#repeatedBytes += chunk.length;
+    else this.#countedChunks.add(chunk);
   }
 
   /** Called by a sender after each packet. Returns true if it must pause. `begunAt` is when its current read began. */
@@ -144,24 +144,24 @@ export class WriteTimeSlice {
 
   /** Calls `read` when senders are resumed, in FIFO order. Call this only while `isBehind`. */
   readLater(read: () => void): void {
-    this.#senders.add(read);
+    this.#pausedSenders.add(read);
   }
 
   #pauseSenders(): void {
     if (this.#isBehind) return;
     this.#isBehind = true;
-    const release = (): void => {
+    const resumeSenders = (): void => {
       this.#isBehind = false;
       this.#producedBytes = 0;
       this.#repeatedBytes = 0;
-      this.#chunks = new WeakSet();
+      this.#countedChunks = new WeakSet();
       // Resume the first sender synchronously, so that new senders cannot starve the paused ones.
-      if (this.#resumeSender()) this.#waiting.add(this.#resumeSender);
+      if (this.#resumeSender()) this.#writeQueue.add(this.#resumeSender);
     };
-    // By the end of the turn, its writes have either run or been queued ahead of `release`.
+    // By the end of the turn, its writes have either run or been queued ahead of `resumeSenders`.
     endTurnWith(this.#clock, () => {
-      this.#waiting.add(release);
-      if (!this.#isScheduled) this.#runWaiting();
+      this.#writeQueue.add(resumeSenders);
+      if (!this.#isScheduled) this.#runQueue();
     });
   }
 
@@ -169,9 +169,9 @@ export class WriteTimeSlice {
    * Resumes the first paused sender. It is queued like a write, and returns true to be called again for the next one.
    */
   readonly #resumeSender = (): boolean => {
-    const [read] = this.#senders;
+    const [read] = this.#pausedSenders;
     if (read === undefined || this.#isBehind) return false;
-    this.#senders.delete(read);
+    this.#pausedSenders.delete(read);
     read();
     return true;
   };
@@ -185,38 +185,38 @@ export class WriteTimeSlice {
   }
 
   #schedule(): void {
-    if (!this.#isScheduled) endTurnWith(this.#clock, this.#runWaiting);
+    if (!this.#isScheduled) endTurnWith(this.#clock, this.#runQueue);
     this.#isScheduled = true;
   }
 
   /**
-   * Schedules `#runWaiting` for the next turn. Before the end of a turn, `#schedule` would give the same turn a second time
+   * Schedules `#runQueue` for the next turn. Before the end of a turn, `#schedule` would give the same turn a second time
    * slice.
    */
   #scheduleNextTurn(): void {
-    if (!this.#isScheduled) this.#clock.afterTurn(() => endTurnWith(this.#clock, this.#runWaiting));
+    if (!this.#isScheduled) this.#clock.afterTurn(() => endTurnWith(this.#clock, this.#runQueue));
     this.#isScheduled = true;
   }
 
-  readonly #runWaiting = (): void => {
+  readonly #runQueue = (): void => {
     this.#spentMs = 0;
     // Make new writes queue behind the existing ones.
     this.#isScheduled = true;
     try {
-      this.#runFirst();
+      this.#runQueuedWrites();
     } finally {
       this.#isScheduled = false;
-      if (this.#waiting.size > 0 || this.#spentMs >= writingMsMax) this.#schedule();
+      if (this.#writeQueue.size > 0 || this.#spentMs >= writingMsMax) this.#schedule();
     }
   };
 
-  #runFirst(): void {
-    for (const write of this.#waiting) {
+  #runQueuedWrites(): void {
+    for (const write of this.#writeQueue) {
       do {
         // Stop when the time is used up, unless the queue holds too much memory.
         if (this.#spentMs >= writingMsMax && this.#producedBytes - this.#repeatedBytes <= waitingBytesMax) return;
       } while (this.#run(write));
-      this.#waiting.delete(write);
+      this.#writeQueue.delete(write);
     }
   }
 }

@@ -9,8 +9,8 @@ import type { NodeLevel, NodeLevels } from '../telemetry/log-level-fields.js';
  */
 export async function requireLogLevels({ guest }: GuestCommandRuntime): Promise<void> {
   const { name } = guest.host;
-  const own = (await guest.instances(nodeServiceName)).find(({ node }) => node === name);
-  if (own === undefined || 'setLogLevel' in own.service.methods) return;
+  const hostInstance = (await guest.instances(nodeServiceName)).find(({ node }) => node === name);
+  if (hostInstance === undefined || 'setLogLevel' in hostInstance.service.methods) return;
   throw new ClusterError('incompatible', `node ${name}: its release has no log level; give a newer node with --node`);
 }
 

@@ -83,7 +83,7 @@ export async function connectGuestIn(
   // A guest has no membership and gets no service announcements. `GuestContext` stands in for both, with the connected
   // node as the only member, which is declared to serve `guestContract`.
   const context = new GuestContext(self, link.peer);
-  context.serves(guestContract, 'node');
+  context.addService(guestContract, 'node');
   const { membership, tables } = context;
   const rpc = new NodeRpc(
     { links, membership, tables, clock: callClock, random, codec, foreignCodecs: [codec], metrics, logger },
@@ -102,28 +102,28 @@ async function dialFirst(
   timeoutMs: number,
   label: string | undefined,
 ): Promise<Link> {
-  let refused: ClusterError | undefined;
-  let last: ClusterError | undefined;
+  let firstRefusal: ClusterError | undefined;
+  let lastError: ClusterError | undefined;
   for (const address of addresses) {
     try {
       const link = await links.dial(address, timeoutMs);
       if (!hasOtherLabel(link, label)) return link;
       link.close('left');
     } catch (cause) {
-      last = ClusterError.from(cause, 'unavailable');
+      lastError = ClusterError.from(cause, 'unavailable');
       // Another program may be using that port, so try the next addresses. A refusal is more informative than silence,
       // so it is the error to report.
-      if (last.code !== 'unavailable') refused ??= last;
+      if (lastError.code !== 'unavailable') firstRefusal ??= lastError;
     }
   }
   await links.stop(0);
-  if (refused !== undefined) throw refused;
+  if (firstRefusal !== undefined) throw firstRefusal;
   const tried = addresses.length > 2 ? `${addresses[0] ?? ''} to ${addresses.at(-1) ?? ''}` : addresses.join(', ');
   // With a single address the reason helps: an unknown host name is not a node that is down.
-  const why = addresses.length === 1 ? (dialErrorHints[String(last?.details)] ?? '') : '';
+  const why = addresses.length === 1 ? (dialErrorHints[String(lastError?.details)] ?? '') : '';
   const node = label === undefined ? 'node' : `node with the label ${label}`;
   const text = `no ${node} answers at ${tried}${why}; start one, or give the address of a running one`;
-  throw new ClusterError('unavailable', text, { cause: last });
+  throw new ClusterError('unavailable', text, { cause: lastError });
 }
 
 /** A node of an earlier release does not announce its label, so it matches any label. */
@@ -179,9 +179,9 @@ class AttachedGuest implements GuestNode {
   invoke(service: string, method: string, input: unknown, options: GuestCallOptions = {}): Promise<unknown> {
     // `retriedByCaller` marks a call that the caller retries itself, so that the guest and the node make only one
     // attempt.
-    const { [retriedByCaller]: isRetried, ...sent } = options;
+    const { [retriedByCaller]: isRetried, ...forwarded } = options;
     return this.#client.invoke(
-      { service, method, input, user: readUserName(), ...sent, ...(isRetried && { isRetried: true }) },
+      { service, method, input, user: readUserName(), ...forwarded, ...(isRetried && { isRetried: true }) },
       { ...callOptions(options.timeoutMs), [retriedByCaller]: isRetried },
     );
   }

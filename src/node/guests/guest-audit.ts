@@ -23,28 +23,30 @@ export class GuestAudit {
 
   /** Runs a guest's call, and records it with its outcome if its method is audited. */
   async call(request: GuestCall, context: CallContext, run: () => Promise<unknown>): Promise<unknown> {
-    if (request.service === 'scalebus.node' && request.method === 'reportChange') return this.#report(request, context);
-    const end = this.#begin(request, context);
+    if (request.service === 'scalebus.node' && request.method === 'reportChange') {
+      return this.#recordReportedChange(request, context);
+    }
+    const recordOutcome = this.#prepareRecord(request, context);
     try {
       const output = await run();
-      end?.('done', output);
+      recordOutcome?.('done', output);
       return output;
     } catch (error) {
-      end?.(ClusterError.from(error, 'internal').code);
+      recordOutcome?.(ClusterError.from(error, 'internal').code);
       throw error;
     }
   }
 
   stream(request: GuestCall, context: CallContext, open: () => AsyncIterable<unknown>): AsyncIterable<unknown> {
-    const end = this.#begin(request, context);
-    return end === undefined ? open() : withResult(open, end);
+    const recordOutcome = this.#prepareRecord(request, context);
+    return recordOutcome === undefined ? open() : withResult(open, recordOutcome);
   }
 
   /**
    * Returns a function that records the call's outcome, or `undefined` if the call changes nothing. The guest is looked
    * up now, because it may have disconnected when the call ends.
    */
-  #begin(request: GuestCall, context: CallContext): ((result: string, output?: unknown) => void) | undefined {
+  #prepareRecord(request: GuestCall, context: CallContext): ((result: string, output?: unknown) => void) | undefined {
     const rule = auditedMethods.get(`${request.service}/${request.method}`);
     if (rule === undefined) return undefined;
     const change = { ...this.#describeGuest(request, context), action: findAction(rule, request.input) };
@@ -57,7 +59,7 @@ export class GuestAudit {
    * Records a change that the command line made directly at the nodes that keep the registry (the voters), bypassing
    * its own node.
    */
-  #report(request: GuestCall, context: CallContext): void {
+  #recordReportedChange(request: GuestCall, context: CallContext): void {
     const read = (field: string): string => fieldToText(request.input, field);
     const change = { action: read('action'), subject: read('subject'), result: read('result') };
     this.#log.record({ ...this.#describeGuest(request, context), ...change }, 'administration');
@@ -73,7 +75,10 @@ export class GuestAudit {
   }
 }
 
-async function* withResult(open: () => AsyncIterable<unknown>, end: (result: string) => void): AsyncIterable<unknown> {
+async function* withResult(
+  open: () => AsyncIterable<unknown>,
+  recordOutcome: (result: string) => void,
+): AsyncIterable<unknown> {
   let result = 'cancelled';
   try {
     yield* open();
@@ -82,6 +87,6 @@ async function* withResult(open: () => AsyncIterable<unknown>, end: (result: str
     result = ClusterError.from(error, 'internal').code;
     throw error;
   } finally {
-    end(result);
+    recordOutcome(result);
   }
 }

@@ -58,10 +58,10 @@ function guestHandlers(
 ): ServiceHandlers<GuestMethods> {
   const { bus, rpc, membership } = parts;
   const sources = { parts, meter, environment };
-  const tagged = new TaggedMembers(membership, rpc);
+  const taggedMembers = new TaggedMembers(membership, rpc);
   return {
-    host: () => selfView(parts, tagged),
-    members: () => tagged.members().map((member) => viewOf(member, membership.self.name)),
+    host: () => selfView(parts, taggedMembers),
+    members: () => taggedMembers.members().map((member) => viewOf(member, membership.self.name)),
     publish: (message: GuestMessage) => bus.publish(message.topic, message.value, publishOptions(message)),
     subscribe: (interest: GuestInterest) => guestEvents(parts, interest),
     request: async (message: GuestMessage, context) =>

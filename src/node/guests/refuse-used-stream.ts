@@ -21,26 +21,26 @@ export async function refuseUsedStream(host: FeatureHost, stream: string): Promi
   }
   // The name of a stream yields the ids of the resources that could own it, as `kind/name`. A plain stream resource is
   // no obstacle.
-  const id = listOwnerIds(stream).find((one) => !one.startsWith('stream/'));
-  if (id === undefined) return;
-  const [kind, name = ''] = id.split('/');
+  const ownerId = listOwnerIds(stream).find((one) => !one.startsWith('stream/'));
+  if (ownerId === undefined) return;
+  const [kind, name = ''] = ownerId.split('/');
   const { directory, clock } = (await host.use(streams)).streams.parts;
   // A history keeps its data either in embedded streams or, through a bridge, in an external database. After a switch,
   // the streams of the previous store remain, so check the store that this stream belongs to. An embedded history runs
   // if it has a service instance. A bridge runs if some node offers to lead its queue.
-  const isEmbedded = /^history\..+\.(?:inbox|commits|young|days|hours)\b/.test(stream);
-  const queue = kind === 'bridge' ? stream : `bridge.${name}.history`;
+  const isEmbeddedHistory = /^history\..+\.(?:inbox|commits|young|days|hours)\b/.test(stream);
+  const bridgeQueue = kind === 'bridge' ? stream : `bridge.${name}.history`;
   const isRunning = (): boolean =>
-    isEmbedded
+    isEmbeddedHistory
       ? host.rpc.instances('scalebus.history-keeper').some((one) => [name, `part-0.${name}`].includes(one.id))
-      : directory.isPreferredLeader(queue) || directory.findPreferredLeaders(queue).length > 0;
+      : directory.isPreferredLeader(bridgeQueue) || directory.findPreferredLeaders(bridgeQueue).length > 0;
   // If the resource was just deleted, its history or bridge may still be stopping.
-  if (!(await dataOwnersOf(host).stillExists(id))) {
+  if (!(await dataOwnersOf(host).stillExists(ownerId))) {
     for (let waitedMs = 0; waitedMs < stopWaitMs && isRunning(); waitedMs += pollIntervalMs) {
       await sleep(clock, pollIntervalMs);
     }
   }
   if (!isRunning()) return;
-  const todo = `delete the ${kind} first, or give --yes to lose what the stream holds`;
-  throw new ClusterError('in-use', `stream ${stream} belongs to the running ${kind} ${toOwnName(name)}: ${todo}`);
+  const remedy = `delete the ${kind} first, or give --yes to lose what the stream holds`;
+  throw new ClusterError('in-use', `stream ${stream} belongs to the running ${kind} ${toOwnName(name)}: ${remedy}`);
 }

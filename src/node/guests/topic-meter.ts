@@ -39,7 +39,7 @@ export class TopicMeter {
   readonly #clock: Clock;
   readonly #counts = new Map<string, TopicCount>();
   /** Time of the last call of `readRates`, or of the start of counting. */
-  #ratedAt = 0;
+  #lastRatesAt = 0;
   /** The time span that each topic's `recent` covers, decayed in the same way. */
   #recentMs = 0;
   #cancelIdle: CancelTimer | undefined;
@@ -64,22 +64,22 @@ export class TopicMeter {
   }> {
     this.#keepCounting();
     const now = this.#clock.now();
-    const decay = Math.exp((this.#ratedAt - now) / rateWindowMs);
-    this.#recentMs = this.#recentMs * decay + now - this.#ratedAt;
-    this.#ratedAt = now;
+    const decay = Math.exp((this.#lastRatesAt - now) / rateWindowMs);
+    this.#recentMs = this.#recentMs * decay + now - this.#lastRatesAt;
+    this.#lastRatesAt = now;
     const busiest = new TopRows<TopicCount>(topicsMax);
-    let all = 0;
+    let totalRecent = 0;
     await visitInTurns(this.#clock, this.#counts.values(), (counted) => {
       counted.recent = counted.recent * decay + counted.count - counted.rated;
       counted.rated = counted.count;
-      all += counted.recent;
+      totalRecent += counted.recent;
       busiest.add(counted, counted.recent);
       // Evict a silent topic to make room for a new one.
       if (counted.recent < 0.001 && this.#counts.size > meteredTopicsMax / 2) this.#counts.delete(counted.topic);
     });
     const seconds = Math.max(this.#recentMs, 1) / 1000;
     return {
-      perSecond: all / seconds,
+      perSecond: totalRecent / seconds,
       topics: busiest.rows.map(({ topic, count, recent }) => ({ topic, count, perSecond: recent / seconds })),
     };
   }
@@ -93,13 +93,13 @@ export class TopicMeter {
   }
 
   #keepCounting(): void {
-    if (this.#cancelIdle === undefined) [this.#ratedAt, this.#recentMs] = [this.#clock.now(), 0];
+    if (this.#cancelIdle === undefined) [this.#lastRatesAt, this.#recentMs] = [this.#clock.now(), 0];
     this.#cancelIdle?.();
     this.#cancelIdle = this.#clock.setTimer(after(this.#clock.now(), meterIdleMs), () => this.stop());
-    this.#bus.onPublished = this.#count;
+    this.#bus.onPublished = this.#onPublished;
   }
 
-  readonly #count = (topic: string): void => {
+  readonly #onPublished = (topic: string): void => {
     const normal = normalizeTopic(topic);
     const isOther = this.#counts.size >= meteredTopicsMax && !this.#counts.has(normal);
     const name = isOther ? otherTopics : normal;

@@ -78,7 +78,7 @@ export function isApiToken(text: string): boolean {
  * node.
  *
  * The registry stores a keyed hash of each token, never the token. When the first token is presented, this class starts
- * to watch the registry and caches the tokens in `#known`. If the watch fails, all cached tokens are treated as
+ * to watch the registry and caches the tokens in `#cachedTokens`. If the watch fails, all cached tokens are treated as
  * revoked, and the next check starts a new watch.
  *
  * A token has at most the permissions of its creator, and ends when the creator's password changes. A token created
@@ -88,7 +88,7 @@ export function isApiToken(text: string): boolean {
 export class ApiTokens {
   readonly #parts: TokenParts;
   /** The stored tokens by id, as last reported by the registry watch. */
-  readonly #known = new Map<string, LazyToken>();
+  readonly #cachedTokens = new Map<string, LazyToken>();
   readonly #list: TokenList;
   /**
    * Negative cache of ids that are not in the registry. A token is stored before it is handed out, so an
@@ -102,10 +102,10 @@ export class ApiTokens {
    * Ids of tokens that were revoked while the registry was unavailable. Each console that was notified deletes them
    * from the registry as soon as it can.
    */
-  readonly #ended = new BoundedMap<string, true>(10_000);
+  readonly #revokedWithoutRegistry = new BoundedMap<string, true>(10_000);
   readonly #deletions: PendingRevocations;
   readonly #unlisten: Unlisten;
-  readonly #endCheck: Unlisten;
+  readonly #removeHealthCheck: Unlisten;
   /** When each known token was last presented with its correct secret. */
   readonly #usedMs = new Map<string, number>();
   #hasRegistry = false;
@@ -113,7 +113,7 @@ export class ApiTokens {
    * Resolves with the first snapshot of the registry watch. Undefined before the first check, and after the watch has
    * failed.
    */
-  #following: Promise<void> | undefined;
+  #firstSnapshot: Promise<void> | undefined;
   #watch: { unsubscribe(): void } | undefined;
 
   constructor(parts: TokenParts) {
@@ -121,8 +121,8 @@ export class ApiTokens {
     const { clock, logger, notifier } = parts;
     this.#list = new TokenList(parts);
     this.#deletions = new PendingRevocations({ clock, logger, end: (id) => this.#remove([id]), lifetimeMs: Infinity });
-    this.#unlisten = notifier.onRevoked((id) => this.#endWithoutRegistry(id));
-    this.#endCheck = parts.concerns.addCheck(() => this.#findExpiring(), 'token');
+    this.#unlisten = notifier.onRevoked((id) => this.#revokeWithoutRegistry(id));
+    this.#removeHealthCheck = parts.concerns.addCheck(() => this.#findExpiring(), 'token');
     parts.registry.whenPresent(() => void (this.#hasRegistry = true));
   }
 
@@ -132,7 +132,7 @@ export class ApiTokens {
    */
   nameOf(token: string): string {
     const [, id = ''] = tokenPattern.exec(token) ?? [];
-    return this.#known.has(id) ? `token ${id}` : 'unknown token';
+    return this.#cachedTokens.has(id) ? `token ${id}` : 'unknown token';
   }
 
   /**
@@ -144,15 +144,18 @@ export class ApiTokens {
     const [, id] = tokenPattern.exec(token) ?? [];
     if (id === undefined || !this.#hasRegistry) return undefined;
     // Taken before the awaits, so that a revocation that arrives meanwhile is not missed.
-    const since = this.#revocations.count;
-    await (this.#following ??= this.#follow());
+    const revocationCountAtStart = this.#revocations.count;
+    await (this.#firstSnapshot ??= this.#startWatch());
     const stored = await this.#find(id);
     if (stored === undefined) return undefined;
     await logins.waitForUser(stored.user);
     const { parent, expiresMs } = stored;
     if (parent !== undefined && (await this.#find(parent)) === undefined) return undefined;
-    const own = this.#revocations.signalOf(id, since);
-    const revoked = parent === undefined ? own : firstRevoked(own, this.#revocations.signalOf(parent, since));
+    const tokenRevoked = this.#revocations.signalOf(id, revocationCountAtStart);
+    const revoked =
+      parent === undefined
+        ? tokenRevoked
+        : firstRevoked(tokenRevoked, this.#revocations.signalOf(parent, revocationCountAtStart));
     // Expiry uses the time of the majority of nodes, so that one wrong clock does not affect it.
     const hasExpired = (): boolean => majorityMs(clock) >= expiresMs;
     // A token is verified like a browser session: its stored hash is an HMAC keyed with the creator's credentials, so
@@ -211,9 +214,9 @@ export class ApiTokens {
     const { proof = [] } = logins.toSession(creator, toHashInput(token, metadata));
     const hash = btoa(String.fromCharCode(...proof));
     const owner = ownerOf(caller.name);
-    const inTurn = this.#serializers.get(owner) ?? createSerializer();
-    this.#serializers.set(owner, inTurn);
-    await inTurn(() => this.#store(id, { ...metadata, hash }, creator.user.account));
+    const serialize = this.#serializers.get(owner) ?? createSerializer();
+    this.#serializers.set(owner, serialize);
+    await serialize(() => this.#store(id, { ...metadata, hash }, creator.user.account));
     return { id, ...metadata, token };
   }
 
@@ -221,7 +224,9 @@ export class ApiTokens {
   async list(caller: Caller): Promise<readonly TokenInfo[]> {
     this.#requireRegistry();
     const { living } = await this.#list.read();
-    return living.filter(({ id, stored }) => mayHandle(caller, id, stored)).map(({ id, stored }) => toInfo(id, stored));
+    return living
+      .filter(({ id, stored }) => mayManageToken(caller, id, stored))
+      .map(({ id, stored }) => toInfo(id, stored));
   }
 
   /**
@@ -230,28 +235,28 @@ export class ApiTokens {
    */
   async revoke(caller: Caller, id: string): Promise<void> {
     const { clock, notifier } = this.#parts;
-    const known = this.#known.get(id)?.token;
+    const cached = this.#cachedTokens.get(id)?.token;
     const revoking = this.#revokeInRegistry(caller, id);
     // Without the registry, only a token that this console knows can be checked against the caller.
-    if (known === undefined || !mayHandle(caller, id, known)) return revoking;
+    if (cached === undefined || !mayManageToken(caller, id, cached)) return revoking;
     // If the registry is slow or fails, notify the consoles directly, and keep trying to delete the token meanwhile.
-    const [first] = await Promise.allSettled([within(clock, registryWaitMs, revoking)]);
-    if (first.status === 'fulfilled') return undefined;
-    const [second] = await Promise.allSettled([
+    const [revocation] = await Promise.allSettled([within(clock, registryWaitMs, revoking)]);
+    if (revocation.status === 'fulfilled') return undefined;
+    const [deletion] = await Promise.allSettled([
       within(clock, electionWaitMs, this.#remove([id])),
       notifier.notifyRevoked(id),
     ]);
-    if (second.status === 'fulfilled') return undefined;
+    if (deletion.status === 'fulfilled') return undefined;
     const text =
       'the registry has not stored the revocation. The consoles that respond refuse the token, and delete it when the registry is back; check with scalebus token ls then';
-    throw new ClusterError('unavailable', text, { cause: second.reason });
+    throw new ClusterError('unavailable', text, { cause: deletion.reason });
   }
 
   stop(): void {
     this.#watch?.unsubscribe();
     this.#unlisten();
     this.#deletions.stop();
-    this.#endCheck();
+    this.#removeHealthCheck();
   }
 
   /**
@@ -261,7 +266,7 @@ export class ApiTokens {
   #findExpiring(): readonly HealthFinding[] {
     const nowMs = majorityMs(this.#parts.clock);
     return [...this.#usedMs].flatMap(([id, usedMs]): HealthFinding | [] => {
-      const token = this.#known.get(id)?.token;
+      const token = this.#cachedTokens.get(id)?.token;
       if (token === undefined || !expiresSoon(token, nowMs)) return [];
       const { user, createdMs, expiresMs } = token;
       const isAbandoned = nowMs > Math.max(expiresMs, usedMs + dayMs);
@@ -275,10 +280,10 @@ export class ApiTokens {
     });
   }
 
-  #endWithoutRegistry(id: string): void {
+  #revokeWithoutRegistry(id: string): void {
     // Any other string could form a path that the registry rejects, so that its deletion would be retried forever.
     if (!idPattern.test(id)) return;
-    this.#ended.set(id, true);
+    this.#revokedWithoutRegistry.set(id, true);
     this.#deletions.add(id, 'the registry');
     this.#forget(id);
   }
@@ -291,7 +296,7 @@ export class ApiTokens {
     this.#requireRegistry();
     const entry = await this.#parts.registry.get(`${tokensPath}/${id}`);
     const stored = entry && findStoredToken(entry.value);
-    if (stored === undefined || !mayHandle(caller, id, stored)) {
+    if (stored === undefined || !mayManageToken(caller, id, stored)) {
       throw new ClusterError('not-found', `${caller.name} has no such token; see scalebus token ls`);
     }
     await this.#remove([id]);
@@ -316,8 +321,8 @@ export class ApiTokens {
 
   /** Finds a token in the cache or else in the registry, because the watch may not have delivered a new token yet. */
   async #find(id: string): Promise<StoredToken | undefined> {
-    if (this.#ended.has(id)) return undefined;
-    if (this.#known.has(id) || this.#missing.has(id)) return this.#known.get(id)?.token;
+    if (this.#revokedWithoutRegistry.has(id)) return undefined;
+    if (this.#cachedTokens.has(id) || this.#missing.has(id)) return this.#cachedTokens.get(id)?.token;
     const entry = await this.#parts.registry.get(`${tokensPath}/${id}`);
     if (entry === undefined) this.#missing.set(id, true);
     return entry && findStoredToken(entry.value);
@@ -329,7 +334,7 @@ export class ApiTokens {
   }
 
   /** Starts the registry watch. Resolves with the first snapshot. */
-  #follow(): Promise<void> {
+  #startWatch(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#watch = this.#parts.registry.watch(tokensPath).subscribe({
         next: (event) => {
@@ -339,8 +344,8 @@ export class ApiTokens {
         // Revocations would now go unnoticed, so forget all tokens. The next request starts a new watch.
         error: (error: unknown) => {
           this.#parts.logger.debug('the console no longer follows the tokens', { error });
-          this.#following = undefined;
-          for (const id of this.#known.keys()) this.#forget(id);
+          this.#firstSnapshot = undefined;
+          for (const id of this.#cachedTokens.keys()) this.#forget(id);
           reject(ClusterError.from(error, 'unavailable'));
         },
       });
@@ -350,20 +355,20 @@ export class ApiTokens {
   #applyEvent(event: RegistryEvent): void {
     if (event.type === 'snapshot') {
       const present = new Set(event.entries.map(({ path }) => pathToId(path)));
-      for (const id of this.#known.keys()) if (!present.has(id)) this.#forget(id);
+      for (const id of this.#cachedTokens.keys()) if (!present.has(id)) this.#forget(id);
     }
     for (const change of event.type === 'snapshot' ? event.entries : event.changes) {
       const id = pathToId(change.path);
       const value = 'value' in change ? change.value : undefined;
-      const known = this.#known.get(id);
-      if (value !== undefined && value === known?.text) continue;
-      if (value === undefined || known !== undefined) this.#forget(id);
-      if (value !== undefined) this.#known.set(id, new LazyToken(value));
+      const cached = this.#cachedTokens.get(id);
+      if (value !== undefined && value === cached?.text) continue;
+      if (value === undefined || cached !== undefined) this.#forget(id);
+      if (value !== undefined) this.#cachedTokens.set(id, new LazyToken(value));
     }
   }
 
   #forget(id: string): void {
-    this.#known.delete(id);
+    this.#cachedTokens.delete(id);
     this.#usedMs.delete(id);
     this.#revocations.revoke(id, { why: 'its token was revoked', keepsSessions: false });
   }
@@ -379,7 +384,7 @@ export function requireUnrestrictedLogin({ token }: Caller): void {
  * Whether the caller may list and revoke a token: the one it logged in with, any as an administrator, or its own if its
  * login is unrestricted. A user of a tenant never sees those of other tenants.
  */
-function mayHandle(caller: Caller, id: string, { user }: StoredToken): boolean {
+function mayManageToken(caller: Caller, id: string, { user }: StoredToken): boolean {
   if (caller.tenant !== undefined && readLoginName(user).tenant !== caller.tenant) return false;
   if (caller.token?.id === id || caller.allows('manage', 'resources')) return true;
   return user === caller.name && caller.token?.grants === undefined;

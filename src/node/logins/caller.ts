@@ -26,7 +26,7 @@ export function mayUseConsole(access: FixedAccess | undefined, account: string |
 }
 
 const readerGrants: Grants = { view: always, subscribe: always, receive: always, follow: always };
-const changerGrants: Grants = {
+const fullGrants: Grants = {
   ...readerGrants,
   manage: always,
   publish: always,
@@ -95,12 +95,12 @@ export class Caller {
     this.#mayChange = mayChange === true;
     const create = (): Principal =>
       roles === undefined
-        ? new Principal({ name, grants: this.#mayChange ? changerGrants : readerGrants })
+        ? new Principal({ name, grants: this.#mayChange ? fullGrants : readerGrants })
         : access.principalOfRoles(name, roles);
     // A principal is revoked when its roles change, and is then created again.
-    let own = create();
-    const findOwn = (): Principal => (own.revoked.cancelled ? (own = create()) : own);
-    this.#findPrincipal = account === undefined ? findOwn : followAccount(access, account);
+    let current = create();
+    const findPrincipalWithoutAccount = (): Principal => (current.revoked.cancelled ? (current = create()) : current);
+    this.#findPrincipal = account === undefined ? findPrincipalWithoutAccount : followAccount(access, account);
   }
 
   /** The caller's identity for the audit log. */
@@ -109,9 +109,9 @@ export class Caller {
   }
 
   get principal(): Principal {
-    const [maker, { token }] = [this.#findPrincipal(), this];
-    if (token === undefined) return maker;
-    if (this.#narrowed?.[0] !== maker) this.#narrowed = [maker, narrowPrincipal(maker, token)];
+    const [creator, { token }] = [this.#findPrincipal(), this];
+    if (token === undefined) return creator;
+    if (this.#narrowed?.[0] !== creator) this.#narrowed = [creator, narrowPrincipal(creator, token)];
     return this.#narrowed[1];
   }
 
@@ -199,10 +199,13 @@ function followAccount(access: Access, account: string): () => Principal {
   return () => {
     // The console translates between a tenant's own names and the cluster-wide ones, so accounts of tenants are
     // allowed.
-    const found = access.principalOf(account, 'translates-tenants');
-    if (last?.found === found) return last.own;
-    const { name, revoked } = found;
-    last = { found, own: mayUseConsole(access, account) ? found : new Principal({ name, grants: {}, revoked }) };
+    const accountPrincipal = access.principalOf(account, 'translates-tenants');
+    if (last?.found === accountPrincipal) return last.own;
+    const { name, revoked } = accountPrincipal;
+    last = {
+      found: accountPrincipal,
+      own: mayUseConsole(access, account) ? accountPrincipal : new Principal({ name, grants: {}, revoked }),
+    };
     return last.own;
   };
 }
@@ -226,14 +229,14 @@ export const tokenActions = [
 
 /** Creates the principal of a token, which may do only what both its own permissions and its creator's allow. */
 function narrowPrincipal(maker: Principal, token: UsedToken): Principal {
-  const both = <A extends Action>(action: A): ((subject: Subjects[A]) => boolean) | undefined => {
-    const own: ((subject: Subjects[A]) => boolean) | undefined = (token.grants ?? changerGrants)[action];
-    if (own === undefined || !maker.hasAny(action)) return undefined;
-    return (subject) => !token.hasExpired() && own(subject) && maker.allows(action, subject);
+  const intersect = <A extends Action>(action: A): ((subject: Subjects[A]) => boolean) | undefined => {
+    const tokenAllows: ((subject: Subjects[A]) => boolean) | undefined = (token.grants ?? fullGrants)[action];
+    if (tokenAllows === undefined || !maker.hasAny(action)) return undefined;
+    return (subject) => !token.hasExpired() && tokenAllows(subject) && maker.allows(action, subject);
   };
   const grants = {
-    ...Object.fromEntries(tokenActions.map((action) => [action, both(action)])),
-    receive: both('receive'),
+    ...Object.fromEntries(tokenActions.map((action) => [action, intersect(action)])),
+    receive: intersect('receive'),
   };
   const { name, scope } = maker;
   const { quotas } = maker.part ?? maker;

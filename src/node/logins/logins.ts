@@ -83,13 +83,19 @@ export class Logins {
    */
   async check(name: string, password: string): Promise<KnownUser | undefined> {
     const { secrets, login, waitForAccounts } = this.#sources;
-    const known = this.#find(name);
-    if (known !== undefined) {
-      const { user, key } = known;
-      const proof = await this.#findProof(known, textToBytes(password));
+    const stored = this.#find(name);
+    if (stored !== undefined) {
+      const { user, key } = stored;
+      const matchedCredential = await this.#findMatchingCredential(stored, textToBytes(password));
       // The account may have changed during the check.
-      if (proof === undefined || !secrets.isEqual(key, this.#find(name)?.key ?? emptyBytes)) return undefined;
-      return { user, key, hasEnded: () => String(this.#find(name)?.[proof]) !== String(known[proof]) };
+      if (matchedCredential === undefined || !secrets.isEqual(key, this.#find(name)?.key ?? emptyBytes)) {
+        return undefined;
+      }
+      return {
+        user,
+        key,
+        hasEnded: () => String(this.#find(name)?.[matchedCredential]) !== String(stored[matchedCredential]),
+      };
     }
     const user = await login?.(name, password);
     if (isUser(user)) return { user };
@@ -125,21 +131,21 @@ export class Logins {
     const { secrets, login } = this.#sources;
     // A session without a proof came from a login function, so it is valid only at a console that has one.
     if (proof === undefined) return login === undefined ? undefined : user;
-    const known = this.#find(user.name);
-    return known !== undefined && secrets.isEqual(proof, secrets.hmac(known.key, textToBytes(token)))
-      ? known.user
+    const stored = this.#find(user.name);
+    return stored !== undefined && secrets.isEqual(proof, secrets.hmac(stored.key, textToBytes(token)))
+      ? stored.user
       : undefined;
   }
 
   /** Returns which of the user's credentials the given secret matches, if any. */
-  async #findProof(
+  async #findMatchingCredential(
     { user, hashedKey, password }: StoredUser,
-    given: Uint8Array,
+    secret: Uint8Array,
   ): Promise<'hashedKey' | 'password' | undefined> {
     const { secrets, sha256, passwords } = this.#sources;
-    if (hashedKey !== undefined && secrets.isEqual(hashedKey, sha256(given))) return 'hashedKey';
+    if (hashedKey !== undefined && secrets.isEqual(hashedKey, sha256(secret))) return 'hashedKey';
     const { tenant } = readLoginName(user.name);
-    return password !== undefined && (await passwords.check(password, given, tenant)) ? 'password' : undefined;
+    return password !== undefined && (await passwords.check(password, secret, tenant)) ? 'password' : undefined;
   }
 
   /** Returns a user whose password is stored here, so that the console can detect when it changes. */
@@ -149,9 +155,10 @@ export class Logins {
 
   #find(name: string): StoredUser | undefined {
     const { users, accounts, sha256 } = this.#sources;
-    const own = Object.hasOwn(users, name) ? users[name] : undefined;
-    if (own !== undefined) {
-      const { password, mayChange = false } = typeof own === 'string' ? { password: own, mayChange: true } : own;
+    const consoleUser = Object.hasOwn(users, name) ? users[name] : undefined;
+    if (consoleUser !== undefined) {
+      const { password, mayChange = false } =
+        typeof consoleUser === 'string' ? { password: consoleUser, mayChange: true } : consoleUser;
       const key = sha256(textToBytes(password));
       return { user: { name, mayChange }, key, hashedKey: key };
     }

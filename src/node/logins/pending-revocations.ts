@@ -24,7 +24,7 @@ const idsMax = 10_000;
 export class PendingRevocations {
   readonly #parts: PendingRevocationDeps;
   /** The pending ids of each store, with the time at which retrying stops. */
-  readonly #waiting = new Map<string, BoundedMap<string, number>>();
+  readonly #pendingByStore = new Map<string, BoundedMap<string, number>>();
   readonly #timers = new Map<string, CancelTimer>();
   #isStopped = false;
 
@@ -34,11 +34,11 @@ export class PendingRevocations {
 
   add(id: string, store: string): void {
     const { clock, lifetimeMs } = this.#parts;
-    const ids = this.#waiting.get(store) ?? new BoundedMap<string, number>(idsMax);
+    const ids = this.#pendingByStore.get(store) ?? new BoundedMap<string, number>(idsMax);
     ids.set(id, clock.now() + lifetimeMs);
-    if (this.#waiting.has(store)) return;
-    this.#waiting.set(store, ids);
-    this.#endLater(store, ids);
+    if (this.#pendingByStore.has(store)) return;
+    this.#pendingByStore.set(store, ids);
+    this.#scheduleRetry(store, ids);
   }
 
   stop(): void {
@@ -46,14 +46,14 @@ export class PendingRevocations {
     for (const cancel of this.#timers.values()) cancel();
   }
 
-  #endLater(store: string, ids: BoundedMap<string, number>, cause?: unknown): void {
+  #scheduleRetry(store: string, ids: BoundedMap<string, number>, cause?: unknown): void {
     if (this.#isStopped) return;
     const { clock, logger } = this.#parts;
     const attempt = (): void => {
       this.#timers.delete(store);
       this.#endAll(store, ids).catch((error: unknown) => {
         logger.debug('the end of a login is not stored yet', { keeper: store, error });
-        this.#endLater(store, ids, error);
+        this.#scheduleRetry(store, ids, error);
       });
     };
     const pauseMs = retryPauseMs(clock, { budget: 'logins', pause: retryMs }, cause);
@@ -68,6 +68,6 @@ export class PendingRevocations {
       if (clock.now() < untilMs) await end(id, store);
       ids.delete(id);
     }
-    this.#waiting.delete(store);
+    this.#pendingByStore.delete(store);
   }
 }

@@ -30,16 +30,16 @@ export class RsocketLogins {
 
   /** Authenticates a client. The message of a rejection is safe to show to an unauthenticated client. */
   async logIn({ metadata, remote }: RsocketClient): Promise<AccountLogin> {
-    const given = findCredentials(metadata);
-    if (given === undefined) {
+    const credentials = findCredentials(metadata);
+    if (credentials === undefined) {
       throw new ClusterError('unauthorized', 'send simple or bearer authentication in the metadata of SETUP');
     }
-    const account = 'token' in given ? this.#checks.tokens.nameOf(given.token) : given.user;
+    const account = 'token' in credentials ? this.#checks.tokens.nameOf(credentials.token) : credentials.user;
     // `guard` rate-limits failed logins by address and account. `isRight` tells it whether the attempt succeeded, and
     // `held` is called instead of the check while the client is locked out.
     const caller = await this.#host.clusterParts.guesses.guard(
       { way: 'rsocket', remote, account, secret: metadata },
-      () => this.#findCaller(given),
+      () => this.#findCaller(credentials),
       {
         isRight: (found) => found !== undefined,
         held: () => {
@@ -65,12 +65,12 @@ export class RsocketLogins {
     this.#checks.tokens.stop();
   }
 
-  async #findCaller(given: RsocketCredentials): Promise<Caller | undefined> {
+  async #findCaller(credentials: RsocketCredentials): Promise<Caller | undefined> {
     const { logins, tokens } = this.#checks;
     try {
-      if ('token' in given) return await tokens.check(given.token);
-      const known = await logins.check(given.user, given.password);
-      return known && new Caller(known.user, this.#host.parts.access);
+      if ('token' in credentials) return await tokens.check(credentials.token);
+      const verified = await logins.check(credentials.user, credentials.password);
+      return verified && new Caller(verified.user, this.#host.parts.access);
     } catch (error) {
       if (error instanceof EarlyLogin) throw error;
       this.#log.warn('the login of an RSocket client could not be checked', 'rsocket', { error });

@@ -26,9 +26,9 @@ interface Session {
 export class SessionTable {
   readonly #clock: Clock;
   readonly #sessions = new Map<string, Session>();
-  readonly #ofUsers = new TokenGroups(({ name, account }) => JSON.stringify([name, account]));
-  readonly #ofOwners = new TokenGroups(toOwner);
-  readonly #ends = new Revocations();
+  readonly #tokensByUser = new TokenGroups(({ name, account }) => JSON.stringify([name, account]));
+  readonly #tokensByOwner = new TokenGroups(toOwner);
+  readonly #revocations = new Revocations();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -37,20 +37,20 @@ export class SessionTable {
   open(token: string, user: SessionUser): void {
     const now = this.#clock.now();
     this.#sessions.set(token, { user, end: after(now, sessionMs), idleEnd: after(now, idleMs) });
-    this.#ofOwners.add(user.user, token);
-    const own = this.#ofUsers.add(user.user, token);
-    if (own.size > sessionsOfUserMax) this.#endOldest(own);
+    this.#tokensByOwner.add(user.user, token);
+    const userTokens = this.#tokensByUser.add(user.user, token);
+    if (userTokens.size > sessionsOfUserMax) this.#endOldest(userTokens);
     if (this.#sessions.size <= sessionsMax) return;
     this.#sessions.forEach((session, key) => {
-      if (isOver(session, now)) this.#delete(key);
+      if (hasExpired(session, now)) this.#delete(key);
     });
-    if (this.#sessions.size > sessionsMax) this.#endOldest(this.#ofOwners.findLargest());
+    if (this.#sessions.size > sessionsMax) this.#endOldest(this.#tokensByOwner.findLargest());
   }
 
   find(token: string): SessionUser | undefined {
     const session = this.#sessions.get(token);
     const now = this.#clock.now();
-    if (session === undefined || isOver(session, now)) {
+    if (session === undefined || hasExpired(session, now)) {
       this.#delete(token);
       return undefined;
     }
@@ -60,22 +60,22 @@ export class SessionTable {
 
   /** Calls `handle` once when this node is notified of the end of a session, which may belong to another node. */
   onEnd(token: string, handle: () => void): Unlisten {
-    return this.#ends.once(token, handle);
+    return this.#revocations.once(token, handle);
   }
 
   /** Reports every session end of which this node is notified. */
   listen(handle: (token: string) => void): Unlisten {
-    return this.#ends.listen(handle);
+    return this.#revocations.listen(handle);
   }
 
   /** Returns a signal for the end of a session. It is already cancelled if the session ended recently. */
   signalOf(token: string): RevokedSignal {
-    return this.#ends.signalOf(token, 0);
+    return this.#revocations.signalOf(token, 0);
   }
 
   end(token: string): void {
     this.#delete(token);
-    this.#ends.revoke(token, { why: 'its session has ended', keepsSessions: false });
+    this.#revocations.revoke(token, { why: 'its session has ended', keepsSessions: false });
   }
 
   #endOldest([oldest]: ReadonlySet<string>): void {
@@ -86,7 +86,7 @@ export class SessionTable {
     const session = this.#sessions.get(token);
     if (session === undefined) return;
     this.#sessions.delete(token);
-    for (const groups of [this.#ofUsers, this.#ofOwners]) groups.delete(session.user.user, token);
+    for (const groups of [this.#tokensByUser, this.#tokensByOwner]) groups.delete(session.user.user, token);
   }
 }
 
@@ -126,6 +126,6 @@ function toOwner({ name, account }: ConsoleUser): string {
   return account === undefined ? `name ${name}` : ownerOf(account);
 }
 
-function isOver({ end, idleEnd }: Session, now: MonotonicMs): boolean {
+function hasExpired({ end, idleEnd }: Session, now: MonotonicMs): boolean {
   return now >= end || now >= idleEnd;
 }

@@ -46,7 +46,7 @@ const unitsMax = { ofTenant: 1000, ofCluster: 10_000 };
  * The second half of the cluster's quota is reserved for owners that use little, so that other owners cannot lock them
  * out: once the cluster uses more than `places` units, an owner may use only `placesOfOwnerMax`.
  */
-const crowded = { places: unitsMax.ofCluster / 2, placesOfOwnerMax: 10 };
+const reservedQuota = { places: unitsMax.ofCluster / 2, placesOfOwnerMax: 10 };
 
 /**
  * Reads all API tokens from the registry and separates the valid from the ended ones, so that `ApiTokens` can list
@@ -82,7 +82,7 @@ export class TokenList {
       logger.debug('the tokens were not compared with their accounts', { error });
       return undefined;
     });
-    const pause = createYield(clock);
+    const yieldIfDue = createYield(clock);
     const ids = new Set(entries.map(({ path }) => pathToId(path)));
     const parsed = new Map<string, LazyToken>();
     const marks = new Map<string, string | undefined>();
@@ -96,12 +96,12 @@ export class TokenList {
     const living: LiveToken[] = [];
     const endedIds: string[] = [];
     for (const { path, value } of entries) {
-      await pause();
+      await yieldIfDue();
       const id = pathToId(path);
-      const known = this.#parsed.get(id);
-      const text = known?.text === value ? known : new LazyToken(value);
-      parsed.set(id, text);
-      const stored = text.token;
+      const cached = this.#parsed.get(id);
+      const lazyToken = cached?.text === value ? cached : new LazyToken(value);
+      parsed.set(id, lazyToken);
+      const stored = lazyToken.token;
       if (stored === undefined) continue;
       if (await hasEnded(stored)) endedIds.push(id);
       // A token that has expired by the time of most nodes, but not yet by the cautious time, is in neither list.
@@ -124,14 +124,17 @@ export function requireCapacity(living: readonly LiveToken[], user: string, leng
     tokens.reduce((sum, one) => sum + Math.ceil(one.length / unitLength), Math.ceil(length / unitLength));
   const owner = ownerOf(user);
   const owned = living.filter(({ stored }) => ownerOf(stored.user) === owner);
-  const [all, own] = [countUnits(living), countUnits(owned)];
+  const [clusterUnits, ownerUnits] = [countUnits(living), countUnits(owned)];
   if (owned.filter(({ stored }) => stored.user === user).length >= tokensOfUserMax) {
     throw new ClusterError('overloaded', `${user} has ${tokensOfUserMax} tokens: revoke one`);
   }
-  if (own > unitsMax.ofTenant) {
+  if (ownerUnits > unitsMax.ofTenant) {
     throw new ClusterError('overloaded', `${owner} has too many tokens: revoke some`);
   }
-  if (all > unitsMax.ofCluster || (all > crowded.places && own > crowded.placesOfOwnerMax)) {
+  if (
+    clusterUnits > unitsMax.ofCluster ||
+    (clusterUnits > reservedQuota.places && ownerUnits > reservedQuota.placesOfOwnerMax)
+  ) {
     throw new ClusterError('overloaded', `the cluster has too many tokens to add one for ${owner}: revoke some`);
   }
 }

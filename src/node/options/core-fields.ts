@@ -44,8 +44,8 @@ import { tagsField } from './node-tags.js';
 import { logLevels } from '../../base/logger.js';
 
 const awakeUsMax = 10_000;
-const nodeName = textThat('1 to 63 letters, digits, ".", "_" or "-", beginning with a letter or digit', isNodeName);
-const seed = textThat(
+const nodeName = textMatching('1 to 63 letters, digits, ".", "_" or "-", beginning with a letter or digit', isNodeName);
+const seed = textMatching(
   'host:port, [ipv6]:port, dns:name:port, srv:name, env:NAME or file:path',
   (given) => /^(?:dns|srv|file|env):/.test(given) || findAddress(given) !== undefined,
 );
@@ -120,7 +120,7 @@ export const memberFields = fields({
    * The address to listen on. Any address other than loopback needs `key`, or `tls` with `mutual`, or `insecure`.
    * @defaultValue 127.0.0.1 with `local()`, otherwise every address
    */
-  host: textThat('an address to listen on, such as 127.0.0.1', (host) => host !== ''),
+  host: textMatching('an address to listen on, such as 127.0.0.1', (host) => host !== ''),
   /**
    * The port to listen on, for UDP and TCP. If it is taken, `start()` rejects with `address-in-use`. 0 takes any free port.
    * @defaultValue the first free port from 7700 to 7715 with `local()`, otherwise 7700
@@ -158,9 +158,9 @@ export const memberFields = fields({
   nodes: converted(
     list(staticNode, { max: 1000, expected: 'a list of { name, address } with at most 1000 nodes' }),
     (nodes) => {
-      const twice = nodes.find(({ name }, index) => nodes.findIndex((other) => other.name === name) < index);
-      if (twice === undefined) return nodes;
-      throw new Error(`list each name once, not ${twice.name} twice`);
+      const duplicate = nodes.find(({ name }, index) => nodes.findIndex((other) => other.name === name) < index);
+      if (duplicate === undefined) return nodes;
+      throw new Error(`list each name once, not ${duplicate.name} twice`);
     },
   ),
   /**
@@ -175,7 +175,7 @@ export const memberFields = fields({
   joinTimeoutMs: duration({ max: '10m' }),
   /** The name of the cluster, 1 to 64 bytes. Nodes with different labels ignore each other. It is not a secret. */
   label: having(
-    textThat('1 to 64 bytes of text', (label) => label !== '' && utf8Length(label) <= 64),
+    textMatching('1 to 64 bytes of text', (label) => label !== '' && utf8Length(label) <= 64),
     {
       defaultValue: 'scalebus',
       flag: '--label <LABEL>',
@@ -251,7 +251,7 @@ export const processFields = fields({
    * busy.
    * @defaultValue `0us`
    */
-  awakeMax: textThat('a time from 0us to 10ms, such as 500us', (given) => toMicroseconds(given) <= awakeUsMax),
+  awakeMax: textMatching('a time from 0us to 10ms, such as 500us', (given) => toMicroseconds(given) <= awakeUsMax),
   /** `awakeMax` as a number of microseconds. @defaultValue `0` */
   awakeMaxUs: count({ min: 0, max: awakeUsMax }),
   /** Time that `stop()` gives running calls and handlers to finish. Your process manager must wait longer before it kills, because modules stop and data is handed over afterwards. */
@@ -348,9 +348,9 @@ export function toMicroseconds(time: string): number {
 }
 
 /** A string field that must satisfy a predicate. `expected` describes the valid values in the error message. */
-function textThat(expected: string, holds: (given: string) => boolean): Field<string, string, 'optional'> {
+function textMatching(expected: string, isValid: (value: string) => boolean): Field<string, string, 'optional'> {
   return converted(text({ min: 0 }), (given) => {
-    if (holds(given)) return given;
+    if (isValid(given)) return given;
     throw new Error(`give ${expected}, not ${describeGiven(given)}`);
   });
 }
@@ -359,9 +359,9 @@ function textThat(expected: string, holds: (given: string) => boolean): Field<st
  * Accepts only PEM content or a plausible path. A key without its first line would otherwise be taken for a path, and
  * the error about the missing file would reveal it.
  */
-function checkPem(given: string): string {
-  if (/-----BEGIN|^\/.*$|^.*\..*$/.test(given)) return given;
-  throw new Error(`give a PEM text, or a path such as ./node.pem, not ${given.length} characters`);
+function checkPem(pemOrPath: string): string {
+  if (/-----BEGIN|^\/.*$|^.*\..*$/.test(pemOrPath)) return pemOrPath;
+  throw new Error(`give a PEM text, or a path such as ./node.pem, not ${pemOrPath.length} characters`);
 }
 
 /** Says whether a value has all these fields. */

@@ -64,7 +64,7 @@ export function resolveCoreOptions<Options extends ReadOptions>(
   sources: OptionSources,
 ): ResolvedCoreOptions & Omit<Options, keyof ReadOptions>;
 export function resolveCoreOptions(given: ReadOptions, sources: OptionSources): ResolvedCoreOptions {
-  checkTogether(given);
+  checkOptionCombinations(given);
   const {
     accounts,
     roles,
@@ -97,12 +97,12 @@ export function resolveCoreOptions(given: ReadOptions, sources: OptionSources): 
 
 const joinTimeoutsMs: Readonly<Record<Profile['kind'], number>> = { local: 300, lan: 3000, wan: 10_000 };
 
-function checkTogether(given: ReadOptions): void {
-  const { nodes, seeds, joinRequired, key, acceptedKeys = [] } = given;
-  if (given.awakeMax !== undefined && given.awakeMaxUs !== undefined) {
+function checkOptionCombinations(options: ReadOptions): void {
+  const { nodes, seeds, joinRequired, key, acceptedKeys = [] } = options;
+  if (options.awakeMax !== undefined && options.awakeMaxUs !== undefined) {
     throw new ClusterError('invalid-options', 'option awakeMax: give only one of awakeMax and awakeMaxUs');
   }
-  if (given.logger && (given.logLevel ?? given.logFormat) !== undefined) {
+  if (options.logger && (options.logLevel ?? options.logFormat) !== undefined) {
     throw new ClusterError(
       'invalid-options',
       'logLevel and logFormat are for a node without logger: set them in your logger',

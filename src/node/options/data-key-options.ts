@@ -7,7 +7,7 @@ import { textToBytes } from '../../base/text.js';
 
 /** Minimum length of a data key. Somebody who steals a backup can test guesses offline, at full speed. */
 const lengthMin = 32;
-const earlierMax = 8;
+const earlierKeysMax = 8;
 
 /** The options for the encryption of stored secrets. */
 export const dataKeyFields = fields({
@@ -19,7 +19,7 @@ export const dataKeyFields = fields({
   dataKey: secret({ min: lengthMin, variable: 'SCALEBUS_DATA_KEY' }),
   /** Up to eight keys used only for decryption, during a data key rotation or to read an old backup. */
   earlierDataKeys: list(secret({ min: lengthMin }), {
-    max: earlierMax,
+    max: earlierKeysMax,
     expected: 'a list of at most 8 keys',
     variable: 'SCALEBUS_EARLIER_DATA_KEYS',
   }),
@@ -72,9 +72,11 @@ function readKeys(file: string, data: string | undefined, { readText }: DataKeyS
     throw new ClusterError('invalid-options', `option dataKeyFile: ${errorText(cause)}`, { cause });
   }
   const keys = text.split('\n').flatMap((line) => (line.trim() === '' ? [] : line.trim()));
-  if (keys.length > 0 && keys.length <= 1 + earlierMax && keys.every(({ length }) => length >= lengthMin)) return keys;
+  if (keys.length > 0 && keys.length <= 1 + earlierKeysMax && keys.every(({ length }) => length >= lengthMin)) {
+    return keys;
+  }
   throw invalid(
-    `option dataKeyFile: give 1 to ${1 + earlierMax} lines, each a key of at least ${lengthMin} characters`,
+    `option dataKeyFile: give 1 to ${1 + earlierKeysMax} lines, each a key of at least ${lengthMin} characters`,
   );
 }
 

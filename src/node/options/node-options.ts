@@ -33,14 +33,14 @@ export interface ResolvedNodeOptions
  * and the expected value.
  */
 export function resolveNodeOptions(options: NodeOptions, sources: OptionSources): ResolvedNodeOptions {
-  const given = read(nodeFields, options, { of: 'createNode' });
-  checkDisk(given);
-  const core = resolveCoreOptions(given, sources);
+  const validated = read(nodeFields, options, { of: 'createNode' });
+  checkStorageOptions(validated);
+  const core = resolveCoreOptions(validated, sources);
   return {
     ...core,
-    edge: given.edge && resolveEdge(given.edge, core.name, sources),
-    registry: resolveRegistry(given.registry),
-    ...(given.engine === 'rsocket-js' && { loadEngine }),
+    edge: validated.edge && resolveEdge(validated.edge, core.name, sources),
+    registry: resolveRegistry(validated.registry),
+    ...(validated.engine === 'rsocket-js' && { loadEngine }),
   };
 }
 
@@ -48,7 +48,7 @@ async function loadEngine(): Promise<EngineFactory> {
   return rsocketJsEngines(await loadRsocketJs());
 }
 
-function checkDisk({ data, storage, copies, registry, history }: ReadOptions): void {
+function checkStorageOptions({ data, storage, copies, registry, history }: ReadOptions): void {
   if (data !== undefined && storage !== undefined) {
     throw new ClusterError('invalid-options', 'data and storage are mutually exclusive: set only one of them');
   }

@@ -17,9 +17,9 @@ export const tagsField = converted(
   }),
   (tags) => {
     const entries = Object.entries(tags);
-    const wrong = entries.find(([name, value]) => !/^[\w.-]{1,64}$/.test(name) || value.length > 256);
-    if (wrong === undefined && entries.length <= tagsMax) return tags;
-    const found = wrong === undefined ? `${entries.length} tags` : JSON.stringify(wrong[0]);
+    const invalidTag = entries.find(([name, value]) => !/^[\w.-]{1,64}$/.test(name) || value.length > 256);
+    if (invalidTag === undefined && entries.length <= tagsMax) return tags;
+    const found = invalidTag === undefined ? `${entries.length} tags` : JSON.stringify(invalidTag[0]);
     throw new Error(
       `give at most ${tagsMax} tags with names of 1 to 64 letters, digits, ".", "_" or "-" and values of at most 256 characters, not ${found}`,
     );

@@ -30,12 +30,12 @@ export class LocalConnections implements Connections {
 
   async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
     const server = await this.#tcp.listen(local, accept);
-    const own = this.#advertised ?? server.local;
-    const isWildcard = own.host === '0.0.0.0' || own.host === '::';
+    const ownAddress = this.#advertised ?? server.local;
+    const isWildcard = ownAddress.host === '0.0.0.0' || ownAddress.host === '::';
     this.#ownHosts = isWildcard
       ? Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address))
-      : [own.host];
-    const path = join(this.#directory, String(own.port));
+      : [ownAddress.host];
+    const path = join(this.#directory, String(ownAddress.port));
     try {
       // This process holds the port, so an existing file was left by a killed process.
       rmSync(path, { force: true });

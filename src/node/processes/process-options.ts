@@ -23,9 +23,9 @@ export interface ProcessPosition {
  * own name, port and data directory. The first process keeps the name and the port, and is the only one that can be a
  * voter of the registry, so that a single node can grow into several.
  */
-export function toProcessOptions(given: NodeOptions, { number, group, seeds }: ProcessPosition): NodeOptions {
+export function toProcessOptions(groupOptions: NodeOptions, { number, group, seeds }: ProcessPosition): NodeOptions {
   // Normalize to one spelling per option, so that the overrides below cannot set an option twice.
-  const options = read(nodeFields, given, { of: 'createNode', withoutDefaults: true });
+  const options = read(nodeFields, groupOptions, { of: 'createNode', withoutDefaults: true });
   const { port, data, edge, profile = local() } = options;
   const offset = number - 1;
   const advertised = findAddress(options.advertise ?? '');

@@ -27,14 +27,18 @@ export async function runProcesses(options: ProcessesOptions, setup: (node: Clus
   const stop = (): void => stopRequest.abort();
   process.on('SIGINT', stop).on('SIGTERM', stop);
   try {
-    if (isSupervised()) await runOne(shared, setup, stopRequest.signal);
+    if (isSupervised()) await runWorker(shared, setup, stopRequest.signal);
     else await (await import('./supervise.js')).supervise(processes, shared, stopRequest.signal);
   } finally {
     process.off('SIGINT', stop).off('SIGTERM', stop);
   }
 }
 
-async function runOne(options: NodeOptions, setup: (node: ClusterNode) => unknown, signal: AbortSignal): Promise<void> {
+async function runWorker(
+  options: NodeOptions,
+  setup: (node: ClusterNode) => unknown,
+  signal: AbortSignal,
+): Promise<void> {
   const { runSupervised } = await import('./supervised-process.js');
   await runSupervised(options, async (node, { onJoined, onReady }) => {
     if (signal.aborted) return;

@@ -6,7 +6,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { checkInteger } from '../../base/option-checks.js';
 import { chooseLogger } from '../../io/nodejs/choose-logger.js';
-import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
 import { createOptionSources } from '../node-environment.js';
 import { type NodeOptions, resolveNodeOptions } from '../options/node-options.js';
 import { toProcessOptions } from './process-options.js';
@@ -29,26 +29,26 @@ export async function supervise(processes: number | 'auto', options: NodeOptions
   // Validate the options of the last process, which has the highest port, before anything is forked.
   resolveNodeOptions(toProcessOptions(options, { number: count, group, seeds: [] }), sources);
   if (signal.aborted) return;
-  const sockets = mkdtempSync(join(tmpdir(), 'scalebus-'));
-  const shared = {
+  const socketDirectory = mkdtempSync(join(tmpdir(), 'scalebus-'));
+  const sharedEnvironment = {
     SCALEBUS_PROCESS_GROUP: group,
-    SCALEBUS_PROCESS_SOCKETS: sockets,
+    SCALEBUS_PROCESS_SOCKETS: socketDirectory,
   };
   const workers = new Map<number, Worker>();
   const error = await new Promise<ClusterError | undefined>((resolve) => {
     const replace = (): void => supervisor.replaceAll();
     const supervisor: Supervisor = new Supervisor({
-      clock: holdProcess(new NodeClock()),
+      clock: withProcessKeptAlive(new NodeClock()),
       logger,
       count,
       start: (number, seeds) => {
         const worker = cluster.fork({
-          ...shared,
+          ...sharedEnvironment,
           SCALEBUS_PROCESS: String(number),
           SCALEBUS_PROCESS_SEEDS: seeds.join(','),
         });
         workers.set(number, worker);
-        follow(worker, number, supervisor);
+        forwardWorkerEvents(worker, number, supervisor);
       },
       send: (number, command) => {
         const worker = workers.get(number);
@@ -65,7 +65,7 @@ export async function supervise(processes: number | 'auto', options: NodeOptions
     signal.addEventListener('abort', () => supervisor.stop(), { once: true });
     supervisor.start();
   });
-  rmSync(sockets, { recursive: true, force: true });
+  rmSync(socketDirectory, { recursive: true, force: true });
   if (error !== undefined) throw error;
 }
 
@@ -80,7 +80,7 @@ export function countProcesses(processes: number | 'auto'): number {
   return count;
 }
 
-function follow(worker: Worker, number: number, supervisor: Supervisor): void {
+function forwardWorkerEvents(worker: Worker, number: number, supervisor: Supervisor): void {
   let failure: ClusterError | undefined;
   let isStopped = false;
   let isDrained = false;

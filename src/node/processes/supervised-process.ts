@@ -42,7 +42,7 @@ export async function runSupervised(
     process.on('message', (message) => {
       if (readField(message, 'scalebus') !== 'drain') return;
       drain(node, { waitMs: drainWaitMs }).catch((error: unknown) =>
-        report({ ...describe(error), scalebus: 'refused' }),
+        report({ ...describeError(error), scalebus: 'refused' }),
       );
     });
     await run(node, {
@@ -52,20 +52,20 @@ export async function runSupervised(
     await report({ scalebus: 'stopped', isDrained: wasDrained(node) });
   } catch (error) {
     process.exitCode = 1;
-    await report({ ...describe(error), scalebus: 'failed' });
+    await report({ ...describeError(error), scalebus: 'failed' });
   }
   // Exit explicitly, so that the application's open handles do not keep the replacement process from starting.
   return process.exit();
 }
 
-function createOwnNode(shared: NodeOptions): ClusterNode {
+function createOwnNode(groupOptions: NodeOptions): ClusterNode {
   const {
     SCALEBUS_PROCESS: number,
     SCALEBUS_PROCESS_GROUP: group = '',
     SCALEBUS_PROCESS_SEEDS: seeds = '',
     SCALEBUS_PROCESS_SOCKETS: sockets = '',
   } = process.env;
-  const options = toProcessOptions(shared, {
+  const options = toProcessOptions(groupOptions, {
     number: Number(number),
     group,
     seeds: seeds === '' ? [] : seeds.split(','),
@@ -83,7 +83,7 @@ function createOwnNode(shared: NodeOptions): ClusterNode {
   return createNodeIn({ ...environment, connections }, resolved);
 }
 
-function describe(error: unknown): { readonly code: ErrorCode; readonly reason: string } {
+function describeError(error: unknown): { readonly code: ErrorCode; readonly reason: string } {
   const { code, message } = ClusterError.from(error, 'internal');
   return { code, reason: withoutCode(message) };
 }

@@ -54,18 +54,18 @@ const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 30_000 };
  */
 export class Supervisor {
   readonly #deps: SupervisorDeps;
-  readonly #all: readonly SupervisedProcess[];
+  readonly #processes: readonly SupervisedProcess[];
   #phase: 'starting' | 'running' | 'stopping' | 'ended' = 'starting';
   /** The processes that the rolling restart has yet to replace. The first one is in progress. */
   #replacing: SupervisedProcess[] = [];
   /** True if a rolling restart was requested and has not begun. */
-  #isReplaceDue = false;
+  #isReplaceRequested = false;
   /** The first failure outside the phase `running`, which is passed to `onEnd`. */
   #error: ClusterError | undefined;
 
   constructor(deps: SupervisorDeps) {
     this.#deps = deps;
-    this.#all = Array.from({ length: deps.count }, (_, at) => ({
+    this.#processes = Array.from({ length: deps.count }, (_, at) => ({
       number: at + 1,
       state: 'down',
       address: '',
@@ -77,7 +77,7 @@ export class Supervisor {
 
   /** Starts the first process. The others follow when it has an address. */
   start(): void {
-    for (const first of this.#all.slice(0, 1)) this.#start(first);
+    for (const first of this.#processes.slice(0, 1)) this.#start(first);
   }
 
   /**
@@ -87,23 +87,23 @@ export class Supervisor {
   onAddress(number: number, address: string): void {
     this.#find(number).address = address;
     if (this.#phase !== 'starting' || number !== 1) return;
-    for (const other of this.#all.slice(1)) this.#start(other);
+    for (const other of this.#processes.slice(1)) this.#start(other);
   }
 
   onReady(number: number): void {
-    const one = this.#find(number);
-    if (one.state !== 'starting') return;
-    this.#enter(one, 'ready');
-    one.readyAt = this.#deps.clock.now();
-    if (this.#phase === 'starting' && this.#all.every(({ state }) => state === 'ready')) this.#phase = 'running';
-    if (this.#replacing[0] === one) this.#replacing.shift();
+    const child = this.#find(number);
+    if (child.state !== 'starting') return;
+    this.#setState(child, 'ready');
+    child.readyAt = this.#deps.clock.now();
+    if (this.#phase === 'starting' && this.#processes.every(({ state }) => state === 'ready')) this.#phase = 'running';
+    if (this.#replacing[0] === child) this.#replacing.shift();
     this.#replaceNext();
   }
 
   /** Called when a process refuses to be drained. */
   onRefused(number: number, reason: string): void {
     if (this.#phase !== 'running') return;
-    this.#enter(this.#find(number), 'ready');
+    this.#setState(this.#find(number), 'ready');
     this.#abortReplacing(reason);
   }
 
@@ -112,33 +112,39 @@ export class Supervisor {
    * process stays stopped.
    */
   onExit(number: number, failure: ClusterError | undefined, isDrained = false): void {
-    const one = this.#find(number);
-    const before = one.state;
-    this.#enter(one, 'down');
-    one.address = '';
+    const child = this.#find(number);
+    const previousState = child.state;
+    this.#setState(child, 'down');
+    child.address = '';
     if (this.#phase !== 'running') {
       this.#error ??= failure;
       return this.stop();
     }
-    if (failure !== undefined) this.#restartLater(one, before, failure);
+    if (failure !== undefined) this.#restartLater(child, previousState, failure);
     // It left as part of a rolling restart, so start its replacement.
-    else if (before === 'leaving') this.#start(one);
+    else if (previousState === 'leaving') this.#start(child);
     else if (isDrained) this.#abortReplacing(`process ${number} was drained`);
-    else this.#restartLater(one, before, new ClusterError('stopped', `process ${number} was stopped by a signal`));
+    else {
+      this.#restartLater(
+        child,
+        previousState,
+        new ClusterError('stopped', `process ${number} was stopped by a signal`),
+      );
+    }
     return this.#endIfDown();
   }
 
   /** Starts a rolling restart, which also restarts drained processes. */
   replaceAll(): void {
-    this.#isReplaceDue = true;
+    this.#isReplaceRequested = true;
     this.#replaceNext();
   }
 
   stop(): void {
     if (this.#phase === 'starting' || this.#phase === 'running') {
       this.#phase = 'stopping';
-      for (const one of this.#all) {
-        if (one.state === 'waiting') this.#enter(one, 'down');
+      for (const one of this.#processes) {
+        if (one.state === 'waiting') this.#setState(one, 'down');
         else if (one.state !== 'down') this.#leave(one, 'stop', stopMaxMs);
       }
     }
@@ -146,11 +152,11 @@ export class Supervisor {
   }
 
   #replaceNext(): void {
-    if (this.#phase !== 'running' || this.#all.some(({ state }) => state !== 'ready' && state !== 'down')) return;
-    if (this.#replacing.length === 0 && this.#isReplaceDue) {
-      this.#isReplaceDue = false;
+    if (this.#phase !== 'running' || this.#processes.some(({ state }) => state !== 'ready' && state !== 'down')) return;
+    if (this.#replacing.length === 0 && this.#isReplaceRequested) {
+      this.#isReplaceRequested = false;
       // Start the processes that are down first, so that they can take over work from the others.
-      this.#replacing = this.#all.toSorted(
+      this.#replacing = this.#processes.toSorted(
         (left, right) => Number(right.state === 'down') - Number(left.state === 'down'),
       );
     }
@@ -168,56 +174,60 @@ export class Supervisor {
       });
     }
     this.#replacing = [];
-    this.#isReplaceDue = false;
+    this.#isReplaceRequested = false;
   }
 
-  #restartLater(one: SupervisedProcess, before: SupervisedProcess['state'], { message: reason }: ClusterError): void {
+  #restartLater(
+    child: SupervisedProcess,
+    previousState: SupervisedProcess['state'],
+    { message: reason }: ClusterError,
+  ): void {
     const { clock, logger } = this.#deps;
-    if (before === 'starting') this.#abortReplacing(reason);
-    else if (clock.now() - one.readyAt > backoff.backoffMaxMs) one.failures = 0;
-    const pauseMs = retryDelayMs(backoff, one.failures);
-    one.failures += 1;
-    logger.error('a process has ended, and starts again', { process: one.number, reason, pauseMs });
-    this.#enter(one, 'waiting');
-    one.cancelTimer = clock.setTimer(after(clock.now(), pauseMs), () => this.#start(one));
+    if (previousState === 'starting') this.#abortReplacing(reason);
+    else if (clock.now() - child.readyAt > backoff.backoffMaxMs) child.failures = 0;
+    const pauseMs = retryDelayMs(backoff, child.failures);
+    child.failures += 1;
+    logger.error('a process has ended, and starts again', { process: child.number, reason, pauseMs });
+    this.#setState(child, 'waiting');
+    child.cancelTimer = clock.setTimer(after(clock.now(), pauseMs), () => this.#start(child));
   }
 
-  #start(one: SupervisedProcess): void {
-    this.#enter(one, 'starting');
-    this.#killAfter(one, startMaxMs);
+  #start(child: SupervisedProcess): void {
+    this.#setState(child, 'starting');
+    this.#killAfter(child, startMaxMs);
     this.#deps.start(
-      one.number,
-      this.#all.map(({ address }) => address).filter((address) => address !== ''),
+      child.number,
+      this.#processes.map(({ address }) => address).filter((address) => address !== ''),
     );
   }
 
-  #leave(one: SupervisedProcess, command: ProcessCommand, limitMs: number): void {
-    this.#enter(one, 'leaving');
-    this.#killAfter(one, limitMs);
-    this.#deps.send(one.number, command);
+  #leave(child: SupervisedProcess, command: ProcessCommand, limitMs: number): void {
+    this.#setState(child, 'leaving');
+    this.#killAfter(child, limitMs);
+    this.#deps.send(child.number, command);
   }
 
-  #killAfter(one: SupervisedProcess, limitMs: number): void {
+  #killAfter(child: SupervisedProcess, limitMs: number): void {
     const { clock, logger, send } = this.#deps;
-    one.cancelTimer = clock.setTimer(after(clock.now(), limitMs), () => {
-      logger.error('a process takes too long, and is killed', { process: one.number, state: one.state, limitMs });
-      send(one.number, 'kill');
+    child.cancelTimer = clock.setTimer(after(clock.now(), limitMs), () => {
+      logger.error('a process takes too long, and is killed', { process: child.number, state: child.state, limitMs });
+      send(child.number, 'kill');
     });
   }
 
-  #enter(one: SupervisedProcess, state: SupervisedProcess['state']): void {
-    one.cancelTimer?.();
-    one.state = state;
+  #setState(child: SupervisedProcess, state: SupervisedProcess['state']): void {
+    child.cancelTimer?.();
+    child.state = state;
   }
 
   #endIfDown(): void {
-    if (this.#phase === 'ended' || this.#all.some(({ state }) => state !== 'down')) return;
+    if (this.#phase === 'ended' || this.#processes.some(({ state }) => state !== 'down')) return;
     this.#phase = 'ended';
     this.#deps.onEnd(this.#error);
   }
 
   #find(number: number): SupervisedProcess {
-    const one = this.#all[number - 1];
+    const one = this.#processes[number - 1];
     if (one === undefined) throw new ClusterError('internal', `there is no process ${number}`);
     return one;
   }

@@ -46,25 +46,25 @@ const receiversMax = 500;
 
 /**
  * Explains, for `GET /api/receivers`, which subscriptions in the cluster would get an event that the node `from`
- * publishes on the topic `given`, and why the others would not. It compares the publisher's routes with the
+ * publishes on the topic `requestedTopic`, and why the others would not. It compares the publisher's routes with the
  * subscriptions that each node actually has.
  */
 export async function explainReceivers(
-  own: RequestNode,
-  given: string,
+  localNode: RequestNode,
+  requestedTopic: string,
   from: string,
   options: InvokeOptions,
 ): Promise<Receivers> {
-  const topic = normalizeTopic(given);
-  const { answers } = await callEachNode(own.rpc, explain, { topic, similar: true }, options);
+  const topic = normalizeTopic(requestedTopic);
+  const { answers } = await callEachNode(localNode.rpc, explain, { topic, similar: true }, options);
   const views = new Map(answers.map(({ node, answer }) => [node, answer]));
   const publisher = views.get(from);
   if (publisher === undefined) {
     throw new ClusterError('unavailable', `node ${from} does not respond: choose another publisher`);
   }
-  const all = own.members().flatMap(({ name }) => {
+  const all = localNode.members().flatMap(({ name }) => {
     const view = views.get(name);
-    return view === undefined ? [judgeSilent(name, publisher)] : judgeNode(view, publisher);
+    return view === undefined ? [judgeUnresponsiveNode(name, publisher)] : judgeNode(view, publisher);
   });
   const receivers = ['yes', 'maybe', 'no']
     .flatMap((kind) => all.filter(({ gets }) => gets === kind))
@@ -73,7 +73,7 @@ export async function explainReceivers(
   return { topic, from, receivers, groups, responders: publisher.responders.map(({ node }) => node) };
 }
 
-function judgeSilent(node: string, publisher: NodeView): Receiver {
+function judgeUnresponsiveNode(node: string, publisher: NodeView): Receiver {
   const route = publisher.nodes.find((one) => one.node === node);
   if (route === undefined) {
     return {
@@ -119,7 +119,7 @@ function judgeMatch({ id, group, local, broker }: Match, view: NodeView, publish
   if (typeof group === 'string') return judgeGroup(group, id, view, publisher);
   const route = publisher.nodes.find((one) => one.node === node);
   if (isLocal || (route?.linked === true && !route.suspect)) return { gets: 'yes', reason: 'The pattern matches.' };
-  if (route === undefined) return unknownTo(publisher);
+  if (route === undefined) return subscriptionUnknownTo(publisher);
   return {
     gets: 'maybe',
     reason: `${publisher.node} cannot reach the node. Events that wait for it: ${route.inFlight}.`,
@@ -129,9 +129,9 @@ function judgeMatch({ id, group, local, broker }: Match, view: NodeView, publish
 /** Judges a subscription in a group, whose members share the events: each event goes to only one of them. */
 function judgeGroup(name: string, id: string, view: NodeView, publisher: NodeView): Verdict {
   const group = publisher.groups.find((one) => one.name === name);
-  const own = group?.members.find((one) => one.node === view.node);
-  if (group === undefined || own === undefined) return unknownTo(publisher);
-  if (!own.usable) {
+  const nodeEntry = group?.members.find((one) => one.node === view.node);
+  if (group === undefined || nodeEntry === undefined) return subscriptionUnknownTo(publisher);
+  if (!nodeEntry.usable) {
     return { gets: 'no', reason: `The group ${name} skips this node, because ${publisher.node} cannot reach it.` };
   }
   const count = group.members.reduce((sum, { members, usable }) => sum + (usable ? members : 0), 0);
@@ -148,18 +148,18 @@ function judgeChosen({ name, strategy, winner }: ExplainedGroup, id: string, vie
   const group = `The group ${name} (${strategy})`;
   if (view.node !== winner) return { gets: 'no', reason: `${group} chooses ${winner}.` };
   const members = view.subscriptions.filter((one) => one.group === name);
-  const named = view.groups.find((one) => one.name === name)?.member;
+  const pickedMember = view.groups.find((one) => one.name === name)?.member;
   // The node's pick is for its own events. If some members accept only local or only remote events, it may differ for
   // events of other nodes.
-  const isSure = members.every(({ local, broker }) => local && broker);
-  const chosen = members.length === 1 ? id : isSure ? named : undefined;
+  const isPickCertain = members.every(({ local, broker }) => local && broker);
+  const chosen = members.length === 1 ? id : isPickCertain ? pickedMember : undefined;
   if (chosen === undefined) {
     return { gets: 'maybe', reason: `${group} chooses this node, and one of its ${members.length} members gets it.` };
   }
   return { gets: chosen === id ? 'yes' : 'no', reason: `${group} chooses ${chosen === id ? 'it' : chosen}.` };
 }
 
-function unknownTo({ node }: NodeView): Verdict {
+function subscriptionUnknownTo({ node }: NodeView): Verdict {
   return {
     gets: 'no',
     reason: `The pattern matches, but ${node} has not learned of the subscription. Check the link between both nodes.`,

@@ -40,35 +40,35 @@ export const figureMetrics = {
   edges: 'scalebus_edge_waiting',
 } as const;
 
-const copies = new WeakMap<Metrics, ProcessMetrics>();
+const readableCopies = new WeakMap<Metrics, ProcessMetrics>();
 
 /**
  * Wraps metrics supplied by the application, which cannot be read back, so that the node keeps a copy of those that the
  * figures need.
  */
-export function withFigures(given: Metrics): Metrics {
+export function withFigures(applicationMetrics: Metrics): Metrics {
   const copy = new ProcessMetrics();
   const names: ReadonlySet<string> = new Set(Object.values(figureMetrics));
   const metrics: Metrics = {
     counter: (name, help, labels) => {
-      const own = given.counter(name, help, labels);
-      if (!names.has(name)) return own;
-      const both = [own, copy.counter(name, help, labels)];
+      const original = applicationMetrics.counter(name, help, labels);
+      if (!names.has(name)) return original;
+      const both = [original, copy.counter(name, help, labels)];
       return { add: (count) => both.forEach((one) => one.add(count)) };
     },
     gauge: (name, help, labels) => {
-      const own = given.gauge(name, help, labels);
-      if (!names.has(name)) return own;
-      const both = [own, copy.gauge(name, help, labels)];
+      const original = applicationMetrics.gauge(name, help, labels);
+      if (!names.has(name)) return original;
+      const both = [original, copy.gauge(name, help, labels)];
       return { set: (value) => both.forEach((one) => one.set(value)) };
     },
-    histogram: (name, help, labels, buckets) => given.histogram(name, help, labels, buckets),
+    histogram: (name, help, labels, buckets) => applicationMetrics.histogram(name, help, labels, buckets),
     forget: (name, labels) => {
-      given.forget?.(name, labels);
+      applicationMetrics.forget?.(name, labels);
       copy.forget(name, labels);
     },
   };
-  copies.set(metrics, copy);
+  readableCopies.set(metrics, copy);
   return metrics;
 }
 
@@ -79,9 +79,11 @@ export async function readFigures(
 ): Promise<NodeFigures> {
   // Refreshes the gauges that are computed on demand, spread over several event loop turns.
   await updateInTurns({ metrics, clock });
-  const readable = metrics instanceof ProcessMetrics ? metrics : copies.get(metrics);
-  const sum = (figure: keyof typeof figureMetrics, counts: (labels: MetricLabels) => boolean = () => true): number =>
-    readable?.sum(figureMetrics[figure], counts) ?? 0;
+  const readable = metrics instanceof ProcessMetrics ? metrics : readableCopies.get(metrics);
+  const sum = (
+    figure: keyof typeof figureMetrics,
+    isIncluded: (labels: MetricLabels) => boolean = () => true,
+  ): number => readable?.sum(figureMetrics[figure], isIncluded) ?? 0;
   return {
     upMs: clock.now() - startedAt,
     devices: sum('devices'),

@@ -73,13 +73,13 @@ export async function explainWithSimilar(
   const explanation = sources.parts.bus.explain(topic);
   const matching = new Set(explanation.subscriptions.map(({ id }) => id));
   const matches: SimilarSubscription[] = [];
-  const others: SimilarSubscription[] = [];
+  const nearMisses: SimilarSubscription[] = [];
   const compare = compareWith(explanation.topic);
   await visitInTurns(sources.environment.clock, sources.parts.bus.eachSubscription(), (one) => {
     // For a match, only the counters are needed. Its patterns are already in the explanation.
     if (matching.has(one.id)) matches.push({ ...one, patterns: [] });
-    else if (others.length < similarMax) others.push(...compare(one));
+    else if (nearMisses.length < similarMax) nearMisses.push(...compare(one));
   });
-  const similar = [...matches.slice(0, matchesMax), ...others];
+  const similar = [...matches.slice(0, matchesMax), ...nearMisses];
   return { ...explanation, subscriptions: explanation.subscriptions.slice(0, matchesMax), similar };
 }

@@ -22,14 +22,16 @@ export function compareWith(topic: string): (subscription: SubscriptionSummary) 
  * Describes the single difference between a pattern and a topic. Returns `undefined` if there are several, or if the
  * two have no segment in common.
  */
-function findDifference(given: readonly string[], topic: readonly string[]): string | undefined {
+function findDifference(patternSegments: readonly string[], topic: readonly string[]): string | undefined {
   // Expand `**` into as many `*` as give the pattern the topic's length, so that both can be compared by segment.
-  const rest = given.indexOf('**');
-  const filled = Array.from({ length: rest < 0 ? 0 : topic.length - given.length + 1 }, () => '*');
-  const pattern = rest < 0 ? given : given.toSpliced(rest, 1, ...filled);
-  const wrong = topic.flatMap((segment, at) => (matches(pattern[at] ?? '*', segment) ? [] : [at]));
-  if (wrong.length > 1 || !topic.some((segment, at) => toStem(pattern[at] ?? '') === toStem(segment))) return undefined;
-  const [at] = wrong;
+  const globstarIndex = patternSegments.indexOf('**');
+  const filled = Array.from({ length: globstarIndex < 0 ? 0 : topic.length - patternSegments.length + 1 }, () => '*');
+  const pattern = globstarIndex < 0 ? patternSegments : patternSegments.toSpliced(globstarIndex, 1, ...filled);
+  const mismatchIndexes = topic.flatMap((segment, at) => (matches(pattern[at] ?? '*', segment) ? [] : [at]));
+  if (mismatchIndexes.length > 1 || !topic.some((segment, at) => toStem(pattern[at] ?? '') === toStem(segment))) {
+    return undefined;
+  }
+  const [at] = mismatchIndexes;
   if (at !== undefined) {
     return pattern.length === topic.length
       ? `Segment ${at + 1} of the topic is "${topic[at]}", but the pattern wants "${pattern[at]}".`

@@ -28,8 +28,8 @@ export function logLevelHandlers(name: string, rpc: RpcApi, logger: Logger): Ser
   const printer = logger instanceof NodeLogger ? logger.printer : undefined;
   return {
     logLevels: (query) => callNodes(rpc, read(levelQueryFields, query).node, undefined),
-    setLogLevel: async (given) => {
-      const { node, ...change } = read(levelChangeFields, given);
+    setLogLevel: async (input) => {
+      const { node, ...change } = read(levelChangeFields, input);
       const levels = await callNodes(rpc, node, change);
       // A change for one named node is an error if that node could not apply it.
       if (node === undefined || levels.rows[0]?.level !== undefined) return levels;
@@ -40,8 +40,8 @@ export function logLevelHandlers(name: string, rpc: RpcApi, logger: Logger): Ser
         `node ${node} has a logger of its program: set the level there, or follow /logging/debug/${node}`,
       );
     },
-    ownLogLevel: (given) => {
-      const change = given === undefined ? undefined : read(levelChangeFields, given);
+    ownLogLevel: (input) => {
+      const change = input === undefined ? undefined : read(levelChangeFields, input);
       if (change?.level === 'default') printer?.resetLevel(logger);
       else if (change !== undefined) printer?.setLevel(change.level, change.durationMs, logger);
       return { node: name, ...printer?.state };
@@ -50,13 +50,17 @@ export function logLevelHandlers(name: string, rpc: RpcApi, logger: Logger): Ser
 }
 
 /**
- * Applies `change` on the node `only`, or on all nodes if `only` is undefined. Without a change, it just reads the
+ * Applies `change` on the node `onlyNode`, or on all nodes if `onlyNode` is undefined. Without a change, it just reads the
  * levels.
  */
-async function callNodes(rpc: RpcApi, only: string | undefined, change: LevelChange | undefined): Promise<NodeLevels> {
-  const nodes = nodesOf(rpc, servedContract).filter((node) => only === undefined || node === only);
+async function callNodes(
+  rpc: RpcApi,
+  onlyNode: string | undefined,
+  change: LevelChange | undefined,
+): Promise<NodeLevels> {
+  const nodes = nodesOf(rpc, servedContract).filter((node) => onlyNode === undefined || node === onlyNode);
   if (nodes.length === 0) {
-    throw new ClusterError('not-found', `there is no node ${only?.slice(0, 200)}; see scalebus members`, {
+    throw new ClusterError('not-found', `there is no node ${onlyNode?.slice(0, 200)}; see scalebus members`, {
       ran: false,
     });
   }

@@ -23,13 +23,13 @@ export class NodeLogger implements Logger {
   readonly #inner: Logger;
   readonly #node: string;
   readonly #clock: Clock;
-  readonly #stacks: StackLimit;
+  readonly #stackLimit: StackLimit;
 
   constructor(inner: Logger, node: string, clock: Clock) {
     this.#inner = inner;
     this.#node = node;
     this.#clock = clock;
-    this.#stacks = new StackLimit(clock);
+    this.#stackLimit = new StackLimit(clock);
   }
 
   /** The built-in logger, whose level the node can change. `undefined` if the application supplied its own. */
@@ -37,30 +37,33 @@ export class NodeLogger implements Logger {
     return this.#inner instanceof RepeatLimitLogger ? this.#inner : undefined;
   }
 
-  #write(level: keyof Logger, text: string, all: LogFields = {}): void {
+  #write(level: keyof Logger, text: string, rawFields: LogFields = {}): void {
     // Rate-limits repeated stack traces of handlers. `undefined` means that the line is dropped.
-    const given = this.#stacks.take(text, all);
-    if (given === undefined) return;
-    const topic = typeof given['topic'] === 'string' ? given['topic'] : '';
+    const callerFields = this.#stackLimit.take(text, rawFields);
+    if (callerFields === undefined) return;
+    const topic = typeof callerFields['topic'] === 'string' ? callerFields['topic'] : '';
     // The field is `nodeName`, because many lines use `node` for the other node that they are about.
     const fields = {
-      // `given` is spread twice, so that its fields come first and also take precedence.
-      ...given,
+      // `callerFields` is spread twice, so that its fields come first and also take precedence.
+      ...callerFields,
       nodeName: this.#node,
-      ...this.tracing?.logFields(given['error']),
+      ...this.tracing?.logFields(callerFields['error']),
       ...findDevice(topic),
-      ...given,
+      ...callerFields,
     };
     this.#inner[level](text, fields);
     // Do not publish lines about telemetry topics, or a failing follower would be sent its own failure.
     if (this.feed === undefined || isTelemetryTopic(topic)) return;
     this.feed.send(`/logging/${level}/${this.#node}`, () => {
-      const head = { level, text: toPlain(text), timeMs: this.#clock.wallMs() };
+      const baseFields = { level, text: toPlain(text), timeMs: this.#clock.wallMs() };
       // Send only plain values and no handler stack, because a follower may be on another node or be a client.
       const present = Object.entries<unknown>(fields).filter(
-        ([name, value]) => value !== undefined && !(name in head) && name !== 'handlerStack',
+        ([name, value]) => value !== undefined && !(name in baseFields) && name !== 'handlerStack',
       );
-      return { ...head, ...Object.fromEntries(present.slice(0, 32).map(([name, value]) => [name, toPlain(value)])) };
+      return {
+        ...baseFields,
+        ...Object.fromEntries(present.slice(0, 32).map(([name, value]) => [name, toPlain(value)])),
+      };
     });
   }
 }

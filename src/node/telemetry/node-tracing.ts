@@ -51,8 +51,8 @@ interface OpenSpan extends Parent {
 export class NodeTracing implements Tracing {
   readonly #deps: TracingDeps;
   readonly #storage = new AsyncLocalStorage<OpenSpan>();
-  readonly #failed = new WeakMap<Error, OpenSpan>();
-  readonly #budget = new WindowLimit(tracesPerSecondMax, 1000);
+  readonly #spanByError = new WeakMap<Error, OpenSpan>();
+  readonly #newTraceLimit = new WindowLimit(tracesPerSecondMax, 1000);
 
   constructor(deps: TracingDeps) {
     this.#deps = deps;
@@ -62,7 +62,7 @@ export class NodeTracing implements Tracing {
   mayTrace(topic: string, headers: TracedWork['headers']): boolean {
     const { sdk, feed } = this.#deps;
     if (sdk !== undefined || headers?.[traceTopicHeader] !== undefined || this.#current() !== undefined) return true;
-    return feed?.followers.mayFollow(topic) === true && this.#budget.hasCapacity(this.#deps.clock.now());
+    return feed?.followers.mayFollow(topic) === true && this.#newTraceLimit.hasCapacity(this.#deps.clock.now());
   }
 
   /**
@@ -75,9 +75,9 @@ export class NodeTracing implements Tracing {
     const parent = this.#findParent(readParent(headers), isReceived);
     // Receiving never starts a trace. It only continues that of the sender.
     if (isReceived && parent === undefined) return undefined;
-    const origin = parent?.origin ?? (isReceived ? undefined : this.#beginFollowing(topic));
+    const origin = parent?.origin ?? (isReceived ? undefined : this.#chooseOrigin(topic));
     const sdk = this.#deps.sdk?.start(work, !isReceived);
-    return origin === undefined && sdk === undefined ? undefined : this.#open(work, parent, origin, sdk);
+    return origin === undefined && sdk === undefined ? undefined : this.#openSpan(work, parent, origin, sdk);
   }
 
   /**
@@ -87,13 +87,13 @@ export class NodeTracing implements Tracing {
   logFields(error: unknown): Readonly<Record<string, string>> | undefined {
     const failed = [error, readField(error, 'cause')]
       .filter(isError)
-      .map((one) => this.#failed.get(one))
+      .map((one) => this.#spanByError.get(one))
       .find(Boolean);
-    const own = failed ?? this.#current();
-    const ids = failed ?? this.#deps.sdk?.current() ?? own;
+    const span = failed ?? this.#current();
+    const ids = failed ?? this.#deps.sdk?.current() ?? span;
     return ids === undefined
       ? undefined
-      : { traceId: ids.traceId, spanId: ids.spanId, ...findDevice(own?.topic ?? '') };
+      : { traceId: ids.traceId, spanId: ids.spanId, ...findDevice(span?.topic ?? '') };
   }
 
   /** Disables the AsyncLocalStorage, which on Node 20 slows down every promise of the process while it is enabled. */
@@ -110,20 +110,26 @@ export class NodeTracing implements Tracing {
    * Chooses the parent span. If a handler forwards the headers of its event, the handler's span is a closer parent than
    * the publisher of that event.
    */
-  #findParent(sent: Parent | undefined, isReceived: boolean): Parent | undefined {
+  #findParent(fromHeaders: Parent | undefined, isReceived: boolean): Parent | undefined {
     const running = isReceived ? undefined : this.#current();
-    return sent === undefined || sent.traceId === running?.traceId ? running : sent;
+    return fromHeaders === undefined || fromHeaders.traceId === running?.traceId ? running : fromHeaders;
   }
 
   /** Returns the origin for a new trace, or `undefined` if nobody follows the topic or the rate limit is reached. */
-  #beginFollowing(given: string): string | undefined {
-    const topic = given.startsWith('/') ? given : `/${given}`;
-    return this.#deps.feed?.followers.matches(`/trace${topic}`) === true && this.#budget.take(this.#deps.clock.now())
+  #chooseOrigin(rawTopic: string): string | undefined {
+    const topic = rawTopic.startsWith('/') ? rawTopic : `/${rawTopic}`;
+    return this.#deps.feed?.followers.matches(`/trace${topic}`) === true &&
+      this.#newTraceLimit.take(this.#deps.clock.now())
       ? topic
       : undefined;
   }
 
-  #open(work: TracedWork, parent: Parent | undefined, origin: string | undefined, sdk: SdkSpan | undefined): TraceSpan {
+  #openSpan(
+    work: TracedWork,
+    parent: Parent | undefined,
+    origin: string | undefined,
+    sdk: SdkSpan | undefined,
+  ): TraceSpan {
     const { node, clock, feed } = this.#deps;
     const { name, kind, topic } = work;
     const { traceId, spanId, parentId } = sdk ?? {
@@ -133,15 +139,15 @@ export class NodeTracing implements Tracing {
     };
     const span: OpenSpan = { traceId, spanId, origin, topic, isOpen: true };
     const attributes = { ...work.attributes, ...deviceAttributes(topic), 'scalebus.node.name': node };
-    const [startMs, began] = [clock.wallMs(), clock.now()];
+    const [startMs, startedAt] = [clock.wallMs(), clock.now()];
     const end = (thrown?: unknown): void => {
       span.isOpen = false;
-      if (isError(thrown)) this.#failed.set(thrown, span);
+      if (isError(thrown)) this.#spanByError.set(thrown, span);
       const error = thrown === undefined ? undefined : errorText(thrown).slice(0, 1000);
       if (thrown !== undefined) Object.assign(attributes, { 'error.type': typeOf(thrown) });
       sdk?.end(attributes, error);
       if (origin === undefined) return;
-      const durationMs = Math.round((clock.now() - began) * 1000) / 1000;
+      const durationMs = Math.round((clock.now() - startedAt) * 1000) / 1000;
       feed?.send(`/trace${origin}`, () => ({
         name,
         node,
@@ -210,8 +216,8 @@ function readParent(headers: TracedWork['headers']): Parent | undefined {
  * Adds trace headers, unless the result would be near the header limits. Rules and edges need room for their headers
  * too.
  */
-function addHeaders(headers: TraceSpan['headers'], more: TraceSpan['headers']): TraceSpan['headers'] {
-  const all = { ...headers, ...more };
+function addHeaders(headers: TraceSpan['headers'], traceHeaders: TraceSpan['headers']): TraceSpan['headers'] {
+  const all = { ...headers, ...traceHeaders };
   const entries = Object.entries(all);
   return entries.length <= headersMax - 8 && utf8Length(entries.join('')) <= headersBytesMax - 1024 ? all : headers;
 }

@@ -23,7 +23,7 @@ export interface SdkSpan extends SpanIds {
  * Our spans that have ended. Timers and sockets keep the context in which they were created, and an ended span must not
  * become a parent.
  */
-const ended = new WeakSet<Span>();
+const endedSpans = new WeakSet<Span>();
 
 /** Passes spans to the OpenTelemetry SDK of the process. */
 export class SdkSpans {
@@ -44,29 +44,32 @@ export class SdkSpans {
     const kind = { producer: PRODUCER, consumer: CONSUMER, client: CLIENT, server: SERVER, internal: INTERNAL }[
       work.kind
     ];
-    const sent = propagation.extract(ROOT_CONTEXT, work.headers ?? {});
-    const sentId = trace.getSpanContext(sent)?.traceId;
-    const outer = inherits && (sentId === undefined || sentId === this.current()?.traceId) ? this.#active() : sent;
-    const span = this.#tracer.startSpan(work.name, { kind, attributes: work.attributes }, outer);
+    const headerContext = propagation.extract(ROOT_CONTEXT, work.headers ?? {});
+    const headerTraceId = trace.getSpanContext(headerContext)?.traceId;
+    const parentContext =
+      inherits && (headerTraceId === undefined || headerTraceId === this.current()?.traceId)
+        ? this.#active()
+        : headerContext;
+    const span = this.#tracer.startSpan(work.name, { kind, attributes: work.attributes }, parentContext);
     const { traceId, spanId } = span.spanContext();
-    const parentId = trace.getSpanContext(outer)?.spanId;
+    const parentId = trace.getSpanContext(parentContext)?.spanId;
     // Without an SDK, the API returns an invalid span, or the parent itself.
     if (!trace.isSpanContextValid(span.spanContext()) || spanId === parentId) return undefined;
-    const inner = trace.setSpan(outer, span);
+    const spanContext = trace.setSpan(parentContext, span);
     const headers = {};
-    propagation.inject(inner, headers);
+    propagation.inject(spanContext, headers);
     const end: SdkSpan['end'] = (attributes, message) => {
       span.setAttributes(attributes);
       if (message !== undefined) span.setStatus({ code: SpanStatusCode.ERROR, message });
       span.end();
-      ended.add(span);
+      endedSpans.add(span);
     };
-    return { traceId, spanId, parentId, headers, enter: (run) => context.with(inner, run), end };
+    return { traceId, spanId, parentId, headers, enter: (run) => context.with(spanContext, run), end };
   }
 
   #active(): Context {
     const { context, trace, ROOT_CONTEXT } = this.#api;
     const span = trace.getActiveSpan();
-    return span !== undefined && ended.has(span) ? ROOT_CONTEXT : context.active();
+    return span !== undefined && endedSpans.has(span) ? ROOT_CONTEXT : context.active();
   }
 }

@@ -29,7 +29,7 @@ export function startTelemetry(
   { name, telemetry: { sdk, follow } }: { readonly name: string; readonly telemetry: Resolved<typeof telemetryFields> },
 ): () => void {
   const { followers } = bus;
-  const [spans, lines] = [spansPerSecondMax, linesPerSecondMax].map((perSecondMax) =>
+  const [spanFeed, logFeed] = [spansPerSecondMax, linesPerSecondMax].map((perSecondMax) =>
     follow ? new FollowFeed({ bus, clock, metrics }, perSecondMax) : undefined,
   );
   const tracing = new NodeTracing({
@@ -37,19 +37,21 @@ export function startTelemetry(
     clock,
     random: random.fork('traces'),
     sdk: sdk ? new SdkSpans() : undefined,
-    feed: spans,
+    feed: spanFeed,
   });
-  const set = (hasSpans: boolean, hasLines: boolean): void => {
+  const setEnabled = (hasSpans: boolean, hasLines: boolean): void => {
     bus.setTracing(hasSpans ? tracing : undefined);
     if (!hasSpans) tracing.pause();
     if (!(logger instanceof NodeLogger)) return;
     logger.tracing = hasSpans ? tracing : undefined;
-    logger.feed = hasLines ? lines : undefined;
+    logger.feed = hasLines ? logFeed : undefined;
   };
-  set(sdk, false);
-  if (follow) followers.onChange = () => set(sdk || followers.hasPrefix('/trace/'), followers.hasPrefix('/logging/'));
+  setEnabled(sdk, false);
+  if (follow) {
+    followers.onChange = () => setEnabled(sdk || followers.hasPrefix('/trace/'), followers.hasPrefix('/logging/'));
+  }
   return () => {
     followers.onChange = undefined;
-    set(false, false);
+    setEnabled(false, false);
   };
 }

@@ -97,11 +97,11 @@ export class CallQueues {
 
   remove(queue: CallQueue): void {
     const bucket = queue.hash & (bucketCount - 1);
-    let before = this.#buckets[bucket];
-    if (before === queue) this.#buckets[bucket] = queue.next;
+    let previous = this.#buckets[bucket];
+    if (previous === queue) this.#buckets[bucket] = queue.next;
     else {
-      while (before !== undefined && before.next !== queue) before = before.next;
-      if (before !== undefined) before.next = queue.next;
+      while (previous !== undefined && previous.next !== queue) previous = previous.next;
+      if (previous !== undefined) previous.next = queue.next;
     }
     queue.next = undefined;
   }

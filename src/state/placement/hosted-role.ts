@@ -57,7 +57,7 @@ export class HostedRole implements PlacedRole {
   #definition: RoleDefinition;
   readonly #deps: HostedRoleDeps;
   readonly #machine: RoleMachine;
-  readonly #rows: OwnRows;
+  readonly #ownRows: OwnRows;
   readonly #changes: SlotChanges;
   readonly #calls: SlotCalls;
   readonly #callbacks: RoleCallbacks;
@@ -65,7 +65,7 @@ export class HostedRole implements PlacedRole {
   readonly #phases: RolePhases;
   readonly #store: RoleStore | undefined;
   readonly #mode: RoleMode;
-  readonly #standing: RoleStanding;
+  readonly #majorityStanding: RoleStanding;
   /**
    * Contents of the slots that a leaving node has dropped from memory, but leaves in its data directory. When it
    * returns, it needs only the changes since then.
@@ -98,7 +98,7 @@ export class HostedRole implements PlacedRole {
     this.#health = new RoleHealth(this.name, deps.concerns);
     this.#callbacks = new RoleCallbacks(definition, logger, () => {
       deps.count('dropped-changes');
-      this.#health.dropped();
+      this.#health.reportDroppedChanges();
     });
     if (stored && state !== undefined) this.#store = new RoleStore(definition, this.slots, { state, clock, logger });
     const ledgerDeps = () => ({ registry: deps.registry(), clock, logger });
@@ -108,11 +108,16 @@ export class HostedRole implements PlacedRole {
       wasStrict: this.#store?.isStrict === true,
       ledgerDeps,
     });
-    this.#standing = new RoleStanding(this.#store?.members.length ?? 0);
+    this.#majorityStanding = new RoleStanding(this.#store?.members.length ?? 0);
     view.setStrict(this.isStrict, table);
     this.#machine = machine.createRole(
       this.name,
-      { settings: this.#settings(), effects: this.#effects(), directory: view.directory, ledger: this.#mode.ledger },
+      {
+        settings: this.#createSettings(),
+        effects: this.#createEffects(),
+        directory: view.directory,
+        ledger: this.#mode.ledger,
+      },
       clock.now(),
     );
     const { context } = this.#machine;
@@ -131,12 +136,12 @@ export class HostedRole implements PlacedRole {
     machine.roles.set(this.name, this.#machine);
     this.#phases = new RolePhases(context, view, this.#store?.members ?? [], logger);
     const row = { slots: this.slots, copies: context.settings.copies, format, strict: this.isStrict };
-    this.#rows = new OwnRows(
+    this.#ownRows = new OwnRows(
       this.name,
-      { ...row, phase: 'new', stance: this.#stance('unknown') },
+      { ...row, phase: 'new', stance: this.#createStance('unknown') },
       { table, clock, slots: context.slots },
     );
-    if (definition.methods !== undefined) this.#rows.setMethods(definition.methods);
+    if (definition.methods !== undefined) this.#ownRows.setMethods(definition.methods);
     this.#changes = new SlotChanges(this.#machine, clock);
     const role = (): RoleDefinition => this.#definition;
     this.#calls = new SlotCalls({ role, machine: this.#machine, changes: this.#changes, clock });
@@ -158,7 +163,7 @@ export class HostedRole implements PlacedRole {
 
   /** False while the role is starting or ending on this node. */
   get isSteady(): boolean {
-    return this.#rows.phase === 'settled' && this.#resolveReady === undefined;
+    return this.#ownRows.phase === 'settled' && this.#resolveReady === undefined;
   }
 
   hasMethod(method: string): boolean {
@@ -176,7 +181,7 @@ export class HostedRole implements PlacedRole {
   redefine(definition: RoleDefinition): void {
     this.#definition = definition;
     this.#callbacks.role = definition;
-    this.#rows.setMode(this.isStrict, this.#stance(this.#machine.context.standing));
+    this.#ownRows.setMode(this.isStrict, this.#createStance(this.#machine.context.standing));
     this.nodesChanged();
   }
 
@@ -189,11 +194,13 @@ export class HostedRole implements PlacedRole {
   }
 
   owns(key: string): boolean {
-    return this.#state(this.slotOf(key)).ownership !== undefined;
+    return this.#slotState(this.slotOf(key)).ownership !== undefined;
   }
 
   isServing(slot: number): boolean {
-    return this.#state(slot).ownership?.handover === undefined && this.#machine.isServing(slot, this.#deps.clock.now());
+    return (
+      this.#slotState(slot).ownership?.handover === undefined && this.#machine.isServing(slot, this.#deps.clock.now())
+    );
   }
 
   isBehind(slot: number): boolean {
@@ -209,7 +216,7 @@ export class HostedRole implements PlacedRole {
   }
 
   isPartial(slot: number): boolean {
-    return this.#state(slot).ownership?.isPartial === true;
+    return this.#slotState(slot).ownership?.isPartial === true;
   }
 
   read(key: string): Uint8Array | undefined {
@@ -230,18 +237,18 @@ export class HostedRole implements PlacedRole {
         throw new ClusterError('overloaded', `${waiting} changes of slot ${slot} wait for their confirmation`);
       }
       checkChanges(changes);
-      const done = (replicaCount?: number): void => {
+      const onConfirmed = (replicaCount?: number): void => {
         if (replicaCount !== undefined) resolve({ copies: replicaCount });
         else {
           reject(new ClusterError('link-lost', `a change of ${this.name} was not confirmed; it may or may not stay`));
         }
       };
       this.#changes.flush(slot);
-      if (changes.length > 0) this.#machine.write(slot, changes, done, this.#deps.clock.now());
+      if (changes.length > 0) this.#machine.write(slot, changes, onConfirmed, this.#deps.clock.now());
       // Without changes, wait for the earlier ones. `whenConfirmed` returns true, and does not call back, if they are
       // confirmed already.
-      else if (this.#machine.whenConfirmed(slot, done)) {
-        done(ownership && countReplicas(this.#machine.context, ownership));
+      else if (this.#machine.whenConfirmed(slot, onConfirmed)) {
+        onConfirmed(ownership && countReplicas(this.#machine.context, ownership));
       }
     });
   }
@@ -276,9 +283,9 @@ export class HostedRole implements PlacedRole {
       this.#resolveLeft = done;
     });
     this.#leaving = { left, untilMs };
-    this.#rows.setPhase('leaving');
+    this.#ownRows.setPhase('leaving');
     this.nodesChanged();
-    this.#checkLeft();
+    this.#endIfLeft();
     return left;
   }
 
@@ -302,15 +309,15 @@ export class HostedRole implements PlacedRole {
   holdBack(slot: number, calls: number, resume: () => void): boolean {
     if (this.#leaving === undefined) return false;
     this.#machine.expediteHandover(slot, this.#deps.clock.now());
-    return this.#state(slot).ownership?.handover?.to !== undefined && this.#calls.holdBack(slot, calls, resume);
+    return this.#slotState(slot).ownership?.handover?.to !== undefined && this.#calls.holdBack(slot, calls, resume);
   }
 
   /** Recomputes the candidates for ownership and the settings, after a node has joined, left or changed its phase. */
   nodesChanged(): void {
     const { self, view, hostOf, zoneOf, clock, machine } = this.#deps;
     const candidates: Candidate[] = [];
-    const own = { phase: this.#rows.phase, stance: this.#stance('unknown') };
-    for (const [name, { phase, stance }] of [[self, own] as const, ...view.nodes]) {
+    const ownRow = { phase: this.#ownRows.phase, stance: this.#createStance('unknown') };
+    for (const [name, { phase, stance }] of [[self, ownRow] as const, ...view.nodes]) {
       const isPresent = name === self || machine.view.present.has(name);
       if (!isPresent || phase === 'leaving') continue;
       candidates.push({
@@ -323,7 +330,7 @@ export class HostedRole implements PlacedRole {
     }
     // Store which nodes to wait for after a restart.
     this.#store?.setMetadata(this.#phases.members('new'), 1);
-    this.#machine.context.settings = this.#settings();
+    this.#machine.context.settings = this.#createSettings();
     this.#machine.context.isMixed = this.#mode.isMixed;
     this.#machine.setCandidates(candidates, clock.now());
   }
@@ -331,9 +338,9 @@ export class HostedRole implements PlacedRole {
   tick(now: MonotonicMs): void {
     this.#checkMode(now);
     this.#checkDisk(now);
-    const phase = this.#phases.next(this.#rows.phase, this.#checkDegraded(now), now);
-    if (phase !== this.#rows.phase) {
-      this.#rows.setPhase(phase);
+    const phase = this.#phases.next(this.#ownRows.phase, this.#checkDegraded(now), now);
+    if (phase !== this.#ownRows.phase) {
+      this.#ownRows.setPhase(phase);
       this.nodesChanged();
     }
     if (now - this.#flushedAt >= unconfirmedFlushMs) {
@@ -345,7 +352,7 @@ export class HostedRole implements PlacedRole {
     }
     if (this.#resolveReady !== undefined && this.#phases.isReady) this.#markReady();
     this.#calls.checkAll();
-    this.#checkLeft();
+    this.#endIfLeft();
   }
 
   info(): RoleInfo {
@@ -369,7 +376,7 @@ export class HostedRole implements PlacedRole {
 
   /** The follower that has all confirmed changes of a slot which this node owns. */
   followerOf(slot: number): string | undefined {
-    const { ownership } = this.#state(slot);
+    const { ownership } = this.#slotState(slot);
     return ownership === undefined ? undefined : findInSyncFollower(ownership)?.node;
   }
 
@@ -385,7 +392,7 @@ export class HostedRole implements PlacedRole {
   end(): void {
     const { machine, ended } = this.#deps;
     machine.roles.delete(this.name);
-    this.#rows.remove();
+    this.#ownRows.remove();
     ended();
     for (const state of this.#machine.context.slots) {
       // Fail the unconfirmed changes that were carried over from an earlier period of ownership.
@@ -416,19 +423,19 @@ export class HostedRole implements PlacedRole {
     const avoided = this.isStrict ? degraded.findAvoided(() => ranking.orderOf(0).map(({ name }) => name)) : [];
     // In a cluster of five or more, a degraded node stays a listed replica. The role may run on only three of the
     // nodes, and then none could replace it.
-    this.#machine.avoid(avoided.length > 0 && degraded.isLargeCluster ? [] : avoided, now);
+    this.#machine.setDegradedNodes(avoided.length > 0 && degraded.isLargeCluster ? [] : avoided, now);
     return avoided.includes(self);
   }
 
   #checkDisk(now: MonotonicMs): void {
     if (this.#store === undefined || this.#leaving !== undefined) return;
     const isFailing = this.#store.isFailing(now);
-    this.#rows.setFailing(isFailing);
+    this.#ownRows.setFailing(isFailing);
     // A store that only waits for space (`isHeld`) does not count as a failing disk.
     this.#health.setDiskFailing(isFailing && !this.#store.isHeld);
-    const phase = this.#phases.nextByDisk(this.#rows.phase, isFailing, now);
-    if (phase === this.#rows.phase) return;
-    this.#rows.setPhase(phase);
+    const phase = this.#phases.nextByDisk(this.#ownRows.phase, isFailing, now);
+    if (phase === this.#ownRows.phase) return;
+    this.#ownRows.setPhase(phase);
     if (phase === 'leaving') this.#machine.standBy(now);
     else this.#machine.context.isStandingBy = false;
     this.nodesChanged();
@@ -446,7 +453,7 @@ export class HostedRole implements PlacedRole {
     const mode = this.#mode;
     const isChanged = mode.tick(this.#leaving === undefined && this.#phases.areAllPresent, now);
     if (isChanged) {
-      if (this.#hasChanges && context.ledger === undefined && mode.isOverruled) this.#health.overruled();
+      if (this.#hasChanges && context.ledger === undefined && mode.isOverruled) this.#health.reportOverruledChanges();
       this.#hasChanges = false;
       context.ledger = mode.ledger;
       view.setStrict(this.isStrict, table);
@@ -455,22 +462,22 @@ export class HostedRole implements PlacedRole {
     }
     // The mode is *firm* once the registry has listed replicas. Only then is it stored as strict.
     if (this.#store !== undefined) this.#store.isStrict = mode.isFirm;
-    context.standing = this.#standing.update(view.nodes, context.mayOwn, now);
-    this.#rows.setMode(this.isStrict, this.#stance(context.standing));
+    context.standing = this.#majorityStanding.update(view.nodes, context.mayOwn, now);
+    this.#ownRows.setMode(this.isStrict, this.#createStance(context.standing));
   }
 
   /**
    * The status that this node publishes in its row: whether it requests strict mode, whether its store is full, and its
    * `standing`, which says whether it sees a majority of the role's nodes.
    */
-  #stance(standing: RoleStance['standing']): RoleStance {
+  #createStance(standing: RoleStance['standing']): RoleStance {
     const { strict = false, isCopyOnly } = this.#definition;
     const isFull = this.#store?.isFull === true;
     const flags = { ...(isCopyOnly && { isCopyOnly }), ...(isFull && { isFull }) };
     return { wantsStrict: strict, isFirm: this.#mode.isFirm, standing, ...flags };
   }
 
-  #settings(): RoleSettings {
+  #createSettings(): RoleSettings {
     return {
       ...chooseSettings(this.#definition, this.#deps.copies, this.#deps.view),
       slots: this.slots,
@@ -483,20 +490,20 @@ export class HostedRole implements PlacedRole {
     };
   }
 
-  #effects(): Parameters<PlacementMachine['createRole']>[1]['effects'] {
+  #createEffects(): Parameters<PlacementMachine['createRole']>[1]['effects'] {
     const { clock, count, machine, slotAcquired } = this.#deps;
     return {
       // The state machine has interrupted long work. Continue it after other events have had their turn.
       paused: () => void clock.setTimer(after(clock.now(), 0.5), () => machine.proceed(this.name, clock.now())),
       isRunning: (slot) => this.#calls.isRunning(slot),
       loaded: (slot) => {
-        this.#rows.slotChanged(slot);
+        this.#ownRows.slotChanged(slot);
         this.#callbacks.loaded(slot);
         this.#calls.resume(slot);
         slotAcquired();
       },
       released: (slot, reason) => {
-        this.#rows.slotChanged(slot);
+        this.#ownRows.slotChanged(slot);
         this.#changes.drop(slot);
         this.#callbacks.released(slot, reason);
         this.#calls.resume(slot);
@@ -517,13 +524,13 @@ export class HostedRole implements PlacedRole {
       whenStored: (run) => (this.#store === undefined ? run() : this.#store.whenStored(run)),
       gaveUp: (nodes) => this.#health.gaveUp(nodes),
       count: (event) => {
-        if (event === 'no-holder') this.#health.stopped();
+        if (event === 'no-holder') this.#health.noteUnavailableSlot();
         count(event);
       },
     };
   }
 
-  #state(slot: number): SlotState {
+  #slotState(slot: number): SlotState {
     const state = this.#machine.context.slots[slot];
     if (state !== undefined) return state;
     throw new ClusterError('not-found', `role ${this.name} has ${this.slots} slots, and no slot ${slot}`);
@@ -531,7 +538,7 @@ export class HostedRole implements PlacedRole {
 
   /** The state of a slot that this node owns. Throws `unavailable` for any other slot. */
   #requireOwned(slot: number): SlotState {
-    const state = this.#state(slot);
+    const state = this.#slotState(slot);
     if (state.ownership === undefined) {
       throw new ClusterError('unavailable', `this node does not own slot ${slot} of ${this.name}`, { ran: false });
     }
@@ -539,12 +546,14 @@ export class HostedRole implements PlacedRole {
   }
 
   /** Ends the role once a leaving node has handed over all slots and stored everything, or at the deadline. */
-  #checkLeft(): void {
+  #endIfLeft(): void {
     if (this.#leaving === undefined) return;
     // `isClosing` means that too few other nodes are left to take the slots, so the records stay here.
     const { slots, isClosing } = this.#machine.context;
-    const isFree = slots.every(({ ownership, contents }) => ownership === undefined && (isClosing || contents.isEmpty));
-    if (!isFree || this.#store?.isIdle === false) {
+    const hasHandedOverAll = slots.every(
+      ({ ownership, contents }) => ownership === undefined && (isClosing || contents.isEmpty),
+    );
+    if (!hasHandedOverAll || this.#store?.isIdle === false) {
       if (this.#deps.clock.now() < this.#leaving.untilMs) return;
       const message =
         'a handover did not end in time, so the other nodes continue from their replicas, as after a crash: ' +

@@ -92,7 +92,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   /** True once the current attempt was sent over a link, or has entered the local handler. */
   #mayHaveRun = false;
   /** True if an earlier attempt lost its link, and so may have run. */
-  #wasLost = false;
+  #hadLostAttempt = false;
   /** True once the call has waited. Until then its remaining time is the full timeout, without a read of the clock. */
   #hasWaited = false;
   /** How often the call was redirected by a node that does not own the key. */
@@ -102,14 +102,14 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     | { readonly owner: string | undefined; readonly error: ClusterError; readonly method: string }
     | undefined = undefined;
 
-  constructor(owner: KeyCallContext, request: KeyCallRequest, number: number, queue: CallQueue) {
-    this.#context = owner;
+  constructor(context: KeyCallContext, request: KeyCallRequest, number: number, queue: CallQueue) {
+    this.#context = context;
     this.request = request;
     this.number = number;
     this.queue = queue;
-    this.sequence = owner.nextSequence();
+    this.sequence = context.nextSequence();
     this.#timeoutMs = request.timeoutMs ?? timeoutMsDefault;
-    this.deadlineAt = after(owner.clock.now(), this.#timeoutMs);
+    this.deadlineAt = after(context.clock.now(), this.#timeoutMs);
   }
 
   get key(): string {
@@ -132,7 +132,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     const promise = new Promise<Uint8Array>(capture);
     this.#resolve = captured.resolve;
     this.#reject = captured.reject;
-    if (this.request.cancel !== undefined) this.#listen(this.request.cancel);
+    if (this.request.cancel !== undefined) this.#listenForCancel(this.request.cancel);
     if (!this.isOver) this.attempt(undefined);
     return promise;
   }
@@ -141,12 +141,12 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   attempt(hint: string | undefined): void {
     const { request, queue } = this;
     const target = this.#context.findTarget(queue, hint);
-    if (target.kind === 'no-role' && !this.#wasLost && !this.#isInUpdateWait) {
-      this.#end(new ClusterError('not-found', `no node has the role ${request.role}`, { ran: false }));
+    if (target.kind === 'no-role' && !this.#hadLostAttempt && !this.#isInUpdateGrace) {
+      this.#rejectWith(new ClusterError('not-found', `no node has the role ${request.role}`, { ran: false }));
       return;
     }
     if (target.kind === 'wait' || target.kind === 'no-role' || !this.#maySendTo(target)) {
-      this.#wait();
+      this.#returnToQueue();
       return;
     }
     if (queue.sent === 0 && request.ordered === true) queue.series = this.#context.nextSequence();
@@ -159,27 +159,31 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
 
   onDeadline(): void {
     if (this.#context.isStopped) {
-      const ran = this.#mayHaveRun || this.#wasLost ? {} : { ran: false };
-      this.#end(new ClusterError('stopped', `node ${this.from} was stopped`, ran));
+      const ran = this.#mayHaveRun || this.#hadLostAttempt ? {} : { ran: false };
+      this.#rejectWith(new ClusterError('stopped', `node ${this.from} was stopped`, ran));
       return;
     }
-    const why = this.#explainMissing();
+    const missingMethodNote = this.#explainMissing();
     // If no node has the method any more, report the owner's original error instead of a timeout.
-    if (this.#missingMethod !== undefined && why === '' && !this.#mayHaveRun && !this.#wasLost) {
-      this.#end(this.#missingMethod.error);
+    if (this.#missingMethod !== undefined && missingMethodNote === '' && !this.#mayHaveRun && !this.#hadLostAttempt) {
+      this.#rejectWith(this.#missingMethod.error);
       return;
     }
     const what = `${this.key} of ${this.request.role}`;
     const time = `within ${this.#timeoutMs} ms`;
-    this.#end(
-      this.#mayHaveRun || this.#wasLost
+    this.#rejectWith(
+      this.#mayHaveRun || this.#hadLostAttempt
         ? new ClusterError(
             'deadline-exceeded',
-            `${this.#sentTo ?? 'the owner'} did not answer for ${what} ${time}${why}`,
+            `${this.#sentTo ?? 'the owner'} did not answer for ${what} ${time}${missingMethodNote}`,
           )
-        : new ClusterError('unavailable', `${what} had no owner ${why === '' ? '' : 'with the method '}${time}${why}`, {
-            ran: false,
-          }),
+        : new ClusterError(
+            'unavailable',
+            `${what} had no owner ${missingMethodNote === '' ? '' : 'with the method '}${time}${missingMethodNote}`,
+            {
+              ran: false,
+            },
+          ),
     );
   }
 
@@ -189,7 +193,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   respond(response: Uint8Array): void {
-    if (this.#close()) this.#resolve(response);
+    if (this.#markEnded()) this.#resolve(response);
   }
 
   /** Called when the node does not own the key. `owner` is the node that it redirects to, if it knows one. */
@@ -197,7 +201,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     if (this.isOver) return;
     this.#redirects += 1;
     this.queue.hint = owner;
-    this.#wait();
+    this.#returnToQueue();
     const { clock } = this.#context;
     if (this.#redirects < redirectsMax) this.#resumeQueue();
     else if (this.#redirects < 4 * redirectsMax) {
@@ -208,10 +212,10 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   fail(error: ClusterError, ran: boolean): void {
     if (this.isOver) return;
     this.#stream = undefined;
-    const isRepeated = error.code === 'link-lost' && this.number > 0;
-    this.#wasLost ||= isRepeated;
-    if (isRepeated || isRefusal(error, ran) || this.#expectsMethod(error)) this.#wait();
-    else this.#end(error);
+    const shouldResend = error.code === 'link-lost' && this.number > 0;
+    this.#hadLostAttempt ||= shouldResend;
+    if (shouldResend || isRefusal(error, ran) || this.#shouldWaitForMethod(error)) this.#returnToQueue();
+    else this.#rejectWith(error);
   }
 
   onNext(payload: PayloadView): void {
@@ -237,8 +241,10 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     // The request is all that is sent, so there is nothing to cancel.
   }
 
-  #listen(cancel: CancelToken): void {
-    this.#unlisten = cancel.listen(() => this.#end(new ClusterError('cancelled', 'the caller cancelled the call')));
+  #listenForCancel(cancel: CancelToken): void {
+    this.#unlisten = cancel.listen(() =>
+      this.#rejectWith(new ClusterError('cancelled', 'the caller cancelled the call')),
+    );
   }
 
   get #remainingMs(): number {
@@ -249,7 +255,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
    * True during the first `updateWaitMs` of the call, when the table update about a node that has just joined the role
    * may still be in flight.
    */
-  get #isInUpdateWait(): boolean {
+  get #isInUpdateGrace(): boolean {
     return this.deadlineAt - this.#context.clock.now() >= this.#timeoutMs - updateWaitMs;
   }
 
@@ -265,10 +271,10 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
    * True if the error says that the owner does not have the method, and a later owner may have it. An ordered call is
    * then parked.
    */
-  #expectsMethod(error: ClusterError): boolean {
+  #shouldWaitForMethod(error: ClusterError): boolean {
     const method = findMissingMethod(error);
     if (method === undefined) return false;
-    if (!this.#isInUpdateWait && this.#context.findNodeWith(this.request.role, method) === undefined) return false;
+    if (!this.#isInUpdateGrace && this.#context.findNodeWith(this.request.role, method) === undefined) return false;
     this.#missingMethod = { owner: this.#sentTo, error, method };
     if (this.request.ordered === true && !this.queue.isParked) this.#park();
     return true;
@@ -298,7 +304,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     });
     const tooLarge = findSizeError(link, metadata.length + request.body.length, false);
     if (tooLarge !== undefined) {
-      this.#end(tooLarge);
+      this.#rejectWith(tooLarge);
       return;
     }
     this.#mayHaveRun = true;
@@ -307,11 +313,11 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
       this,
     );
     // A string is the reason why the link cannot take the stream now.
-    if (typeof stream === 'string') this.#wait();
+    if (typeof stream === 'string') this.#returnToQueue();
     else this.#stream = stream;
   }
 
-  #wait(): void {
+  #returnToQueue(): void {
     if (this.#sentTo !== undefined) this.queue.sent -= 1;
     this.#sentTo = undefined;
     this.#stream = undefined;
@@ -322,7 +328,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
       return;
     }
     const message = `too many calls wait for owners of role ${this.request.role}`;
-    this.#end(new ClusterError('overloaded', message, { ran: this.#wasLost }));
+    this.#rejectWith(new ClusterError('overloaded', message, { ran: this.#hadLostAttempt }));
   }
 
   /**
@@ -340,14 +346,14 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     if (queue.sent === 0) this.#context.clock.afterTurn(() => queue.resume());
   }
 
-  #end(error: ClusterError): void {
-    if (!this.#close()) return;
+  #rejectWith(error: ClusterError): void {
+    if (!this.#markEnded()) return;
     this.#stream?.cancel();
     this.#reject(error);
   }
 
   /** Marks the call as over and releases its resources. Returns false if it was already over. */
-  #close(): boolean {
+  #markEnded(): boolean {
     if (this.isOver) return false;
     this.isOver = true;
     this.#unlisten?.();

@@ -41,7 +41,7 @@ export class KeyCaller implements KeyCallContext {
   /** Holds every open call, so its size is their number. */
   readonly #deadlines: TimerWheel;
   /** The queues with calls that wait for an owner, by role. */
-  readonly #waiting = new Map<string, Set<CallQueue>>();
+  readonly #waitingByRole = new Map<string, Set<CallQueue>>();
   /** The queues of ordered calls. Created by the first such call. */
   #queues: CallQueues | undefined;
   /** Numbers of the open calls that may be repeated. */
@@ -95,7 +95,7 @@ export class KeyCaller implements KeyCallContext {
 
   /** Retries the waiting calls of a role at the end of the turn, because its owners may be known now. */
   check(role: string): void {
-    if (!this.#waiting.has(role) || this.#retryScheduled.has(role)) return;
+    if (!this.#waitingByRole.has(role) || this.#retryScheduled.has(role)) return;
     this.#retryScheduled.add(role);
     this.clock.afterTurn(() => {
       this.#retryScheduled.delete(role);
@@ -106,11 +106,11 @@ export class KeyCaller implements KeyCallContext {
   /** Retries all waiting calls. Called at each tick. */
   checkAll(): void {
     for (const [node, since] of this.#unlinkedSince) {
-      const isOver = this.#deps.links.findLink(node) !== undefined || this.clock.now() - since > unlinkedMsMax;
-      if (isOver) this.#unlinkedSince.delete(node);
+      const isObsolete = this.#deps.links.findLink(node) !== undefined || this.clock.now() - since > unlinkedMsMax;
+      if (isObsolete) this.#unlinkedSince.delete(node);
     }
     // Iterate over a copy, because calls that must wait longer are added again.
-    const roles = [...this.#waiting.keys()];
+    const roles = [...this.#waitingByRole.keys()];
     for (const role of roles) {
       this.#requestTakeovers(role);
       this.#retry(role);
@@ -145,7 +145,7 @@ export class KeyCaller implements KeyCallContext {
 
   wait({ request: { role }, queue }: KeyCall): boolean {
     if (this.#deadlines.size > openMax) return false;
-    this.#waiting.set(role, (this.#waiting.get(role) ?? new Set<CallQueue>()).add(queue));
+    this.#waitingByRole.set(role, (this.#waitingByRole.get(role) ?? new Set<CallQueue>()).add(queue));
     return true;
   }
 
@@ -182,12 +182,12 @@ export class KeyCaller implements KeyCallContext {
     const now = this.clock.now();
     const since = this.#unlinkedSince.get(owner) ?? now;
     this.#unlinkedSince.set(owner, since);
-    const turn = Math.floor((now - since) / relayTurnMs);
+    const relayRound = Math.floor((now - since) / relayRotationMs);
     // Do not relay during the first round. The owner has then more likely failed than become unreachable, and a relayed
     // call would have an unknown result.
-    if (turn === 0) return undefined;
+    if (relayRound === 0) return undefined;
     const links = [...view.nodes.keys()].flatMap((node) => this.#deps.links.findLink(node) ?? []);
-    return links[turn % links.length];
+    return links[relayRound % links.length];
   }
 
   /**
@@ -198,7 +198,7 @@ export class KeyCaller implements KeyCallContext {
     const { findHosted, findView, requestTakeover } = this.#deps;
     const view = findView(role);
     if (view === undefined || view.slots <= unthrottledSlotsMax) return;
-    const slots = new Set(Array.from(this.#waiting.get(role) ?? [], ({ hash }) => hash & (view.slots - 1)));
+    const slots = new Set(Array.from(this.#waitingByRole.get(role) ?? [], ({ hash }) => hash & (view.slots - 1)));
     for (const slot of slots) {
       if (view.directory.ownerOf(slot) !== undefined) continue;
       const [next = ''] = (findHosted(role) ?? view).rankedFor(slot);
@@ -209,9 +209,9 @@ export class KeyCaller implements KeyCallContext {
   }
 
   #retry(role: string): void {
-    const queues = this.#waiting.get(role);
+    const queues = this.#waitingByRole.get(role);
     if (queues === undefined) return;
-    this.#waiting.delete(role);
+    this.#waitingByRole.delete(role);
     for (const queue of queues) queue.resume();
   }
 }
@@ -219,6 +219,6 @@ export class KeyCaller implements KeyCallContext {
 /** Max open calls. Beyond it, a call fails instead of waiting for an owner. */
 const openMax = 100_000;
 /** How long one relay node is used before the next one is tried. */
-const relayTurnMs = 1000;
+const relayRotationMs = 1000;
 /** Time after which an entry of `#unlinkedSince` is removed, so that nodes which are gone take no memory. */
 const unlinkedMsMax = 600_000;

@@ -95,13 +95,13 @@ export class NodePlacement implements Placement {
    * The extra delay of the next tick that the idle state machine has allowed. It does not count as a pause of the
    * process.
    */
-  #restMs = 0;
+  #idleDelayMs = 0;
   readonly #errorLog: WarningLog;
   readonly #capacity: StoreCapacity;
   /** The promise of `stop`, once that was called. */
   #stopping: Promise<void> | undefined;
   /** True after `close`. */
-  #isStopped = false;
+  #isClosed = false;
 
   constructor(deps: NodePlacementDeps) {
     const { links, membership, table, clock, exposeStacks } = deps;
@@ -110,7 +110,11 @@ export class NodePlacement implements Placement {
     this.#capacity = new StoreCapacity(deps.state, deps.concerns, this.#errorLog);
     this.#self = links.self.name;
     this.#tickedAt = clock.now();
-    this.#ticker = new Ticker(clock, { tickMs, tick: () => this.#tick(clock.now()), rest: () => this.#rest() });
+    this.#ticker = new Ticker(clock, {
+      tickMs,
+      tick: () => this.#tick(clock.now()),
+      idlePeriodMs: () => this.#computeIdleDelay(),
+    });
     this.#present = new PresentNodes(deps);
     this.#machine = new PlacementMachine(
       {
@@ -143,7 +147,7 @@ export class NodePlacement implements Placement {
       table,
       requestTakeover: (node, role, slot) => this.#channels.sendSlot(node, role, { kind: 'want', slot }),
     });
-    const serving: ArrivingCallsDeps = {
+    const incomingCallDeps: ArrivingCallsDeps = {
       clock,
       links,
       origin: { node: this.#self, exposeStacks },
@@ -155,7 +159,7 @@ export class NodePlacement implements Placement {
     };
     this.#unlisten = [
       links.serve('placement', (incoming) =>
-        incoming.interaction === 'channel' ? this.#channels.accept(incoming) : acceptCall(incoming, serving),
+        incoming.interaction === 'channel' ? this.#channels.accept(incoming) : acceptCall(incoming, incomingCallDeps),
       ),
       links.listen(() => {
         this.#ticker.wake();
@@ -208,10 +212,10 @@ export class NodePlacement implements Placement {
     if (this.#erasing.has(name)) {
       throw new ClusterError('unavailable', `the old records of ${name} are still being deleted`);
     }
-    const known = this.#findView(name);
+    const existingView = this.#findView(name);
     // A cached view with another slot count is obsolete if no node has the role any more.
-    const isUsable = known !== undefined && (known.slots === slots || known.nodes.size > 0);
-    const view = isUsable ? known : this.#createView(name, slots);
+    const isUsable = existingView !== undefined && (existingView.slots === slots || existingView.nodes.size > 0);
+    const view = isUsable ? existingView : this.#createView(name, slots);
     if (view.slots !== slots) {
       const message = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
       throw new ClusterError('invalid-options', message);
@@ -310,7 +314,7 @@ export class NodePlacement implements Placement {
   }
 
   close(): void {
-    this.#isStopped = true;
+    this.#isClosed = true;
     for (const unlisten of this.#unlisten) unlisten();
     this.#ticker.stop();
     this.#channels.stop();
@@ -318,13 +322,13 @@ export class NodePlacement implements Placement {
   }
 
   #checkRunning(): void {
-    if (this.#isStopped) throw new ClusterError('stopped', `node ${this.#self} was stopped`);
+    if (this.#isClosed) throw new ClusterError('stopped', `node ${this.#self} was stopped`);
   }
 
   #tick(now: MonotonicMs): void {
-    if (now - this.#tickedAt > leaseMs + this.#restMs) this.#present.resumed(this.#tickedAt, now);
+    if (now - this.#tickedAt > leaseMs + this.#idleDelayMs) this.#present.resumed(this.#tickedAt, now);
     this.#tickedAt = now;
-    this.#restMs = 0;
+    this.#idleDelayMs = 0;
     this.#machine.view.isReady = this.#present.isReady(now);
     this.#machine.tick(now);
     for (const hosted of this.#hostedRoles.values()) hosted.tick(now);
@@ -333,11 +337,11 @@ export class NodePlacement implements Placement {
   }
 
   /** Returns how long the next tick may be delayed because nothing is going on; `undefined` if it may not. */
-  #rest(): number | undefined {
+  #computeIdleDelay(): number | undefined {
     for (const hosted of this.#hostedRoles.values()) if (!hosted.isSteady) return undefined;
-    const restMs = this.#machine.rest(this.#deps.clock.now());
-    this.#restMs = restMs ?? 0;
-    return restMs;
+    const idleDelayMs = this.#machine.rest(this.#deps.clock.now());
+    this.#idleDelayMs = idleDelayMs ?? 0;
+    return idleDelayMs;
   }
 
   /** Handles a batch of messages from a node. Returns false if it is malformed. */
@@ -345,19 +349,21 @@ export class NodePlacement implements Placement {
     const now = this.#deps.clock.now();
     const epoch = this.#present.epochOf(from.name);
     // Drop the messages of an older or newer epoch of the sender than the one known here. The sender repeats them.
-    const isKnown = epoch === from.epoch;
+    const isCurrentEpoch = epoch === from.epoch;
     let lastRole = '';
     let isMismatched = false;
     return readItem(item, {
       node: (message) => {
-        if (isKnown) this.#machine.receiveNode(from.name, message, now);
+        if (isCurrentEpoch) this.#machine.receiveNode(from.name, message, now);
       },
       slot: (role, message) => {
         if (role !== lastRole) {
           isMismatched = this.#hostedRoles.has(role) && this.#views.get(role)?.mismatched.has(from.name) === true;
         }
         lastRole = role;
-        if (!isMismatched && (isKnown || epoch === undefined)) this.#machine.receiveSlot(from.name, role, message, now);
+        if (!isMismatched && (isCurrentEpoch || epoch === undefined)) {
+          this.#machine.receiveSlot(from.name, role, message, now);
+        }
       },
     });
   }
@@ -408,8 +414,8 @@ export class NodePlacement implements Placement {
 
   /** The view of a role, created on first use; `undefined` if no node has the role. */
   #findView(role: string): RoleView | undefined {
-    const known = this.#views.get(role);
-    if (known !== undefined) return known;
+    const cachedView = this.#views.get(role);
+    if (cachedView !== undefined) return cachedView;
     const slots = findSlots(role, this.#deps.table);
     return slots === undefined ? undefined : this.#createView(role, slots);
   }

@@ -29,7 +29,7 @@ export class OwnRows {
   readonly #slots: readonly SlotState[];
   /** Indexes of the rows of owned slots that must be rewritten at the end of this turn. */
   readonly #changedRows = new Set<number>();
-  #row: RoleRow;
+  #roleRow: RoleRow;
   #isRemoved = false;
 
   constructor(
@@ -38,7 +38,7 @@ export class OwnRows {
     parts: { readonly table: SharedTable; readonly clock: Clock; readonly slots: readonly SlotState[] },
   ) {
     this.#role = role;
-    this.#row = row;
+    this.#roleRow = row;
     this.#table = parts.table;
     this.#clock = parts.clock;
     this.#slots = parts.slots;
@@ -46,7 +46,7 @@ export class OwnRows {
   }
 
   get phase(): RolePhase {
-    return this.#row.phase;
+    return this.#roleRow.phase;
   }
 
   /**
@@ -54,8 +54,8 @@ export class OwnRows {
    * changes.
    */
   setPhase(phase: RolePhase): void {
-    this.#row = { ...this.#row, phase };
-    this.#table.set(roleKey(this.#role), writeRoleRow(this.#row));
+    this.#roleRow = { ...this.#roleRow, phase };
+    this.#table.set(roleKey(this.#role), writeRoleRow(this.#roleRow));
   }
 
   setMethods(methods: readonly string[]): void {
@@ -64,9 +64,9 @@ export class OwnRows {
 
   /** Publishes whether this node's disk is failing. */
   setFailing(isFailing: boolean): void {
-    if (isFailing === (this.#row.isFailing === true)) return;
-    this.#row = { ...this.#row, isFailing };
-    this.setPhase(this.#row.phase);
+    if (isFailing === (this.#roleRow.isFailing === true)) return;
+    this.#roleRow = { ...this.#roleRow, isFailing };
+    this.setPhase(this.#roleRow.phase);
   }
 
   /**
@@ -74,9 +74,9 @@ export class OwnRows {
    * the mode that this node requests, and its other status flags.
    */
   setMode(strict: boolean, stance: RoleStance): void {
-    if (strict === this.#row.strict && isSameStance(stance, this.#row.stance)) return;
-    this.#row = { ...this.#row, strict, stance };
-    this.setPhase(this.#row.phase);
+    if (strict === this.#roleRow.strict && isSameStance(stance, this.#roleRow.stance)) return;
+    this.#roleRow = { ...this.#roleRow, strict, stance };
+    this.setPhase(this.#roleRow.phase);
   }
 
   /** Called when this node gains or loses a slot. The changes of one turn of the event loop are published together. */

@@ -45,7 +45,7 @@ export class PeerChannels {
   readonly #deps: PeerChannelsDeps;
   readonly #channels = new Map<string, Channel>();
   /** Channels that were written to in this turn, and are flushed at its end. */
-  readonly #written = new Set<Channel>();
+  readonly #unflushedChannels = new Set<Channel>();
   /** This turn's messages for nodes without a channel. A third node relays them. */
   readonly #relayItems = new Map<string, ItemWriter>();
   /** The nodes to which a channel should be open. */
@@ -69,7 +69,7 @@ export class PeerChannels {
 
   /** Sends a message that concerns the node as a whole, such as a lease request. */
   sendNode(node: string, message: NodeMessage): void {
-    writeNodeMessage(this.#begin(node).writer, message);
+    writeNodeMessage(this.#prepareWriter(node).writer, message);
   }
 
   /**
@@ -77,7 +77,7 @@ export class PeerChannels {
    * differs from that of the previous message in the item.
    */
   sendSlot(node: string, role: string, message: SlotMessage): void {
-    const channel = this.#begin(node);
+    const channel = this.#prepareWriter(node);
     if (channel.role !== role) {
       writeRole(channel.writer, role);
       channel.role = role;
@@ -92,7 +92,7 @@ export class PeerChannels {
       stream.fail(streamErrorCodes.rejected, emptyBytes);
       return ignoringSink;
     }
-    let taken = 0;
+    let consumedCount = 0;
     const parts = new ItemParts();
     stream.request(creditWindow);
     this.#deps.opened(link.peer.name);
@@ -104,10 +104,10 @@ export class PeerChannels {
           link.close('protocol');
           return;
         }
-        taken += 1;
-        if (taken < creditWindow / 2) return;
-        stream.request(taken);
-        taken = 0;
+        consumedCount += 1;
+        if (consumedCount < creditWindow / 2) return;
+        stream.request(consumedCount);
+        consumedCount = 0;
       },
       onComplete: () => stream.complete(),
     };
@@ -138,9 +138,9 @@ export class PeerChannels {
   }
 
   #open(node: string): void {
-    const known = this.#channels.get(node);
+    const existing = this.#channels.get(node);
     const link = this.#deps.links.findLink(node);
-    if (link === undefined || !this.#targets.has(node) || known?.link === link) return;
+    if (link === undefined || !this.#targets.has(node) || existing?.link === link) return;
     const channel = new Channel(link);
     const reopen = (): void => {
       if (this.#channels.get(node) !== channel) return;
@@ -173,14 +173,14 @@ export class PeerChannels {
   }
 
   /** Returns the item to which the next message for a node is appended, and starts one if necessary. */
-  #begin(node: string): ItemWriter {
+  #prepareWriter(node: string): ItemWriter {
     const channel = this.#channels.get(node);
     if (channel === undefined) return this.#relayItems.get(node) ?? this.#beginRelayItem(node);
     const { writer } = channel;
     if (writer.length >= itemBytes) channel.cut();
     if (writer.length > 0) return channel;
     writer.u8(placementWireVersion);
-    this.#written.add(channel);
+    this.#unflushedChannels.add(channel);
     this.#scheduleFlush();
     return channel;
   }
@@ -200,12 +200,12 @@ export class PeerChannels {
     this.#isFlushScheduled = true;
     this.#deps.clock.afterTurn(() => {
       this.#isFlushScheduled = false;
-      for (const channel of this.#written) this.#flush(channel.link.peer.name, channel);
-      this.#written.clear();
+      for (const channel of this.#unflushedChannels) this.#flush(channel.link.peer.name, channel);
+      this.#unflushedChannels.clear();
       if (this.#relayItems.size === 0) return;
       // Rotate the relay node, because it may have no link to the receiver either.
-      const turn = Math.floor(this.#deps.clock.now() / relayTurnMs);
-      const relay = [...this.#channels.values()][turn % this.#channels.size];
+      const rotation = Math.floor(this.#deps.clock.now() / relayRotationMs);
+      const relay = [...this.#channels.values()][rotation % this.#channels.size];
       for (const { writer } of this.#relayItems.values()) this.#sendItem(relay, writer.view());
       this.#relayItems.clear();
     });
@@ -317,7 +317,7 @@ const relayedTag = 129;
 const partTag = 130;
 const lastPartTag = 131;
 const partBytes = 262_144;
-const relayTurnMs = 1000;
+const relayRotationMs = 1000;
 /** Max items in flight to a node. */
 const creditWindow = 32;
 /** Size at which an item is finished, so that the next message begins a new one. */

@@ -131,12 +131,18 @@ export function writeRoleRow({ slots, copies, format, phase, strict, isFailing, 
   writer.varint(format);
   // Publish a settled replica-only node as `new`, with the real phase in flag 8. A node of an earlier release does not
   // know replica-only nodes: it would wait for a settled one to take slots, but assigns none to a new one.
-  const isHidden = stance?.isCopyOnly === true && phase === 'settled';
-  writer.u8(phases.indexOf(isHidden ? 'new' : phase));
+  const isSettledShownAsNew = stance?.isCopyOnly === true && phase === 'settled';
+  writer.u8(phases.indexOf(isSettledShownAsNew ? 'new' : phase));
   writer.u8(strict ? 1 : 0);
   if (isFailing === true || stance !== undefined) writer.u8(isFailing === true ? 1 : 0);
   if (stance !== undefined) {
-    const flags = [stance.wantsStrict, stance.isFirm, stance.isCopyOnly === true, isHidden, stance.isFull === true];
+    const flags = [
+      stance.wantsStrict,
+      stance.isFirm,
+      stance.isCopyOnly === true,
+      isSettledShownAsNew,
+      stance.isFull === true,
+    ];
     writer.u8(flags.reduce((sum, isSet, bit) => (isSet ? sum | (1 << bit) : sum), 0));
     writer.u8(standings.indexOf(stance.standing));
   }

@@ -25,9 +25,9 @@ export class PresentNodes {
   /** Since when no other node has been present; `undefined` while one is. `-Infinity` skips the wait of `isReady`. */
   #aloneSince: number | undefined;
   /** Since when the table of at least one member has been missing. */
-  #unknownSince: MonotonicMs | undefined;
+  #undeterminedSince: MonotonicMs | undefined;
   /** Members of which this node does not know yet whether they take part. */
-  #unknown: readonly NodeId[] = [];
+  #undeterminedMembers: readonly NodeId[] = [];
 
   constructor(deps: PresentNodesDeps) {
     this.#deps = deps;
@@ -52,25 +52,25 @@ export class PresentNodes {
    */
   refresh(): { readonly gone: readonly string[]; readonly stopped: readonly string[]; readonly isChanged: boolean } {
     const { table } = this.#deps;
-    const found = new Map<string, number>();
+    const currentEpochs = new Map<string, number>();
     const stopped: string[] = [];
     // Start with all other members. `isReady` removes those whose participation is known.
-    this.#unknown = this.#others();
-    for (const member of this.#unknown) {
+    this.#undeterminedMembers = this.#listOtherMembers();
+    for (const member of this.#undeterminedMembers) {
       const row = table.rowsOf(member).get(nodeRow);
-      if (takesPart(row)) found.set(member.name, member.epoch);
+      if (takesPart(row)) currentEpochs.set(member.name, member.epoch);
       else if (row !== undefined && this.#epochs.get(member.name) === member.epoch) stopped.push(member.name);
     }
-    const gone = [...this.#epochs].filter(([name, epoch]) => found.get(name) !== epoch).map(([name]) => name);
+    const gone = [...this.#epochs].filter(([name, epoch]) => currentEpochs.get(name) !== epoch).map(([name]) => name);
     let isChanged = gone.length > 0;
     for (const name of gone) this.#epochs.delete(name);
-    for (const [name, epoch] of found) {
+    for (const [name, epoch] of currentEpochs) {
       if (this.#epochs.has(name)) continue;
       this.#epochs.set(name, epoch);
       isChanged = true;
     }
     // The last other node has just announced its shutdown, so this one was not partitioned, and need not wait.
-    if (found.size === 0 && gone.length > 0 && gone.length === stopped.length) {
+    if (currentEpochs.size === 0 && gone.length > 0 && gone.length === stopped.length) {
       this.#aloneSince = Number.NEGATIVE_INFINITY;
     }
     return { gone, stopped, isChanged };
@@ -84,11 +84,16 @@ export class PresentNodes {
     if (this.#epochs.size > 0) this.#aloneSince = undefined;
     else this.#aloneSince ??= now;
     if (this.#aloneSince !== undefined && now - this.#aloneSince < aloneMs) return false;
-    if (this.#unknown.length > 0) this.#unknown = this.#unknown.filter((member) => !this.#isKnown(member));
-    this.#unknownSince = this.#unknown.length === 0 ? undefined : (this.#unknownSince ?? now);
-    // Stop waiting after `unknownMs`. If the table is missing only because this node has no link to the member, the
+    if (this.#undeterminedMembers.length > 0) {
+      this.#undeterminedMembers = this.#undeterminedMembers.filter((member) => !this.#isParticipationKnown(member));
+    }
+    this.#undeterminedSince = this.#undeterminedMembers.length === 0 ? undefined : (this.#undeterminedSince ?? now);
+    // Stop waiting after `memberTableWaitMs`. If the table is missing only because this node has no link to the member, the
     // other nodes name that member in their responses to a takeover, so its consent is still required.
-    return this.#unknownSince === undefined || (this.#epochs.size > 0 && now - this.#unknownSince > unknownMs);
+    return (
+      this.#undeterminedSince === undefined ||
+      (this.#epochs.size > 0 && now - this.#undeterminedSince > memberTableWaitMs)
+    );
   }
 
   /**
@@ -104,13 +109,13 @@ export class PresentNodes {
     if (this.#aloneSince !== undefined && pausedAt - this.#aloneSince < aloneMs) this.#aloneSince = now;
   }
 
-  #others(): readonly NodeId[] {
+  #listOtherMembers(): readonly NodeId[] {
     const { membership } = this.#deps;
     // With a static member list, epoch 0 marks a member that no node has reached yet.
     return membership.members().filter(({ name, epoch }) => name !== membership.self.name && epoch > 0);
   }
 
-  #isKnown(member: NodeId): boolean {
+  #isParticipationKnown(member: NodeId): boolean {
     const { table, links } = this.#deps;
     if (table.rowsOf(member).has(nodeRow) || this.#withoutPlacement.get(member.name) === member.epoch) return true;
     const peer = links.findLink(member.name)?.peer;
@@ -123,4 +128,4 @@ export class PresentNodes {
 /** How long a node that sees no other waits before it considers itself alone. */
 const aloneMs = 1000;
 /** Max wait for the table of a member, if other nodes are present. */
-const unknownMs = 10_000;
+const memberTableWaitMs = 10_000;

@@ -61,7 +61,7 @@ export class RegistryLedger implements StrictLedger {
   readonly #deleted = new Set<string>();
   /** The keys that this release cannot decode. Their slots are unavailable. */
   readonly unreadable: Set<string> = new Set();
-  readonly #wasPlain: boolean;
+  readonly #wasNonStrict: boolean;
   readonly #startedAtMs: MonotonicMs;
   /** Nodes that are declared lost for this role only. */
   #lost: readonly string[] = [];
@@ -69,7 +69,7 @@ export class RegistryLedger implements StrictLedger {
   #lostEverywhere: ReadonlySet<string> = new Set();
   #unwatchLost: Unlisten | undefined;
   /** The revision at which the role last ceased to be strict, or 0 if it never has. Older claims are void. */
-  #endedAt = 0;
+  #endedRevision = 0;
   /** True once `endClaims` has sent its commit, unless that has failed. */
   #isEnding = false;
   /** Claims that are committed together at the end of this turn. */
@@ -84,9 +84,9 @@ export class RegistryLedger implements StrictLedger {
   #hasWarned = false;
   #isClosed = false;
 
-  /** `wasPlain`: the role may have had records on this node while it was not strict. */
-  constructor(role: string, wasPlain: boolean, deps: RegistryLedgerDeps) {
-    this.#wasPlain = wasPlain;
+  /** `wasNonStrict`: the role may have had records on this node while it was not strict. */
+  constructor(role: string, wasNonStrict: boolean, deps: RegistryLedgerDeps) {
+    this.#wasNonStrict = wasNonStrict;
     this.#deps = deps;
     this.#startedAtMs = deps.clock.now();
     this.#path = `${claimsPath}/${encodeURIComponent(role)}`;
@@ -98,7 +98,7 @@ export class RegistryLedger implements StrictLedger {
 
   /** True if the role may have records from a time when it was not strict. */
   get followsPlain(): boolean {
-    return this.#wasPlain || this.#endedAt > 0;
+    return this.#wasNonStrict || this.#endedRevision > 0;
   }
 
   /** True if the registry lists replicas for the slot, or its claim was deleted. */
@@ -137,7 +137,7 @@ export class RegistryLedger implements StrictLedger {
     this.#isEnding = true;
     const path = this.#endedPath;
     const commit = {
-      conditions: [{ path, revision: this.#endedAt }],
+      conditions: [{ path, revision: this.#endedRevision }],
       writes: [{ type: 'put', path, value: '' } as const],
     };
     this.#deps.registry.commit(commit).catch((error: unknown) => {
@@ -174,7 +174,7 @@ export class RegistryLedger implements StrictLedger {
     try {
       if (this.#watch?.closed !== false) {
         this.#watch = registry.watch(this.#path).subscribe({
-          next: (event) => this.#apply(event),
+          next: (event) => this.#applyEvent(event),
           error: (error: unknown) => this.#report(error),
         });
       }
@@ -197,9 +197,9 @@ export class RegistryLedger implements StrictLedger {
     this.#connectAt = clock.now() + retryMs;
   }
 
-  #apply(event: RegistryEvent): void {
+  #applyEvent(event: RegistryEvent): void {
     if (event.type === 'changes') {
-      for (const change of event.changes) this.#change(change);
+      for (const change of event.changes) this.#applyChange(change);
       return;
     }
     // A snapshot replaces everything that is cached.
@@ -208,15 +208,15 @@ export class RegistryLedger implements StrictLedger {
     this.#deleted.clear();
     this.unreadable.clear();
     this.#lost = [];
-    this.#setEndedAt(event.entries.find(({ path }) => path === this.#endedPath)?.revision ?? 0);
-    for (const entry of event.entries) this.#change({ type: 'put', ...entry });
+    this.#setEndedRevision(event.entries.find(({ path }) => path === this.#endedPath)?.revision ?? 0);
+    for (const entry of event.entries) this.#applyChange({ type: 'put', ...entry });
     this.#hasSnapshot = true;
   }
 
-  #change(change: RegistryChange): void {
+  #applyChange(change: RegistryChange): void {
     const { path } = change;
     this.unreadable.delete(path);
-    if (path === this.#endedPath) this.#setEndedAt(change.type === 'delete' ? 0 : change.revision);
+    if (path === this.#endedPath) this.#setEndedRevision(change.type === 'delete' ? 0 : change.revision);
     else if (path === `${this.#path}/lost`) {
       // An operator writes this value, so accept both a JSON array and names separated by commas or spaces.
       this.#lost = change.type === 'delete' ? [] : change.value.split(/[\s,"[\]]+/);
@@ -233,9 +233,9 @@ export class RegistryLedger implements StrictLedger {
     }
   }
 
-  #setEndedAt(revision: number): void {
-    if (this.#hasSnapshot && revision !== this.#endedAt && revision > 0) this.isOver = true;
-    this.#endedAt = revision;
+  #setEndedRevision(revision: number): void {
+    if (this.#hasSnapshot && revision !== this.#endedRevision && revision > 0) this.isOver = true;
+    this.#endedRevision = revision;
   }
 
   /**
@@ -244,7 +244,7 @@ export class RegistryLedger implements StrictLedger {
    */
   #cacheEntry(path: string, entry: LedgerEntry): void {
     if (entry.revision <= (this.#entries.get(path)?.revision ?? 0)) return;
-    const isVoid = entry.revision < this.#endedAt;
+    const isVoid = entry.revision < this.#endedRevision;
     this.#entries.set(path, isVoid ? { ...entry, session: '', holders: [], listedIn: 0 } : entry);
     this.hasReplicas ||= !isVoid && entry.holders.length > 0;
   }
@@ -263,11 +263,11 @@ export class RegistryLedger implements StrictLedger {
   async #commitParts(batch: readonly ClaimWrite[]): Promise<void> {
     const isSuperseded = ({ slot, ifRevision }: ClaimWrite): boolean =>
       (this.entryOf(slot)?.revision ?? 0) > ifRevision;
-    const open = batch.filter((write) => !isSuperseded(write));
+    const remaining = batch.filter((write) => !isSuperseded(write));
     this.#finish(batch.filter(isSuperseded), undefined);
     // If superseded writes explain the conflict, retry the others as one batch. Otherwise split the batch in half.
-    const middle = open.length < batch.length ? 0 : Math.floor(open.length / 2);
-    const parts = [open.slice(0, middle), open.slice(middle)].filter((part) => part.length > 0);
+    const middle = remaining.length < batch.length ? 0 : Math.floor(remaining.length / 2);
+    const parts = [remaining.slice(0, middle), remaining.slice(middle)].filter((part) => part.length > 0);
     await Promise.all(parts.map((part) => this.#commit(part)));
   }
 
@@ -287,20 +287,20 @@ export class RegistryLedger implements StrictLedger {
   async #send(batch: readonly ClaimWrite[]): Promise<number | undefined> {
     const { registry, clock } = this.#deps;
     const conditions = batch.map(({ slot, ifRevision }) => ({ path: this.#slotPath(slot), revision: ifRevision }));
-    conditions.push({ path: this.#endedPath, revision: this.#endedAt });
+    conditions.push({ path: this.#endedPath, revision: this.#endedRevision });
     const writes = batch.map(({ slot, claim }) => ({
       type: 'put' as const,
       path: this.#slotPath(slot),
       value: claimToJson(claim),
     }));
-    let isRepeated = false;
+    let isRetry = false;
     while (this.#mayWrite) {
       try {
         const result = await registry.commit({ conditions, writes });
         if (result.committed) return result.revision;
-        return isRepeated ? await this.#findCommitted(batch) : undefined;
+        return isRetry ? await this.#findCommitted(batch) : undefined;
       } catch (error) {
-        isRepeated = true;
+        isRetry = true;
         this.#report(error);
         await sleep(clock, retryMs);
       }
@@ -324,9 +324,9 @@ export class RegistryLedger implements StrictLedger {
    * starting.
    */
   #report(error: unknown): void {
-    const isEarly = isStartWait(error, this.#deps.clock.now() - this.#startedAtMs);
-    const level = isEarly || this.#hasWarned || this.#isClosed ? 'debug' : 'warn';
-    this.#hasWarned ||= !isEarly;
+    const isStartingUp = isStartWait(error, this.#deps.clock.now() - this.#startedAtMs);
+    const level = isStartingUp || this.#hasWarned || this.#isClosed ? 'debug' : 'warn';
+    this.#hasWarned ||= !isStartingUp;
     this.#deps.logger[level]('strict keys wait for the registry', { path: this.#path, error });
   }
 

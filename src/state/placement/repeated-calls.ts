@@ -18,7 +18,7 @@ export class RepeatedCalls {
   readonly #clock: Clock;
   readonly #machine: RoleMachine;
   readonly #changes: SlotChanges;
-  readonly #running = new Map<string, JoinedCall>();
+  readonly #running = new Map<string, SharedCall>();
 
   constructor(machine: RoleMachine, changes: SlotChanges, clock: Clock) {
     this.sweeper = new ResponseSweeper(machine, clock);
@@ -35,11 +35,11 @@ export class RepeatedCalls {
       running.callers.push(call);
       return undefined;
     }
-    const response = this.#responses(slot, responsesKey(call.key)).find(id);
+    const response = this.#readResponses(slot, responsesKey(call.key)).find(id);
     if (response === undefined) {
-      const joined = new JoinedCall(call, () => this.#running.delete(name));
-      this.#running.set(name, joined);
-      return joined;
+      const shared = new SharedCall(call, () => this.#running.delete(name));
+      this.#running.set(name, shared);
+      return shared;
     }
     // The change of the first run may not be replicated yet, so wait for that. If this node loses the slot first
     // (`replicaCount` is undefined), the caller retries at the next owner.
@@ -55,14 +55,14 @@ export class RepeatedCalls {
     const { id } = call;
     if (id === undefined) return;
     const key = responsesKey(call.key);
-    const responses = this.#responses(slot, key);
+    const responses = this.#readResponses(slot, key);
     responses.add(id, response, Math.max(0, call.deadlineAt - this.#clock.now()));
     this.#changes.add(slot, key, responses, () => undefined);
-    this.sweeper.written(slot, key);
+    this.sweeper.scheduleCheck(slot, key);
   }
 
   /** Returns the stored responses of a record, including those that were added in this turn and are not yet written. */
-  #responses(slot: number, key: string): ResponsesChange {
+  #readResponses(slot: number, key: string): ResponsesChange {
     const pending = this.#changes.findPending(slot, key);
     if (pending instanceof ResponsesChange) return pending;
     return new ResponsesChange(
@@ -73,15 +73,15 @@ export class RepeatedCalls {
 }
 
 /** One run of a call that is shared by all of its attempts. Each attempt that is still waiting gets the result. */
-class JoinedCall implements ArrivedCall {
+class SharedCall implements ArrivedCall {
   readonly callers: ArrivedCall[];
   readonly #first: ArrivedCall;
-  readonly #ended: () => void;
+  readonly #onEnded: () => void;
 
-  constructor(first: ArrivedCall, ended: () => void) {
+  constructor(first: ArrivedCall, onEnded: () => void) {
     this.#first = first;
     this.callers = [first];
-    this.#ended = ended;
+    this.#onEnded = onEnded;
   }
 
   get key(): string {
@@ -128,7 +128,7 @@ class JoinedCall implements ArrivedCall {
   }
 
   #end(notify: (call: ArrivedCall) => void): void {
-    this.#ended();
+    this.#onEnded();
     for (const call of this.callers) if (!call.isOver) notify(call);
   }
 }

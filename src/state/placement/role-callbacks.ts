@@ -12,11 +12,11 @@ import { checkValue } from './slot-changes.js';
 export class RoleCallbacks {
   role: PlacementRole;
   readonly #logger: Logger;
-  readonly #dropped: () => void;
+  readonly #onChangesDropped: () => void;
 
-  /** `dropped` is called for each record of which a merge discarded changes. */
-  constructor(role: PlacementRole, logger: Logger, dropped: () => void) {
-    this.#dropped = dropped;
+  /** `onChangesDropped` is called for each record of which a merge discarded changes. */
+  constructor(role: PlacementRole, logger: Logger, onChangesDropped: () => void) {
+    this.#onChangesDropped = onChangesDropped;
     this.role = role;
     this.#logger = logger;
   }
@@ -45,7 +45,7 @@ export class RoleCallbacks {
     if (key.startsWith(internalKeyPrefix)) return mergeResponses(sides);
     if (this.role.merge === undefined) return this.#keepFirst(sides);
     try {
-      const value = this.role.merge(key, sides, this.#dropped);
+      const value = this.role.merge(key, sides, this.#onChangesDropped);
       checkValue(key, value);
       return value;
     } catch (error) {
@@ -59,7 +59,7 @@ export class RoleCallbacks {
   }
 
   #keepFirst([first, ...others]: readonly RecordSide[]): Uint8Array | undefined {
-    if (first !== undefined && others.some(({ value }) => !sameBytes(value, first.value))) this.#dropped();
+    if (first !== undefined && others.some(({ value }) => !sameBytes(value, first.value))) this.#onChangesDropped();
     return first?.value;
   }
 }

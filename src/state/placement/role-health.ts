@@ -15,13 +15,13 @@ export class RoleHealth {
   readonly #role: string;
   readonly #subject: string;
   readonly #health: Pick<NodeHealth, 'raise'>;
-  #dropped = 0;
-  #areStopped = false;
+  #droppedRecordCount = 0;
+  #hasUnavailableSlots = false;
   #aloneSince: number | undefined;
-  #clearStopped: (() => void) | undefined;
-  #clearDisk: (() => void) | undefined;
-  #clearOneDisk: (() => void) | undefined;
-  #clearVersions: (() => void) | undefined;
+  #clearStoppedWarning: (() => void) | undefined;
+  #clearDiskWarning: (() => void) | undefined;
+  #clearSingleDiskWarning: (() => void) | undefined;
+  #clearDefinitionWarning: (() => void) | undefined;
 
   constructor(role: string, health: Pick<NodeHealth, 'raise'>) {
     this.#role = role;
@@ -30,20 +30,20 @@ export class RoleHealth {
   }
 
   /** Reports that a merge discarded one side of a record. */
-  dropped(): void {
-    this.#dropped += 1;
+  reportDroppedChanges(): void {
+    this.#droppedRecordCount += 1;
     this.#health.raise({
       kind: 'lost',
       subject: this.#subject,
-      message: `Separated nodes changed the same records, and the changes of one side were dropped. Records: ${this.#dropped}.`,
+      message: `Separated nodes changed the same records, and the changes of one side were dropped. Records: ${this.#droppedRecordCount}.`,
       remedy:
         'Check these records. To prevent it, give objects a `merge` function, or make the keys strict, as the node option `copies` does.',
     });
   }
 
   /** Notes that no present node has the records of a strict slot. The next `check` raises the warning. */
-  stopped(): void {
-    this.#areStopped = true;
+  noteUnavailableSlot(): void {
+    this.#hasUnavailableSlots = true;
   }
 
   /**
@@ -60,7 +60,7 @@ export class RoleHealth {
 
   /** The number of unavailable strict slots, and the nodes that they are waiting for. */
   findWaiting({ slots, directory, ledger, absent, outsidersAhead }: RoleContext): RoleInfo['waiting'] {
-    if (!this.#areStopped || ledger === undefined) return { slots: 0, nodes: [] };
+    if (!this.#hasUnavailableSlots || ledger === undefined) return { slots: 0, nodes: [] };
     const unowned = slots.filter(({ index, ownership }) => (ownership ?? directory.ownerOf(index)) === undefined);
     // If the registry (`ledger`) knows a slot, it waits for its listed replicas (`holders`), or for those that its last
     // takeover named (`awaited`). Otherwise any absent node may have its records, as may the outsiders that reported
@@ -75,7 +75,7 @@ export class RoleHealth {
   check(context: RoleContext): void {
     const { ranking, settings, self, now, outsidersAhead } = context;
     const { slots, nodes } = this.findWaiting(context);
-    this.#areStopped = slots > 0;
+    this.#hasUnavailableSlots = slots > 0;
     this.#aloneSince = ranking.hasOther(self) ? undefined : (this.#aloneSince ?? now);
     const isAlone = now - (this.#aloneSince ?? now) > aloneMs;
     this.#setOneDisk(isAlone && settings.confirmAlone && settings.needsTwoHosts === true);
@@ -87,13 +87,13 @@ export class RoleHealth {
         'Start another node that defines the same, or give this definition `copies: 1`.',
       );
     } else {
-      this.#clearStopped?.();
-      this.#clearStopped = undefined;
+      this.#clearStoppedWarning?.();
+      this.#clearStoppedWarning = undefined;
     }
   }
 
   /** Reports that this node served keys while the role was strict on other nodes, which discard its changes. */
-  overruled(): void {
+  reportOverruledChanges(): void {
     this.#health.raise({
       kind: 'lost',
       subject: this.#subject,
@@ -106,7 +106,7 @@ export class RoleHealth {
   /** Raises or clears the warning that this node's disk fails to store anything. */
   setDiskFailing(isFailing: boolean): void {
     if (isFailing) {
-      this.#clearDisk ??= this.#health.raise({
+      this.#clearDiskWarning ??= this.#health.raise({
         kind: 'at-risk',
         subject: this.#subject,
         message:
@@ -116,8 +116,8 @@ export class RoleHealth {
       });
       return;
     }
-    this.#clearDisk?.();
-    this.#clearDisk = undefined;
+    this.#clearDiskWarning?.();
+    this.#clearDiskWarning = undefined;
   }
 
   /**
@@ -126,7 +126,7 @@ export class RoleHealth {
    */
   checkVersions(mismatched: readonly string[], [unreadable]: readonly string[]): void {
     const raise = (message: string, remedy: string): void => {
-      this.#clearVersions = this.#health.raise({
+      this.#clearDefinitionWarning = this.#health.raise({
         kind: 'stopped',
         subject: `definition of ${this.#role}`,
         message,
@@ -143,21 +143,21 @@ export class RoleHealth {
         `This node cannot read ${unreadable} in the registry, so it cannot serve the keys of that slot.`,
         'Update this node if a later release has written it. Otherwise restore its value.',
       );
-    } else this.#clearVersions?.();
+    } else this.#clearDefinitionWarning?.();
   }
 
   /** Clears the warnings when this node leaves the role. Warnings about lost data remain. */
   end(): void {
-    this.#clearStopped?.();
-    this.#clearDisk?.();
-    this.#clearOneDisk?.();
-    this.#clearVersions?.();
+    this.#clearStoppedWarning?.();
+    this.#clearDiskWarning?.();
+    this.#clearSingleDiskWarning?.();
+    this.#clearDefinitionWarning?.();
   }
 
   /** Warns while the role confirms changes with a single disk, because the option `copies` promises two. */
   #setOneDisk(hasOneDisk: boolean): void {
     if (hasOneDisk) {
-      this.#clearOneDisk ??= this.#health.raise({
+      this.#clearSingleDiskWarning ??= this.#health.raise({
         kind: 'at-risk',
         subject: this.#subject,
         message: 'No second node keeps a replica, so what this node confirms is lost with its disk.',
@@ -165,26 +165,26 @@ export class RoleHealth {
       });
       return;
     }
-    this.#clearOneDisk?.();
-    this.#clearOneDisk = undefined;
+    this.#clearSingleDiskWarning?.();
+    this.#clearSingleDiskWarning = undefined;
   }
 
   #raiseWaiting(context: RoleContext, { slots, nodes }: RoleInfo['waiting']): void {
-    const ahead = nodes.filter((node) => context.outsidersAhead.has(node));
+    const newerOutsiders = nodes.filter((node) => context.outsidersAhead.has(node));
     const awaited = nodes.filter((node) => context.slots.some((slot) => slot.awaited?.includes(node) === true));
-    if (ahead.length > 0) {
+    if (newerOutsiders.length > 0) {
       this.#raiseStopped(
-        `The strict keys of ${slots} slots have stopped, because the registry does not know them, and node ${ahead.join(' and ')} may have newer records.`,
-        this.#describeJoining(ahead),
+        `The strict keys of ${slots} slots have stopped, because the registry does not know them, and node ${newerOutsiders.join(' and ')} may have newer records.`,
+        this.#describeJoining(newerOutsiders),
       );
     } else if (awaited.length > 0) {
       // Only the keys of this map matter: the outsiders that are running. They are the same for every slot, so slot 0
       // will do.
       const running = context.outsiders?.endsOf(0, context.now);
-      const away = awaited.filter((node) => !context.view.present.has(node) && running?.has(node) !== true);
+      const notRunning = awaited.filter((node) => !context.view.present.has(node) && running?.has(node) !== true);
       this.#raiseStopped(
         `The strict keys of ${slots} slots have stopped, because their replicas have restarted, and node ${awaited.join(' and ')} may have newer records.`,
-        away.length > 0 ? describeStarting(away) : this.#describeJoining(awaited),
+        notRunning.length > 0 ? describeStarting(notRunning) : this.#describeJoining(awaited),
       );
     } else {
       this.#raiseStopped(
@@ -202,7 +202,7 @@ export class RoleHealth {
   }
 
   #raiseStopped(message: string, remedy: string): void {
-    this.#clearStopped = this.#health.raise({ kind: 'stopped', subject: this.#subject, message, remedy });
+    this.#clearStoppedWarning = this.#health.raise({ kind: 'stopped', subject: this.#subject, message, remedy });
   }
 }
 

@@ -44,7 +44,7 @@ export class RoleMode {
     this.#deps = deps;
     this.isFirm = deps.wasStrict;
     const isStrict = deps.wasStrict || this.#mustBeStrict || (deps.requestsStrict() && !this.#isOpposed);
-    if (isStrict) this.#open();
+    if (isStrict) this.#createLedger();
   }
 
   /** True while another node is in the other mode. No slot gets a new owner then. */
@@ -59,18 +59,18 @@ export class RoleMode {
   }
 
   /**
-   * Changes the mode if the nodes agree, and returns true if `ledger` has changed. Called regularly. `areAllHere` is
+   * Changes the mode if the nodes agree, and returns true if `ledger` has changed. Called regularly. `areAllPresent` is
    * true if no node that may have records is absent.
    */
-  tick(areAllHere: boolean, now: MonotonicMs): boolean {
+  tick(areAllPresent: boolean, now: MonotonicMs): boolean {
     const { ledger } = this;
     const isAgreed = this.#noteObjectors(now);
-    const mayBegin = isAgreed && areAllHere && this.#objectors.size === 0;
+    const maySwitch = isAgreed && areAllPresent && this.#objectors.size === 0;
     if (ledger === undefined) {
       // If the modes are already mixed and all present nodes agree, the switch is under way, so do not wait for absent
       // nodes.
-      if (this.#mustBeStrict || mayBegin || (isAgreed && this.isMixed)) this.#open();
-    } else this.#tickStrict(ledger, isAgreed, mayBegin, now);
+      if (this.#mustBeStrict || maySwitch || (isAgreed && this.isMixed)) this.#createLedger();
+    } else this.#tickStrict(ledger, isAgreed, maySwitch, now);
     if (this.ledger === ledger) return false;
     ledger?.close();
     this.#objectors.clear();
@@ -78,10 +78,10 @@ export class RoleMode {
   }
 
   /**
-   * Continues or ends strict mode. `isAgreed`: all present nodes request the other mode. `mayBegin`: in addition, no
+   * Continues or ends strict mode. `isAgreed`: all present nodes request the other mode. `maySwitch`: in addition, no
    * absent node may have records or has objected recently.
    */
-  #tickStrict(ledger: RegistryLedger, isAgreed: boolean, mayBegin: boolean, now: MonotonicMs): void {
+  #tickStrict(ledger: RegistryLedger, isAgreed: boolean, maySwitch: boolean, now: MonotonicMs): void {
     ledger.tick(now);
     this.isFirm = !ledger.isOver && (this.isFirm || ledger.hasReplicas);
     this.#hasEnded = ledger.isOver;
@@ -90,8 +90,8 @@ export class RoleMode {
     // starts. Otherwise a switch begins by voiding the claims (`endClaims`).
     const mayEnd = (isAgreed && ledger.isOver) || (!this.isFirm && this.#isOpposed && !this.#mustBeStrict);
     if (mayEnd) this.ledger = undefined;
-    else if (ledger.isOver && this.#rows.length > 0) this.#open();
-    else if (mayBegin || (isAgreed && this.isMixed && !ledger.hasReplicas)) ledger.endClaims();
+    else if (ledger.isOver && this.#rows.length > 0) this.#createLedger();
+    else if (maySwitch || (isAgreed && this.isMixed && !ledger.hasReplicas)) ledger.endClaims();
   }
 
   /** Updates `#objectors`. Returns true if all present nodes request the other mode. */
@@ -109,7 +109,7 @@ export class RoleMode {
     return isAgreed;
   }
 
-  #open(): void {
+  #createLedger(): void {
     const { view, ledgerDeps } = this.#deps;
     this.ledger = new RegistryLedger(view.name, !this.isFirm, ledgerDeps());
   }

@@ -74,11 +74,11 @@ export class RoleOutsiders implements Outsiders {
   #refresh(now: MonotonicMs): ReadonlyMap<string, Query> {
     if (now === this.#refreshedAt) return this.#queries;
     const { dataDirectories, isOutside } = this.#deps;
-    const known = now - this.#refreshedAt > cacheMs ? undefined : this.#queries;
+    const cachedQueries = now - this.#refreshedAt > cacheMs ? undefined : this.#queries;
     const outside = dataDirectories.members().filter(isOutside);
     this.#refreshedAt = now;
     this.#queries = new Map(
-      outside.map((node) => [node, known?.get(node) ?? { sinceMs: now, askAtMs: now, ends: undefined }]),
+      outside.map((node) => [node, cachedQueries?.get(node) ?? { sinceMs: now, askAtMs: now, ends: undefined }]),
     );
     for (const [node, query] of this.#queries) if (now >= query.askAtMs) void this.#fetchEnds(node, query);
     return this.#queries;

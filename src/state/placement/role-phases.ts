@@ -30,7 +30,7 @@ export class RolePhases {
   #isFirst: boolean;
   /** The other nodes that may have records: those in the data directory, and those seen since. */
   readonly #members: Set<string>;
-  readonly #storedCount: number;
+  readonly #storedMemberCount: number;
   /** Since when this node has been able to own slots. */
   #servingSince: MonotonicMs | undefined;
   /** True if this node was settled, and shows itself as new only because its registry session has ended. */
@@ -38,9 +38,9 @@ export class RolePhases {
   /** When this node's disk was last seen failing while it stood by. */
   #failedAt = Number.NEGATIVE_INFINITY;
   /** How long the node keeps standing by after its disk has recovered. */
-  #pauseMs = 0;
+  #standbyMs = 0;
   /** Number of disk failures in close succession, for the backoff. */
-  #pauses = 0;
+  #recentFailureCount = 0;
 
   /** `members` are the other nodes that the data directory records for the role. */
   constructor(context: RoleContext, view: RoleView, members: readonly string[], logger: Logger) {
@@ -49,7 +49,7 @@ export class RolePhases {
     this.#logger = logger;
     this.#joinedAt = context.now;
     this.#members = new Set(members);
-    this.#storedCount = members.length;
+    this.#storedMemberCount = members.length;
     this.#isFirst = !this.#areOthersSettled;
     context.isRestoring = members.length > 0;
   }
@@ -64,7 +64,7 @@ export class RolePhases {
    */
   next(phase: RolePhase, isAvoided: boolean, now: MonotonicMs): RolePhase {
     const { ledger } = this.#context;
-    if (this.#context.isRestoring) this.#checkRestored(now);
+    if (this.#context.isRestoring) this.#checkRestoreWait(now);
     this.#context.absent = ledger === undefined ? [] : this.#findAbsent();
     this.missingNodes = this.missingNodes.filter((node) => !this.#view.nodes.has(node));
     if (phase === 'leaving') return phase;
@@ -74,10 +74,10 @@ export class RolePhases {
       this.#servingSince = undefined;
       return 'new';
     }
-    return phase === 'settled' || !this.#context.mayOwn ? phase : this.#nextOfNew(now);
+    return phase === 'settled' || !this.#context.mayOwn ? phase : this.#nextPhaseOfNewNode(now);
   }
 
-  #nextOfNew(now: MonotonicMs): RolePhase {
+  #nextPhaseOfNewNode(now: MonotonicMs): RolePhase {
     const { limits, sessionGap } = this.#context;
     // This node has kept its slots during a short gap between registry sessions. It settles immediately, or it would
     // have to hand them to the first node that got a new session.
@@ -93,16 +93,18 @@ export class RolePhases {
    */
   nextByDisk(phase: RolePhase, isFailing: boolean, now: MonotonicMs): RolePhase {
     if (!isFailing && phase !== 'leaving') return phase;
-    const able = [...this.#view.nodes.values()].filter((row) => row.phase !== 'leaving' && row.isFailing !== true);
+    const healthyNodes = [...this.#view.nodes.values()].filter(
+      (row) => row.phase !== 'leaving' && row.isFailing !== true,
+    );
     // Taking over needs two other nodes, or one if an owner may confirm changes without a follower.
-    if (able.length < (this.#context.settings.confirmAlone ? 1 : 2)) return phase === 'leaving' ? 'new' : phase;
-    if (!isFailing) return now - this.#failedAt < this.#pauseMs ? 'leaving' : 'new';
+    if (healthyNodes.length < (this.#context.settings.confirmAlone ? 1 : 2)) return phase === 'leaving' ? 'new' : phase;
+    if (!isFailing) return now - this.#failedAt < this.#standbyMs ? 'leaving' : 'new';
     if (phase !== 'leaving') {
       // Back off, because a nearly full disk fails again when the slots return, and each round fails the pending
       // changes.
-      const isAgain = now - this.#failedAt < 2 * backoff.backoffMaxMs;
-      this.#pauseMs = isAgain ? retryDelayMs(backoff, this.#pauses) : 0;
-      this.#pauses = isAgain ? this.#pauses + 1 : 0;
+      const isRepeatedFailure = now - this.#failedAt < 2 * backoff.backoffMaxMs;
+      this.#standbyMs = isRepeatedFailure ? retryDelayMs(backoff, this.#recentFailureCount) : 0;
+      this.#recentFailureCount = isRepeatedFailure ? this.#recentFailureCount + 1 : 0;
     }
     this.#failedAt = now;
     this.#servingSince = undefined;
@@ -163,7 +165,7 @@ export class RolePhases {
    * Ends the wait after a restart (`isRestoring`) when the recorded nodes are back, another node is settled, or
    * `restoreMs` has passed. `missesMembers` records the timeout.
    */
-  #checkRestored(now: MonotonicMs): void {
+  #checkRestoreWait(now: MonotonicMs): void {
     const context = this.#context;
     const missing = [...this.#members].filter((node) => !this.#view.nodes.has(node));
     if (missing.length > 0 && !this.#areOthersSettled) {
@@ -176,7 +178,7 @@ export class RolePhases {
     // because they may just have stopped waiting before this one.
     const isRestart = context.slots.every(({ index }) => context.directory.ownerOf(index) === undefined);
     // Nodes may return under new names, so their number decides whether all are present.
-    if (isRestart && this.#view.nodes.size < this.#storedCount) this.missingNodes = missing;
+    if (isRestart && this.#view.nodes.size < this.#storedMemberCount) this.missingNodes = missing;
     context.isRestoring = false;
   }
 }

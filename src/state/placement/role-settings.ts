@@ -22,9 +22,9 @@ export function chooseSettings(
   const { confirmAlone = !needsTwoHosts } = definition;
   // Three copies fall back to two while any node runs an earlier release (its row has no `stance`), because an owner of
   // that release would drop the third replica at each handover. One copy is raised to two in a strict role.
-  const isTwo = requested === 3 ? [...nodes.values()].some(({ stance }) => stance === undefined) : strict;
+  const usesTwoCopies = requested === 3 ? [...nodes.values()].some(({ stance }) => stance === undefined) : strict;
   return {
-    copies: isTwo ? 2 : requested,
+    copies: usesTwoCopies ? 2 : requested,
     lease: lease && !strict,
     confirmAlone: confirmAlone && !strict,
     needsTwoHosts,

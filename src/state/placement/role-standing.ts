@@ -14,18 +14,18 @@ export class RoleStanding {
    * The number of nodes of the role, including failed ones. It is a count and not a set of names, because a node may
    * return under another name.
    */
-  #size: number;
-  /** The nodes that were leaving at the last update. When they are gone, they no longer count in `#size`. */
+  #nodeCount: number;
+  /** The nodes that were leaving at the last update. When they are gone, they no longer count in `#nodeCount`. */
   #leaving: readonly string[] = [];
   #inMajoritySince: MonotonicMs | undefined;
   #updatedAt: MonotonicMs | undefined;
   /** True if this node has ever known another node of the role. */
-  #hasMet: boolean;
+  #hasKnownPeer: boolean;
 
   /** `members` is the number of other nodes that the data directory records. */
   constructor(members: number) {
-    this.#size = members + 1;
-    this.#hasMet = members > 0;
+    this.#nodeCount = members + 1;
+    this.#hasKnownPeer = members > 0;
   }
 
   /**
@@ -33,18 +33,18 @@ export class RoleStanding {
    * slots.
    */
   update(nodes: ReadonlyMap<string, RoleRow>, mayOwn: boolean, now: MonotonicMs): Standing {
-    const seen = nodes.size + 1;
-    this.#size = Math.max(seen, this.#size - this.#leaving.filter((node) => !nodes.has(node)).length);
+    const visibleCount = nodes.size + 1;
+    this.#nodeCount = Math.max(visibleCount, this.#nodeCount - this.#leaving.filter((node) => !nodes.has(node)).length);
     this.#leaving = [...nodes].filter(([, { phase }]) => phase === 'leaving').map(([node]) => node);
-    this.#hasMet ||= seen > 1;
+    this.#hasKnownPeer ||= visibleCount > 1;
     // The others may have continued without this node while it was paused.
     const wasPaused = now - (this.#updatedAt ?? now) > pauseMs;
     this.#updatedAt = now;
     if (wasPaused && this.#standing === 'majority') this.#standing = 'unknown';
-    const isInMajority = seen > 1 && 2 * seen > this.#size && !wasPaused;
+    const isInMajority = visibleCount > 1 && 2 * visibleCount > this.#nodeCount && !wasPaused;
     this.#inMajoritySince = isInMajority ? (this.#inMajoritySince ?? now) : undefined;
-    if (!this.#hasMet && mayOwn) this.#standing = 'alone';
-    else if (2 * seen < this.#size) this.#standing = 'minority';
+    if (!this.#hasKnownPeer && mayOwn) this.#standing = 'alone';
+    else if (2 * visibleCount < this.#nodeCount) this.#standing = 'minority';
     else if (now - (this.#inMajoritySince ?? now) >= steadyMs) this.#standing = 'majority';
     return this.#standing;
   }

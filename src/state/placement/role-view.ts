@@ -73,11 +73,11 @@ export class RoleView {
 
   /** The order in which the other nodes should own a slot. */
   rankedFor(slot: number): readonly string[] {
-    const staying = [...this.nodes].filter(
+    const eligible = [...this.nodes].filter(
       ([, { phase, stance }]) => phase !== 'leaving' && stance?.isCopyOnly !== true,
     );
     const ranking = new Ranking(
-      staying.map(([name, { phase }]) => ({ name, host: '', isSettled: phase === 'settled' })),
+      eligible.map(([name, { phase }]) => ({ name, host: '', isSettled: phase === 'settled' })),
     );
     return ranking.orderOf(slot).map(({ name }) => name);
   }

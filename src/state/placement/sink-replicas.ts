@@ -44,13 +44,13 @@ export class SinkReplicas {
   /** Deleted sinks that are still listed, with the time after which they count as new ones. */
   readonly #deleted = new Map<string, number>();
   /** Sinks with a role that this node could not join yet. */
-  readonly #due = new Set<string>();
+  readonly #sinksToRetry = new Set<string>();
   /** The definition with which each role was last joined. */
   readonly #joined = new Map<string, SinkRole>();
   readonly #unlisten: Unlisten;
   #cancelCheck: CancelTimer | undefined;
-  /** True if the next check must cover all listed sinks, and not only those in `#due`. */
-  #isChanged = true;
+  /** True if the next check must cover all listed sinks, and not only those in `#sinksToRetry`. */
+  #needsFullCheck = true;
 
   constructor(deps: SinkReplicasDeps) {
     this.#deps = deps;
@@ -69,11 +69,11 @@ export class SinkReplicas {
    */
   #changed(deletedId: string | undefined): void {
     const { sinks, clock } = this.#deps;
-    this.#isChanged = true;
+    this.#needsFullCheck = true;
     this.#scheduleCheck();
     if (deletedId !== undefined) {
       this.#deleted.set(deletedId, clock.now() + unlistMs);
-      this.#drop(deletedId, []);
+      this.#eraseReplicas(deletedId, []);
     }
     for (const id of this.#deleted.keys()) if (!sinks.listed.has(id)) this.#deleted.delete(id);
   }
@@ -85,20 +85,20 @@ export class SinkReplicas {
 
   #check(): void {
     this.#cancelCheck = undefined;
-    const ids = [...(this.#isChanged ? this.#deps.sinks.listed.keys() : this.#due)];
+    const ids = [...(this.#needsFullCheck ? this.#deps.sinks.listed.keys() : this.#sinksToRetry)];
     for (const [id, untilMs] of this.#deleted) if (this.#deps.clock.now() > untilMs) this.#deleted.delete(id);
-    this.#isChanged = this.#deleted.size > 0;
-    this.#due.clear();
-    for (const id of ids) if (!this.#deleted.has(id)) this.#follow(id);
-    if (this.#isChanged || this.#due.size > 0) this.#scheduleCheck();
+    this.#needsFullCheck = this.#deleted.size > 0;
+    this.#sinksToRetry.clear();
+    for (const id of ids) if (!this.#deleted.has(id)) this.#updateReplicas(id);
+    if (this.#needsFullCheck || this.#sinksToRetry.size > 0) this.#scheduleCheck();
   }
 
-  #follow(id: string): void {
+  #updateReplicas(id: string): void {
     const { self, sinks, isStored } = this.#deps;
     const roles = sinks.rolesOf(id);
     if (roles === undefined) return;
     const names = roles.map(({ name }) => name);
-    this.#drop(id, names);
+    this.#eraseReplicas(id, names);
     if (roles.length === 0) return;
     const nodes = sinks.nodesOf(id);
     if (nodes.includes(self)) return;
@@ -111,29 +111,29 @@ export class SinkReplicas {
   #join(id: string, role: SinkRole): void {
     const { placement, logger } = this.#deps;
     const { name, slots, strict } = role;
-    const known = placement.findReplicaOnly(name) && this.#joined.get(name);
+    const current = placement.findReplicaOnly(name) && this.#joined.get(name);
     // Skip an unchanged role. Every change of the sink list runs this for every rule, and redefining a role makes it
     // scan all its slots.
-    if (known?.slots === slots && known.strict === strict) return;
+    if (current?.slots === slots && current.strict === strict) return;
     try {
       if (placement.holdReplicas(role)) this.#joined.set(name, role);
-      else this.#due.add(id);
+      else this.#sinksToRetry.add(id);
     } catch (error) {
       logger.warn('this node cannot keep a replica for a rule of other nodes', { role: name, error });
     }
   }
 
-  /** Erases this node's replicas of a sink's roles, except those named in `staying`. */
-  #drop(id: string, staying: readonly string[]): void {
+  /** Erases this node's replicas of a sink's roles, except those named in `retainedRoles`. */
+  #eraseReplicas(id: string, retainedRoles: readonly string[]): void {
     const { placement, logger } = this.#deps;
     for (const role of this.#replicatedRoles.get(id) ?? []) {
-      if (staying.includes(role)) continue;
+      if (retainedRoles.includes(role)) continue;
       this.#joined.delete(role);
       placement
         .findReplicaOnly(role)
         ?.erase()
         .catch((error: unknown) => logger.warn('the replica of a rule that is gone was not deleted', { role, error }));
     }
-    if (staying.length === 0) this.#replicatedRoles.delete(id);
+    if (retainedRoles.length === 0) this.#replicatedRoles.delete(id);
   }
 }

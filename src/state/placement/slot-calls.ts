@@ -147,7 +147,7 @@ export class SlotCalls {
 
   /** Holds new calls back, and notifies the state machine when no call is running any more. */
   drain(slot: number): void {
-    this.#draining.set(slot, { since: this.#deps.clock.now(), patienceMs: drainPatienceMs });
+    this.#draining.set(slot, { since: this.#deps.clock.now(), patienceMs: drainUnblockMs });
     // Defer the check, because the state machine must not be reentered.
     this.#deps.clock.afterTurn(() => this.#checkDrained(slot));
   }
@@ -220,7 +220,7 @@ export class SlotCalls {
     const { machine } = this.#deps;
     for (const [slot, drain] of this.#draining) {
       const state = machine.context.slots[slot];
-      const isSlow = this.#isRunning(slot) && now - drain.since > drain.patienceMs;
+      const isSlow = this.#hasActiveCalls(slot) && now - drain.since > drain.patienceMs;
       if (state === undefined || !isSlow || !machine.isServing(slot, now)) continue;
       drain.patienceMs *= 2;
       const held = this.#held.get(slot) ?? [];
@@ -243,23 +243,23 @@ export class SlotCalls {
       this.#fail(slot, call, error);
       return;
     }
-    if (isThenable(result)) this.#await(state, call, result);
-    else if (isRead(result) && this.#deps.changes.isConfirmed(slot)) call.respond(result.answer);
-    else this.#confirm(slot, call, result);
+    if (isThenable(result)) this.#awaitResult(state, call, result);
+    else if (isReadOnly(result) && this.#deps.changes.isConfirmed(slot)) call.respond(result.answer);
+    else this.#respondWhenConfirmed(slot, call, result);
   }
 
-  #await(state: SlotState, call: ArrivedCall, running: Promise<CallResult>): void {
+  #awaitResult(state: SlotState, call: ArrivedCall, running: Promise<CallResult>): void {
     const { index: slot, ownership } = state;
     this.#running[slot] = (this.#running[slot] ?? 0) + 1;
     const finish = (result: CallResult): void => {
       // If the term has ended, a new owner may have changed the record since the call started.
-      if (state.ownership === ownership) this.#confirm(slot, call, result);
+      if (state.ownership === ownership) this.#respondWhenConfirmed(slot, call, result);
       else call.fail(lostError(call.key), true);
-      this.#ended(slot);
+      this.#onCallEnded(slot);
     };
     running.then(finish, (error: unknown) => {
       this.#fail(slot, call, error);
-      this.#ended(slot);
+      this.#onCallEnded(slot);
     });
   }
 
@@ -279,7 +279,7 @@ export class SlotCalls {
    * Stores the changes of a result, and sends its response (`answer`) when they are confirmed. `change` is for the
    * call's own key, `others` for further keys of the slot, and `confirmed` is the module's callback.
    */
-  #confirm(slot: number, call: ArrivedCall, { answer, change, others, confirmed }: CallResult): void {
+  #respondWhenConfirmed(slot: number, call: ArrivedCall, { answer, change, others, confirmed }: CallResult): void {
     const { changes } = this.#deps;
     const done = (replicaCount: number | undefined, cause?: unknown): void => {
       if (replicaCount === undefined) {
@@ -301,18 +301,18 @@ export class SlotCalls {
     this.#deps.changes.flush(slot);
   }
 
-  #ended(slot: number): void {
+  #onCallEnded(slot: number): void {
     const count = (this.#running[slot] ?? 1) - 1;
     this.#running[slot] = count;
     if (count === 0 && this.#draining.has(slot)) this.#deps.clock.afterTurn(() => this.#checkDrained(slot));
   }
 
-  #isRunning(slot: number): boolean {
+  #hasActiveCalls(slot: number): boolean {
     return this.#running[slot] !== 0 && !this.#heldInModule.has(slot);
   }
 
   #checkDrained(slot: number): void {
-    if (!this.#draining.has(slot) || this.#isRunning(slot)) return;
+    if (!this.#draining.has(slot) || this.#hasActiveCalls(slot)) return;
     this.flush(slot);
     this.#deps.machine.drained(slot, this.#deps.clock.now());
   }
@@ -321,11 +321,11 @@ export class SlotCalls {
 /** Max calls held back for one slot. */
 const heldMax = 10_000;
 /** How long a drain may take before its held calls are first let through. */
-const drainPatienceMs = 500;
+const drainUnblockMs = 500;
 const largeCallBytes = 1024;
 const releasedBytesPerTurn = 64 * 1024;
 
-function isRead({ change, others, confirmed }: CallResult): boolean {
+function isReadOnly({ change, others, confirmed }: CallResult): boolean {
   return change === undefined && others === undefined && confirmed === undefined;
 }
 

@@ -59,10 +59,10 @@ export class SlotChanges {
       this.#pending[slot] = { records: [{ key, change, waiting: [done] }], index: undefined, readers: undefined };
       return;
     }
-    const known = findRecord(pending, key);
-    if (known !== undefined) {
-      known.change = change;
-      known.waiting.push(done);
+    const existing = findRecord(pending, key);
+    if (existing !== undefined) {
+      existing.change = change;
+      existing.waiting.push(done);
       return;
     }
     const record = { key, change, waiting: [done] };

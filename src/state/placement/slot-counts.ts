@@ -25,9 +25,9 @@ export function countSlots(role: string, context: RoleContext): SlotCounts {
     if (ownership.isPartial) counts.partial += 1;
     // A degraded follower is a slow node for which confirmations do not wait, so `isComplete` ignores it. The slot
     // still counts as incomplete until that node has all records (`live`).
-    const isFilling =
+    const isDegradedFollowerLoading =
       context.degradedFollower !== undefined && ownership.followers.get(context.degradedFollower)?.phase !== 'live';
-    if (isFilling || !isComplete(context, ownership)) counts.incomplete += 1;
+    if (isDegradedFollowerLoading || !isComplete(context, ownership)) counts.incomplete += 1;
     if (context.ranking.firstOf(index) !== context.self) counts.moving += 1;
   }
   return { role, slots: context.slots.length, ...counts };

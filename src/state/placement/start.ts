@@ -41,7 +41,7 @@ export interface RunningPlacement {
   close(): void;
 }
 
-const endsTimeoutMs = 2000;
+const slotEndsTimeoutMs = 2000;
 
 /** Starts placement, which lets a node own keys and call their owners. */
 export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement {
@@ -64,7 +64,7 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     spared: retained,
     dataDirectories: {
       members: () => findStoringMembers({ membership, links }),
-      ends: (node, role) => client.ends({ role }, { node, timeoutMs: endsTimeoutMs }),
+      ends: (node, role) => client.ends({ role }, { node, timeoutMs: slotEndsTimeoutMs }),
     },
     registry: () => host.api(registry),
   });

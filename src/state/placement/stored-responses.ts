@@ -82,7 +82,7 @@ export class ResponseSweeper {
   readonly #machine: RoleMachine;
   readonly #clock: Clock;
   /** When to check each record of responses next, by its key. The earliest comes first. */
-  readonly #due = new Map<string, { readonly slot: number; readonly at: MonotonicMs }>();
+  readonly #scheduledChecks = new Map<string, { readonly slot: number; readonly at: MonotonicMs }>();
 
   constructor(machine: RoleMachine, clock: Clock) {
     this.#machine = machine;
@@ -90,27 +90,29 @@ export class ResponseSweeper {
   }
 
   /** Schedules a check of the responses stored under this key. */
-  written(slot: number, key: string): void {
-    if (!this.#due.has(key)) this.#due.set(key, { slot, at: after(this.#clock.now(), retentionMs) });
+  scheduleCheck(slot: number, key: string): void {
+    if (!this.#scheduledChecks.has(key)) {
+      this.#scheduledChecks.set(key, { slot, at: after(this.#clock.now(), retentionMs) });
+    }
   }
 
   /** Schedules a check of all stored responses of a slot that this node has begun to own. */
   loaded(slot: number): void {
     const keys = this.#machine.context.slots[slot]?.contents.records.keys() ?? [];
-    for (const key of keys) if (key.startsWith(responsesKeyPrefix)) this.written(slot, key);
+    for (const key of keys) if (key.startsWith(responsesKeyPrefix)) this.scheduleCheck(slot, key);
   }
 
   tick(now: MonotonicMs): void {
-    for (const [key, { slot, at }] of this.#due) {
+    for (const [key, { slot, at }] of this.#scheduledChecks) {
       if (at > now) return;
-      this.#due.delete(key);
+      this.#scheduledChecks.delete(key);
       const state = this.#machine.context.slots[slot];
       if (state?.ownership === undefined) continue;
       // An expiry time that is safe against jumps of the wall clock, so that no response is deleted early.
       const nowMs = cautiousMs(this.#clock);
       const isNeeded = readResponses(state.contents.records.get(key)?.value).some(({ untilMs }) => untilMs > nowMs);
       // Do not write to a slot that is being handed over to another node; check it again later.
-      if (isNeeded || state.ownership.handover !== undefined) this.written(slot, key);
+      if (isNeeded || state.ownership.handover !== undefined) this.scheduleCheck(slot, key);
       else this.#machine.write(slot, [{ key, value: undefined }], () => undefined, now);
     }
   }
@@ -130,7 +132,9 @@ function readResponses(value: Uint8Array | undefined): StoredResponse[] {
 /** Encodes the newest responses that fit into one record. */
 function writeResponses(responses: readonly StoredResponse[]): Uint8Array {
   let bytes = 0;
-  const lastDropped = responses.findLastIndex(({ answer }) => (bytes += answer.length + headBytesMax) > valueBytesMax);
+  const lastDropped = responses.findLastIndex(
+    ({ answer }) => (bytes += answer.length + entryOverheadBytesMax) > valueBytesMax,
+  );
   const writer = pool.begin(Math.min(bytes, valueBytesMax));
   for (const { caller, number, untilMs, answer } of responses.slice(lastDropped + 1)) {
     writer.text(caller);
@@ -149,4 +153,4 @@ const responsesMax = 4096;
 const retentionMs = 60_000;
 /** Max size of a caller id: the name of a node and its epoch. */
 const callerBytesMax = 128;
-const headBytesMax = callerBytesMax + 32;
+const entryOverheadBytesMax = callerBytesMax + 32;

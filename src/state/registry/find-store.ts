@@ -10,13 +10,15 @@ import type { Certificates } from '../../io/tls/tls-options.js';
  * `invalid-options`.
  */
 export function findStore(options: Resolved<typeof storeFields>): RegistryProvider | undefined {
-  const given = storeTypes.filter((name) => options[name] !== undefined);
-  if (options.type === undefined && given.length > 1) throw missing('type', `one of ${given.join(', ')}`);
-  const type = options.type ?? given[0] ?? 'embedded';
+  const configuredTypes = storeTypes.filter((name) => options[name] !== undefined);
+  if (options.type === undefined && configuredTypes.length > 1) {
+    throw missingOptionError('type', `one of ${configuredTypes.join(', ')}`);
+  }
+  const type = options.type ?? configuredTypes[0] ?? 'embedded';
   if (type === 'embedded') return undefined;
   if (type === 'mysql' || type === 'postgresql') {
     const database = options[type];
-    if (database === undefined) throw missing(`${type}.url`, 'a URL such as jdbc:mysql://db:3306/shop');
+    if (database === undefined) throw missingOptionError(`${type}.url`, 'a URL such as jdbc:mysql://db:3306/shop');
     return {
       connect: async (context) => {
         await checkFiles(database.tls);
@@ -25,7 +27,7 @@ export function findStore(options: Resolved<typeof storeFields>): RegistryProvid
     };
   }
   const servers = options[type];
-  if (servers === undefined) throw missing(`${type}.servers`, 'host:port of each server');
+  if (servers === undefined) throw missingOptionError(`${type}.servers`, 'host:port of each server');
   return {
     connect: async (context) => {
       await checkFiles(servers.tls);
@@ -41,6 +43,6 @@ async function checkFiles(tls: Certificates | undefined): Promise<void> {
   if (tls !== undefined) await (await import('../../io/tls/certificates.js')).readCertificates(tls);
 }
 
-function missing(option: string, expected: string): ClusterError {
+function missingOptionError(option: string, expected: string): ClusterError {
   return new ClusterError('invalid-options', `option registry.${option}: it is missing; give ${expected}`);
 }

@@ -56,7 +56,7 @@ export class NodeRegistry implements Registry {
   readonly #holdStop: () => Unlisten;
   #running: RunningRegistry | undefined;
   /** Listeners of `whenPresent`; `undefined` as soon as the cluster has a registry. */
-  #waiting: (() => void)[] | undefined = [];
+  #presenceListeners: (() => void)[] | undefined = [];
 
   readonly state$: Registry['state$'] = this.#observe((registry) => registry.state$);
   readonly get: Registry['get'] = (...input) => this.#call((registry) => registry.get(...input));
@@ -96,13 +96,13 @@ export class NodeRegistry implements Registry {
 
   /** True if the options name a registry, or a member has announced voters. */
   get isPresent(): boolean {
-    return this.#waiting === undefined;
+    return this.#presenceListeners === undefined;
   }
 
   /** Calls the listener once, as soon as the options name a registry or a member announces voters. */
   whenPresent(listener: () => void): void {
-    if (this.#waiting === undefined) listener();
-    else this.#waiting.push(listener);
+    if (this.#presenceListeners === undefined) listener();
+    else this.#presenceListeners.push(listener);
   }
 
   /** Listens for announcements of voters, and for requests of other nodes. With `isNeeded` it loads the feature now. */
@@ -126,8 +126,8 @@ export class NodeRegistry implements Registry {
   }
 
   #markPresent(): void {
-    const waiting = this.#waiting ?? [];
-    this.#waiting = undefined;
+    const waiting = this.#presenceListeners ?? [];
+    this.#presenceListeners = undefined;
     for (const listener of waiting) listener();
   }
 

@@ -12,10 +12,10 @@ import type { RegistryEvent } from './api.js';
 import type { NodeRegistry } from './node-registry.js';
 
 const registry: FeatureRef<unknown, NodeRegistry> = { name: 'registry' };
-const view = { right: ['view', 'registry'] } as const;
-const change = { right: ['manage', 'registry'], audit: ['path'] } as const;
-const below = optional('/ by default');
-const key = {
+const viewAccess = { right: ['view', 'registry'] } as const;
+const manageAccess = { right: ['manage', 'registry'], audit: ['path'] } as const;
+const rootPathField = optional('/ by default');
+const keyFields = {
   path: required('the key'),
   ifRevision: optional('the revision that the key must have; 0 if it must not exist', nonNegativeInteger),
 };
@@ -30,10 +30,10 @@ const lockHandle = fields({ name: required('the lock'), session: required('what 
  */
 export const operations = [
   defineOperation({
-    ...view,
+    ...viewAccess,
     summary: 'list a key and the keys below it',
     input: fields({
-      path: below,
+      path: rootPathField,
       stale: optional('accepts an old result, which needs no majority', boolean()),
       ...page,
     }),
@@ -47,10 +47,10 @@ export const operations = [
     differs: 'without the keys of resources',
   }),
   defineOperation({
-    ...view,
+    ...viewAccess,
     summary: 'stream the changes of a key and of the keys below it',
     input: fields({
-      path: below,
+      path: rootPathField,
       afterRevision: required('the revision that /api/registry has given', nonNegativeInteger),
     }),
     http: 'GET /api/registry/live',
@@ -61,25 +61,25 @@ export const operations = [
     differs: 'only the changes after a revision, without those of resources',
   }),
   defineOperation({
-    ...change,
+    ...manageAccess,
     summary: 'write a key',
-    input: fields({ ...key, value: required('its value') }),
+    input: fields({ ...keyFields, value: required('its value') }),
     http: 'POST /api/registry/put',
     answer: async ({ path, value, ...condition }, { api }) => ({
-      revision: await api(registry).put(checkPath(path), value, condition),
+      revision: await api(registry).put(checkNotSecret(path), value, condition),
     }),
     commands: ['registry put'],
   }),
   defineOperation({
-    ...change,
+    ...manageAccess,
     summary: 'delete one key',
-    input: fields(key),
+    input: fields(keyFields),
     http: 'POST /api/registry/delete',
-    answer: ({ path, ...condition }, { api }) => api(registry).delete(checkPath(path), condition),
+    answer: ({ path, ...condition }, { api }) => api(registry).delete(checkNotSecret(path), condition),
     commands: ['registry delete'],
   }),
   defineOperation({
-    right: change.right,
+    right: manageAccess.right,
     summary: 'join the queue of a lock; the place expires unless it is renewed within the session timeout',
     input: fields({
       name: required('the lock'),
@@ -96,7 +96,7 @@ export const operations = [
     differs: 'runs no program',
   }),
   defineOperation({
-    right: change.right,
+    right: manageAccess.right,
     summary: 'renew a place in the queue of a lock; the response has a token if it holds the lock',
     input: lockHandle,
     http: 'POST /api/registry/lock/renew',
@@ -104,7 +104,7 @@ export const operations = [
     answer: async (input, { api, caller }) => (await api(registry).load()).lent.renew(caller.name, input),
   }),
   defineOperation({
-    right: change.right,
+    right: manageAccess.right,
     summary: 'release a lock, or a place in its queue',
     input: lockHandle,
     http: 'POST /api/registry/unlock',
@@ -135,13 +135,13 @@ const waitingChangesMax = 1000;
 
 async function* watchKeys(
   { api, caller }: OperationRequest,
-  top: string,
+  root: string,
   afterRevision: number,
   cancel: CancelToken,
 ): AsyncIterable<Extract<RegistryEvent, { type: 'changes' }>> {
   const queue = new PushQueue<RegistryEvent>();
   const watch = api(registry)
-    .watch(top, { afterRevision })
+    .watch(root, { afterRevision })
     .subscribe({
       next: (event) =>
         queue.size < waitingChangesMax
@@ -174,7 +174,7 @@ function isSecret(path: string): boolean {
   return /^\/(?:resources|scalebus\/(?:tokens|idempotency)|scalebus-files)(?:\/|$)/.test(path);
 }
 
-function checkPath(path: string): string {
+function checkNotSecret(path: string): string {
   if (!isSecret(path)) return path;
   throw new ClusterError(
     'unauthorized',

@@ -25,7 +25,7 @@ const voter = address({ expected: 'each voter as host:port' });
 const voterList = converted(list(voter), sortVoters);
 
 /** The addresses of the voters in a config file or a flag, where they may also be one comma-separated string. */
-export const writtenVoters = converted(list(voter, { single: 'commas' }), sortVoters);
+export const configVoters = converted(list(voter, { single: 'commas' }), sortVoters);
 
 function sortVoters(voters: readonly string[]): readonly string[] {
   const addresses = voters.flatMap((one) => findAddress(one) ?? []).map(addressToText);
@@ -91,17 +91,17 @@ export interface ResolvedRegistryOptions extends Resolved<typeof registryFields>
 }
 
 /** Validates the option `registry`, and fills in the defaults. Throws `invalid-options`. */
-export function resolveRegistry(given: boolean | RegistryOptions | RegistryProvider = false): ResolvedRegistryOptions {
-  const options = read(registryFields, toOptions(given), { of: 'registry', path: ['registry'] });
+export function resolveRegistry(option: boolean | RegistryOptions | RegistryProvider = false): ResolvedRegistryOptions {
+  const options = read(registryFields, toOptions(option), { of: 'registry', path: ['registry'] });
   const { sessionMs, heartbeatMs = Math.floor(sessionMs / 5), backend = findStore(options), voters } = options;
   checkInteger('option registry.heartbeatMs', heartbeatMs, 10, Math.floor(sessionMs / 3));
   if (backend !== undefined && voters.length > 0) {
     throw optionError('option registry.voters', 'with a backend, give no voters', voters);
   }
-  return { ...options, ...(backend === undefined ? {} : { backend }), heartbeatMs, isGiven: given !== false };
+  return { ...options, ...(backend === undefined ? {} : { backend }), heartbeatMs, isGiven: option !== false };
 }
 
-function toOptions(given: boolean | RegistryOptions | RegistryProvider): unknown {
-  if (typeof given === 'boolean') return given ? { voters: 'self' } : {};
-  return readField(given, 'connect') === undefined ? given : { backend: given };
+function toOptions(option: boolean | RegistryOptions | RegistryProvider): unknown {
+  if (typeof option === 'boolean') return option ? { voters: 'self' } : {};
+  return readField(option, 'connect') === undefined ? option : { backend: option };
 }

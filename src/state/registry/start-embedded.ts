@@ -110,13 +110,13 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
 function delayReadiness(host: FeatureHost<RegistryHostOptions>, server: RegistryServer, rows: VoterRows): void {
   const { membership, registryTable } = host.clusterParts;
   const check = (): void => {
-    // `mayAwaitVote`: this node has not voted since its start. `owners.check` then finds out whether a listed address
+    // `mayAwaitReadmission`: this node has not voted since its start. `owners.check` then finds out whether a listed address
     // leads to this node.
-    if (server.mayAwaitVote) server.owners.check(rows.addresses(), membership.members());
+    if (server.mayAwaitReadmission) server.owners.check(rows.addresses(), membership.members());
   };
   registryTable.listen(check);
   check();
-  noteOpening(host.startup, 'voter', () => server.awaitsVote(rows.currentLists(membership, server.owners)));
+  noteOpening(host.startup, 'voter', () => server.awaitsReadmission(rows.currentLists(membership, server.owners)));
 }
 
 /**
@@ -127,13 +127,13 @@ class VoterRows {
   readonly #table: SharedTable;
   readonly #logger: Logger;
   /** The id of the registry of this node's voter; empty if it has announced none. */
-  #group = '';
+  #registryId = '';
   #hasWarned = false;
 
   constructor(table: SharedTable, logger: Logger) {
     this.#table = table;
     this.#logger = logger;
-    table.listen(() => this.#checkGroups());
+    table.listen(() => this.#warnOfSecondRegistry());
   }
 
   announce({ group, voters }: VoterStatus): void {
@@ -141,13 +141,13 @@ class VoterRows {
     if (voters.length === 0 || group === '') {
       // If a row was announced before, the disk was too full to finish founding that registry. Remove the row, because
       // it would prevent the next attempt.
-      if (this.#group !== '') this.#table.remove(this.#group);
-      this.#group = '';
+      if (this.#registryId !== '') this.#table.remove(this.#registryId);
+      this.#registryId = '';
       return;
     }
-    this.#group = group;
+    this.#registryId = group;
     this.#table.set(group, textToBytes(voters.join(' ')));
-    this.#checkGroups();
+    this.#warnOfSecondRegistry();
   }
 
   addresses(): readonly string[] {
@@ -164,17 +164,17 @@ class VoterRows {
     owners: Pick<AddressOwners, 'findNode'>,
   ): readonly (readonly string[])[] {
     const all = this.#lists();
-    const current = all.filter(({ node }) => {
+    const listsOfCurrentVoters = all.filter(({ node }) => {
       const address = membership.findMember(node)?.address;
       return all.every(({ voters }) => voters.some((one) => one === address || owners.findNode(one) === node));
     });
-    return (current.length > 0 ? current : all).map(({ voters }) => voters);
+    return (listsOfCurrentVoters.length > 0 ? listsOfCurrentVoters : all).map(({ voters }) => voters);
   }
 
   #lists(): readonly { readonly node: string; readonly voters: readonly string[] }[] {
     const rows = this.#rows();
     // With two registries, all nodes that are not voters choose the same one.
-    const chosen = this.#group || rows.map(({ group }) => group).toSorted()[0];
+    const chosen = this.#registryId || rows.map(({ group }) => group).toSorted()[0];
     return rows
       .filter(({ group }) => group === chosen)
       .map(({ node, row }) => ({ node, voters: bytesToText(row).split(' ', votersMax) }));
@@ -186,9 +186,11 @@ class VoterRows {
       .flatMap((node) => Array.from(this.#table.rowsOf(node), ([group, row]) => ({ node: node.name, group, row })));
   }
 
-  #checkGroups(): void {
+  #warnOfSecondRegistry(): void {
     const other =
-      this.#group === '' || this.#hasWarned ? undefined : this.#rows().find(({ group }) => group !== this.#group);
+      this.#registryId === '' || this.#hasWarned
+        ? undefined
+        : this.#rows().find(({ group }) => group !== this.#registryId);
     if (other === undefined) return;
     this.#hasWarned = true;
     const message = 'this cluster has two registries, whose locks do not exclude each other: stop the voters of one';
@@ -199,7 +201,7 @@ class VoterRows {
 function readMetrics({ voter, malformed }: RegistryServer): readonly CounterReading[] {
   if (voter === undefined) return [];
   const { machine, state, status } = voter;
-  const events = { entry: machine.commit, term: machine.term, malformed: malformed + machine.refused };
+  const events = { entry: machine.commit, term: machine.term, malformed: malformed + machine.invalidMessageCount };
   return [
     registryMetrics.events.reading(events),
     registryMetrics.leader.reading(status.role === 'leader' ? 1 : 0),

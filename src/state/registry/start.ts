@@ -94,13 +94,13 @@ function describeNode({ clusterParts, options, environment }: RegistryHost): Nod
 
 const states: readonly RegistryState[] = ['connecting', 'connected', 'suspended', 'lost', 'reconnected'];
 
-function reportState(host: RegistryHost, now: RegistryState): void {
+function reportState(host: RegistryHost, current: RegistryState): void {
   const { metrics, logger } = host.environment;
   for (const state of states) {
-    registryMetrics.state.in(metrics, { state }).set(state === now ? 1 : 0);
+    registryMetrics.state.in(metrics, { state }).set(state === current ? 1 : 0);
   }
-  if (now === 'suspended' || now === 'reconnected') logger.info(`the connection to the registry is ${now}`);
-  if (now !== 'lost') return;
+  if (current === 'suspended' || current === 'reconnected') logger.info(`the connection to the registry is ${current}`);
+  if (current !== 'lost') return;
   // When all voters stop together, the majority is gone before the last node has finished stopping, so this loss is
   // expected.
   if (host.stopRequested.cancelled) return logger.info('the session with the registry has ended while this node stops');

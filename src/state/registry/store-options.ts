@@ -7,9 +7,9 @@ import { clientTls } from '../../io/tls/tls-fields.js';
 import { isPem, pemFields } from '../../io/tls/tls-options.js';
 
 /** Turns a missing value into an empty string, because a config file may have nothing after the colon. */
-const orEmpty = (given: unknown): unknown => given ?? '';
+const orEmpty = (value: unknown): unknown => value ?? '';
 
-const login = {
+const loginFields = {
   /** The user name at the server. */
   username: text({ min: 0, prepare: orEmpty }),
   /** The password of `username`. A number is converted to a string. */
@@ -28,11 +28,11 @@ const login = {
 function withPemStrings(tls: unknown): unknown {
   if (!isRecord(tls)) return tls;
   const changed = pemFields.flatMap((name): [string, string | undefined][] => {
-    const given = tls[name];
-    if (given === '') return [[name, undefined]];
-    const parts = [given].flat().map((part: unknown) => (isBytes(part) ? bytesToText(part) : part));
+    const value = tls[name];
+    if (value === '') return [[name, undefined]];
+    const parts = [value].flat().map((part: unknown) => (isBytes(part) ? bytesToText(part) : part));
     const arePems = parts.length > 0 && parts.every((part) => typeof part === 'string' && isPem(part));
-    return arePems && typeof given !== 'string' ? [[name, parts.join('\n')]] : [];
+    return arePems && typeof value !== 'string' ? [[name, parts.join('\n')]] : [];
   });
   return changed.length === 0 ? tls : { ...tls, ...Object.fromEntries(changed) };
 }
@@ -45,7 +45,7 @@ const etcdFields = fields({
   servers: either([text(), list(text())], { required: true, expected: 'host:port of each server' }),
   /** All keys are stored below this path. @defaultValue `scalebus` */
   namespace: text({ pattern: /^\/?\w[\w.-]*(?:\/\w[\w.-]*)*\/?$/, expected: 'a name or a path such as apps/shop' }),
-  ...login,
+  ...loginFields,
 });
 
 const zookeeperFields = fields({
@@ -61,7 +61,7 @@ const databaseFields = fields({
   namespace: text({ pattern: /^[a-z][a-z\d_]{0,39}$/, expected: 'up to 40 lower-case letters, digits and _' }),
   /** The interval at which changes from other nodes are polled. @defaultValue 100ms */
   pollMs: duration({ max: '10s' }),
-  ...login,
+  ...loginFields,
 });
 
 /** The stores that `type` can name. */

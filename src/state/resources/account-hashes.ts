@@ -41,11 +41,11 @@ export class AccountHashes {
 
   /**
    * Rejects with `invalid-options` if a new hash is so costly to verify that it would delay other logins. It is called
-   * for the documents of tenants. A hash that is already stored, in `known`, is accepted.
+   * for the documents of tenants. A hash that is already stored, in `storedResources`, is accepted.
    */
-  async refuseCostly(changed: readonly StoredResource[], known: ResourceSet): Promise<void> {
+  async rejectCostlyHashes(changed: readonly StoredResource[], storedResources: ResourceSet): Promise<void> {
     for (const resource of changed.filter(({ id }) => kindOf(id) === 'account')) {
-      const [hash, old] = [await this.#read(resource), known.get(resource.id)];
+      const [hash, old] = [await this.#read(resource), storedResources.get(resource.id)];
       if (!isCostlyHash(hash) || (old !== undefined && hash === (await this.#read(old)))) continue;
       const message = `the hash in ${resource.id} takes longer to check than a tenant's may: give the password itself`;
       throw new ClusterError('invalid-options', message);

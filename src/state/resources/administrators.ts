@@ -25,14 +25,14 @@ type Permissions = Resolved<typeof permissionFields>;
 export class Administrators {
   readonly #clock: Clock;
   readonly #pause: () => Promise<void>;
-  readonly #hasFixedAdministrator: boolean;
+  readonly #hasConfiguredAdministrator: boolean;
   readonly #permissions = new WeakMap<StoredResource, Permissions>();
 
   /** `fixed` holds the accounts from the node's options. */
   constructor(clock: Clock, pause: () => Promise<void>, fixed: FixedAccess) {
     this.#clock = clock;
     this.#pause = pause;
-    this.#hasFixedAdministrator = [...fixed.accounts].some(
+    this.#hasConfiguredAdministrator = [...fixed.accounts].some(
       (name) => fixed.prefixOf?.(name) === undefined && managesResources(fixed.rightsOf(name)),
     );
   }
@@ -41,11 +41,11 @@ export class Administrators {
    * Rejects with `conflict` if a change revokes its author's administrator permission, and leaves the author's tenant,
    * or the operator, without an administrator.
    */
-  async requireOne(author: string, before: ResourceSet, after: ResourceSet): Promise<void> {
-    const own = accountToId(author);
-    const tenant = tenantOf(own);
-    if (tenant === undefined && this.#hasFixedAdministrator) return;
-    if (!(await this.#isAdministrator(own, before)) || (await this.#isAdministrator(own, after))) return;
+  async requireAdministrator(author: string, before: ResourceSet, after: ResourceSet): Promise<void> {
+    const authorId = accountToId(author);
+    const tenant = tenantOf(authorId);
+    if (tenant === undefined && this.#hasConfiguredAdministrator) return;
+    if (!(await this.#isAdministrator(authorId, before)) || (await this.#isAdministrator(authorId, after))) return;
     for (const id of after.keys()) {
       if (kindOf(id) === 'account' && tenantOf(id) === tenant && (await this.#isAdministrator(id, after))) return;
     }

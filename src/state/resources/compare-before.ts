@@ -20,18 +20,20 @@ export async function compareBefore(
   if (expected.length === 0) return () => undefined;
   const { resources } = (await mirror.current()).log;
   const revisions = new Map<string, number | undefined>();
-  for (const [id, seen] of expected) {
+  for (const [id, expectedState] of expected) {
     const resource = resources.get(id);
-    if ((typeof seen === 'number' ? resource?.revision : await show(resource)) !== seen) throw toConflict(id);
+    if ((typeof expectedState === 'number' ? resource?.revision : await show(resource)) !== expectedState) {
+      throw toConflict(id);
+    }
     revisions.set(id, resource?.revision);
   }
-  return (now) => {
-    for (const [id, revision] of revisions) if (now.get(id)?.revision !== revision) throw toConflict(id);
+  return (current) => {
+    for (const [id, revision] of revisions) if (current.get(id)?.revision !== revision) throw toConflict(id);
   };
 }
 
 function toConflict(id: string): ClusterError {
-  const own = `${kindOf(id)}/${toOwnName(id.slice(id.indexOf('/') + 1))}`;
-  const message = `nothing was changed: somebody has changed ${own} meanwhile; review your change again`;
+  const tenantLocalId = `${kindOf(id)}/${toOwnName(id.slice(id.indexOf('/') + 1))}`;
+  const message = `nothing was changed: somebody has changed ${tenantLocalId} meanwhile; review your change again`;
   return new ClusterError('conflict', message, { ran: false });
 }

@@ -39,8 +39,10 @@ export class ConnectionTests {
     if (tested.length === 0 || tested.length > testsMax) {
       throw new ClusterError('invalid-options', `give 1 to ${testsMax} documents of the kind bridge`, { ran: false });
     }
-    const placed = tested.map((draft) => [draft, this.#chooseNode(draft)] as const);
-    const all = placed.map(([draft, node]) => (node === self.name ? this.testHere(draft) : requestTest(node, draft)));
+    const assignments = tested.map((draft) => [draft, this.#chooseNode(draft)] as const);
+    const all = assignments.map(([draft, node]) =>
+      node === self.name ? this.testHere(draft) : requestTest(node, draft),
+    );
     return (await Promise.all(all)).flat();
   }
 

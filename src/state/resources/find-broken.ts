@@ -54,12 +54,12 @@ async function findBroken(deps: Deps, changed: StoredResource, next: ResourceSet
     const follows = deps.findKind(`${kind}/`)?.follows;
     if (follows?.kind !== kindOf(changed.id)) continue;
     const name = nameOf(changed);
-    const others = [...next.values()].filter(
+    const dependents = [...next.values()].filter(
       (one) => kindOf(one.id) === kind && tenantOf(one.id) === tenantOf(changed.id) && sourceOf(one).includes(name),
     );
-    if (others.length === 0) continue;
+    if (dependents.length === 0) continue;
     const check = await withDocument(deps, changed, (document) => follows.open(document));
-    for (const other of others) {
+    for (const other of dependents) {
       if (breaks.length >= brokenMax) return;
       await pause();
       const reason = await withDocument(deps, other, check);
@@ -76,13 +76,13 @@ type Warning = NonNullable<ResourceCommit['warnings']>[number];
  */
 export async function findWarnings(
   deps: Deps,
-  given: readonly StoredResource[],
+  applied: readonly StoredResource[],
   next: ResourceSet,
 ): Promise<readonly Warning[]> {
   const warnings: Warning[] = [];
-  const byTenant = new Map<string | undefined, StoredResource[]>(given.map(({ id }) => [tenantOf(id), []]));
+  const byTenant = new Map<string | undefined, StoredResource[]>(applied.map(({ id }) => [tenantOf(id), []]));
   for (const resource of next.values()) byTenant.get(tenantOf(resource.id))?.push(resource);
-  const ids = new Set(given.map(({ id }) => id));
+  const ids = new Set(applied.map(({ id }) => id));
   const reviews = Array.from(deps.kindNames()).flatMap((kind) =>
     Array.from(byTenant.values(), (resources) => review(deps, kind, resources, ids)),
   );
@@ -102,25 +102,25 @@ async function* review(
   deps: Deps,
   kind: string,
   resources: readonly StoredResource[],
-  given: ReadonlySet<string>,
+  appliedIds: ReadonlySet<string>,
 ): AsyncGenerator<Warning> {
   const follows = deps.findKind(`${kind}/`)?.follows;
   if (follows === undefined) return;
-  const own = resources.filter(({ id }) => kindOf(id) === kind);
-  if (own[0] === undefined) return;
+  const ofKind = resources.filter(({ id }) => kindOf(id) === kind);
+  if (ofKind[0] === undefined) return;
   const pause = createYield(deps.clock);
-  const reviewer = follows.review(tenantOf(own[0].id));
+  const reviewer = follows.review(tenantOf(ofKind[0].id));
   // The applied documents that this kind refers to, such as products. The reviewer needs them first.
-  const followed = resources.filter(({ id }) => given.has(id) && kindOf(id) === follows.kind);
-  for (const one of followed) {
+  const appliedReferenced = resources.filter(({ id }) => appliedIds.has(id) && kindOf(id) === follows.kind);
+  for (const one of appliedReferenced) {
     await pause();
     await withDocument(deps, one, (document) => reviewer.take(document));
   }
   // Review the applied documents of this kind, and the stored ones whose YAML mentions one of those.
-  for (const one of followed.length > 0 ? own : own.filter(({ id }) => given.has(id))) {
+  for (const one of appliedReferenced.length > 0 ? ofKind : ofKind.filter(({ id }) => appliedIds.has(id))) {
     await pause();
     const source = sourceOf(one);
-    if (!given.has(one.id) && !followed.some((other) => source.includes(nameOf(other)))) continue;
+    if (!appliedIds.has(one.id) && !appliedReferenced.some((other) => source.includes(nameOf(other)))) continue;
     const message = await reviewer.findWarning(source);
     if (message !== undefined) yield { id: one.id, message };
   }

@@ -38,7 +38,9 @@ export async function findLosses<Change extends ResourceChange>(
 ): Promise<{ readonly changes: readonly Change[]; readonly graces: readonly GracePeriod[] }> {
   const nowMs = Math.floor(deps.clock.wallMs());
   const period = { revision: log.revision + 1, untilMs: nowMs + graceMs };
-  const last = new Map(log.commits.flatMap(({ resources }) => resources.map((one) => [one.id, one] as const)));
+  const lastStoredVersions = new Map(
+    log.commits.flatMap(({ resources }) => resources.map((one) => [one.id, one] as const)),
+  );
   const pause = createYield(deps.clock);
   const undo = deps.allKeepGraces() && { undoUntilMs: period.untilMs };
   const graces = new Map<string, GracePeriod>();
@@ -46,7 +48,7 @@ export async function findLosses<Change extends ResourceChange>(
   for (const change of changes) {
     const { id } = change;
     await pause();
-    const loss = await findLoss(deps, change, last.get(id), next.get(id));
+    const loss = await findLoss(deps, change, lastStoredVersions.get(id), next.get(id));
     // `loss.texts` describes the lost data, and `loss.limits` has the earlier limits that would retain it. Without them
     // the loss cannot be undone.
     const limits = purged === undefined ? loss.limits : undefined;
@@ -57,7 +59,7 @@ export async function findLosses<Change extends ResourceChange>(
   }
   // A purge also ends the grace periods that earlier commits began for these resources.
   for (const id of purged === undefined ? [] : new Set([...purged, ...changes.map((one) => one.id)])) {
-    if (isInGrace(log, id, nowMs) && !(await mayRestore(deps, log.resources.get(id), next.get(id)))) {
+    if (isInGrace(log, id, nowMs) && !(await raisesLimit(deps, log.resources.get(id), next.get(id)))) {
       graces.set(id, { id, ...period });
     }
   }
@@ -68,7 +70,7 @@ export async function findLosses<Change extends ResourceChange>(
  * Whether the change raises a limit, which is so if the reverse change would lose data. Such a change must not purge: a
  * store that learns of the purge before the new limit would delete by the old, lower one.
  */
-async function mayRestore(
+async function raisesLimit(
   deps: LossDeps,
   before: StoredResource | undefined,
   after: StoredResource | undefined,
@@ -80,7 +82,7 @@ async function mayRestore(
 }
 
 /** Whether the resource is a rule or an alarm receiver. */
-function hasRoles(id: string): boolean {
+function isRuleOrReceiver(id: string): boolean {
   return /^(?:rule|receiver)\//.test(id);
 }
 
@@ -91,9 +93,9 @@ export function withPurges(
 ): readonly ResourceChange[] {
   const changed = new Set(changes.map(({ id }) => id));
   const deletes = ['what it has given up during the last day'];
-  const losing = new Set(graces.map(({ id }) => id));
+  const idsWithGrace = new Set(graces.map(({ id }) => id));
   return [
-    ...changes.map((one) => (losing.has(one.id) ? { deletes, ...one } : one)),
+    ...changes.map((one) => (idsWithGrace.has(one.id) ? { deletes, ...one } : one)),
     ...graces.flatMap(({ id }) => (changed.has(id) ? [] : { id, action: 'changed' as const, deletes })),
   ];
 }
@@ -104,7 +106,7 @@ export function withPurges(
  */
 function toUnknownLoss(id: string): DataLoss {
   const messages = ['possibly some of its data, because this node cannot compare the two versions'];
-  return hasRoles(id) && tenantOf(id) !== undefined ? { texts: messages } : { texts: messages, limits: {} };
+  return isRuleOrReceiver(id) && tenantOf(id) !== undefined ? { texts: messages } : { texts: messages, limits: {} };
 }
 
 /** Whether the nodes still retain data that this resource has discarded. */
@@ -118,15 +120,15 @@ async function findLoss(
   before: StoredResource | undefined,
   after: StoredResource | undefined,
 ): Promise<DataLoss> {
-  const [kind, none] = [deps.findKind(id), { texts: [] }];
+  const [kind, noLoss] = [deps.findKind(id), { texts: [] }];
   const isCreated = action === 'created';
   // Only these kinds can have data before their first document, and reparsing thousands of new documents is slow.
   const isNew = before === undefined && !/^(?:stream|history|bridge)\//.test(id);
-  if (kind?.findLoss === undefined || isNew || (!isCreated && before?.digest === after?.digest)) return none;
+  if (kind?.findLoss === undefined || isNew || (!isCreated && before?.digest === after?.digest)) return noLoss;
   const open = async (one: StoredResource | undefined): Promise<ResourceDocument | undefined> =>
     one && withDocument(deps, one, (document) => document);
   try {
-    return (await kind.findLoss({ isCreated, before: await open(before), after: await open(after) })) ?? none;
+    return (await kind.findLoss({ isCreated, before: await open(before), after: await open(after) })) ?? noLoss;
   } catch (error) {
     // A document that this node cannot read must remain replaceable, so assume the worst and retain all its data.
     deps.logger.info('two versions of a resource could not be compared', { resource: id, error });

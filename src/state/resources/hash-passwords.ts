@@ -37,19 +37,19 @@ export interface PasswordChange {
  */
 export async function hashPasswords(
   source: ResourceSource,
-  known: ResourceSet,
+  storedResources: ResourceSet,
   passwords: Passwords,
-  reading: ReadContext,
+  readContext: ReadContext,
 ): Promise<ResourceSource> {
   if (source.text.length > textLengthMax || !source.text.includes('account')) return source;
   const replacements: (readonly [Range, string])[] = [];
-  let parsed = '';
-  for await (const document of documentsOf(source, reading)) {
+  let parsedText = '';
+  for await (const document of documentsOf(source, readContext)) {
     const { tree } = document;
     if (tree.errors.length > 0 || tree.get('kind') !== 'account') continue;
     const id = idOf(document, source.tenant);
-    parsed = document.text;
-    const chosen = known.get(id)?.chosenPassword;
+    parsedText = document.text;
+    const chosen = storedResources.get(id)?.chosenPassword;
     if (chosen !== undefined && (await isReplaced(readLogin(document, source), chosen, passwords, source.tenant))) {
       replacements.push(...toChosenReplacements(document, chosen.hash));
       continue;
@@ -58,10 +58,10 @@ export async function hashPasswords(
     const password = pair && readPassword(document, pair, source);
     // Leave a short password for the kind's check to report.
     if (pair === undefined || password === undefined || password.length < passwordLengthMin) continue;
-    const old = findHash(known, id);
+    const old = findHash(storedResources, id);
     replacements.push(toReplacement(document, pair, await toHash(password, old, passwords, source.tenant)));
   }
-  return replacements.length === 0 ? source : { ...source, text: replaceRanges(parsed, replacements) };
+  return replacements.length === 0 ? source : { ...source, text: replaceRanges(parsedText, replacements) };
 }
 
 /**
@@ -76,8 +76,11 @@ export async function choosePassword(
   const [first] = parseYaml(sourceOf(stored));
   const document = must(first, 'a document');
   const text = replaceRanges(document.text, toChosenReplacements(document, hash));
-  const given = stored.chosenPassword?.replaces ?? readLogin(document, stored) ?? '';
-  return { text, chosenPassword: { hash, replaces: await toHash(given, undefined, passwords, tenantOf(stored.id)) } };
+  const replacedPassword = stored.chosenPassword?.replaces ?? readLogin(document, stored) ?? '';
+  return {
+    text,
+    chosenPassword: { hash, replaces: await toHash(replacedPassword, undefined, passwords, tenantOf(stored.id)) },
+  };
 }
 
 /**
@@ -85,13 +88,13 @@ export async function choosePassword(
  * that `hashPasswords` used. Throws `conflict` if an owner has chosen a password since then.
  */
 export function keepChosenPasswords(
-  given: readonly StoredResource[],
+  drafts: readonly StoredResource[],
   seen: ResourceSet,
-  now: ResourceSet,
+  current: ResourceSet,
 ): readonly StoredResource[] {
-  return given.flatMap((resource) => {
+  return drafts.flatMap((resource) => {
     const { id } = resource;
-    const chosenPassword = now.get(id)?.chosenPassword;
+    const chosenPassword = current.get(id)?.chosenPassword;
     if (chosenPassword?.hash !== seen.get(id)?.chosenPassword?.hash) {
       throw new ClusterError('conflict', `${id} has just been changed: try again`);
     }
@@ -100,15 +103,15 @@ export function keepChosenPasswords(
   });
 }
 
-/** Whether `given` is the password that the owner's chosen one has replaced. */
+/** Whether `password` is the password that the owner's chosen one has replaced. */
 async function isReplaced(
-  given: string | undefined,
+  password: string | undefined,
   { replaces }: ChosenPassword,
   passwords: Passwords,
   tenant: string | undefined,
 ): Promise<boolean> {
-  if (given === undefined || isPasswordHash(given)) return given === replaces;
-  return passwords.check(replaces, textToBytes(given), tenant);
+  if (password === undefined || isPasswordHash(password)) return password === replaces;
+  return passwords.check(replaces, textToBytes(password), tenant);
 }
 
 /**
@@ -174,8 +177,8 @@ function readPassword(
   return typeof content === 'string' ? content.trim() : undefined;
 }
 
-function findHash(known: ResourceSet, id: string): string | undefined {
-  const resource = known.get(id);
+function findHash(storedResources: ResourceSet, id: string): string | undefined {
+  const resource = storedResources.get(id);
   const [document] = resource === undefined ? [] : parseYaml(sourceOf(resource));
   const value = document && findPair(document, 'password')?.value;
   return isScalar(value) && isPasswordHash(value.source ?? '') ? value.source : undefined;

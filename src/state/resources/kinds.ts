@@ -18,7 +18,7 @@ import { simplify } from '../../config/similar-names.js';
 import { isPasswordHash } from '../../cluster/access/passwords.js';
 import { findLiteral } from './hash-passwords.js';
 import { accountResource, configResource } from './options.js';
-import { namesVariables } from './stored-resource.js';
+import { usesVariables } from './stored-resource.js';
 import { findConfigError } from './resource-checker.js';
 import { AccountAccess } from '../../cluster/access/account-access.js';
 import { type Tenant, tenantFields } from '../../cluster/access/tenant.js';
@@ -52,7 +52,7 @@ export function createKinds(
    * Returns the time of the last commit if this node received it late. When an account or tenant is deleted, `access`
    * uses that time to tell logins from before the deletion from those that came after it.
    */
-  const findLate = (): LateChange | undefined => {
+  const findLateChange = (): LateChange | undefined => {
     const atMs = findCommitMs();
     return atMs !== undefined && isReceivedLate(atMs, host.parts.clock.wallMs())
       ? { atMs, isCheckedHere: true }
@@ -99,7 +99,7 @@ export function createKinds(
         update: setAccount,
         stop: (reason) => {
           accounts.delete(loginOf(document));
-          if (reason !== 'node-stops') access.delete(loginOf(document), findLate());
+          if (reason !== 'node-stops') access.delete(loginOf(document), findLateChange());
         },
       };
     },
@@ -107,21 +107,21 @@ export function createKinds(
   const role: ResourceKind = {
     stage: 'settings',
     check: checkRole,
-    start: async (first) => {
+    start: async (initial) => {
       const update = (document: ResourceDocument): Promise<void> =>
-        setRole(first.name, readDocument(roleFields, document));
-      await update(first);
+        setRole(initial.name, readDocument(roleFields, document));
+      await update(initial);
       return {
         update,
         // Keep the role when the node stops, because revoking a permission ends an account's stored sessions.
-        stop: (reason) => (reason === 'node-stops' ? undefined : setRole(first.name, undefined)),
+        stop: (reason) => (reason === 'node-stops' ? undefined : setRole(initial.name, undefined)),
       };
     },
   };
-  return { account, role, tenant: createTenantKind(access, findLate) };
+  return { account, role, tenant: createTenantKind(access, findLateChange) };
 }
 
-function createTenantKind(access: LiveAccess, findLate: () => LateChange | undefined): ResourceKind {
+function createTenantKind(access: LiveAccess, findLateChange: () => LateChange | undefined): ResourceKind {
   return {
     stage: 'settings',
     check: (document) => void readTenant(document),
@@ -135,12 +135,13 @@ function createTenantKind(access: LiveAccess, findLate: () => LateChange | undef
         },
       );
     },
-    start: (first) => {
-      const update = (document: ResourceDocument): void => access.setTenant(first.name, readTenant(document));
-      update(first);
+    start: (initial) => {
+      const update = (document: ResourceDocument): void => access.setTenant(initial.name, readTenant(document));
+      update(initial);
       return {
         update,
-        stop: (reason) => (reason === 'node-stops' ? undefined : access.setTenant(first.name, undefined, findLate())),
+        stop: (reason) =>
+          reason === 'node-stops' ? undefined : access.setTenant(initial.name, undefined, findLateChange()),
       };
     },
   };
@@ -186,7 +187,7 @@ function checkRole(document: ResourceDocument): void {
 
 function readAccount(document: ResourceDocument, variables?: Variables): ResourceAccount {
   const { fields, texts, files, tenant } = document;
-  if (tenant !== undefined && namesVariables('account/', texts)) {
+  if (tenant !== undefined && usesVariables('account/', texts)) {
     throw new ClusterError('invalid-options', 'a tenant cannot read the variables of a node: give the secret itself');
   }
   // White space around the contents of a file is not part of the key.
@@ -206,9 +207,9 @@ function toAccess(
   { mustChangePassword, ...account }: ResourceAccount,
   roles: ReadonlyMap<string, Role>,
 ): FixedAccess {
-  const own = Object.fromEntries((account.roles ?? []).map((role) => [role, roles.get(role) ?? {}]));
+  const accountRoles = Object.fromEntries((account.roles ?? []).map((role) => [role, roles.get(role) ?? {}]));
   const { account: name } = readLoginName(user);
-  const access = resolveAccess({ [name]: account }, own, keySources);
+  const access = resolveAccess({ [name]: account }, accountRoles, keySources);
   const { password, prefix } = account;
   return new AccountAccess(
     new Map([[user, { key: access.keyOf(name), password, mustChangePassword, prefix, rights: access.rightsOf(name) }]]),

@@ -18,7 +18,7 @@ export interface LocalDeps {
    * Ids of resources that nobody deleted, but that are missing from a new registry. They stop with the reason
    * `replaced`, so that their data is retained.
    */
-  readonly forgotten: ReadonlySet<string>;
+  readonly missingFromNewRegistry: ReadonlySet<string>;
   /** Called when a call of the kind finishes after its timeout. */
   readonly onLate: () => void;
 }
@@ -30,7 +30,7 @@ const backoff: Backoff = { backoffMs: 50, backoffMaxMs: 30_000 };
  * Number of retries for which a start that fails with `unavailable` still counts as starting. They take about three
  * seconds.
  */
-const waitingTriesMax = 6;
+const unavailableRetriesMax = 6;
 
 /**
  * Keeps one resource, such as a rule, running on this node in its desired version. It holds that version and the
@@ -141,14 +141,14 @@ export class LocalResource {
 
   async #reconcile(): Promise<void> {
     const kind = this.#kind;
-    const reason = this.#deps.forgotten.has(this.#desired.id) ? 'replaced' : 'removed';
+    const reason = this.#deps.missingFromNewRegistry.has(this.#desired.id) ? 'replaced' : 'removed';
     try {
       await (kind === undefined ? this.#stopRunning(reason) : this.#start(kind));
       // If `#dueAt` is set, `setDesired` was called with a newer version in the meantime.
       if (this.#dueAt === undefined) this.report(kind === undefined ? 'unused' : 'ready', this.#note());
     } catch (error) {
       if (this.#dueAt !== undefined) return;
-      const isWaiting = readField(error, 'code') === 'unavailable' && this.#tries < waitingTriesMax;
+      const isWaiting = readField(error, 'code') === 'unavailable' && this.#tries < unavailableRetriesMax;
       this.report(isWaiting ? 'starting' : 'failed', withoutCode(errorText(error)));
       this.#dueAt = after(this.#deps.clock.now(), retryDelayMs(backoff, this.#tries));
       this.#tries += 1;

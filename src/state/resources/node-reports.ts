@@ -91,8 +91,8 @@ function readReport({ node, runner, mirror: { fault } }: ReportSources, targetRe
  * warnings.
  */
 export function findFailures({ runner, mirror: { fault } }: Omit<ReportSources, 'node'>): readonly HealthFinding[] {
-  const ofRegistry = fault === undefined ? [] : [{ id: 'registry', reason: withoutCode(fault.message) }];
-  return [...ofRegistry, ...runner.shownStates().filter(needsAttention)].map(({ id, reason = '' }) => ({
+  const registryFailures = fault === undefined ? [] : [{ id: 'registry', reason: withoutCode(fault.message) }];
+  return [...registryFailures, ...runner.shownStates().filter(needsAttention)].map(({ id, reason = '' }) => ({
     kind: 'stopped',
     subject: id,
     message: reason,
@@ -141,10 +141,10 @@ async function fetchReport(node: HostNode, name: string, query: ReportQuery): Pr
       // The node runs and offers its basic service, but no resource service, so it has no registry or is of an older
       // release.
       const isUnused = status === 'alive' && offers('scalebus.node') && !offers(resourceContract.name);
-      const isOver = remainingMs() === 0 || status === undefined || node.state !== 'running';
-      if (isUnused && (isOver || clock.now() - start >= serviceWaitMs)) return { ...empty, state: 'unused' };
+      const shouldStop = remainingMs() === 0 || status === undefined || node.state !== 'running';
+      if (isUnused && (shouldStop || clock.now() - start >= serviceWaitMs)) return { ...empty, state: 'unused' };
       const link = { name: 'link', state: 'failed', reason: withoutCode(errorText(error)) } as const;
-      if (isOver) return { ...empty, state: 'unreachable', parts: [link] };
+      if (shouldStop) return { ...empty, state: 'unreachable', parts: [link] };
       await sleep(clock, retryPauseMs(clock, { budget: 'node reports', pause: retryDelayMs }, error));
     }
   }

@@ -48,7 +48,16 @@ export class NodeResources implements Resources, ClusterConfig {
    * Kind names that a program cannot define. Built-in kinds added after the first release are not reserved, so a
    * program's own kind of that name wins.
    */
-  readonly #kinds = new Set(['rule', 'mqtt-broker', 'mqtt-gateway', 'stream', 'bridge', 'account', 'role', 'config']);
+  readonly #takenKindNames = new Set([
+    'rule',
+    'mqtt-broker',
+    'mqtt-gateway',
+    'stream',
+    'bridge',
+    'account',
+    'role',
+    'config',
+  ]);
   /** Registrations of kinds and watchers that wait until the feature is loaded. */
   readonly #pendingRegistrations = new Set<(running: RunningResources) => void>();
   #loading: Promise<RunningResources> | undefined;
@@ -92,15 +101,15 @@ export class NodeResources implements Resources, ClusterConfig {
   }
 
   define(name: string, kind: ResourceKind): Unlisten {
-    if (!/^[a-z][a-z\d-]*$/.test(name) || this.#kinds.has(name)) {
+    if (!/^[a-z][a-z\d-]*$/.test(name) || this.#takenKindNames.has(name)) {
       throw optionError('the name of a kind', 'give a new name of small letters, digits and "-"', name);
     }
     for (const method of ['check', 'start']) checkFunction(`${method} of the kind ${name}`, readField(kind, method));
     checkWord(`stage of the kind ${name}`, kind.stage ?? 'work', new Set(['settings', 'storage', 'work', 'listener']));
-    this.#kinds.add(name);
+    this.#takenKindNames.add(name);
     let remove: Unlisten | undefined = this.#whenRunning(({ commands }) => commands.define(name, kind));
     return () => {
-      if (remove !== undefined) this.#kinds.delete(name);
+      if (remove !== undefined) this.#takenKindNames.delete(name);
       remove?.();
       remove = undefined;
     };

@@ -60,7 +60,7 @@ import { tenantWires } from './tenants/tenant-wires.js';
 import { confirmLosses } from './commands/confirm-losses.js';
 
 type Files = { readonly files: readonly string[] };
-type Named = { readonly resource?: string; readonly name?: string };
+type ResourceArguments = { readonly resource?: string; readonly name?: string };
 type Filter = { readonly filter?: string };
 type Rollback = Confirmable<Filter & { readonly revision?: number }>;
 
@@ -71,12 +71,12 @@ const remove = { ...defineWire(service, 'delete', call<Deletion, ResourceCommit>
 /** The methods that other commands call to list resources or wait for them. */
 export const resourceWires = { get, status };
 
-const view = { right: ['view', 'resources'] } as const;
-const change = { right: ['manage', 'resources'], recorded: { isCommit: true } } as const;
+const viewAccess = { right: ['view', 'resources'] } as const;
+const manageAccess = { right: ['manage', 'resources'], recorded: { isCommit: true } } as const;
 const filter = optional('kind, or kind/name');
 const documents = fields({ text: required('YAML with one or more documents') });
-const aboutFiles = ['-f, --file <PATH>', 'YAML file or directory; can be repeated'] as const;
-const files = flag(...aboutFiles, having(list(anyText), { required: true }));
+const fileFlagHelp = ['-f, --file <PATH>', 'YAML file or directory; can be repeated'] as const;
+const files = flag(...fileFlagHelp, having(list(anyText), { required: true }));
 const commitFlags = {
   yes: flag(
     '--yes',
@@ -90,7 +90,7 @@ const commitFlags = {
 /** The operations on resources, for the command line, the HTTP API and other nodes. */
 export const operations = [
   defineOperation({
-    ...change,
+    ...manageAccess,
     summary: 'write documents to the cluster as one commit',
     input: fields({ ...documents.shape, before: beforeInput, ...commitFlags }),
     wire: apply,
@@ -99,7 +99,7 @@ export const operations = [
     answer: (input, request) => commit(request, apply, toSources(input, request.caller), input.yes),
     relay: (sources, request) => {
       // Prefix the file names with the user, because the history shows them.
-      const named = onlyDocuments(sources, `(${request.caller.name}) `);
+      const named = sanitizeSources(sources, `(${request.caller.name}) `);
       return commit(request, apply, named, sources.some(isConfirmed));
     },
     cli: {
@@ -110,7 +110,7 @@ export const operations = [
         await warnOfBreaks(work, sources);
         return confirmLosses<readonly Confirmable<ResourceSource>[]>(
           work,
-          (given) => work.call(apply, given),
+          (request) => work.call(apply, request),
           input,
           (options) => Array.from(sources, (one) => ({ ...one, ...options, yes: input.yes })),
         );
@@ -126,7 +126,7 @@ export const operations = [
     wire: diff,
     tenants: diffOfTenant,
     send: toSources,
-    relay: (sources, request) => request.call(onlyDocuments(sources)),
+    relay: (sources, request) => request.call(sanitizeSources(sources)),
     http: 'POST /api/resources/diff',
     right: ['manage', 'resources'],
     audit: false,
@@ -150,20 +150,20 @@ export const operations = [
     // Needs `manage`, because a test sends secrets to the servers that the documents name, as `apply` does.
     right: ['manage', 'resources'],
     answer: (input, { invoke, caller }) => invoke(test, toSources(input, caller), { timeoutMs: 30_000 }),
-    relay: (sources, request) => request.call(onlyDocuments(sources)),
+    relay: (sources, request) => request.call(sanitizeSources(sources)),
     commands: ['bridge test'],
   }),
   defineOperation({
-    ...view,
+    ...viewAccess,
     summary: 'list the resources, without keys and passwords',
     input: fields({ filter, ...page }),
     wire: get,
     tenants: getOfTenant,
     http: 'GET /api/resources',
     answer: async ({ after = '', limit: rowsMax, ...query }, { invoke }) => {
-      const rest = (await invoke(get, query)).filter(({ id }) => id > after);
+      const remaining = (await invoke(get, query)).filter(({ id }) => id > after);
       return takeRows(
-        rest.toSorted((left, right) => (left.id < right.id ? -1 : 1)),
+        remaining.toSorted((left, right) => (left.id < right.id ? -1 : 1)),
         rowsMax,
       );
     },
@@ -176,7 +176,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...view,
+    ...viewAccess,
     summary: 'list the commits, the newest first',
     input: fields({ filter, limit }),
     wire: history,
@@ -191,7 +191,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...change,
+    ...manageAccess,
     summary: 'restore the resources of a revision',
     input: fields({
       filter,
@@ -218,7 +218,7 @@ export const operations = [
       send: (input, work) =>
         confirmLosses<Rollback>(
           work,
-          (given) => work.call(rollback, given),
+          (request) => work.call(rollback, request),
           input,
           (options) => withoutUndefined({ ...toFilter(input), ...options, revision: input.revision, yes: input.yes }),
         ),
@@ -226,7 +226,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...change,
+    ...manageAccess,
     summary: 'delete resources',
     input: fields({ ids: required('each as kind/name', names), ...commitFlags }),
     wire: remove,
@@ -235,16 +235,16 @@ export const operations = [
     audit: ['ids'],
     recorded: { isCommit: true, isBare: true },
     answer: (input, request) => commit(request, remove, toDeletion(input.ids, input), input.yes),
-    relay: (given, request) => commit(request, remove, toDeletion(toIds(given), given), isConfirmed(given)),
+    relay: (deletion, request) => commit(request, remove, toDeletion(toIds(deletion), deletion), isConfirmed(deletion)),
     cli: {
       usage: 'delete [resource...]',
       summary: 'delete resources: KIND/NAME, or those of a file',
-      flags: fields({ files: flag(...aboutFiles, repeated), wait, ...commitFlags }),
+      flags: fields({ files: flag(...fileFlagHelp, repeated), wait, ...commitFlags }),
       send: async (input, work) => {
         const ids = await findIds(input, work);
         return confirmLosses<Deletion>(
           work,
-          (given) => work.call(remove, given),
+          (request) => work.call(remove, request),
           input,
           // Only a console reads `yes`, so add it only with a login. Otherwise use the form that all releases accept.
           (options) => (input.yes && work.usesLogin() ? { ids, ...options, yes: true } : toDeletion(ids, options)),
@@ -254,7 +254,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...view,
+    ...viewAccess,
     summary: 'show the revision of each node, and what is starting or has failed',
     input: fields({
       revision: optional('waits for this revision, and lists only resources that are not ready', nonNegativeInteger),
@@ -318,7 +318,7 @@ function isConfirmed(input: unknown): boolean {
  * Copies only the fields that a relayed request may set, and prefixes each file name. Attached files pass unchecked,
  * because a node runs one as code only if it was signed with the code key.
  */
-function onlyDocuments(sources: readonly ResourceSource[], namePrefix = ''): readonly ResourceSource[] {
+function sanitizeSources(sources: readonly ResourceSource[], namePrefix = ''): readonly ResourceSource[] {
   const options = readCommitOptions(sources);
   return sources.map(({ file, text, files: attached, before }) =>
     withoutUndefined({ file: namePrefix + file, text, files: attached, before, ...options }),
@@ -350,18 +350,18 @@ async function readFiles(input: Files, { variable, terminal }: CommandRuntime): 
 
 /** Warns before the commit about the rules that a changed product breaks. Only products can break other resources. */
 async function warnOfBreaks(
-  { call: ask, terminal }: GuestCommandRuntime,
+  { call: callMethod, terminal }: GuestCommandRuntime,
   sources: readonly ResourceSource[],
 ): Promise<void> {
   if (!sources.some(({ text }) => /\bkind\W+product\b/i.test(text))) return;
   // Ignore a failure: `apply` runs into the same error, and reports it.
-  const [result] = await Promise.allSettled([ask(diff, sources)]);
+  const [result] = await Promise.allSettled([callMethod(diff, sources)]);
   for (const { id, breaks = [] } of result.status === 'fulfilled' ? result.value : []) {
     for (const text of breaks) terminal.note(escapeControls(`warning: ${id} is about to break ${text}`));
   }
 }
 
-function toFilter({ resource, name }: Named): Filter {
+function toFilter({ resource, name }: ResourceArguments): Filter {
   if (resource === undefined) return {};
   if (!/^\d+$/.test(resource)) return { filter: name === undefined ? resource : `${resource}/${name}` };
   throw new ClusterError(
@@ -378,22 +378,22 @@ async function findIds(
   if (faults.length > 0) throw combineErrors(faults);
   // The arguments are either `KIND/NAME ...` or `KIND NAME ...`.
   const [kind = '', ...others] = input.resource;
-  const named = kind.includes('/') || others.length === 0 ? input.resource : others.map((name) => `${kind}/${name}`);
-  if (named.length + drafts.size === 0) throw new ClusterError('invalid-options', 'give KIND/NAME or --file PATH');
-  return [...named, ...drafts.keys()];
+  const namedIds = kind.includes('/') || others.length === 0 ? input.resource : others.map((name) => `${kind}/${name}`);
+  if (namedIds.length + drafts.size === 0) throw new ClusterError('invalid-options', 'give KIND/NAME or --file PATH');
+  return [...namedIds, ...drafts.keys()];
 }
 
 function showResources(
   { print }: CommandRuntime,
   found: readonly ResourceInfo[],
-  input: Named & { readonly yaml: boolean },
+  input: ResourceArguments & { readonly yaml: boolean },
 ): void {
   const { filter: id = '' } = toFilter(input);
-  const isOne = id.includes('/');
-  if (isOne && found.length === 0) throw new ClusterError('not-found', `there is no resource ${id}`);
+  const isSingleResource = id.includes('/');
+  if (isSingleResource && found.length === 0) throw new ClusterError('not-found', `there is no resource ${id}`);
   const width = found.reduce((max, one) => Math.max(max, one.id.length), 0);
   for (const one of found) {
-    print(one, input.yaml || isOne ? ['---', one.text.replace(/\n$/, '')] : resourceToLine(one, width));
+    print(one, input.yaml || isSingleResource ? ['---', one.text.replace(/\n$/, '')] : resourceToLine(one, width));
   }
 }
 

@@ -16,10 +16,10 @@ export function toPasswordFile(by: string): string {
  * to be a tenant's.
  */
 export function checkPlainRollback({ revision, note, changes }: LogCommit, filter: string | undefined): void {
-  const refuse = (what: string): ClusterError =>
+  const refuse = (description: string): ClusterError =>
     new ClusterError(
       'conflict',
-      `nothing was changed: the last commit, ${revision}, ${what}. See scalebus history, and name the resource and the revision, as in scalebus rollback KIND/NAME --to REVISION`,
+      `nothing was changed: the last commit, ${revision}, ${description}. See scalebus history, and name the resource and the revision, as in scalebus rollback KIND/NAME --to REVISION`,
     );
   if (note.startsWith('apply password (')) throw refuse('has set a new password, and the old one may have leaked');
   const tenants = new Set(changes.map(({ id }) => tenantOf(id)));

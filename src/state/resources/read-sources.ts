@@ -11,10 +11,10 @@ import type { YamlDocument } from '../../config/yaml.js';
 import { cutContent, cutDocument } from '../../config/yaml-comments.js';
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection, ResourceFault, ResourceSource } from './api.js';
-import { type DocumentError, locateError, ownFields } from './api/open-document.js';
+import { type DocumentError, locateError, kindFields } from './api/open-document.js';
 import { documentsOf, type ReadContext } from './source-documents.js';
 import {
-  namesVariables,
+  usesVariables,
   sourceForOlderNodes,
   type StoredResource,
   tenantOf,
@@ -54,29 +54,29 @@ export async function readSources(
   digest: Digest,
   reading: ReadContext = {},
 ): Promise<ReadSources> {
-  const read: ReadSources = { drafts: new Map(), faults: [] };
+  const result: ReadSources = { drafts: new Map(), faults: [] };
   for (const source of sources) {
-    if (read.faults.length >= errorsMax) break;
-    const before = read.drafts.size + read.faults.length;
+    if (result.faults.length >= errorsMax) break;
+    const countBefore = result.drafts.size + result.faults.length;
     const isTooLong = source.text.length > textLengthMax;
-    if (!isTooLong) await readSource(source, digest, read, reading);
-    if (read.drafts.size + read.faults.length > before) continue;
+    if (!isTooLong) await readSource(source, digest, result, reading);
+    if (result.drafts.size + result.faults.length > countBefore) continue;
     const message = isTooLong
       ? `the file has more than ${textLengthMax} characters: divide it`
       : 'the file has no document';
-    read.faults.push({ file: source.file, line: 1, column: 1, message });
+    result.faults.push({ file: source.file, line: 1, column: 1, message });
   }
-  return read;
+  return result;
 }
 
 async function readSource(
-  given: ResourceSource,
+  input: ResourceSource,
   digest: Digest,
   { drafts, faults }: ReadSources,
   reading: ReadContext,
 ): Promise<void> {
-  const { file, files = {}, tenant } = given;
-  for await (const document of documentsOf(given, reading)) {
+  const { file, files = {}, tenant } = input;
+  for await (const document of documentsOf(input, reading)) {
     if (faults.length >= errorsMax) return;
     const { contents } = document.tree;
     const syntaxError = document.findError();
@@ -136,31 +136,34 @@ function hintOf({ tree: { errors, warnings } }: YamlDocument): string {
 function* toResource(
   document: YamlDocument,
   source: string,
-  { files: given, tenant: ofSource }: { readonly files: StoredResource['files']; readonly tenant: string | undefined },
+  {
+    files: attachedFiles,
+    tenant: sourceTenant,
+  }: { readonly files: StoredResource['files']; readonly tenant: string | undefined },
   digest: Digest,
 ): Sliced<StoredResource> {
   if (!isMap(document.tree.contents)) {
     throw invalid('a document has the fields kind and name; put a line with --- between two documents');
   }
-  const files = pickFiles(document, given, ofSource);
+  const files = pickFiles(document, attachedFiles, sourceTenant);
   // `value` has the parsed values, and `typed` the same fields with each scalar as the string that its author typed.
   const { value, typed } = yield* document.valuesInSlices();
   yield;
   const [kind, name, nodes = {}, needs = []] = ['kind', 'name', 'nodes', 'needs'].map((one) => readField(typed, one));
-  if (kind === undefined || name === undefined) refuseCapitals(Object.keys(typed ?? {}));
+  if (kind === undefined || name === undefined) rejectMiscapitalizedFields(Object.keys(typed ?? {}));
   if (!isName(kind)) throw optionError('kind', 'give the kind of the document, such as rule', kind);
   if (!isName(name)) throw optionError('name', 'give up to 100 letters, digits, ".", "_", "@" or "-"', name);
   const names = { kind, name, tenant: readField(typed, 'tenant') };
-  checkTenant(names, ofSource);
-  if (ofSource !== undefined && readField(typed, 'nodes') !== undefined) {
+  checkTenant(names, sourceTenant);
+  if (sourceTenant !== undefined && readField(typed, 'nodes') !== undefined) {
     throw invalid('nodes: only the operator of the cluster selects nodes');
   }
-  const id = toResourceId(names, ofSource);
-  const hasVariables = namesVariables(id, typed);
+  const id = toResourceId(names, sourceTenant);
+  const hasVariables = usesVariables(id, typed);
   const parts: string[] = [];
   for (const fields of [value, typed]) {
     yield;
-    parts.push(JSON.stringify(ownFields(fields)));
+    parts.push(JSON.stringify(kindFields(fields)));
   }
   const content = `[${parts.join(',')},${JSON.stringify([...files])}]`;
   yield;
@@ -179,18 +182,18 @@ function* toResource(
   };
   const tenant = tenantOf(id);
   if (tenant === undefined) return resource;
-  const ownNeeds = [`tenant/${tenant}`, ...resource.needs.map((need) => toClusterId(tenant, need))];
-  return { ...resource, needs: ownNeeds, source: tenantSourceForOlderNodes, sourceWithVariables: source };
+  const tenantNeeds = [`tenant/${tenant}`, ...resource.needs.map((need) => toClusterId(tenant, need))];
+  return { ...resource, needs: tenantNeeds, source: tenantSourceForOlderNodes, sourceWithVariables: source };
 }
 
 function pickFiles(
   document: YamlDocument,
-  given: StoredResource['files'],
+  attachedFiles: StoredResource['files'],
   tenant: string | undefined,
 ): Map<string, ResourceFile> {
   const files = new Map<string, ResourceFile>();
   for (const { name } of document.namedFiles()) {
-    const file = Object.hasOwn(given, name) ? given[name] : undefined;
+    const file = Object.hasOwn(attachedFiles, name) ? attachedFiles[name] : undefined;
     if (file === undefined && tenant !== undefined) {
       throw invalid(`a tenant cannot use !file: write the content of ${name} into the document`);
     }
@@ -203,7 +206,7 @@ function pickFiles(
 /**
  * Rejects other capitalizations of `kind` and `name`. Nodes of every release identify a document by these exact fields.
  */
-function refuseCapitals(fields: readonly string[]): void {
+function rejectMiscapitalizedFields(fields: readonly string[]): void {
   for (const field of fields) {
     const lowercase = field.toLowerCase();
     if (field !== lowercase && (lowercase === 'kind' || lowercase === 'name')) {

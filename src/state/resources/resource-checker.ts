@@ -17,7 +17,7 @@ import { type DocumentError, locateError, openInSlices } from './api/open-docume
 import {
   isSelected,
   kindOf,
-  namesVariables,
+  usesVariables,
   type SelectableNode,
   sourceOf,
   type StoredResource,
@@ -83,7 +83,7 @@ async function checkOne(
   try {
     const document = await finishWithPauses(openInSlices(resource), pause);
     await pause();
-    if (resource.sourceWithVariables === undefined && namesVariables(id, document.texts)) {
+    if (resource.sourceWithVariables === undefined && usesVariables(id, document.texts)) {
       throw new ClusterError('incompatible', 'this document names variables: upgrade all nodes, and apply it again');
     }
     const older = kindOf(id) === 'tenant' ? nodesWithoutTenants().join(', ') : '';
@@ -131,7 +131,7 @@ export async function checkInCluster(
   const verdicts = new Map<string, Verdict>();
   const uncheckedAt = (node: SelectableNode): StoredResource[] =>
     [...unchecked.values()].filter((one) => isSelected(one, node));
-  const take = (response: readonly Verdict[]): void => {
+  const recordVerdicts = (response: readonly Verdict[]): void => {
     for (const verdict of response) if (unchecked.delete(verdict.id)) verdicts.set(verdict.id, verdict);
   };
   // An older node may accept a document only because it takes `${...}` for a literal. Discard that verdict if this node
@@ -141,7 +141,7 @@ export async function checkInCluster(
     faults.length > 0 ||
     deps.findKind(id) === undefined ||
     unchecked.get(id)?.source.includes('${') !== true;
-  take(await checkHere(deps, uncheckedAt(self)));
+  recordVerdicts(await checkHere(deps, uncheckedAt(self)));
   const pendingNodes = new Set(deps.others().filter((node) => uncheckedAt(node).length > 0));
   const responses = new Listeners<void>();
   // One second, plus 2 ms for each document.
@@ -150,7 +150,7 @@ export async function checkInCluster(
     void deps
       .requestCheck(node.name, uncheckedAt(node), waitMs)
       .then(
-        (response) => take(response.filter(isTrusted)),
+        (response) => recordVerdicts(response.filter(isTrusted)),
         (error: unknown) => logger.debug('a node did not check documents', { node: node.name, error }),
       )
       .finally(() => {
@@ -164,13 +164,13 @@ export async function checkInCluster(
     () => unchecked.size === 0 || pendingNodes.size === 0,
     (check) => responses.add(check),
   );
-  take(await checkHere(deps, [...unchecked.values()]));
+  recordVerdicts(await checkHere(deps, [...unchecked.values()]));
   const pause = createYield(clock);
   for (const resource of unchecked.values()) {
     const errors = await withYaml(clock, sourceOf(resource), () =>
-      finishWithPauses(checkUnused(deps, resource), pause),
+      finishWithPauses(checkWithoutKind(deps, resource), pause),
     );
-    take([{ id: resource.id, needs: [], faults: errors }]);
+    recordVerdicts([{ id: resource.id, needs: [], faults: errors }]);
     await pause();
   }
   return verdicts;
@@ -180,7 +180,7 @@ export async function checkInCluster(
  * Checks a document whose kind no node has. Only a config is valid then, because it may be stored before a program
  * watches it.
  */
-function* checkUnused({ kindNames }: CheckerDeps, resource: StoredResource): Sliced<readonly DocumentError[]> {
+function* checkWithoutKind({ kindNames }: CheckerDeps, resource: StoredResource): Sliced<readonly DocumentError[]> {
   const kind = kindOf(resource.id);
   const problem =
     kind === 'config'

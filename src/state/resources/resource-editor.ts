@@ -31,7 +31,7 @@ import {
   type StoredResource,
 } from './stored-resource.js';
 import { showResource } from './api/hide-secrets.js';
-import { type KnownYaml, restoreHidden } from './restore-hidden.js';
+import { type ExistingYaml, restoreHidden } from './restore-hidden.js';
 import { Administrators } from './administrators.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
 import { choosePassword, hashPasswords, keepChosenPasswords, type PasswordChange } from './hash-passwords.js';
@@ -207,7 +207,7 @@ export class ResourceEditor {
   }
 
   async get(filter?: string): Promise<readonly ResourceInfo[]> {
-    const { resources } = await this.#newestKnown();
+    const { resources } = await this.#readLatestAvailableLog();
     const pause = this.#pause;
     const infos: ResourceInfo[] = [];
     for (const resource of Array.from(resources.values()).filter(({ id }) => matchesFilter(id, filter))) {
@@ -219,17 +219,17 @@ export class ResourceEditor {
   }
 
   async history(filter?: string): Promise<readonly ResourceRevision[]> {
-    return historyOf(await this.#newestKnown(), filter);
+    return historyOf(await this.#readLatestAvailableLog(), filter);
   }
 
-  rollback(given?: number, filter?: string, options: EditOptions = {}): Promise<ResourceCommit> {
+  rollback(targetRevision?: number, filter?: string, options: EditOptions = {}): Promise<ResourceCommit> {
     return this.#commit((log) => {
       const last = log.commits.findLast(({ changes }) => changes.some(({ id }) => matchesFilter(id, filter)));
       if (last === undefined) {
         throw new ClusterError('not-found', `the history has no change of ${filter ?? 'resources'}`);
       }
-      if (given === undefined) checkPlainRollback(last, filter);
-      const revision = given ?? last.revision - 1;
+      if (targetRevision === undefined) checkPlainRollback(last, filter);
+      const revision = targetRevision ?? last.revision - 1;
       const first = log.commits[0]?.revision ?? 1;
       // If the history is complete, a rollback can go to revision 0, the empty state. Otherwise older commits were
       // merged into the first one.
@@ -250,8 +250,8 @@ export class ResourceEditor {
     return this.#commit((log) => {
       const next = new Map(log.resources);
       for (const id of new Set(ids)) {
-        const hasRemains = options.purge === true && isInGrace(log, id, this.#deps.clock.wallMs());
-        if (!next.delete(id) && !hasRemains) {
+        const hasRetainedData = options.purge === true && isInGrace(log, id, this.#deps.clock.wallMs());
+        if (!next.delete(id) && !hasRetainedData) {
           throw new ClusterError('not-found', `there is no resource ${id}: give kind/name`);
         }
       }
@@ -266,13 +266,13 @@ export class ResourceEditor {
 
   /** Deletes a tenant and its resources, also from the history, unless `isDue` returns false. */
   async erase(tenant: string, isDue: (log: ResourceLog) => boolean): Promise<ResourceCommit> {
-    const done = await this.#commit((log) => ({
+    const result = await this.#commit((log) => ({
       note: 'remove a tenant',
       next: isDue(log) ? checkSet(withoutTenant(log.resources, tenant)) : log.resources,
       isErased: (id) => ownerOf(id) === tenant,
     }));
     await this.#serialize(async () => this.#deleteUnused((await this.#deps.mirror.current()).headRevision));
-    return done;
+    return result;
   }
 
   /**
@@ -326,39 +326,39 @@ export class ResourceEditor {
    * Returns the sources with the stored secrets in place of `!hidden`, and the resources from which these were taken.
    */
   async #withSecrets(
-    given: readonly ResourceSource[],
+    inputSources: readonly ResourceSource[],
   ): Promise<[readonly ResourceSource[], readonly StoredResource[]]> {
-    if (!given.some(needsSecrets)) return [given, []];
+    if (!inputSources.some(needsSecrets)) return [inputSources, []];
     const { log } = await this.#deps.mirror.current();
     const used: StoredResource[] = [];
-    const find = async (id: string): Promise<KnownYaml | undefined> => {
+    const find = async (id: string): Promise<ExistingYaml | undefined> => {
       const resource = log.resources.get(id);
       if (resource === undefined) return undefined;
       used.push(resource);
       return { stored: sourceOf(resource), shown: await this.show(resource) };
     };
-    const reading = this.#createReading();
+    const readContext = this.#createReadContext();
     const sources: ResourceSource[] = [];
-    for (const one of given) {
-      sources.push(needsSecrets(one) ? { ...one, text: await restoreHidden(one, find, reading) } : one);
+    for (const one of inputSources) {
+      sources.push(needsSecrets(one) ? { ...one, text: await restoreHidden(one, find, readContext) } : one);
     }
     return [sources, used];
   }
 
-  #createReading(): ReadContext {
+  #createReadContext(): ReadContext {
     const { yamlLimits: limits, clock } = this.#deps;
     return { limits, pause: this.#pause, withYaml: (text, use) => withYaml(clock, text, use) };
   }
 
-  async #prepare(given: readonly ResourceSource[], isApplied = false): Promise<Edit> {
-    const length = given.reduce((sum, { text }) => sum + text.length, 0);
-    const files = given.flatMap((one) => Object.values(one.files ?? {}));
+  async #prepare(sources: readonly ResourceSource[], isApplied = false): Promise<Edit> {
+    const length = sources.reduce((sum, { text }) => sum + text.length, 0);
+    const files = sources.flatMap((one) => Object.values(one.files ?? {}));
     const size = files.reduce((sum, { base64 }) => sum + base64.length, length + 1000);
-    const tenant = given[0]?.tenant;
+    const tenant = sources[0]?.tenant;
     const lengthLimit = tenant === undefined ? waitingLengthMax.ofOperators : waitingLengthMax.ofTenant;
     const release = this.#backlog.add(tenant ?? '', size, lengthLimit);
     const serialize = tenant === undefined ? this.#longInputQueues.ofOperators : this.#longInputQueues.ofTenants;
-    const prepare = (): Promise<Edit> => this.#prepareNow(given, isApplied);
+    const prepare = (): Promise<Edit> => this.#prepareNow(sources, isApplied);
     try {
       return await (length <= shortLengthMax ? prepare() : serialize(prepare));
     } finally {
@@ -366,18 +366,18 @@ export class ResourceEditor {
     }
   }
 
-  async #prepareNow(given: readonly ResourceSource[], isApplied: boolean): Promise<Edit> {
+  async #prepareNow(inputSources: readonly ResourceSource[], isApplied: boolean): Promise<Edit> {
     const { mirror, passwords } = this.#deps;
-    const [restored, used] = await this.#withSecrets(given);
+    const [restored, used] = await this.#withSecrets(inputSources);
     const sources: ResourceSource[] = [];
-    const reading = this.#createReading();
+    const readContext = this.#createReadContext();
     const seen = mirror.log.resources;
-    for (const one of restored) sources.push(await hashPasswords(one, seen, passwords, reading));
+    for (const one of restored) sources.push(await hashPasswords(one, seen, passwords, readContext));
     // Carry over what the YAML does not contain: passwords that users have chosen themselves, and the lifecycle phases
     // of tenants.
-    return amend(await this.#check(sources, used, isApplied), (drafts, now) => [
-      ...keepChosenPasswords(drafts, seen, now),
-      ...preservePhases(drafts, now),
+    return amend(await this.#check(sources, used, isApplied), (drafts, current) => [
+      ...keepChosenPasswords(drafts, seen, current),
+      ...preservePhases(drafts, current),
     ]);
   }
 
@@ -386,23 +386,26 @@ export class ResourceEditor {
    * values; the edit fails if one has changed. Warnings are logged only with `isApplied`.
    */
   async #check(sources: readonly ResourceSource[], used: readonly StoredResource[], isApplied = false): Promise<Edit> {
-    const { drafts, faults } = await readSources(sources, this.#deps.digest, this.#createReading());
+    const { drafts, faults } = await readSources(sources, this.#deps.digest, this.#createReadContext());
     // Skip the documents that are unchanged, because they were checked before their commit. Those with `${` are checked
     // again, because an older release may not have checked their placeholders.
-    const known = this.#deps.mirror.log.resources;
+    const storedResources = this.#deps.mirror.log.resources;
     const changed = Array.from(drafts.values(), ({ resource }) => resource).filter(
-      (one) => !isSameResource(known.get(one.id), one) || one.source.includes('${'),
+      (one) => !isSameResource(storedResources.get(one.id), one) || one.source.includes('${'),
     );
     const verdicts = await checkInCluster(this.#deps, changed);
     const checked = new Map<string, StoredResource>();
     for (const [id, draft] of drafts) {
       const verdict = verdicts.get(id);
-      const needs = verdict === undefined ? (known.get(id)?.needs ?? []) : [...draft.resource.needs, ...verdict.needs];
+      const needs =
+        verdict === undefined ? (storedResources.get(id)?.needs ?? []) : [...draft.resource.needs, ...verdict.needs];
       faults.push(...toFileErrors(draft, verdict?.faults ?? []));
       checked.set(id, { ...draft.resource, needs });
     }
     if (faults.length > 0) throw combineErrors(faults);
-    if (sources.some(({ tenant }) => tenant !== undefined)) await this.#hashes.refuseCostly(changed, known);
+    if (sources.some(({ tenant }) => tenant !== undefined)) {
+      await this.#hashes.rejectCostlyHashes(changed, storedResources);
+    }
     if (changed.some(({ id }) => kindOf(id) === 'tenant')) {
       const added = findNewTenants(changed, (await this.#deps.mirror.current()).log.resources);
       await this.#deps.refuseDeleted(added);
@@ -418,7 +421,7 @@ export class ResourceEditor {
   }
 
   /** Returns the newest log, or this node's replica if the registry cannot be reached and the replica is not empty. */
-  async #newestKnown(): Promise<ResourceLog> {
+  async #readLatestAvailableLog(): Promise<ResourceLog> {
     const { mirror } = this.#deps;
     try {
       return (await mirror.current()).log;
@@ -457,7 +460,7 @@ export class ResourceEditor {
       // A tenant that is being removed accepts no changes, except the erasure itself.
       if (isErased === undefined) refuseRemoving(changes, log.resources);
       if (author !== undefined && changes.length > 0) {
-        await this.#administrators.requireOne(author, log.resources, next);
+        await this.#administrators.requireAdministrator(author, log.resources, next);
       }
       const planned = { log, next, changes, purged: purge === true ? ids : undefined };
       const { graces, changes: described } = options ? await findLosses(this.#deps, planned) : { graces: [], changes };
@@ -469,7 +472,7 @@ export class ResourceEditor {
       const writes = log.append(
         { revision, atMs: clock.wallMs(), note, changes, resources, ...(graces.length > 0 && { graces }) },
         unique(),
-        findSealing(dataKeys),
+        findEncryption(dataKeys),
         isErased,
       );
       const markers = changesToMarkers(changes, isErased);
@@ -503,16 +506,16 @@ export class ResourceEditor {
 /** Wraps an edit, so that the documents that `replace` returns override those that it was given. */
 function amend(
   edit: Edit,
-  replace: (given: readonly StoredResource[], now: ResourceSet) => readonly StoredResource[],
+  replace: (given: readonly StoredResource[], current: ResourceSet) => readonly StoredResource[],
 ): Edit {
   return (log) => {
-    const done = edit(log);
-    const replaced = replace(done.given ?? [], log.resources).map((one) => [one.id, one] as const);
-    return replaced.length === 0 ? done : { ...done, next: new Map([...done.next, ...replaced]) };
+    const result = edit(log);
+    const replaced = replace(result.given ?? [], log.resources).map((one) => [one.id, one] as const);
+    return replaced.length === 0 ? result : { ...result, next: new Map([...result.next, ...replaced]) };
   };
 }
 
-function findSealing(keys: DataKeys): Sealing | undefined {
+function findEncryption(keys: DataKeys): Sealing | undefined {
   const key = keys.choice?.keyToWrite();
   return key === undefined ? undefined : { keys, key };
 }
@@ -536,11 +539,13 @@ function historyOf({ commits }: ResourceLog, filter: string | undefined): readon
     .filter(({ changes }) => changes.length > 0);
 }
 
-function compare(known: ResourceSet, next: ResourceSet): readonly ResourceChange[] {
+function compare(current: ResourceSet, next: ResourceSet): readonly ResourceChange[] {
   const changes: ResourceChange[] = [];
-  for (const id of known.keys()) if (!next.has(id)) changes.push({ id, action: 'deleted' });
+  for (const id of current.keys()) if (!next.has(id)) changes.push({ id, action: 'deleted' });
   for (const [id, resource] of next) {
-    if (!isSameResource(known.get(id), resource)) changes.push({ id, action: known.has(id) ? 'changed' : 'created' });
+    if (!isSameResource(current.get(id), resource)) {
+      changes.push({ id, action: current.has(id) ? 'changed' : 'created' });
+    }
   }
   return changes;
 }

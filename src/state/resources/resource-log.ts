@@ -38,7 +38,7 @@ interface CommitRef {
   readonly key?: string | undefined;
 }
 
-interface NamedCommit extends CommitRef {
+interface StoredCommit extends CommitRef {
   readonly commit: LogCommit;
 }
 
@@ -84,14 +84,14 @@ export class ResourceLog {
   readonly resources: ResourceSet;
   /** Grace periods by resource id, oldest first. Some may have expired. */
   readonly graces: ReadonlyMap<string, readonly GracePeriod[]>;
-  readonly #named: readonly NamedCommit[];
+  readonly #storedCommits: readonly StoredCommit[];
 
-  constructor(named: readonly NamedCommit[] = []) {
-    this.#named = named;
-    this.commits = named.map(({ commit }) => commit);
+  constructor(storedCommits: readonly StoredCommit[] = []) {
+    this.#storedCommits = storedCommits;
+    this.commits = storedCommits.map(({ commit }) => commit);
     this.revision = this.commits.at(-1)?.revision ?? 0;
     this.resources = this.at(this.revision);
-    this.graces = sumGraces(this.commits);
+    this.graces = collectGraces(this.commits);
   }
 
   /** The resources as they were at a revision. */
@@ -112,7 +112,7 @@ export class ResourceLog {
   read(keys: ReadonlyMap<string, string>, dataKeys?: Pick<DataKeys, 'open'>): ResourceLog {
     const text = keys.get(headPath);
     if (text === undefined) return new ResourceLog();
-    const known = new Map(this.#named.map((named) => [named.id, named]));
+    const cached = new Map(this.#storedCommits.map((named) => [named.id, named]));
     try {
       const head: { format: number; commits: readonly CommitRef[] } = JSON.parse(text);
       if (head.format > format) {
@@ -121,7 +121,7 @@ export class ResourceLog {
           `the resources have format ${head.format}: update scalebus on this node`,
         );
       }
-      return new ResourceLog(head.commits.map((name) => known.get(name.id) ?? readCommit(name, keys, dataKeys)));
+      return new ResourceLog(head.commits.map((name) => cached.get(name.id) ?? readCommit(name, keys, dataKeys)));
     } catch (cause) {
       if (cause instanceof ClusterError) throw cause;
       const advice = `restore them, or delete ${headPath} and apply all files again`;
@@ -131,7 +131,7 @@ export class ResourceLog {
 
   /** Whether every commit is encrypted with this key. */
   isSealedWith(key: string): boolean {
-    return this.#named.every((named) => named.key === key);
+    return this.#storedCommits.every((named) => named.key === key);
   }
 
   /**
@@ -147,21 +147,24 @@ export class ResourceLog {
       return { id, parts: chunks.length, key: sealing?.key };
     };
     const id = `${commit.revision}-${unique}`;
-    const merged = this.#countMerged();
-    const commits = this.#named.slice(merged).map(({ commit: stored, ...name }, index): CommitRef => {
+    const mergedCount = this.#countCommitsToMerge();
+    const commits = this.#storedCommits.slice(mergedCount).map(({ commit: stored, ...name }, index): CommitRef => {
       const remaining = eraseFrom(stored, isErased);
       const isSame = remaining === stored && (sealing?.isForAll !== true || name.key === sealing.key);
       return isSame ? name : store(`${id}-${index}`, remaining);
     });
     // Replace the merged commits with one base commit that has all resources at that revision, and the grace periods
     // that are still running.
-    const last = this.commits[merged - 1];
-    if (last !== undefined) {
-      const graces = [...sumGraces(this.commits.slice(0, merged)).values()]
+    const lastMerged = this.commits[mergedCount - 1];
+    if (lastMerged !== undefined) {
+      const graces = [...collectGraces(this.commits.slice(0, mergedCount)).values()]
         .flat()
         .filter(({ untilMs }) => untilMs > commit.atMs);
       commits.unshift(
-        store(`${id}-base`, eraseFrom({ ...last, graces, resources: [...this.at(last.revision).values()] }, isErased)),
+        store(
+          `${id}-base`,
+          eraseFrom({ ...lastMerged, graces, resources: [...this.at(lastMerged.revision).values()] }, isErased),
+        ),
       );
     }
     commits.push(store(id, commit));
@@ -174,7 +177,7 @@ export class ResourceLog {
    * or crashed.
    */
   findUnused(paths: Iterable<string>): string[] {
-    const used = new Set(this.#named.map(({ id }) => id));
+    const used = new Set(this.#storedCommits.map(({ id }) => id));
     return [...paths].filter((path) => {
       const [, id, revision] = /^\/resources\/commits\/((\d+)-[\w-]+)\.\d+$/.exec(path) ?? [];
       return id !== undefined && Number(revision) <= this.revision && !used.has(id);
@@ -185,8 +188,8 @@ export class ResourceLog {
    * Returns how many of the oldest commits to merge into one, or 0. The first commit is the previous base, and does not
    * count towards the limit.
    */
-  #countMerged(): number {
-    const sizes = this.#named.slice(1).map(({ parts }) => parts);
+  #countCommitsToMerge(): number {
+    const sizes = this.#storedCommits.slice(1).map(({ parts }) => parts);
     let size = sizes.reduce((sum, parts) => sum + parts, 0);
     if (size < historyPartsMax) return 0;
     let merged = 1;
@@ -209,7 +212,7 @@ function eraseFrom(commit: LogCommit, isErased: IsErased): LogCommit {
   return { ...commit, changes, resources, graces, note: changes.length === 0 ? 'erased' : commit.note };
 }
 
-function sumGraces(commits: readonly LogCommit[]): ReadonlyMap<string, readonly GracePeriod[]> {
+function collectGraces(commits: readonly LogCommit[]): ReadonlyMap<string, readonly GracePeriod[]> {
   const byId = new Map<string, readonly GracePeriod[]>();
   for (const grace of commits.flatMap(({ graces = [] }) => graces)) {
     // An entry without `limits` is a purge, which cancels the earlier grace periods.
@@ -232,7 +235,7 @@ function readCommit(
   { id, parts, key }: CommitRef,
   keys: ReadonlyMap<string, string>,
   dataKeys?: Pick<DataKeys, 'open'>,
-): NamedCommit {
+): StoredCommit {
   let text = '';
   for (let index = 0; index < parts; index += 1) {
     const part = keys.get(partPath(id, index));

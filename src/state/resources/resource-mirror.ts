@@ -24,9 +24,9 @@ export interface MirrorDeps {
 /** How long a starting node waits for the registry before it uses the resources stored on its disk. */
 const firstResponseMs = 3000;
 /** How long `current` waits for the watch to reach the revision that it has read from the registry. */
-const catchUpMs = 10_000;
-const watchAgainMs = 1000;
-const saveAgainMs = 2000;
+const catchUpTimeoutMs = 10_000;
+const watchRetryDelayMs = 1000;
+const saveRetryDelayMs = 2000;
 
 /**
  * A node's local replica of the resources, the YAML documents that the cluster runs. It watches their keys in the
@@ -40,10 +40,10 @@ export class ResourceMirror {
   readonly changes: Listeners<void> = new Listeners();
   readonly #deps: MirrorDeps;
   /** The values of the registry keys under `resourceRoot`, by path. */
-  readonly #keys = new Map<string, string>();
+  readonly #valuesByPath = new Map<string, string>();
   #log = new ResourceLog();
   #error: ClusterError | undefined;
-  /** The registry revision that `#keys` reflects, or -1 before the first event of the watch. */
+  /** The registry revision that `#valuesByPath` reflects, or -1 before the first event of the watch. */
   #seenRevision = -1;
   /** The registry revision of the head key, or 0 if it does not exist. Writes are conditional on it. */
   #headRevision = 0;
@@ -76,8 +76,10 @@ export class ResourceMirror {
       (check) => this.changes.add(check),
     );
     if (this.#seenRevision >= 0 || this.#isStopped) return;
-    for (const [path, value] of store?.table(resourcesTable).entries() ?? []) this.#keys.set(path, bytesToText(value));
-    this.#read();
+    for (const [path, value] of store?.table(resourcesTable).entries() ?? []) {
+      this.#valuesByPath.set(path, bytesToText(value));
+    }
+    this.#parseLog();
     logger.info('the registry does not respond yet: this node starts with the resources that it has', {
       revision: this.#log.revision,
     });
@@ -88,11 +90,11 @@ export class ResourceMirror {
    */
   async current(): Promise<{ readonly log: ResourceLog; readonly headRevision: number }> {
     const { registry, clock } = this.#deps;
-    const head = await registry.get(headPath).catch((error: unknown) => Promise.reject(explainAbsence(error)));
+    const head = await registry.get(headPath).catch((error: unknown) => Promise.reject(explainMissingRegistry(error)));
     const revision = head?.revision ?? 0;
     const isCurrent = await waitUntil(
       clock,
-      catchUpMs,
+      catchUpTimeoutMs,
       () => this.#seenRevision >= revision,
       (check) => this.changes.add(check),
     );
@@ -113,7 +115,7 @@ export class ResourceMirror {
 
   /** Returns the registry keys of parts that the log does not need, or none while the log may be stale. */
   findUnused(): string[] {
-    return this.#error === undefined ? this.#log.findUnused(this.#keys.keys()) : [];
+    return this.#error === undefined ? this.#log.findUnused(this.#valuesByPath.keys()) : [];
   }
 
   async stop(): Promise<void> {
@@ -129,8 +131,8 @@ export class ResourceMirror {
     const watch = registry.watch(resourceRoot).subscribe({
       next: (event) => this.#applyEvent(event),
       error: (error: unknown) => {
-        this.#fail(explainAbsence(error));
-        this.#stopWatch = clock.setTimer(after(clock.now(), watchAgainMs), () => this.#watch());
+        this.#fail(explainMissingRegistry(error));
+        this.#stopWatch = clock.setTimer(after(clock.now(), watchRetryDelayMs), () => this.#watch());
       },
     });
     if (!watch.closed) this.#stopWatch = () => watch.unsubscribe();
@@ -139,22 +141,22 @@ export class ResourceMirror {
   #applyEvent(event: RegistryEvent): void {
     const isSnapshot = event.type === 'snapshot';
     if (isSnapshot) {
-      this.#keys.clear();
+      this.#valuesByPath.clear();
       this.#headRevision = 0;
     }
     const changes = isSnapshot ? event.entries : event.changes;
     for (const change of changes) {
-      if ('value' in change) this.#keys.set(change.path, change.value);
-      else this.#keys.delete(change.path);
+      if ('value' in change) this.#valuesByPath.set(change.path, change.value);
+      else this.#valuesByPath.delete(change.path);
       if (change.path === headPath) this.#headRevision = 'value' in change ? change.revision : 0;
     }
     this.#seenRevision = event.revision;
     // A new part matters only once the head lists it. A deleted part may contain plain-text secrets, so it must be
     // removed from the disk immediately.
-    const matters = changes.some((change) => change.path === headPath || !('value' in change));
-    if (!isSnapshot && this.#error === undefined && !matters) return;
-    this.#read();
-    if (this.#error === undefined) this.#save(new Map(this.#keys), true);
+    const isRelevant = changes.some((change) => change.path === headPath || !('value' in change));
+    if (!isSnapshot && this.#error === undefined && !isRelevant) return;
+    this.#parseLog();
+    if (this.#error === undefined) this.#save(new Map(this.#valuesByPath), true);
   }
 
   /** Saves the keys to disk, and retries until that succeeds or newer keys supersede them. */
@@ -169,13 +171,13 @@ export class ResourceMirror {
       .catch((error: unknown) => {
         if (isFirstTry) logger.warn('the copy of the resources stays old until the disk takes it', { error });
         if (this.#isStopped) return;
-        this.#cancelSave = clock.setTimer(after(clock.now(), saveAgainMs), () => this.#save(keys, false));
+        this.#cancelSave = clock.setTimer(after(clock.now(), saveRetryDelayMs), () => this.#save(keys, false));
       });
   }
 
-  #read(): void {
+  #parseLog(): void {
     try {
-      const log = this.#log.read(this.#keys, this.#deps.dataKeys);
+      const log = this.#log.read(this.#valuesByPath, this.#deps.dataKeys);
       if (log.revision < this.#log.revision) {
         this.#deps.logger.warn('the registry has older resources than before, and this node follows it', {
           revision: log.revision,
@@ -201,9 +203,9 @@ export class ResourceMirror {
  * Replaces the `not-found` error of a missing registry, whose message advises starting a new one. This cluster already
  * had a registry, so following that advice would delete all resources.
  */
-function explainAbsence(error: unknown): ClusterError {
-  const known = ClusterError.from(error, 'internal');
-  if (known.code !== 'not-found') return known;
+function explainMissingRegistry(error: unknown): ClusterError {
+  const clusterError = ClusterError.from(error, 'internal');
+  if (clusterError.code !== 'not-found') return clusterError;
   return new ClusterError(
     'unavailable',
     'no member knows the registry: start its voters again, with their data directories',

@@ -54,7 +54,7 @@ export class ResourceRunner {
   /** The running loop of passes, or `undefined` while the runner is idle. */
   #passes: Promise<void> | undefined;
   /** Whether another pass is needed. */
-  #isDue = false;
+  #needsPass = false;
   #isStopped = false;
   #hasTriedListeners = false;
   #cancelRetry: CancelTimer | undefined;
@@ -90,7 +90,7 @@ export class ResourceRunner {
    * been attempted.
    */
   refresh(): Promise<void> {
-    this.#isDue = true;
+    this.#needsPass = true;
     // A pass must not inherit the deadline or the context of the RPC call that triggered it.
     this.#passes ??= outsideCalls(() => this.#runPasses());
     return this.#passes;
@@ -104,8 +104,8 @@ export class ResourceRunner {
 
   async #runPasses(): Promise<void> {
     try {
-      while (this.#isDue && !this.#isStopped) {
-        this.#isDue = false;
+      while (this.#needsPass && !this.#isStopped) {
+        this.#needsPass = false;
         await this.#pass();
         this.changes.tell();
       }
@@ -118,20 +118,20 @@ export class ResourceRunner {
   async #pass(): Promise<void> {
     const { clock, target } = this.#deps;
     const { revision, resources } = target();
-    const pause = createYield(clock);
+    const yieldToEventLoop = createYield(clock);
     let retryAt: MonotonicMs | undefined;
     let starting: ResourceState | undefined;
     this.#cancelRetry?.();
     for (const local of this.#plan(resources)) {
       // `dueAt` is undefined if the resource has nothing to apply, or is being applied already.
-      if (local.dueAt !== undefined) await pause();
+      if (local.dueAt !== undefined) await yieldToEventLoop();
       if (this.#isStopped) return;
-      const dueAt = local.dueAt === undefined ? undefined : await this.#step(local, starting);
+      const dueAt = local.dueAt === undefined ? undefined : await this.#applyIfDue(local, starting);
       if (dueAt === undefined) continue;
       if (retryAt === undefined || dueAt < retryAt) retryAt = dueAt;
       if (local.state.state === 'starting') starting ??= local.state;
     }
-    this.#forgetRemoved(resources);
+    this.#dropStoppedResources(resources);
     this.#revision = revision;
     this.#hasTriedListeners ||= !this.#mayOpenListener(starting);
     if (retryAt !== undefined) this.#cancelRetry = clock.setTimer(retryAt, () => void this.refresh());
@@ -139,10 +139,10 @@ export class ResourceRunner {
 
   /**
    * Whether a listener may still start soon, as of the end of a pass. A part that changed during the pass has set
-   * `#isDue`.
+   * `#needsPass`.
    */
   #mayOpenListener(starting: ResourceState | undefined): boolean {
-    if (this.#isDue || this.#deps.startup.parts().some(({ state }) => state !== 'ready')) return true;
+    if (this.#needsPass || this.#deps.startup.parts().some(({ state }) => state !== 'ready')) return true;
     return starting !== undefined && [...this.#locals.values()].some(isStartingListener);
   }
 
@@ -150,10 +150,10 @@ export class ResourceRunner {
    * Applies one resource if it is due, and returns the time of its next attempt. A resource that waits for another one
    * has none. `starting` is the first earlier resource of this pass that is still starting and will be retried.
    */
-  async #step(local: LocalResource, starting: ResourceState | undefined): Promise<MonotonicMs | undefined> {
-    const obstacle = this.#findObstacle(local, starting);
-    if (obstacle !== undefined) {
-      local.report(obstacle.state === 'failed' ? 'failed' : 'starting', `it waits for ${obstacle.id}`);
+  async #applyIfDue(local: LocalResource, starting: ResourceState | undefined): Promise<MonotonicMs | undefined> {
+    const blocker = this.#findBlocker(local, starting);
+    if (blocker !== undefined) {
+      local.report(blocker.state === 'failed' ? 'failed' : 'starting', `it waits for ${blocker.id}`);
       return undefined;
     }
     if (local.dueAt !== undefined && local.dueAt <= this.#deps.clock.now()) await local.apply();
@@ -164,7 +164,7 @@ export class ResourceRunner {
   #plan(resources: ResourceSet): readonly LocalResource[] {
     const { self, clock, logger, findKind, forgotten } = this.#deps;
     // `onLate` is called when the code of a kind finishes after its timeout.
-    const deps = { clock, logger, forgotten, onLate: () => void this.refresh() };
+    const deps = { clock, logger, missingFromNewRegistry: forgotten, onLate: () => void this.refresh() };
     const selected: [string, LocalResource][] = [];
     for (const [id, resource] of resources) {
       if (!isSelected(resource, self)) continue;
@@ -181,7 +181,7 @@ export class ResourceRunner {
     return [...this.#locals.values()];
   }
 
-  #forgetRemoved(resources: ResourceSet): void {
+  #dropStoppedResources(resources: ResourceSet): void {
     for (const [id, local] of this.#locals) {
       const resource = resources.get(id);
       if (local.isIdle && (resource === undefined || !isSelected(resource, this.#deps.self))) this.#locals.delete(id);
@@ -189,10 +189,12 @@ export class ResourceRunner {
   }
 
   /** Returns what a resource must wait for. A dependency that does not select this node is ignored. */
-  #findObstacle({ kind, needs }: LocalResource, starting: ResourceState | undefined): ResourceState | undefined {
+  #findBlocker({ kind, needs }: LocalResource, starting: ResourceState | undefined): ResourceState | undefined {
     if (kind === undefined) return undefined;
-    const needed = needs.flatMap((id) => this.#locals.get(id)?.state ?? []).find(({ state }) => state !== 'ready');
-    if (needed !== undefined || kind.stage !== 'listener') return needed;
+    const unreadyDependency = needs
+      .flatMap((id) => this.#locals.get(id)?.state ?? [])
+      .find(({ state }) => state !== 'ready');
+    if (unreadyDependency !== undefined || kind.stage !== 'listener') return unreadyDependency;
     const part = this.#deps.startup.parts().find(({ state }) => state !== 'ready');
     return part === undefined ? starting : { id: part.name, state: part.state };
   }

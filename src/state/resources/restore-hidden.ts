@@ -12,7 +12,7 @@ import { documentsOf, type ReadContext } from './source-documents.js';
 import { toResourceId } from './tenant-documents.js';
 
 /** The YAML of a resource as it is stored, and as it is shown with its secrets hidden. */
-export interface KnownYaml {
+export interface ExistingYaml {
   readonly stored: string;
   readonly shown: string;
 }
@@ -23,31 +23,31 @@ export interface KnownYaml {
  */
 export async function restoreHidden(
   source: ResourceSource,
-  find: (id: string) => Promise<KnownYaml | undefined>,
-  reading: ReadContext = {},
+  findExisting: (id: string) => Promise<ExistingYaml | undefined>,
+  context: ReadContext = {},
 ): Promise<string> {
   const replacements: (readonly [Range, string])[] = [];
-  let parsed = '';
-  for await (const document of documentsOf(source, reading)) {
-    parsed = document.text;
+  let fileText = '';
+  for await (const document of documentsOf(source, context)) {
+    fileText = document.text;
     const hidden = document.tree.errors.length > 0 ? [] : findHidden(document);
-    const known = hidden.length === 0 ? undefined : await find(idOf(document, source.tenant));
-    if (known === undefined) continue;
-    await reading.pause?.();
-    const [stored, shown] = [await parseFirst(known.stored, reading), await parseFirst(known.shown, reading)];
+    const existing = hidden.length === 0 ? undefined : await findExisting(idOf(document, source.tenant));
+    if (existing === undefined) continue;
+    await context.pause?.();
+    const [stored, shown] = [await parseFirst(existing.stored, context), await parseFirst(existing.shown, context)];
     if (stored === undefined || shown === undefined) continue;
-    await reading.pause?.();
+    await context.pause?.();
     for (const [path, value] of hidden) {
-      const old = nodeAt(stored, toStoredPath(document, shown, path));
-      const place = rangeWithTag(value, parsed);
+      const storedValue = nodeAt(stored, toStoredPath(document, shown, path));
+      const range = rangeWithTag(value, fileText);
       // The stored text of a `!file` value is a file name, not the secret itself.
-      if (isScalar(old) && old.tag !== '!file') {
-        replacements.push([place, formatValue(old, stored.text, parsed, place)]);
+      if (isScalar(storedValue) && storedValue.tag !== '!file') {
+        replacements.push([range, formatValue(storedValue, stored.text, fileText, range)]);
       }
-      await reading.pause?.();
+      await context.pause?.();
     }
   }
-  return replacements.length === 0 ? source.text : replaceRanges(parsed, replacements);
+  return replacements.length === 0 ? source.text : replaceRanges(fileText, replacements);
 }
 
 async function parseFirst(text: string, { pause }: ReadContext): Promise<YamlDocument | undefined> {
@@ -67,8 +67,10 @@ function rangeWithTag(value: Scalar, text: string): Range {
 
 /** Returns the id that a document will have if it is valid. `tenant` is the tenant of its source. */
 export function idOf({ tree }: YamlDocument, tenant: string | undefined): string {
-  const [kind = '', name = '', named] = ['kind', 'name', 'tenant'].map((one) => textOf(tree.get(one, true)));
-  return toResourceId({ kind, name, tenant: named === '' ? undefined : named }, tenant);
+  const [kind = '', name = '', documentTenant] = ['kind', 'name', 'tenant'].map((field) =>
+    textOf(tree.get(field, true)),
+  );
+  return toResourceId({ kind, name, tenant: documentTenant === '' ? undefined : documentTenant }, tenant);
 }
 
 /**
@@ -98,7 +100,7 @@ function findHidden({ tree }: YamlDocument): readonly (readonly [FieldPath, Scal
  * ambiguous. List items may have been added, removed or moved, so they are matched by content with those in `shown`.
  * Otherwise the password of one server could be restored into the item of another.
  */
-function toStoredPath(given: YamlDocument, shown: YamlDocument, path: FieldPath): FieldPath | undefined {
+function toStoredPath(edited: YamlDocument, shown: YamlDocument, path: FieldPath): FieldPath | undefined {
   const result: (string | number)[] = [];
   for (const [at, step] of path.entries()) {
     const itemsOf = (list: unknown): readonly string[] =>
@@ -106,7 +108,7 @@ function toStoredPath(given: YamlDocument, shown: YamlDocument, path: FieldPath)
     const next =
       typeof step === 'string'
         ? step
-        : findItem(itemsOf(nodeAt(given, path.slice(0, at))), itemsOf(nodeAt(shown, result)), step);
+        : findItem(itemsOf(nodeAt(edited, path.slice(0, at))), itemsOf(nodeAt(shown, result)), step);
     if (next === undefined) return undefined;
     result.push(next);
   }
@@ -118,9 +120,9 @@ function toStoredPath(given: YamlDocument, shown: YamlDocument, path: FieldPath)
  * Otherwise exactly one old item must be identical to it.
  */
 function findItem(items: readonly string[], old: readonly string[], index: number): number | undefined {
-  const known = new Set(old);
+  const oldItems = new Set(old);
   // An item that differs from the old one at its index was edited, unless it equals another old item: then it moved.
-  const isInPlace = items.length === old.length && items.every((item, at) => item === old[at] || !known.has(item));
+  const isInPlace = items.length === old.length && items.every((item, at) => item === old[at] || !oldItems.has(item));
   if (isInPlace) return index;
   const same = old.flatMap((item, at) => (item === items[index] ? at : []));
   return same.length === 1 ? same[0] : undefined;
@@ -137,14 +139,15 @@ function nodeAt(document: YamlDocument, path: FieldPath | undefined): unknown {
  * Formats a stored value as it was typed, so that reapplying unchanged YAML changes nothing. If that could mean
  * something else in its new position, it is quoted.
  */
-function formatValue(old: Scalar, stored: string, given: string, [start, end]: Range): string {
+function formatValue(old: Scalar, stored: string, editedText: string, [start, end]: Range): string {
   const [from, to] = rangeOf(old, stored);
-  const typed = stored.slice(from, to);
+  const originalText = stored.slice(from, to);
   // Inside `[…]` or `{…}`, commas and brackets end an unquoted value, and a multi-line value depends on its
   // indentation.
-  const isSamePlace = lineBefore(stored, from) === lineBefore(given, start) && stored.charAt(to) === given.charAt(end);
-  const fitsAnywhere = !typed.includes('\n') && (old.type !== 'PLAIN' || !/[,[\]{}]/.test(typed));
-  return isSamePlace || fitsAnywhere ? typed : JSON.stringify(textOf(old));
+  const isSamePlace =
+    lineBefore(stored, from) === lineBefore(editedText, start) && stored.charAt(to) === editedText.charAt(end);
+  const fitsAnywhere = !originalText.includes('\n') && (old.type !== 'PLAIN' || !/[,[\]{}]/.test(originalText));
+  return isSamePlace || fitsAnywhere ? originalText : JSON.stringify(textOf(old));
 }
 
 function lineBefore(text: string, offset: number): string {

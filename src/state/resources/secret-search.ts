@@ -23,13 +23,13 @@ export function createSecretSearch({ keys, clock, show }: SearchDeps): (resource
   return async (resources) => {
     const pause = createYield(clock);
     for (const resource of resources.values()) {
-      // `wouldWarn` is false if the node has a data key, or `notePlain` has already logged the warning.
+      // `wouldWarn` is false if the node has a data key, or `warnOfPlainText` has already logged the warning.
       if (!keys.wouldWarn) return;
       const source = sourceOf(resource);
       if (seen.has(resource) || !maybeSecret.test(source)) continue;
       seen.add(resource);
       // If hiding the secrets changes the YAML, it has some.
-      if (secretFile.test(source) || (await show(resource)) !== source) return keys.notePlain();
+      if (secretFile.test(source) || (await show(resource)) !== source) return keys.warnOfPlainText();
       await pause();
     }
   };

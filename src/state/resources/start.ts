@@ -71,7 +71,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   const { startup, parts } = node;
   const { clock, logger, storage } = parts;
   const registry = node.api(registryFeature);
-  const checker = createChecker(node, kinds);
+  const checkerDeps = createCheckerDeps(node, kinds);
   const dataKeys = dataKeysOf(node);
   const mirror = new ResourceMirror({ registry, clock, logger, dataKeys, store: storage?.state });
   /**
@@ -79,16 +79,16 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
    * losing their data.
    */
   const forgotten = new Set<string>();
-  const runner = new ResourceRunner({ ...checker, startup, forgotten, target: () => mirror.log });
+  const runner = new ResourceRunner({ ...checkerDeps, startup, forgotten, target: () => mirror.log });
   const random = parts.random.fork('resources');
-  const unique = (): string => digest(`${node.name} ${node.epoch} ${random.below(2 ** 30)}`).slice(0, 12);
+  const createUniqueId = (): string => digest(`${node.name} ${node.epoch} ${random.below(2 ** 30)}`).slice(0, 12);
   const findFields = (kind: string): Field | undefined => documents.get(kind)?.fields;
   const editor = new ResourceEditor({
-    ...checker,
+    ...checkerDeps,
     registry,
     mirror,
     digest,
-    unique,
+    unique: createUniqueId,
     findFields,
     // A grace period delays the deletion of data after a commit, so that the commit can be undone. It needs disk space,
     // and support on every node.
@@ -126,7 +126,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   runner.changes.add(() => showMetrics(node, runner));
   const tenantDeps = { host: node, mirror, runner, editor };
   const usage = new UsageRecorder(tenantDeps);
-  serve({ node, runner, mirror }, editor, checker, new NodeTenants(tenantDeps, digest));
+  serve({ node, runner, mirror }, editor, checkerDeps, new NodeTenants(tenantDeps, digest));
   // Stop before any feature does, instead of in `close`. Rules and listeners use features that started after this one,
   // and those would otherwise stop first.
   parts.onStop('resources', async () => void (await Promise.all([runner.stop(), mirror.stop()])));
@@ -142,8 +142,8 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
 
 /** Loads and starts the resources. The node stays unready until it has tried to open its listeners for clients. */
 async function startRunning({ startup }: HostNode, mirror: ResourceMirror, runner: ResourceRunner): Promise<void> {
-  const onOpen = noteOpening(startup, 'listeners');
-  runner.changes.add(() => (runner.hasTriedListeners ? onOpen() : undefined));
+  const markListenersOpened = noteOpening(startup, 'listeners');
+  runner.changes.add(() => (runner.hasTriedListeners ? markListenersOpened() : undefined));
   await mirror.start();
   await runner.refresh();
 }
@@ -159,7 +159,7 @@ function followSecrets(node: HostNode, mirror: ResourceMirror, editor: ResourceE
   mirror.changes.add(() => {
     const [key] = dataKeys.ids;
     // The first key is the current one. Report commits that are not encrypted with it, so that they get re-encrypted.
-    if (key !== undefined && !mirror.log.isSealedWith(key)) dataKeys.oldValues.tell();
+    if (key !== undefined && !mirror.log.isSealedWith(key)) dataKeys.oldValueListeners.tell();
     search(mirror.log.resources).catch((error: unknown) =>
       logger.debug('a resource was not searched for secrets', { error }),
     );
@@ -169,7 +169,7 @@ function followSecrets(node: HostNode, mirror: ResourceMirror, editor: ResourceE
 /**
  * Creates the dependencies for validating resources on this node and on the others. The runner and editor share them.
  */
-function createChecker(
+function createCheckerDeps(
   node: HostNode,
   kinds: ReadonlyMap<string, ResourceKind>,
 ): CheckerDeps & { readonly isIsolated: boolean } {
@@ -214,12 +214,12 @@ function createCommands(node: FeatureHost<ResourcesHostOptions>, editor: Resourc
  * Registers the resource service. It calls the editor rather than the commands, because remote callers must not read
  * this node's files or sign with its code key.
  */
-function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerDeps, tenants: NodeTenants): void {
+function serve(sources: ReportSources, editor: ResourceEditor, checkerDeps: CheckerDeps, tenants: NodeTenants): void {
   const node = hostOf(sources.node);
   healthOf(node).addCheck(() => findFailures(sources), 'resource');
   const client = node.rpc.client(resourceContract);
   const tests = new ConnectionTests({
-    ...checker,
+    ...checkerDeps,
     capableNodes: () => nodesOf(node.rpc, resourceService, 'testHere'),
     requestTest: (name, draft) => client.testHere(draft, { node: name, timeoutMs: 20_000 }),
   });
@@ -230,12 +230,12 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
       diff: (given) => editor.diff(given),
       get: ({ filter }) => editor.get(filter),
       history: ({ filter }) => editor.history(filter),
-      rollback: (given, { headers }) =>
-        editor.rollback(given.revision, given.filter, toOptions(given, headers[authorHeader])),
-      delete: (given, { headers }) => editor.delete(toIds(given), toOptions(given, headers[authorHeader])),
+      rollback: (request, { headers }) =>
+        editor.rollback(request.revision, request.filter, toOptions(request, headers[authorHeader])),
+      delete: (deletion, { headers }) => editor.delete(toIds(deletion), toOptions(deletion, headers[authorHeader])),
       status: (query) => (query.tenant === undefined ? collectReports(node, query) : awaitNewest(sources, query)),
       report: (query) => reportHere(sources, query),
-      check: (resources) => checkHere(checker, resources),
+      check: (resources) => checkHere(checkerDeps, resources),
       test: async (given) => tests.test(await editor.readDrafts(given)),
       testHere: (draft) => tests.testHere(draft),
       // Methods that end in `Here` cover only this node. The node that serves a command calls them on all nodes.
@@ -258,8 +258,8 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
   );
 }
 
-function toOptions(given: unknown, author: string | undefined): EditOptions {
-  return { ...readCommitOptions(given), author };
+function toOptions(request: unknown, author: string | undefined): EditOptions {
+  return { ...readCommitOptions(request), author };
 }
 
 function showMetrics({ parts: { metrics } }: HostNode, runner: ResourceRunner): void {

@@ -75,8 +75,8 @@ export function matchesFilter(id: string, filter: string | undefined): boolean {
 }
 
 /** Whether writing `next` would change nothing. */
-export function isSameResource(known: StoredResource | undefined, next: StoredResource): boolean {
-  return known?.digest === next.digest && known.phase === next.phase && sourceOf(known) === sourceOf(next);
+export function isSameResource(stored: StoredResource | undefined, next: StoredResource): boolean {
+  return stored?.digest === next.digest && stored.phase === next.phase && sourceOf(stored) === sourceOf(next);
 }
 
 /** The YAML as it was applied. */
@@ -88,7 +88,7 @@ export function sourceOf({ source, sourceWithVariables = source }: StoredResourc
  * Whether the fields refer to an environment variable, such as `${RULE_TOKEN}`, in a form that older releases do not
  * resolve, and would use as the secret itself. A `config` resource has no secrets.
  */
-export function namesVariables(id: string, rawFields: unknown): boolean {
+export function usesVariables(id: string, rawFields: unknown): boolean {
   const forms = /\$\$\{|\$\{(?:ACCOUNT|BRIDGE|BROKER|LISTENER|PRODUCT|RULE)_|"[eE][nN][vV]":"BROKER_/;
   return kindOf(id) !== 'config' && forms.test(JSON.stringify(rawFields));
 }

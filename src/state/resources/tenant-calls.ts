@@ -24,21 +24,21 @@ import { ClusterError } from '../../base/errors.js';
 /** `apply` for a tenant. */
 export const applyOfTenant: TenantCall<readonly ResourceSource[], ResourceCommit> = {
   input: toSources,
-  output: toOwnCommit,
+  output: toTenantCommit,
   isLocal: true,
 };
 
 /** `diff` for a tenant. */
 export const diffOfTenant: TenantCall<readonly ResourceSource[], readonly ResourceDifference[]> = {
   input: toSources,
-  output: toOwnChanges,
+  output: toTenantChanges,
   isLocal: true,
 };
 
 /** `get` for a tenant. */
 export const getOfTenant: TenantCall<{ readonly filter?: string }, readonly ResourceInfo[]> = {
   input: ({ filter }, tenant) => (filter === undefined ? {} : { filter: toClusterId(tenant, filter) }),
-  output: (rows, tenant) => toOwnRows(rows, tenant).map(({ id, nodes, text }) => ({ id, revision: 0, nodes, text })),
+  output: (rows, tenant) => toTenantRows(rows, tenant).map(({ id, nodes, text }) => ({ id, revision: 0, nodes, text })),
   isLocal: true,
 };
 
@@ -46,10 +46,10 @@ export const getOfTenant: TenantCall<{ readonly filter?: string }, readonly Reso
 export const deleteOfTenant: TenantCall<Deletion, ResourceCommit> = {
   input: (deletion, tenant) =>
     toDeletion(
-      toIds(deletion).map((given) => toOwnId(tenant, given)),
+      toIds(deletion).map((id) => requireClusterId(tenant, id)),
       deletion,
     ),
-  output: toOwnCommit,
+  output: toTenantCommit,
   isLocal: true,
 };
 
@@ -66,21 +66,22 @@ export const statusOfTenant: TenantCall<ReportQuery, readonly NodeReport[]> = {
     if (revision === undefined) return {};
     return waitMs > 0 ? { tenant, waitMs: Math.min(waitMs, waitMsMax) } : { revision: 0 };
   },
-  output: (reports, tenant) => reports.flatMap((report) => findOwnReport(report, tenant) ?? []),
+  output: (reports, tenant) => reports.flatMap((report) => toTenantReport(report, tenant) ?? []),
   isLocal: true,
 };
 
-function findOwnReport(
-  { node, resources: all, concerns: ofAll = [] }: NodeReport,
+function toTenantReport(
+  { node, resources: allResources, concerns: allWarnings = [] }: NodeReport,
   tenant: string,
 ): NodeReport | undefined {
-  const resources = toOwnRows(all, tenant).map((one) =>
+  const resources = toTenantRows(allResources, tenant).map((one) =>
     one.reason === undefined ? one : Object.assign(one, { reason: stripTenantPrefixes(tenant, one.reason) }),
   );
   // A failed resource with `running` set only has an external problem, and does not make the node fail.
-  const has = (state: string): boolean => resources.some((one) => one.state === state && one.running !== true);
-  const state = (['starting', 'failed'] as const).find(has) ?? 'ready';
-  const warnings = ofAll
+  const hasResourceIn = (state: string): boolean =>
+    resources.some((one) => one.state === state && one.running !== true);
+  const state = (['starting', 'failed'] as const).find(hasResourceIn) ?? 'ready';
+  const warnings = allWarnings
     .filter((warning) => warning.tenant === tenant)
     .map(({ kind, subject, message, remedy, sinceMs }) => {
       return {
@@ -101,7 +102,7 @@ function toSources(sources: readonly ResourceSource[], tenant: string): readonly
   // `before` says what the author last saw of each resource, as YAML or as a revision number, and a mismatch fails the
   // commit. A tenant could guess the hidden revisions that way, so numbers are converted to strings, which never match.
   const toCluster = (before: NonNullable<ResourceSource['before']>): ResourceSource['before'] =>
-    Object.fromEntries(Object.entries(before).map(([id, seen]) => [toOwnId(tenant, id), String(seen)]));
+    Object.fromEntries(Object.entries(before).map(([id, seen]) => [requireClusterId(tenant, id), String(seen)]));
   const options = readCommitOptions(sources);
   return sources.map(({ file, text, before }) => ({
     ...options,
@@ -113,20 +114,20 @@ function toSources(sources: readonly ResourceSource[], tenant: string): readonly
 }
 
 /** Converts a tenant's `kind/name` to its cluster-wide id. Throws `not-found` for anything else. */
-function toOwnId(tenant: string, given: string): string {
-  const id = toClusterId(tenant, given);
+function requireClusterId(tenant: string, shortId: string): string {
+  const id = toClusterId(tenant, shortId);
   if (tenantOf(id) === tenant && id.includes('/')) return id;
-  throw new ClusterError('not-found', `there is no resource ${given}: give kind/name`);
+  throw new ClusterError('not-found', `there is no resource ${shortId}: give kind/name`);
 }
 
 /** Converts a commit to the tenant's view. The revision counts the commits of all tenants, so it is reported as 0. */
-function toOwnCommit(commit: ResourceCommit, tenant: string): ResourceCommit {
-  const warnings = commit.warnings && { warnings: toOwnRows(commit.warnings, tenant) };
+function toTenantCommit(commit: ResourceCommit, tenant: string): ResourceCommit {
+  const warnings = commit.warnings && { warnings: toTenantRows(commit.warnings, tenant) };
   // `withRealCommit` attaches the original commit for use on this node. The tenant does not receive it.
   return withRealCommit(
     {
       revision: 0,
-      changes: toOwnChanges(commit.changes, tenant),
+      changes: toTenantChanges(commit.changes, tenant),
       ...warnings,
       ...(commit.dryRun && { dryRun: commit.dryRun }),
     },
@@ -135,14 +136,14 @@ function toOwnCommit(commit: ResourceCommit, tenant: string): ResourceCommit {
 }
 
 /** A tenant cannot roll back, so a change that can still be undone says to apply the earlier document instead. */
-function toOwnChanges<Change extends ResourceChange>(changes: readonly Change[], tenant: string): Change[] {
-  return toOwnRows(changes, tenant).map((one) =>
+function toTenantChanges<Change extends ResourceChange>(changes: readonly Change[], tenant: string): Change[] {
+  return toTenantRows(changes, tenant).map((one) =>
     one.undoUntilMs === undefined ? one : Object.assign(one, { undoBy: 'apply' as const }),
   );
 }
 
 /** Selects the tenant's rows, and converts their ids to its short names. */
-function toOwnRows<Row extends { readonly id: string }>(rows: readonly Row[], tenant: string): Row[] {
+function toTenantRows<Row extends { readonly id: string }>(rows: readonly Row[], tenant: string): Row[] {
   return rows.flatMap((row) => {
     const kind = kindOf(row.id);
     return tenantOf(row.id) === tenant ? [{ ...row, id: `${kind}/${toOwnName(row.id.slice(kind.length + 1))}` }] : [];

@@ -34,8 +34,12 @@ export interface DocumentNames {
 /**
  * Returns the id of a document. If the source has a tenant (`sourceTenant`), all of its documents belong to that tenant.
  */
-export function toResourceId({ kind, name, tenant: named }: DocumentNames, sourceTenant: string | undefined): string {
-  const tenant = sourceTenant ?? (tenantKinds.has(kind) && typeof named === 'string' ? named : undefined);
+export function toResourceId(
+  { kind, name, tenant: documentTenant }: DocumentNames,
+  sourceTenant: string | undefined,
+): string {
+  const tenant =
+    sourceTenant ?? (tenantKinds.has(kind) && typeof documentTenant === 'string' ? documentTenant : undefined);
   // A kind with a slash is rejected later. Until then it must not yield the id of somebody else's resource.
   return `${kind.replaceAll('/', '')}/${toClusterName(tenant, name)}`;
 }
@@ -88,23 +92,23 @@ export function checkTenantSources(sources: readonly { readonly text: string }[]
 
 /** Throws `too-large` if a tenant would exceed its quota of resources. */
 export function checkTenantQuotas(resources: ResourceSet): void {
-  const shares = new Map<string, { count: number; length: number; histories: number; receivers: number }>();
+  const usageByTenant = new Map<string, { count: number; length: number; histories: number; receivers: number }>();
   for (const resource of resources.values()) {
     const tenant = tenantOf(resource.id);
     if (tenant === undefined) continue;
-    const share = shares.get(tenant) ?? { count: 0, length: 0, histories: 0, receivers: 0 };
-    shares.set(tenant, share);
-    share.count += 1;
-    share.length += sourceOf(resource).length;
-    if (kindOf(resource.id) === 'history') share.histories += 1;
-    if (share.histories > tenantHistoriesMax) {
+    const usage = usageByTenant.get(tenant) ?? { count: 0, length: 0, histories: 0, receivers: 0 };
+    usageByTenant.set(tenant, usage);
+    usage.count += 1;
+    usage.length += sourceOf(resource).length;
+    if (kindOf(resource.id) === 'history') usage.histories += 1;
+    if (usage.histories > tenantHistoriesMax) {
       throw new ClusterError('too-large', `tenant ${tenant} can have ${tenantHistoriesMax} histories`);
     }
-    if (kindOf(resource.id) === 'receiver') share.receivers += 1;
-    if (share.receivers > tenantReceiversMax) {
+    if (kindOf(resource.id) === 'receiver') usage.receivers += 1;
+    if (usage.receivers > tenantReceiversMax) {
       throw new ClusterError('too-large', `tenant ${tenant} can have ${tenantReceiversMax} receivers`);
     }
-    if (share.count <= resourcesMax && share.length <= lengthMax) continue;
+    if (usage.count <= resourcesMax && usage.length <= lengthMax) continue;
     throw new ClusterError(
       'too-large',
       `tenant ${tenant} can have ${resourcesMax} resources with ${lengthMax} characters`,

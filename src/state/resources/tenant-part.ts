@@ -17,16 +17,16 @@ export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     const [ledger, audit] = [ledgerOf(host), auditOf(host)];
     for (const tenant of audit.listTenants()) {
-      // `disown` retains the entries, but only the operator can read them afterwards.
-      search.shared('views of the audit log', tenant, () => audit.disown(tenant));
+      // `detachTenant` retains the entries, but only the operator can read them afterwards.
+      search.shared('views of the audit log', tenant, () => audit.detachTenant(tenant));
     }
     await visitInTurns(host.parts.clock, search.tenants, (tenant) => {
       for (const row of ledger.read(tenant)) search.shared('days of usage', tenant, () => ledger.remove(row));
     });
     // Leftover tokens would become valid again for a later account with the same name and key.
-    const keys = host.api(registry);
-    await visitInTurns(host.parts.clock, (await keys.list(tokensPath)).entries, ({ path, value }) =>
-      search.shared('API tokens', findOwner(value), () => keys.delete(path)),
+    const registryApi = host.api(registry);
+    await visitInTurns(host.parts.clock, (await registryApi.list(tokensPath)).entries, ({ path, value }) =>
+      search.shared('API tokens', findOwner(value), () => registryApi.delete(path)),
     );
   };
 }

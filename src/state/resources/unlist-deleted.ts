@@ -12,16 +12,16 @@ import { kindOf } from './stored-resource.js';
  * applied again.
  */
 export function unlistDeleted(mirror: ResourceMirror, sinks: Sinks, forgotten: Set<string>): void {
-  let known = mirror.log;
+  let previousLog = mirror.log;
   mirror.changes.add(() => {
     const { resources, revision } = mirror.log;
-    for (const id of [...known.resources.keys(), ...forgotten]) {
+    for (const id of [...previousLog.resources.keys(), ...forgotten]) {
       const kind = kindOf(id);
       // Only two cases are changes: the resource has just vanished, or a forgotten one is back.
       if ((kind !== 'bridge' && kind !== 'rule') || resources.has(id) !== forgotten.has(id)) continue;
       const name = id.slice(kind.length + 1);
       if (forgotten.delete(id)) sinks.setForgotten(kind, name, false);
-      else if (revision > known.revision) {
+      else if (revision > previousLog.revision) {
         sinks.setDeleted(kind, name, true);
         void sinks.removeListed(kind, name);
       } else {
@@ -31,9 +31,9 @@ export function unlistDeleted(mirror: ResourceMirror, sinks: Sinks, forgotten: S
     }
     // A resource that is new in this log may have been deleted earlier, so clear that flag.
     for (const id of resources.keys()) {
-      const kind = known.resources.has(id) ? undefined : kindOf(id);
+      const kind = previousLog.resources.has(id) ? undefined : kindOf(id);
       if (kind === 'bridge' || kind === 'rule') sinks.setDeleted(kind, id.slice(kind.length + 1), false);
     }
-    known = mirror.log;
+    previousLog = mirror.log;
   });
 }

@@ -19,21 +19,21 @@ export interface BacklogsDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Raises the health warnings of this node. */
-  readonly concerns: NodeHealth;
+  readonly health: NodeHealth;
   /**
    * Resolves when no other node can still acknowledge reports by an older list of sinks, which includes the backlog
    * states.
    */
-  readonly announce: () => Promise<void>;
+  readonly waitForAllNodes: () => Promise<void>;
   /**
    * Returns false while a member runs an older release without backlogs, whose reports would overtake those in a
    * backlog.
    */
-  readonly isKnownToAll: () => boolean;
+  readonly isSupportedByAll: () => boolean;
   /** Delivers events to the nodes of a sink, and resolves with those that were not accepted. Never rejects. */
   readonly deliver: (id: string, events: readonly BacklogEvent[]) => Promise<UnacceptedEvents>;
   /** Describes why a sink accepts no events, or returns `undefined` if no node runs it. */
-  readonly explain: (id: string) => StuckDiagnosis | undefined;
+  readonly diagnose: (id: string) => StuckDiagnosis | undefined;
 }
 
 /** The state that the leader of a backlog stream holds while it drains the backlog. */
@@ -114,11 +114,13 @@ export class Backlogs {
 
   /** Opens a backlog for a sink, if the sink supports one. */
   open(id: string): void {
-    const { list, streams, isKnownToAll, clock, logger } = this.#deps;
+    const { list, streams, isSupportedByAll, clock, logger } = this.#deps;
     const stream = sinkIdToBacklog(id);
     if (this.#opening.has(id) || (list.backlogs.has(id) && streams.has(stream))) return;
     const entries = Array.from(list.entriesOf(id), ([, entry]) => entry);
-    if (entries.length === 0 || !entries.every(({ takesBacklog }) => takesBacklog === true) || !isKnownToAll()) return;
+    if (entries.length === 0 || !entries.every(({ takesBacklog }) => takesBacklog === true) || !isSupportedByAll()) {
+      return;
+    }
     // The stream must exist before the key tells other nodes to use it. Logs call a sink a `taker`.
     this.#opening.add(id);
     void streams
@@ -231,20 +233,20 @@ export class Backlogs {
    * follow immediately.
    */
   async #round(id: string, drain: Drain): Promise<boolean> {
-    const { list, streams, clock, announce } = this.#deps;
+    const { list, streams, clock, waitForAllNodes } = this.#deps;
     const [state, revision] = [list.backlogs.get(id), list.revisionOf(backlogPath(id))];
     if (state === undefined || !this.#isCurrent(id, drain)) return false;
     // In the states `opening` and `closing`, first wait until all nodes hold their events back.
-    if (!this.#isOpen(id)) await announce();
+    if (!this.#isOpen(id)) await waitForAllNodes();
     if (state === 'opening') drain.closesFromMs = clock.now() + openMinMs;
-    const end = state === 'opening' ? 'stuck' : await this.#drainSome(id, drain);
+    const progress = state === 'opening' ? 'stuck' : await this.#drainSome(id, drain);
     if (!this.#isCurrent(id, drain)) return false;
     let next: BacklogState | undefined = streams.isFull(sinkIdToBacklog(id)) ? 'full' : 'open';
-    if (end === 'caught-up' && state === 'closing') next = undefined;
-    else if (end === 'caught-up' && clock.now() >= drain.closesFromMs) next = 'closing';
-    this.#warn(id, drain, next === 'full');
+    if (progress === 'caught-up' && state === 'closing') next = undefined;
+    else if (progress === 'caught-up' && clock.now() >= drain.closesFromMs) next = 'closing';
+    this.#raiseWarning(id, drain, next === 'full');
     if (next !== state) await this.#write(id, next, revision);
-    return next === 'closing' || end === 'behind';
+    return next === 'closing' || progress === 'behind';
   }
 
   /**
@@ -256,21 +258,22 @@ export class Backlogs {
     const stream = sinkIdToBacklog(id);
     const untilMs = clock.now() + roundMs;
     while (clock.now() < untilMs && this.#isCurrent(id, drain)) {
-      const isNew = drain.batch === undefined;
+      const isFreshRead = drain.batch === undefined;
       const batch = drain.batch ?? (await streams.read(stream, drain.eventsMax));
       const { indexes, cause } = await deliver(id, batch.events);
-      const left = new Set(indexes);
+      const unaccepted = new Set(indexes);
       drain.cause = cause;
-      drain.batch = left.size === 0 ? undefined : { ...batch, events: batch.events.filter((_, at) => left.has(at)) };
-      if (left.size > 0 && left.size === batch.events.length) {
+      drain.batch =
+        unaccepted.size === 0 ? undefined : { ...batch, events: batch.events.filter((_, at) => unaccepted.has(at)) };
+      if (unaccepted.size > 0 && unaccepted.size === batch.events.length) {
         drain.eventsMax = batchEventsMin;
         return 'stuck';
       }
-      if (left.size > 0) continue;
+      if (unaccepted.size > 0) continue;
       await batch.acknowledge();
       // `isLast` of a retried batch is out of date, because events may have been appended since it was read.
-      if (isNew && batch.isLast) return 'caught-up';
-      if (isNew) drain.eventsMax = Math.min(2 * drain.eventsMax, batchEventsMax);
+      if (isFreshRead && batch.isLast) return 'caught-up';
+      if (isFreshRead) drain.eventsMax = Math.min(2 * drain.eventsMax, batchEventsMax);
     }
     return 'behind';
   }
@@ -279,21 +282,21 @@ export class Backlogs {
     return !this.#isStopped && this.#drains.get(id) === drain;
   }
 
-  #warn(id: string, drain: Drain, isFull: boolean): void {
-    const { concerns, explain } = this.#deps;
-    const [stream, silence] = [sinkIdToBacklog(id), explain(id)];
+  #raiseWarning(id: string, drain: Drain, isFull: boolean): void {
+    const { health, diagnose } = this.#deps;
+    const [stream, diagnosis] = [sinkIdToBacklog(id), diagnose(id)];
     // `isAway` means that the nodes of the sink are offline, rather than running but stuck.
-    const cause = silence === undefined ? 'no node runs it' : silence.isAway ? silence.cause : drain.cause;
+    const cause = diagnosis === undefined ? 'no node runs it' : diagnosis.isAway ? diagnosis.cause : drain.cause;
     const effect = isFull ? 'It is full, so new reports are not acknowledged.' : 'New reports are acknowledged.';
-    const pause = id.startsWith('rule ') ? ' Do not pause it, because that drops them.' : '';
-    const nodes = silence?.nodes?.join(', ') ?? '';
-    const start = `Start a node that runs ${id}${nodes === '' ? '' : ` (${nodes})`}.`;
-    const repair = cause === undefined ? 'Wait for it.' : `Repair what ${id} waits for.`;
-    drain.clearWarning = concerns.raise({
+    const pauseAdvice = id.startsWith('rule ') ? ' Do not pause it, because that drops them.' : '';
+    const nodes = diagnosis?.nodes?.join(', ') ?? '';
+    const startAdvice = `Start a node that runs ${id}${nodes === '' ? '' : ` (${nodes})`}.`;
+    const repairAdvice = cause === undefined ? 'Wait for it.' : `Repair what ${id} waits for.`;
+    drain.clearWarning = health.raise({
       kind: 'stopped',
       subject: `the backlog of ${id}`,
       message: `${effect} Those that it has wait in the stream ${stream}: ${cause ?? 'it is catching up'}`,
-      remedy: `${silence?.isAway === false ? repair : start} It then gets them in their order.${pause} To give them up: scalebus stream remove ${stream}`,
+      remedy: `${diagnosis?.isAway === false ? repairAdvice : startAdvice} It then gets them in their order.${pauseAdvice} To give them up: scalebus stream remove ${stream}`,
     });
   }
 

@@ -65,7 +65,7 @@ class OpenEvents {
  */
 export class Beat {
   readonly #clock: Clock;
-  readonly #runs = new Set<() => void>();
+  readonly #pendingCallbacks = new Set<() => void>();
   /** True while a beat is scheduled, so that new events are held for it. */
   #isOn = false;
   /**
@@ -106,7 +106,7 @@ export class Beat {
 
   /** Runs a function at the next beat, once. */
   readonly later = (run: () => void): void => {
-    this.#runs.add(run);
+    this.#pendingCallbacks.add(run);
   };
 
   /** Called for the first event of an event loop turn. Turns batching on if a recent event still has no outcome. */
@@ -115,7 +115,7 @@ export class Beat {
     this.#clock.afterTurn(this.#endTurn);
     if (!this.#isOn && now - this.#open.sinceMs >= periodMs) this.#beginPeriod(now);
     const previousCount = now - this.#previous.sinceMs < 2 * periodMs ? this.#previous.count : 0;
-    if (!this.#isOn && this.#open.count + previousCount > 0) this.#schedule();
+    if (!this.#isOn && this.#open.count + previousCount > 0) this.#scheduleBeat();
     if (this.#isOn) this.#turnCount += 1;
   }
 
@@ -126,14 +126,14 @@ export class Beat {
 
   readonly #endTurn = (): void => {
     this.#countInTurn = 0;
-    if (this.#heldCount >= eventsMax) this.#runAll();
+    if (this.#heldCount >= eventsMax) this.#flush();
   };
 
   /**
    * Schedules the next beat at a multiple of the interval on the wall clock, so that the batches of all nodes reach a
    * leader together and share its fsync.
    */
-  #schedule(): void {
+  #scheduleBeat(): void {
     const clock = this.#clock;
     let intervalMs = beatMs;
     while (2 * intervalMs <= Math.min(this.#busyMs, beatMsMax)) intervalMs *= 2;
@@ -142,24 +142,24 @@ export class Beat {
     setSharedTimer(clock, after(clock.now(), intervalMs - (clock.wallMs() % intervalMs)), () => {
       this.#isOn = false;
       // If all events of this beat came in one turn, they would have shared a batch without waiting, so the beat ends.
-      if (this.#turnCount > 1) this.#schedule();
+      if (this.#turnCount > 1) this.#scheduleBeat();
       this.#turnCount = 0;
-      this.#runAll();
+      this.#flush();
     });
   }
 
-  #runAll(): void {
-    const runs = [...this.#runs];
-    this.#runs.clear();
-    if (this.#heldCount > 0) this.#timeBatch();
+  #flush(): void {
+    const callbacks = [...this.#pendingCallbacks];
+    this.#pendingCallbacks.clear();
+    if (this.#heldCount > 0) this.#measureBatch();
     this.#heldCount = 0;
-    for (const run of runs) run();
+    for (const run of callbacks) run();
   }
 
   /**
    * Samples the busy time until the batch's first outcome. Later events get a new period, so that theirs do not count.
    */
-  #timeBatch(): void {
+  #measureBatch(): void {
     const clock = this.#clock;
     const beforeMs = clock.busyMs?.() ?? 0;
     this.#open.onFirstEnd = () => {

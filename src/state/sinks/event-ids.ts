@@ -18,13 +18,13 @@ export class EventIds {
   }
 
   /**
-   * Returns the id of an event. Without a `given` id, it uses a counter. Otherwise it hashes that id with `salt`, a
+   * Returns the id of an event. Without a `callerId` id, it uses a counter. Otherwise it hashes that id with `salt`, a
    * random string of the cluster. Bridges pass ids to external servers, where the unsalted ids of two clusters with
    * equal device names would collide.
    */
-  create(topic: string, given: string | undefined, salt = ''): string {
-    if (given === undefined) return this.#prefix + (this.#count += 1).toString(36);
-    return bytesToHex(this.#secrets.hmac(textToBytes(salt), textToBytes(`${topic}\n${given}`)), 0, 12);
+  create(topic: string, callerId: string | undefined, salt = ''): string {
+    if (callerId === undefined) return this.#prefix + (this.#count += 1).toString(36);
+    return bytesToHex(this.#secrets.hmac(textToBytes(salt), textToBytes(`${topic}\n${callerId}`)), 0, 12);
   }
 
   /** Returns true if the id came from this node's counter, in which case no other node can send the event. */

@@ -11,7 +11,7 @@ import { beatMs } from './beat.js';
  * A sender may linger after it has been silent for this many times the limit. Lingering therefore never adds more than
  * a quarter to its reporting period.
  */
-export const quietLimits = 4;
+export const quietPeriodFactor = 4;
 /**
  * Maximum number of lingering events of one sender. Many devices wake up and send a few messages in a row, but a sender
  * with more is uploading a backlog.
@@ -36,7 +36,7 @@ const costSampleShareMax = 2 * busyShare;
  * The assumed gap between senders at the start and after a silence, as a multiple of the limit. Nothing lingers until
  * several senders have arrived in quick succession.
  */
-const sparseGapLimits = 2;
+const sparseGapFactor = 2;
 
 /**
  * Delays the reports of senders that are not latency-sensitive, to build larger batches, like `linger.ms` of Kafka. A
@@ -54,24 +54,24 @@ export class Linger implements SenderPace {
   readonly #clock: Clock;
   readonly #limitMs: number;
   /**
-   * When each sender was last active. This map and `#previous` are two generations, so that silent senders expire
+   * When each sender was last active. This map and `#previousLastActiveMs` are two generations, so that silent senders expire
    * without a scan.
    */
-  #active = new Map<string, number>();
-  #previous = new Map<string, number>();
-  /** When the current generation of `#active` began. */
+  #lastActiveMs = new Map<string, number>();
+  #previousLastActiveMs = new Map<string, number>();
+  /** When the current generation of `#lastActiveMs` began. */
   #generationMs = -Infinity;
   /** The number of events that each sender has in the open batch. */
-  readonly #held = new Map<string, number>();
+  readonly #heldCountBySender = new Map<string, number>();
   #heldCount = 0;
   /** Callbacks that send the open batch to the sinks. */
-  readonly #runs = new Set<() => void>();
+  readonly #sinkCallbacks = new Set<() => void>();
   /** Callbacks that send lingering events to live subscribers. */
-  readonly #liveRuns = new Set<() => void>();
+  readonly #liveCallbacks = new Set<() => void>();
   #cancelFlush: CancelTimer | undefined;
   #cancelLive: CancelTimer | undefined;
   /** When a previously quiet sender last sent an event. */
-  #arrivalMs = -Infinity;
+  #lastArrivalMs = -Infinity;
   /** When a sender last forced an early flush. */
   #interruptedMs = -Infinity;
   /** Lingering is off until this time, after repeated early flushes. */
@@ -88,7 +88,7 @@ export class Linger implements SenderPace {
   constructor(clock: Clock, limitMs: number) {
     this.#clock = clock;
     this.#limitMs = limitMs;
-    this.#gapMs = sparseGapLimits * limitMs;
+    this.#gapMs = sparseGapFactor * limitMs;
     this.#costMs = limitMs * busyShare;
   }
 
@@ -96,7 +96,7 @@ export class Linger implements SenderPace {
   get isOn(): boolean {
     const intervalMs = this.#intervalMs;
     const nowMs = this.#clock.now();
-    if (nowMs < this.#pausedUntilMs || nowMs - this.#arrivalMs >= quietLimits * this.#limitMs) return false;
+    if (nowMs < this.#pausedUntilMs || nowMs - this.#lastArrivalMs >= quietPeriodFactor * this.#limitMs) return false;
     return intervalMs > beatMs && this.#gapMs < intervalMs;
   }
 
@@ -110,7 +110,7 @@ export class Linger implements SenderPace {
 
   mayLinger(sender: string): boolean {
     const wasQuiet = this.#noteActive(sender);
-    const count = this.#held.get(sender);
+    const count = this.#heldCountBySender.get(sender);
     // A sender joins the batch only after a quiet period, and only if lingering is worthwhile.
     if (count === undefined && !(wasQuiet && this.#noteArrival())) return false;
     if (count === burstMax) {
@@ -118,7 +118,7 @@ export class Linger implements SenderPace {
       return false;
     }
     if (this.#heldCount >= eventsMax) this.flush();
-    this.#held.set(sender, (count ?? 0) + 1);
+    this.#heldCountBySender.set(sender, (count ?? 0) + 1);
     this.#heldCount += 1;
     this.#scheduleFlush();
     return true;
@@ -130,12 +130,12 @@ export class Linger implements SenderPace {
   }
 
   holds(sender: string): boolean {
-    return this.#heldCount > 0 && this.#held.has(sender);
+    return this.#heldCount > 0 && this.#heldCountBySender.has(sender);
   }
 
   /** Runs a function with the next batch, once. */
   readonly later = (run: () => void): void => {
-    this.#runs.add(run);
+    this.#sinkCallbacks.add(run);
     this.#scheduleFlush();
   };
 
@@ -152,10 +152,10 @@ export class Linger implements SenderPace {
     this.#cancelFlush?.();
     this.#cancelFlush = undefined;
     this.#busyAtFlushMs = this.#heldCount > 0 ? this.#clock.busyMs?.() : undefined;
-    this.#held.clear();
+    this.#heldCountBySender.clear();
     this.#heldCount = 0;
     this.flushLive();
-    runAll(this.#runs);
+    runAll(this.#sinkCallbacks);
   };
 
   /**
@@ -166,11 +166,11 @@ export class Linger implements SenderPace {
     if (this.#cancelLive === undefined) return;
     this.#cancelLive();
     this.#cancelLive = undefined;
-    runAll(this.#liveRuns);
+    runAll(this.#liveCallbacks);
   };
 
   readonly #scheduleLive = (run: () => void): void => {
-    this.#liveRuns.add(run);
+    this.#liveCallbacks.add(run);
     // `atGrid` fires at the next multiple of the interval on the wall clock, which is the same moment on all nodes.
     this.#cancelLive ??= atGrid(this.#clock, beatMs, this.flushLive);
   };
@@ -192,7 +192,7 @@ export class Linger implements SenderPace {
    */
   #interrupt(): void {
     const nowMs = this.#clock.now();
-    if (nowMs - this.#interruptedMs < beatMs) this.#pausedUntilMs = nowMs + quietLimits * this.#limitMs;
+    if (nowMs - this.#interruptedMs < beatMs) this.#pausedUntilMs = nowMs + quietPeriodFactor * this.#limitMs;
     this.#interruptedMs = nowMs;
     this.flush();
   }
@@ -204,29 +204,29 @@ export class Linger implements SenderPace {
   /** Records the activity of a sender. Returns whether it had been quiet before. */
   #noteActive(sender: string): boolean {
     const nowMs = this.#clock.now();
-    const quietMs = quietLimits * this.#limitMs;
+    const quietMs = quietPeriodFactor * this.#limitMs;
     if (nowMs - this.#generationMs > quietMs) {
-      [this.#previous, this.#active, this.#generationMs] = [this.#active, new Map(), nowMs];
+      [this.#previousLastActiveMs, this.#lastActiveMs, this.#generationMs] = [this.#lastActiveMs, new Map(), nowMs];
     }
-    const lastMs = this.#active.get(sender) ?? this.#previous.get(sender) ?? -Infinity;
-    this.#active.set(sender, nowMs);
+    const lastMs = this.#lastActiveMs.get(sender) ?? this.#previousLastActiveMs.get(sender) ?? -Infinity;
+    this.#lastActiveMs.set(sender, nowMs);
     return nowMs - lastMs >= quietMs;
   }
 
   /** Records the arrival of a quiet sender. Returns whether lingering is worthwhile. */
   #noteArrival(): boolean {
     const nowMs = this.#clock.now();
-    const gapMs = nowMs - this.#arrivalMs;
-    const sparseMs = sparseGapLimits * this.#limitMs;
+    const gapMs = nowMs - this.#lastArrivalMs;
+    const sparseMs = sparseGapFactor * this.#limitMs;
     this.#gapMs =
-      gapMs > quietLimits * this.#limitMs ? sparseMs : this.#gapMs + (gapMs - this.#gapMs) * gapSampleWeight;
-    this.#arrivalMs = nowMs;
+      gapMs > quietPeriodFactor * this.#limitMs ? sparseMs : this.#gapMs + (gapMs - this.#gapMs) * gapSampleWeight;
+    this.#lastArrivalMs = nowMs;
     return this.isOn;
   }
 }
 
-function runAll(runs: Set<() => void>): void {
-  const due = [...runs];
-  runs.clear();
+function runAll(callbacks: Set<() => void>): void {
+  const due = [...callbacks];
+  callbacks.clear();
   for (const run of due) run();
 }

@@ -21,7 +21,7 @@ export interface ListLeaseDeps {
 }
 
 /** A report that was published while the lease had expired. */
-interface UncheckedReport {
+interface WaitingReport {
   readonly topic: string;
   /** The sinks to which the report was sent. */
   readonly known: TopicSinks;
@@ -73,7 +73,7 @@ export class ListLease {
   /** Notified when an outage begins. */
   readonly outages = new Listeners<void>();
   readonly #deps: ListLeaseDeps;
-  readonly #unchecked: UncheckedReport[] = [];
+  readonly #waitingReports: WaitingReport[] = [];
   #state = valid;
   #renewAtMs = -Infinity;
   #fullReadAtMs = -Infinity;
@@ -91,15 +91,15 @@ export class ListLease {
   }
 
   /** Delays the outcome of a report that was published during an expired lease, until the lease is renewed. */
-  awaitRenewal(report: UncheckedReport): void {
-    this.#unchecked.push(report);
+  awaitRenewal(report: WaitingReport): void {
+    this.#waitingReports.push(report);
   }
 
   /** Updates the state, and settles the reports that no longer need to wait. */
   tick(): void {
     const { host, isReplicated } = this.#deps;
     if (isReplicated) this.#updateState();
-    this.#settle(this.#state.kind === 'outage' ? Infinity : host.environment.clock.now());
+    this.#settleWaitingReports(this.#state.kind === 'outage' ? Infinity : host.environment.clock.now());
   }
 
   /**
@@ -120,7 +120,7 @@ export class ListLease {
   }
 
   stop(): void {
-    this.#settle(Infinity);
+    this.#settleWaitingReports(Infinity);
   }
 
   #updateState(): void {
@@ -147,18 +147,18 @@ export class ListLease {
 
   /**
    * Settles all waiting reports if the lease is valid again, and otherwise fails those whose deadline is at or before
-   * `nowMs`. `Infinity` fails all of them.
+   * `cutoffMs`. `Infinity` fails all of them.
    */
-  #settle(nowMs: number): void {
-    for (const report of this.#unchecked.splice(0)) {
-      if (this.#deps.list.isFresh) report.done(this.#findMissed(report));
-      else if (nowMs >= report.untilMs) report.done(createUnknownSinksError());
-      else this.#unchecked.push(report);
+  #settleWaitingReports(cutoffMs: number): void {
+    for (const report of this.#waitingReports.splice(0)) {
+      if (this.#deps.list.isFresh) report.done(this.#findMissedSinkError(report));
+      else if (cutoffMs >= report.untilMs) report.done(createUnknownSinksError());
+      else this.#waitingReports.push(report);
     }
   }
 
   /** Returns an error if the renewed list has a sink for the topic that the report was not sent to. */
-  #findMissed({ topic, known }: UncheckedReport): ClusterError | undefined {
+  #findMissedSinkError({ topic, known }: WaitingReport): ClusterError | undefined {
     const { sinks } = this.#deps.list.find(topic);
     if (sinks === known.sinks) return undefined;
     const ids = new Set(known.sinks.map((sink) => sinkId(sink)));

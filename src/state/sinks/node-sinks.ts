@@ -118,7 +118,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
   readonly #isReplicated: boolean;
   readonly #list: SinkList;
   readonly #lease: ListLease;
-  readonly #own: OwnSinks;
+  readonly #ownSinks: OwnSinks;
   readonly #publisher: SinkPublisher;
   readonly #sender: SinkSender;
   readonly #receiver: SinkReceiver;
@@ -145,28 +145,28 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#host = host;
     this.#isReplicated = isReplicated;
     this.#list = list;
-    this.#own = new OwnSinks({
+    this.#ownSinks = new OwnSinks({
       ...deps,
       self: host.name,
       isPlain: !isReplicated,
       list,
       newSalt,
-      announce: () => this.#announce(),
+      announce: () => this.#waitForAllNodes(),
       isRemoved: (stream, id) => this.#streamAccess?.streams.isRemoved(stream, id) === true,
     });
-    const onRenewed = (): void => (this.#phase.kind === 'stopped' ? undefined : this.#own.sync());
+    const onRenewed = (): void => (this.#phase.kind === 'stopped' ? undefined : this.#ownSinks.sync());
     this.#lease = new ListLease({ host, list, isReplicated, onRenewed });
-    this.#receiver = new SinkReceiver({ self: host.name, clock, logger, own: this.#own });
+    this.#receiver = new SinkReceiver({ self: host.name, clock, logger, own: this.#ownSinks });
     this.#sender = new SinkSender({
       host,
       list,
       eventIds,
-      own: this.#own,
+      own: this.#ownSinks,
       receiver: this.#receiver,
       client: () => this.#client,
       findStreamAccess: () => this.#streamAccess,
       isBeatOn: () => this.#publisher.isBeatOn,
-      explain: (sink) => this.#explain(sink),
+      explain: (sink) => this.#diagnose(sink),
     });
     const findStopError = () => (this.#phase.kind === 'stopped' ? this.#createStopError() : undefined);
     this.#publisher = new SinkPublisher({
@@ -201,20 +201,20 @@ export class NodeSinks implements Sinks, SinkDirectory {
       );
     }
     this.#cleanups.push(onGrid(environment.clock, tickMs, () => this.#tick()));
-    const keys = this.#host.api(registry);
+    const registryApi = this.#host.api(registry);
     // A watch that starts before this node has discovered the voters would fail permanently.
-    keys.whenPresent(() => {
+    registryApi.whenPresent(() => {
       if (this.#phase.kind === 'stopped') return;
       this.#cleanups.push(
         watchLostNodes(
-          keys,
-          (lost) => void (this.#own.lostNodes = lost),
+          registryApi,
+          (lost) => void (this.#ownSinks.lostNodes = lost),
           (error) => environment.logger.warn('the sinks of lost nodes are not removed', { error }),
         ),
       );
     });
     // A node without replication starts to register its sinks only now.
-    this.#own.wake();
+    this.#ownSinks.wake();
     this.#tick();
   }
 
@@ -227,14 +227,14 @@ export class NodeSinks implements Sinks, SinkDirectory {
       streams: streams.backlogs,
       clock,
       logger,
-      concerns: healthOf(host),
-      announce: () => this.#announce(),
-      isKnownToAll: () =>
+      health: healthOf(host),
+      waitForAllNodes: () => this.#waitForAllNodes(),
+      isSupportedByAll: () =>
         findMissingCapability(host.clusterParts.rpc.instances(sinksContract), byTag(backlogsTag)).length === 0,
       deliver: (id, events) => this.#sender.sendBatch(id, events),
-      explain: (id) => {
+      diagnose: (id) => {
         const sink = this.#list.newest.get(id);
-        return sink && this.#explain(sink);
+        return sink && this.#diagnose(sink);
       },
     });
     this.#streamAccess = { streams, backlogs };
@@ -248,7 +248,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#lease.stop();
     this.#streamAccess?.backlogs.stop();
     this.#store?.stop();
-    this.#own.stop();
+    this.#ownSinks.stop();
     this.#list.stop();
     this.#publisher.releaseEarlyOutputs();
   }
@@ -286,7 +286,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
    * The ids of this node's sinks that are not in the registry, because neither this node nor a peer has replication.
    */
   get unlisted(): readonly string[] {
-    return this.#own.unlisted;
+    return this.#ownSinks.unlisted;
   }
 
   get listed(): ReadonlyMap<string, Sink> {
@@ -319,25 +319,25 @@ export class NodeSinks implements Sinks, SinkDirectory {
   // Changing the list
 
   claim(sink: SinkClaim): Claim {
-    return this.#own.claim(sink);
+    return this.#ownSinks.claim(sink);
   }
 
   async remove(kind: SinkKind, name: string): Promise<void> {
     const id = sinkId({ kind, name });
     // `true` deletes the entries of all nodes, not only that of this one.
-    await this.#own.end(id, true);
+    await this.#ownSinks.end(id, true);
     // A deleted bridge retains its backlog, like its queue. A deleted rule retains it only during the grace period in
     // which the rule can be restored.
     if (kind !== 'rule') return;
-    const isLost = dataOwnersOf(this.#host).listRetainedRevisions(`rule/${name}`).length === 0;
+    const isPermanent = dataOwnersOf(this.#host).listRetainedRevisions(`rule/${name}`).length === 0;
     const backlogs = this.#streamAccess?.backlogs;
-    await (isLost ? backlogs?.remove(id) : backlogs?.detach(id));
+    await (isPermanent ? backlogs?.remove(id) : backlogs?.detach(id));
   }
 
   async removeListed(kind: SinkKind, name: string): Promise<void> {
     const id = sinkId({ kind, name });
     this.#changes.tell(id);
-    if (this.#list.newest.has(id) && this.#own.find(id) === undefined) await this.remove(kind, name);
+    if (this.#list.newest.has(id) && this.#ownSinks.find(id) === undefined) await this.remove(kind, name);
   }
 
   setDeleted(kind: SinkKind, name: string, isDeleted: boolean): void {
@@ -347,8 +347,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   setForgotten(kind: SinkKind, name: string, isForgotten: boolean): void {
-    if (isForgotten) this.#own.forgotten.add(sinkId({ kind, name }));
-    else this.#own.forgotten.delete(sinkId({ kind, name }));
+    if (isForgotten) this.#ownSinks.forgotten.add(sinkId({ kind, name }));
+    else this.#ownSinks.forgotten.delete(sinkId({ kind, name }));
   }
 
   /**
@@ -356,7 +356,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
    * closes, wait for that. It requests a refresh from all other nodes. If one of them does not confirm, it waits until
    * that node's lease must have expired.
    */
-  async #announce(): Promise<void> {
+  async #waitForAllNodes(): Promise<void> {
     const { name: self, clusterParts, environment } = this.#host;
     const { clock } = environment;
     const untilMs = clock.now() + leaseMs;
@@ -384,9 +384,9 @@ export class NodeSinks implements Sinks, SinkDirectory {
     if (storage === undefined) return;
     const { clock, logger } = environment;
     this.#store = new SinkListStore({ store: storage.state, clock, logger, known: () => this.#list.known });
-    const known = this.#store.load();
+    const savedList = this.#store.load();
     // Wait for the saved sinks until the registry turns out to be the one that they came from.
-    if (known !== undefined) this.#list.holdEarlier(known);
+    if (savedList !== undefined) this.#list.holdEarlier(savedList);
   }
 
   #onListChanged(): void {
@@ -421,15 +421,17 @@ export class NodeSinks implements Sinks, SinkDirectory {
   #repeatDeletions(): void {
     const nowMs = this.#host.environment.clock.now();
     for (const [id, deleted] of this.#deleted) {
-      const before = deleted.nodes;
+      const previousNodes = deleted.nodes;
       deleted.nodes = this.nodesOf(id);
       if (nowMs - deleted.atMs > deletionMemoryMs) this.#deleted.delete(id);
-      else if (deleted.nodes.length === 0 && before.length > 0 && before.every(this.#isMember)) this.#changes.tell(id);
+      else if (deleted.nodes.length === 0 && previousNodes.length > 0 && previousNodes.every(this.#isMember)) {
+        this.#changes.tell(id);
+      }
     }
   }
 
   /** Returns the cause and the remedy that warnings and errors give for a sink that accepts no events. */
-  #explain(sink: SinkEntry): StuckDiagnosis {
+  #diagnose(sink: SinkEntry): StuckDiagnosis {
     const nodes =
       sink.kind === 'stream'
         ? (this.#streamAccess?.streams.replicasOf(sink.name) ?? [])

@@ -29,7 +29,7 @@ export class OutcomeCollector {
   }
 
   /** Adds a sink, which must report its result by calling `done`. */
-  expect(): void {
+  addSink(): void {
     this.hold();
     this.reached += 1;
   }
@@ -49,15 +49,15 @@ export class OutcomeCollector {
   };
 
   /**
-   * Records the result of the bus. Either this or `thrown` MUST be called once, after the last `expect`. `isHandled`
+   * Records the result of the bus. Either this or `thrown` MUST be called once, after the last `addSink`. `isHandled`
    * means that the caller requires ordinary subscribers to handle the event, so that their failures count too.
    */
-  published(sent: Receipt | ConfirmReport, isHandled: boolean): void {
-    const missing = 'missing' in sent ? sent.missing : [];
+  recordBusResult(busResult: Receipt | ConfirmReport, isHandled: boolean): void {
+    const missing = 'missing' in busResult ? busResult.missing : [];
     // The bus counts its receivers as local subscribers, other nodes, and subscription groups.
-    this.reached += sent.local + sent.nodes + sent.groups;
-    this.#missing = missing.length + sent.dropped;
-    if (isHandled && (sent.dropped > 0 || missing.some(({ why }) => why !== 'handler-failed'))) {
+    this.reached += busResult.local + busResult.nodes + busResult.groups;
+    this.#missing = missing.length + busResult.dropped;
+    if (isHandled && (busResult.dropped > 0 || missing.some(({ why }) => why !== 'handler-failed'))) {
       this.#fail('retry', new ClusterError('unavailable', 'a subscriber is unreachable, or its queue is full'));
     } else if (isHandled && missing[0] !== undefined) {
       // `isFinal` means that the handler has rejected the event as one that it can never process.
@@ -68,7 +68,7 @@ export class OutcomeCollector {
   }
 
   /** Records an error thrown by the bus or by one of its hooks. */
-  thrown(thrown: unknown): void {
+  recordBusError(thrown: unknown): void {
     const error = ClusterError.from(thrown, 'handler-failed');
     this.#fail(
       ['stopped', 'not-started', 'unavailable', 'overloaded'].includes(error.code) ? 'retry' : 'refused',

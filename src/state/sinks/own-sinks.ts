@@ -17,7 +17,7 @@ import {
   sinksRoot,
   toAwaited,
 } from './sink-entry.js';
-import { type KnownSinks, leaseMs, type SinkList } from './sink-list.js';
+import { type SinkSnapshot, leaseMs, type SinkList } from './sink-list.js';
 
 export interface OwnSinksDeps {
   readonly self: string;
@@ -56,7 +56,7 @@ const waitMaxMs = leaseMs + 2000;
 const writesMax = 32;
 
 /** A sink that runs on this node, with its registry entry. */
-interface OwnSink {
+interface LocalSink {
   readonly claim: SinkClaim;
   readonly entry: SinkEntry;
   readonly path: string;
@@ -98,13 +98,13 @@ export class OwnSinks {
   readonly forgotten: Set<string> = new Set();
   readonly #deps: OwnSinksDeps;
   /** The sinks that run on this node, by id. */
-  readonly #own = new Map<string, OwnSink>();
+  readonly #localSinks = new Map<string, LocalSink>();
   /**
    * The claims that still have to be written. Other claims are rewritten only if their entry is missing, so that two
    * versions do not overwrite each other forever, or if another stream with the same name has had the entry for
    * `replacedMaxMs`.
    */
-  readonly #unwritten = new Set<OwnSink>();
+  readonly #unwritten = new Set<LocalSink>();
   /** Pending deletions, by sink id. */
   readonly #removals = new Map<string, PendingRemoval>();
   /**
@@ -115,10 +115,10 @@ export class OwnSinks {
   /** When each entry of this node was first seen without a claim, by registry path. */
   #unclaimedSinceMs = new Map<string, number>();
   /** The promises that the next successful round resolves. */
-  readonly #waiting: Pending[] = [];
+  readonly #syncWaiters: Pending[] = [];
   #isSyncing = false;
   /** If true, the next round compares all entries. Otherwise it checks only the sinks that were claimed or removed. */
-  #isRepairDue = false;
+  #needsFullSync = false;
   /** True on a node without replication until `wake` is called. Nothing is written meanwhile. */
   #isDormant: boolean;
 
@@ -129,19 +129,19 @@ export class OwnSinks {
 
   /** The ids of the sinks that no node waits for, because this node has not started to register them. */
   get unlisted(): readonly string[] {
-    return this.#isDormant ? [...this.#own.keys()] : [];
+    return this.#isDormant ? [...this.#localSinks.keys()] : [];
   }
 
   /** Starts writing to the registry, beginning with the sinks claimed so far. */
   wake(): void {
     if (!this.#isDormant) return;
     this.#isDormant = false;
-    for (const own of this.#own.values()) this.#unwritten.add(own);
+    for (const localSink of this.#localSinks.values()) this.#unwritten.add(localSink);
     void this.#requestSync();
   }
 
   find(id: string): SinkClaim | undefined {
-    return this.#own.get(id)?.claim;
+    return this.#localSinks.get(id)?.claim;
   }
 
   /** Registers a sink that starts on this node, and returns the handle with which it stops. */
@@ -149,39 +149,39 @@ export class OwnSinks {
     const id = sinkId(claim);
     const { self: node, isPlain } = this.#deps;
     const entry = claim.kind === 'stream' ? claim : { ...claim, node, isPlain: isPlain || undefined };
-    const own = { claim, entry, path: entryToPath(entry) };
-    this.#own.set(id, own);
-    if (!this.#isDormant) this.#unwritten.add(own);
+    const localSink = { claim, entry, path: entryToPath(entry) };
+    this.#localSinks.set(id, localSink);
+    if (!this.#isDormant) this.#unwritten.add(localSink);
     this.#removals.delete(id);
     const synced = this.#requestSync();
     // Returns false if a later claim of the same sink has replaced this one.
-    const release = (): boolean => this.#own.get(id) === own && this.#own.delete(id);
+    const dropClaim = (): boolean => this.#localSinks.get(id) === localSink && this.#localSinks.delete(id);
     return {
       known: () => this.#waitForSync(synced),
       release: () => {
         // Removing the entry of a forgotten sink replaces it with an awaited one.
-        if (release() && this.forgotten.has(id)) this.#removals.set(id, { isEverywhere: false, dueMs: 0 });
+        if (dropClaim() && this.forgotten.has(id)) this.#removals.set(id, { isEverywhere: false, dueMs: 0 });
       },
       handOver: () => {
-        if (release() && !this.#isDormant) {
+        if (dropClaim() && !this.#isDormant) {
           this.#removals.set(id, { isEverywhere: false, dueMs: this.#deps.clock.now() + handOverMs });
         }
       },
-      withdraw: async () => (release() ? this.end(id, false) : undefined),
+      withdraw: async () => (dropClaim() ? this.end(id, false) : undefined),
     };
   }
 
   /** Deletes this node's entry of a sink, or with `isEverywhere` all of its entries. */
   end(id: string, isEverywhere: boolean): Promise<void> {
-    this.#own.delete(id);
+    this.#localSinks.delete(id);
     if (!this.#isDormant) this.#removals.set(id, { isEverywhere, isWanted: true, dueMs: 0 });
     return this.#waitForSync(this.#requestSync());
   }
 
   /** Starts a round if the registry differs from this node's sinks, or if earlier work is still pending. */
   sync(): void {
-    this.#isRepairDue ||= this.#findAllWrites().length > 0 || this.#findRemovedStreams().length > 0;
-    if (this.#isRepairDue || this.#waiting.length > 0 || this.#deps.list.earlier !== undefined) this.#startSync();
+    this.#needsFullSync ||= this.#findAllWrites().length > 0 || this.#findRemovedStreams().length > 0;
+    if (this.#needsFullSync || this.#syncWaiters.length > 0 || this.#deps.list.earlier !== undefined) this.#startSync();
   }
 
   /**
@@ -189,13 +189,13 @@ export class OwnSinks {
    * stopped node.
    */
   stop(): void {
-    for (const waiting of this.#waiting.splice(0)) waiting.resolve();
+    for (const waiting of this.#syncWaiters.splice(0)) waiting.resolve();
   }
 
   #requestSync(): Promise<void> {
     if (this.#isDormant) return Promise.resolve();
-    const pending = this.#waiting[0] ?? new Pending();
-    if (this.#waiting.length === 0) this.#waiting.push(pending);
+    const pending = this.#syncWaiters[0] ?? new Pending();
+    if (this.#syncWaiters.length === 0) this.#syncWaiters.push(pending);
     this.#startSync();
     return pending.promise;
   }
@@ -216,84 +216,87 @@ export class OwnSinks {
     let waiting: Pending[] = [];
     try {
       do {
-        waiting = this.#waiting.splice(0);
-        const known = (await this.#round()) ? this.#deps.announce() : Promise.resolve();
-        for (const pending of waiting) void known.then(pending.resolve);
-      } while (this.#waiting.length > 0);
+        waiting = this.#syncWaiters.splice(0);
+        const announced = (await this.#runRound()) ? this.#deps.announce() : Promise.resolve();
+        for (const pending of waiting) void announced.then(pending.resolve);
+      } while (this.#syncWaiters.length > 0);
     } catch (error) {
-      this.#waiting.push(...waiting);
+      this.#syncWaiters.push(...waiting);
       this.#deps.logger.debug('the registry has not taken the sinks of this node yet', { error });
     }
     this.#isSyncing = false;
   }
 
   /** Runs one round of writes. Returns true if it has written an entry, which must then be announced. */
-  async #round(): Promise<boolean> {
+  async #runRound(): Promise<boolean> {
     const { list, clock } = this.#deps;
     const claims = [...this.#unwritten];
     const dueRemovals = [...this.#removals].filter(([, { dueMs }]) => dueMs <= clock.now());
     // Bring the cached list up to date before comparing with it.
     await list.check();
-    const isCarried = list.earlier !== undefined && (await this.#carryOver(list.earlier));
-    const removed = this.#isRepairDue ? this.#findRemovedStreams() : [];
-    const writes = this.#isRepairDue
+    const hasCarriedOver = list.earlier !== undefined && (await this.#carryOver(list.earlier));
+    const removedStreams = this.#needsFullSync ? this.#findRemovedStreams() : [];
+    const writes = this.#needsFullSync
       ? this.#findAllWrites()
       : this.#findWrites(
           this.#unwritten,
           dueRemovals.flatMap(([id]) => [...list.entriesOf(id)]),
         );
-    this.#isRepairDue = false;
+    this.#needsFullSync = false;
     await this.#commit(writes);
-    for (const own of claims) this.#unwritten.delete(own);
-    for (const [id, end] of dueRemovals) if (this.#removals.get(id) === end) this.#removals.delete(id);
+    for (const localSink of claims) this.#unwritten.delete(localSink);
+    for (const [id, removal] of dueRemovals) if (this.#removals.get(id) === removal) this.#removals.delete(id);
     // Each deletion is conditional on the revision that was seen, because a new stream may have taken the name
     // meanwhile.
-    for (const found of removed) await this.#commit([{ type: 'delete', path: found.path }], [found]);
-    if (writes.length + removed.length > 0) await list.check();
-    return isCarried || writes.some(({ type }) => type === 'put');
+    for (const condition of removedStreams) await this.#commit([{ type: 'delete', path: condition.path }], [condition]);
+    if (writes.length + removedStreams.length > 0) await list.check();
+    return hasCarriedOver || writes.some(({ type }) => type === 'put');
   }
 
   /**
    * Registers the sinks of an earlier registry as awaited. Returns false if another node has already carried over this
    * revision or a later one, because an operator may have deleted those entries since.
    */
-  async #carryOver(earlier: KnownSinks): Promise<boolean> {
+  async #carryOver(earlier: SinkSnapshot): Promise<boolean> {
     const { list, registry } = this.#deps;
     const path = nameToPath(earlierRoot, earlier.salt);
-    const { entries: marks } = await registry().list(earlierRoot);
-    const mark = marks.find((one) => one.path === path);
+    const { entries: markers } = await registry().list(earlierRoot);
+    const marker = markers.find((one) => one.path === path);
     // Without a marker the number is `NaN`, which also requires the carry-over.
-    const isDue = !(Number(mark?.value) >= earlier.revision);
+    const needsCarryOver = !(Number(marker?.value) >= earlier.revision);
     await list.read();
     const missing = [...earlier.sinks].filter(([id]) => [...list.entriesOf(id)].length === 0);
-    this.#abandoned = new Set(isDue ? [] : missing.map(([id]) => id));
-    if (isDue) {
+    this.#abandoned = new Set(needsCarryOver ? [] : missing.map(([id]) => id));
+    if (needsCarryOver) {
       const writes = missing.map(([, entry]) => toPut(entry));
       // An existing marker means that a node with an older list has carried over first, possibly including sinks that
       // were deleted later. Delete those. But if there is a second marker, such entries may come from another lost
       // registry, and must stay.
-      if (mark !== undefined && marks.length === 1) writes.push(...this.#findDeleted(earlier));
+      if (marker !== undefined && markers.length === 1) writes.push(...this.#findObsoleteAwaited(earlier));
       writes.push({ type: 'put', path, value: String(earlier.revision) });
       // If another node has changed the marker meanwhile, start over.
-      if (!(await this.#commit(writes, [{ path, revision: mark?.revision ?? 0 }]))) return this.#carryOver(earlier);
+      if (!(await this.#commit(writes, [{ path, revision: marker?.revision ?? 0 }]))) return this.#carryOver(earlier);
       await list.check();
     }
     list.releaseEarlier(earlier);
-    return isDue;
+    return needsCarryOver;
   }
 
   /** Returns deletions for the awaited entries that are not among the given sinks of the earlier registry. */
-  #findDeleted({ sinks }: KnownSinks): readonly RegistryWrite[] {
+  #findObsoleteAwaited({ sinks }: SinkSnapshot): readonly RegistryWrite[] {
     return [...this.#deps.list.entries].flatMap(([path, entry]) =>
       entry.isAwaited === true && !sinks.has(sinkId(entry)) ? { type: 'delete' as const, path } : [],
     );
   }
 
   /**
-   * Commits the writes in batches, each together with the root key. Returns false if one of the `given` conditions does
+   * Commits the writes in batches, each together with the root key. Returns false if one of the `extraConditions` conditions does
    * not hold.
    */
-  async #commit(writes: readonly RegistryWrite[], given: readonly RegistryCondition[] = []): Promise<boolean> {
+  async #commit(
+    writes: readonly RegistryWrite[],
+    extraConditions: readonly RegistryCondition[] = [],
+  ): Promise<boolean> {
     const { list, registry, newSalt } = this.#deps;
     for (let start = 0; start < writes.length;) {
       const batch = writes.slice(start, start + writesMax);
@@ -302,7 +305,7 @@ export class OwnSinks {
       const { salt } = list;
       // Several nodes may find the registry empty. Only the first may set the salt, because nodes interpret a changed
       // salt as a new registry.
-      const conditions = salt === undefined ? [...given, { path: sinksRoot, revision: 0 }] : given;
+      const conditions = salt === undefined ? [...extraConditions, { path: sinksRoot, revision: 0 }] : extraConditions;
       const root = { type: 'put', path: sinksRoot, value: salt ?? newSalt() } as const;
       const { committed } = await registry().commit({ conditions, writes: [...batch, root] });
       if (committed) start += writesMax;
@@ -330,18 +333,20 @@ export class OwnSinks {
   #findAllWrites(): readonly RegistryWrite[] {
     const { list, clock, self } = this.#deps;
     if (!list.isLoaded) return [];
-    const others = [...list.entries].filter(([path, entry]) => !this.#isOwn(path, entry));
+    const others = [...list.entries].filter(([path, entry]) => !this.#isClaimedHere(path, entry));
     const unclaimed = others.filter(([, { node }]) => node === self);
     this.#unclaimedSinceMs = new Map(
       unclaimed.map(([path]) => [path, this.#unclaimedSinceMs.get(path) ?? clock.now()]),
     );
-    return this.#findWrites(this.#own.values(), others);
+    return this.#findWrites(this.#localSinks.values(), others);
   }
 
   /** Returns the writes that add the entries of `claims` where needed, and delete the obsolete ones among `listed`. */
-  #findWrites(claims: Iterable<OwnSink>, listed: Iterable<[string, SinkEntry]>): readonly RegistryWrite[] {
-    const puts = [...claims].filter((own) => this.#needsWrite(own)).map(({ entry }) => toPut(entry));
-    const obsolete = [...listed].filter(([path, entry]) => !this.#isOwn(path, entry) && this.#isObsolete(path, entry));
+  #findWrites(claims: Iterable<LocalSink>, listed: Iterable<[string, SinkEntry]>): readonly RegistryWrite[] {
+    const puts = [...claims].filter((localSink) => this.#needsWrite(localSink)).map(({ entry }) => toPut(entry));
+    const obsolete = [...listed].filter(
+      ([path, entry]) => !this.#isClaimedHere(path, entry) && this.#isObsolete(path, entry),
+    );
     for (const [, entry] of obsolete) {
       if (entry.node === this.#deps.self && this.#mustAwait(sinkId(entry))) puts.push(toPut(toAwaited(entry)));
     }
@@ -355,8 +360,8 @@ export class OwnSinks {
     return this.forgotten.has(id) && !this.#abandoned.has(id) && this.#removals.get(id)?.isWanted !== true;
   }
 
-  #isOwn(path: string, entry: SinkEntry): boolean {
-    return this.#own.get(sinkId(entry))?.path === path;
+  #isClaimedHere(path: string, entry: SinkEntry): boolean {
+    return this.#localSinks.get(sinkId(entry))?.path === path;
   }
 
   /**
@@ -371,11 +376,11 @@ export class OwnSinks {
       logger.warn('this node has not started a bridge or rule again, so reports wait for it no more', { taker: sink });
       this.#removals.set(sink, { isEverywhere: false, dueMs: 0 });
     }
-    const end = this.#removals.get(sink);
+    const removal = this.#removals.get(sink);
     const isTargeted =
-      entry.isAwaited === true ? end?.isWanted === true : end?.isEverywhere === true || entry.node === self;
-    const isEnded = isTargeted && end !== undefined && end.dueMs <= clock.now();
-    return isEnded || this.lostNodes.has(entry.node ?? '');
+      entry.isAwaited === true ? removal?.isWanted === true : removal?.isEverywhere === true || entry.node === self;
+    const isRemovalDue = isTargeted && removal !== undefined && removal.dueMs <= clock.now();
+    return isRemovalDue || this.lostNodes.has(entry.node ?? '');
   }
 
   /**
@@ -383,26 +388,26 @@ export class OwnSinks {
    * resources on this disk, and will stop because the new registry does not have them.
    */
   #isRunningAgain(id: string): boolean {
-    const own = this.#own.get(id);
-    return own !== undefined && !this.forgotten.has(id) && this.#deps.list.entries.has(own.path);
+    const localSink = this.#localSinks.get(id);
+    return localSink !== undefined && !this.forgotten.has(id) && this.#deps.list.entries.has(localSink.path);
   }
 
   /** Returns true if the entry of a claim must be written. */
-  #needsWrite(own: OwnSink): boolean {
-    const { entry, path } = own;
+  #needsWrite(localSink: LocalSink): boolean {
+    const { entry, path } = localSink;
     const { entries, newest } = this.#deps.list;
     const id = sinkId(entry);
-    if (this.#own.get(id) !== own) return false;
+    if (this.#localSinks.get(id) !== localSink) return false;
     if (!entries.has(path)) return !this.lostNodes.has(entry.node ?? '');
     // Another stream with this name may have replaced the entry. Wait `replacedMaxMs` for one of the two to give way.
     const isReplaced = entry.streamId !== undefined && entries.get(path)?.streamId !== entry.streamId;
     const nowMs = this.#deps.clock.now();
-    own.replacedSinceMs = isReplaced ? (own.replacedSinceMs ?? nowMs) : undefined;
-    if (nowMs - (own.replacedSinceMs ?? nowMs) >= replacedMaxMs) return true;
+    localSink.replacedSinceMs = isReplaced ? (localSink.replacedSinceMs ?? nowMs) : undefined;
+    if (nowMs - (localSink.replacedSinceMs ?? nowMs) >= replacedMaxMs) return true;
     const isSame = (other: SinkEntry | undefined): boolean =>
       other !== undefined && entryToText({ ...other, node: '' }) === entryToText({ ...entry, node: '' });
     // Skip the write only if both this node's entry and the sink's newest entry, which all nodes use, already match.
-    return this.#unwritten.has(own) && !(isSame(entries.get(path)) && isSame(newest.get(id)));
+    return this.#unwritten.has(localSink) && !(isSame(entries.get(path)) && isSame(newest.get(id)));
   }
 }
 

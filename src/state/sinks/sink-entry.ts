@@ -134,8 +134,8 @@ function isEntry(value: unknown): value is SinkEntry {
   const kind = readField(value, 'kind');
   const patterns = readField(value, 'patterns');
   const roles = readField(value, 'roles') ?? [];
-  const place = readField(value, 'isAwaited') === true ? ['group'] : ['group', 'node'];
-  const stringFields = kind === 'stream' ? ['name'] : ['name', ...place];
+  const locationFields = readField(value, 'isAwaited') === true ? ['group'] : ['group', 'node'];
+  const stringFields = kind === 'stream' ? ['name'] : ['name', ...locationFields];
   return (
     (kind === 'stream' || kind === 'bridge' || kind === 'rule') &&
     stringFields.every((name) => typeof readField(value, name) === 'string') &&

@@ -5,14 +5,14 @@ import { bytesToText, textToBytes } from '../../base/text.js';
 import { createExemptTable } from '../../io/storage/state/exempt-table.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import { entryToText, type SinkEntry, textToEntry, toAwaited } from './sink-entry.js';
-import type { KnownSinks } from './sink-list.js';
+import type { SinkSnapshot } from './sink-list.js';
 
 export interface SinkListStoreDeps {
   readonly store: StateStore;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Returns the current list, or `undefined` if there is nothing to save yet. */
-  readonly known: () => KnownSinks | undefined;
+  readonly known: () => SinkSnapshot | undefined;
 }
 
 /** Name of the table in the state store. Stored names call a sink a taker. */
@@ -45,7 +45,7 @@ export class SinkListStore {
   }
 
   /** Returns the list that was saved before the node stopped. */
-  load(): KnownSinks | undefined {
+  load(): SinkSnapshot | undefined {
     const sinks = new Map<string, SinkEntry>();
     let registry: unknown;
     for (const [key, bytes] of this.#deps.store.table(tableName).entries()) {
@@ -74,11 +74,11 @@ export class SinkListStore {
 
   async #save(): Promise<void> {
     const { store, logger } = this.#deps;
-    const known = this.#deps.known();
+    const snapshot = this.#deps.known();
     this.#cancelTimer = undefined;
-    if (known === undefined) return;
+    if (snapshot === undefined) return;
     try {
-      if (this.#write(known) || this.#hasFailed) await store.stored();
+      if (this.#write(snapshot) || this.#hasFailed) await store.stored();
       this.#hasFailed = false;
     } catch (error) {
       if (!this.#hasFailed) {
@@ -93,20 +93,22 @@ export class SinkListStore {
    * Writes the differences to the table, and returns true if there were any. The revision is written last, so that it
    * is never ahead of the entries.
    */
-  #write({ salt, revision, sinks }: KnownSinks): boolean {
+  #write({ salt, revision, sinks }: SinkSnapshot): boolean {
     // An exempt table accepts writes even when the store is full.
     const table = createExemptTable(this.#deps.store, tableName);
-    const gone = Array.from(table.entries(), ([key]) => key).filter((key) => key !== registryKey && !sinks.has(key));
-    let isChanged = gone.length > 0;
+    const removedKeys = Array.from(table.entries(), ([key]) => key).filter(
+      (key) => key !== registryKey && !sinks.has(key),
+    );
+    let isChanged = removedKeys.length > 0;
     const put = (key: string, text: string): void => {
-      const before = table.get(key);
-      if (before !== undefined && bytesToText(before) === text) return;
+      const storedBytes = table.get(key);
+      if (storedBytes !== undefined && bytesToText(storedBytes) === text) return;
       table.put(key, textToBytes(text));
       isChanged = true;
     };
     // Save only what a placeholder entry needs, which omits the nodes that run the sink.
     for (const [id, entry] of sinks) put(id, entryToText(toAwaited(entry)));
-    for (const key of gone) table.delete(key);
+    for (const key of removedKeys) table.delete(key);
     put(registryKey, JSON.stringify({ salt, revision }));
     return isChanged;
   }

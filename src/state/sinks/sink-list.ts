@@ -31,7 +31,7 @@ const catchUpMs = 250;
 const noRoot = { revision: 0, value: undefined };
 
 /** A snapshot of the sinks of one registry. */
-export interface KnownSinks {
+export interface SinkSnapshot {
   /** Identifies the registry. */
   readonly salt: string;
   /** Revision of the key `sinksRoot`. */
@@ -79,7 +79,7 @@ export class SinkList {
   readonly #updates = new Listeners<void>();
   /** The list has all changes up to this revision of the registry. */
   #revision: number | undefined;
-  #earlier: KnownSinks | undefined;
+  #earlier: SinkSnapshot | undefined;
   /** Number of updates applied so far. It reveals whether the list changed while a request was in flight. */
   #updateCount = 0;
   #watch: { readonly closed: boolean; unsubscribe(): void } | undefined;
@@ -116,12 +116,12 @@ export class SinkList {
   }
 
   /** The sinks of an earlier, lost registry. This node still waits for them until `releaseEarlier`. */
-  get earlier(): KnownSinks | undefined {
+  get earlier(): SinkSnapshot | undefined {
     return this.#earlier;
   }
 
   /** The snapshot to persist across a restart. */
-  get known(): KnownSinks | undefined {
+  get known(): SinkSnapshot | undefined {
     // Until an earlier registry is carried over, save its salt and revision, so that a restart still carries it over.
     const { salt, revision = this.#revisions.get(sinksRoot) ?? 0 } = this.#earlier ?? { salt: this.salt };
     return salt === undefined ? undefined : { salt, revision, sinks: this.#newest };
@@ -140,15 +140,15 @@ export class SinkList {
    * Includes the sinks of an earlier registry in the list until `releaseEarlier`, or until the registry turns out to
    * have the same salt.
    */
-  holdEarlier(known: KnownSinks): void {
-    const sinks = new Map(Array.from(known.sinks, ([id, entry]) => [id, toAwaited(entry)]));
+  holdEarlier(snapshot: SinkSnapshot): void {
+    const sinks = new Map(Array.from(snapshot.sinks, ([id, entry]) => [id, toAwaited(entry)]));
     // Hold even an empty list. If a node with an older list has carried over sinks, it proves that they were deleted.
-    this.#earlier = { ...known, sinks };
+    this.#earlier = { ...snapshot, sinks };
     for (const id of sinks.keys()) this.#updateNewest(id);
   }
 
   /** Drops the earlier sinks, because the registry now has them or an operator has abandoned them. */
-  releaseEarlier(earlier: KnownSinks): void {
+  releaseEarlier(earlier: SinkSnapshot): void {
     if (this.#earlier !== earlier) return;
     this.#earlier = undefined;
     for (const id of earlier.sinks.keys()) this.#updateNewest(id);
@@ -200,17 +200,17 @@ export class SinkList {
     if (!this.isLoaded) return this.read();
     const { clock, registry } = this.#deps;
     const [requestedAtMs, updateCount] = [clock.now(), this.#updateCount];
-    const { revision: expected, value: salt } = (await registry().get(sinksRoot)) ?? noRoot;
+    const { revision: rootRevision, value: salt } = (await registry().get(sinksRoot)) ?? noRoot;
     if (this.salt !== undefined && salt !== this.salt) return this.read();
     const untilMs = clock.now() + catchUpMs;
     for (;;) {
-      const known = this.#revisions.get(sinksRoot) ?? 0;
+      const cachedRevision = this.#revisions.get(sinksRoot) ?? 0;
       // The cache may be ahead of the response if the watch has delivered a change meanwhile. If it is ahead without
       // such a change, the cache belongs to an earlier registry, and is read again.
-      if (known === expected || (known > expected && this.#updateCount > updateCount)) {
+      if (cachedRevision === rootRevision || (cachedRevision > rootRevision && this.#updateCount > updateCount)) {
         return this.#renew(requestedAtMs);
       }
-      const mayCatchUp = known < expected && this.#watch?.closed === false && clock.now() < untilMs;
+      const mayCatchUp = cachedRevision < rootRevision && this.#watch?.closed === false && clock.now() < untilMs;
       if (!mayCatchUp) return this.read();
       await waitFor(clock, untilMs - clock.now(), (done) => this.#updates.add(done));
     }
@@ -220,9 +220,9 @@ export class SinkList {
   async read(): Promise<void> {
     const [requestedAtMs, updateCount] = [this.#deps.clock.now(), this.#updateCount];
     const listing = await this.#deps.registry().list(sinksRoot);
-    const isOvertaken = this.#updateCount > updateCount && listing.revision <= (this.#revision ?? 0);
+    const isWatchAhead = this.#updateCount > updateCount && listing.revision <= (this.#revision ?? 0);
     this.#renew(requestedAtMs);
-    if (isOvertaken) return;
+    if (isWatchAhead) return;
     const changes = this.#findChanges(listing);
     if (changes.length === 0 && this.#watch?.closed === false) return;
     this.#apply(listing.revision, changes);
@@ -258,8 +258,8 @@ export class SinkList {
   #findChanges({ entries }: RegistryListing): RegistryChange[] {
     const listed = new Set(entries.map(({ path }) => path));
     // A new registry counts its revisions from the start, so an equal revision no longer means an equal value.
-    const isNew = entries.find(({ path }) => path === sinksRoot)?.value !== this.salt;
-    const changed = entries.filter(({ path, revision }) => isNew || this.#revisions.get(path) !== revision);
+    const isNewRegistry = entries.find(({ path }) => path === sinksRoot)?.value !== this.salt;
+    const changed = entries.filter(({ path, revision }) => isNewRegistry || this.#revisions.get(path) !== revision);
     return [
       ...[...this.#revisions.keys()]
         .filter((path) => !listed.has(path))
@@ -281,7 +281,7 @@ export class SinkList {
       const backlog = findBacklogId(path);
       if (path === sinksRoot) this.salt = value;
       else if (backlog !== undefined) this.#setBacklog(backlog, value);
-      else if (isEntryPath(path)) this.#set(path, value === undefined ? undefined : this.#toEntry(path, value));
+      else if (isEntryPath(path)) this.#setEntry(path, value === undefined ? undefined : this.#toEntry(path, value));
     }
     this.#revision = revision;
     this.#updateCount += 1;
@@ -300,9 +300,9 @@ export class SinkList {
    * but they may still exist.
    */
   #onRegistryReplaced(): void {
-    const known = this.salt === undefined ? undefined : this.known;
-    if (known === undefined) return;
-    this.holdEarlier(known);
+    const snapshot = this.salt === undefined ? undefined : this.known;
+    if (snapshot === undefined) return;
+    this.holdEarlier(snapshot);
     // No key has the revision -1, so the next full read replaces all of them.
     for (const path of this.#revisions.keys()) this.#revisions.set(path, -1);
   }
@@ -316,12 +316,12 @@ export class SinkList {
     }
   }
 
-  #set(path: string, entry: SinkEntry | undefined): void {
-    const before = this.#entries.get(path);
-    if (before !== undefined) {
+  #setEntry(path: string, entry: SinkEntry | undefined): void {
+    const previous = this.#entries.get(path);
+    if (previous !== undefined) {
       this.#entries.delete(path);
-      this.#bySink.get(sinkId(before))?.delete(path);
-      this.#updateNewest(sinkId(before));
+      this.#bySink.get(sinkId(previous))?.delete(path);
+      this.#updateNewest(sinkId(previous));
     }
     if (entry === undefined) return;
     const id = sinkId(entry);
@@ -331,13 +331,13 @@ export class SinkList {
   }
 
   #updateNewest(id: string): void {
-    const before = this.#newest.get(id);
+    const previous = this.#newest.get(id);
     const entries = Array.from(this.entriesOf(id), ([, entry]) => entry);
     // Prefer the entry of a running sink to an awaited one, and either of them to that of the earlier registry.
     const newest = entries.findLast(({ isAwaited }) => !isAwaited) ?? entries.at(-1) ?? this.#earlier?.sinks.get(id);
-    if (newest === before) return;
+    if (newest === previous) return;
     this.changeCount += 1;
-    if (before !== undefined) this.#index.remove(before);
+    if (previous !== undefined) this.#index.remove(previous);
     if (newest === undefined) {
       this.#newest.delete(id);
       this.#bySink.delete(id);

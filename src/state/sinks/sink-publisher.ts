@@ -41,7 +41,7 @@ interface Publication {
   /** The deadline for the sinks, on the monotonic clock. `Infinity` for an output. */
   readonly untilMs: number;
   /** Combines the results of the bus and the sinks into the outcome of the event. */
-  readonly keeping: OutcomeCollector;
+  readonly collector: OutcomeCollector;
 }
 
 /** The deliveries of one event, ready to be queued. */
@@ -112,24 +112,31 @@ export class SinkPublisher {
 
   keep(topic: string, value: unknown, keepOptions: KeepOptions = {}): Promise<KeepOutcome> {
     const { host, list, lease } = this.#deps;
-    const { id, timeoutMs = reportTimeoutMs, waitMs = timeoutMs, memo, lingers = false, ...given } = keepOptions;
+    const {
+      id,
+      timeoutMs = reportTimeoutMs,
+      waitMs = timeoutMs,
+      memo,
+      lingers = false,
+      ...publishOptions
+    } = keepOptions;
     const needsRenewal = !list.isFresh;
     if (needsRenewal && lease.refusesReports) {
       return Promise.resolve({ kind: 'retry', error: createUnknownSinksError() });
     }
     // The level `handled` waits for the handlers of ordinary subscribers, so it needs a timeout too.
-    const options = given.level === 'handled' ? { timeoutMs, ...given } : given;
+    const options = publishOptions.level === 'handled' ? { timeoutMs, ...publishOptions } : publishOptions;
     const untilMs = host.environment.clock.now() + waitMs;
     const collector = new OutcomeCollector();
     const kind = lingers ? 'lingering-report' : 'report';
-    const report: Publication = { kind, topic, value, options, id, untilMs, keeping: collector };
+    const report: Publication = { kind, topic, value, options, id, untilMs, collector };
     try {
-      const maySkipBus = memo !== undefined && !needsRenewal && given.level === undefined;
+      const maySkipBus = memo !== undefined && !needsRenewal && publishOptions.level === undefined;
       const onlySinks = maySkipBus ? this.#findOnlySinks(topic, memo) : undefined;
       if (onlySinks === undefined) this.#publish(report, needsRenewal);
       else this.#publishWithoutBus(report, onlySinks);
     } catch (error) {
-      collector.thrown(error);
+      collector.recordBusError(error);
     }
     return collector.outcome;
   }
@@ -143,11 +150,11 @@ export class SinkPublisher {
     { id, ...options }: PublishOptions & { readonly id: string },
   ): DurableOutput {
     const collector = new OutcomeCollector();
-    const output: Publication = { kind: 'output', topic, value, options, id, untilMs: Infinity, keeping: collector };
+    const output: Publication = { kind: 'output', topic, value, options, id, untilMs: Infinity, collector };
     if (!this.#deps.list.isLoaded) {
       this.#earlyOutputs.promise
         .then(() => this.#publish(output, false))
-        .catch((error: unknown) => collector.thrown(error));
+        .catch((error: unknown) => collector.recordBusError(error));
       // The receivers are not known yet, and 0 would signal to the rule that there are none.
       return { reached: 1, outcome: collector.outcome };
     }
@@ -155,7 +162,7 @@ export class SinkPublisher {
       this.#publish(output, false);
     } catch (error) {
       // The event may have joined a beat already, which stays on while any of its events has no outcome.
-      collector.thrown(error);
+      collector.recordBusError(error);
       throw error;
     }
     return collector;
@@ -201,35 +208,35 @@ export class SinkPublisher {
   #publish(publication: Publication, needsRenewal: boolean): void {
     this.#throwIfStopped();
     const { host, list, lease } = this.#deps;
-    const { kind, topic, value, options, untilMs, keeping } = publication;
+    const { kind, topic, value, options, untilMs, collector } = publication;
     let fanOut = noFanOut;
-    const sent = host.clusterParts.bus.bypass.publish(topic, value, options, (draft) => {
+    const busResult = host.clusterParts.bus.bypass.publish(topic, value, options, (draft) => {
       const found = list.find(draft.topic);
       if (needsRenewal) {
-        keeping.hold();
-        lease.awaitRenewal({ topic: draft.topic, known: found, untilMs, done: keeping.done });
+        collector.hold();
+        lease.awaitRenewal({ topic: draft.topic, known: found, untilMs, done: collector.done });
       }
-      fanOut = this.#prepare(publication, draft, found.sinks);
+      fanOut = this.#prepareFanOut(publication, draft, found.sinks);
       const later = kind === 'lingering-report' ? this.linger.live : fanOut.later;
       return { groups: found.groups, subscriptions: found.subscriptions, later };
     });
-    this.#enqueue(fanOut, keeping);
-    if (!(sent instanceof Promise)) return keeping.published(sent, false);
-    sent.then(
-      (report) => keeping.published(report, options.level === 'handled'),
-      (error: unknown) => keeping.thrown(error),
+    this.#enqueue(fanOut, collector);
+    if (!(busResult instanceof Promise)) return collector.recordBusResult(busResult, false);
+    busResult.then(
+      (report) => collector.recordBusResult(report, options.level === 'handled'),
+      (error: unknown) => collector.recordBusError(error),
     );
   }
 
   /** The fast path, for a report that only sinks receive. */
   #publishWithoutBus(report: Publication, sinks: readonly SinkEntry[]): void {
     this.#throwIfStopped();
-    this.#enqueue(this.#prepare(report, report, sinks), report.keeping);
-    report.keeping.published(emptyReceipt, false);
+    this.#enqueue(this.#prepareFanOut(report, report, sinks), report.collector);
+    report.collector.recordBusResult(emptyReceipt, false);
   }
 
   /** Creates the deliveries of an event, and chooses their batch. `draft` is the event after the hooks have run. */
-  #prepare(publication: Publication, draft: Draft, sinks: readonly SinkEntry[]): FanOut {
+  #prepareFanOut(publication: Publication, draft: Draft, sinks: readonly SinkEntry[]): FanOut {
     if (sinks.length === 0) return noFanOut;
     const tenant = findBusTenant(draft.topic);
     const { clock } = this.#deps.host.environment;
@@ -245,7 +252,7 @@ export class SinkPublisher {
   #createDeliveries(publication: Publication, draft: Draft, sinks: readonly SinkEntry[]): FanOut['deliveries'] {
     const { host, list, eventIds } = this.#deps;
     const { name: source, clusterParts } = host;
-    const { done } = publication.keeping;
+    const { done } = publication.collector;
     const { headers = noHeaders, key, exceptGroups } = draft.options;
     const { topic, value } = draft;
     const id = eventIds.create(topic, publication.id, list.salt);
@@ -253,29 +260,29 @@ export class SinkPublisher {
     const { viewOf } = clusterParts.bus.bypass;
     const shared = { topic, value, headers, source, id };
     const encoded = { bytes: undefined };
-    const published = viewOf && { topic, value, headers, source, captures: noHeaders };
+    const hookInput = viewOf && { topic, value, headers, source, captures: noHeaders };
     return sinks.map((sink) => {
       if (sink.group !== undefined && exceptGroups?.includes(sink.group) === true) return undefined;
-      if (published === undefined) {
+      if (hookInput === undefined) {
         const delivery = new Delivery(shared, key, publication.untilMs, done);
         delivery.encoded = encoded;
         return delivery;
       }
-      const seen = viewOf?.(published, sink.partition === undefined ? list.idOf(sink) : subscriptionId(sink));
-      if (seen === undefined) return undefined;
-      const event = { topic: seen.topic, value: seen.value, headers: seen.headers, source: seen.source, id };
+      const view = viewOf?.(hookInput, sink.partition === undefined ? list.idOf(sink) : subscriptionId(sink));
+      if (view === undefined) return undefined;
+      const event = { topic: view.topic, value: view.value, headers: view.headers, source: view.source, id };
       return new Delivery(event, key, publication.untilMs, done);
     });
   }
 
   /** Adds an event to a batch. Returns the function that defers its sending, or `undefined` to send it immediately. */
-  #joinBatch({ kind, keeping }: Publication): FanOut['later'] {
+  #joinBatch({ kind, collector }: Publication): FanOut['later'] {
     if (kind === 'lingering-report') {
-      keeping.onEnd = this.linger.end;
+      collector.onEnd = this.linger.end;
       return this.linger.later;
     }
     const ownBeat = kind === 'output' ? this.#outputBeat : this.#reportBeat;
-    keeping.onEnd = ownBeat.begin();
+    collector.onEnd = ownBeat.begin();
     const beat = this.#reportBeat.isOn ? this.#reportBeat : ownBeat;
     // A sink's queue preserves order, so sending this event also sends the lingering reports ahead of it. The ordinary
     // subscribers of those reports must get them before the sinks do, which `flushLive` ensures.
@@ -295,7 +302,7 @@ export class SinkPublisher {
     // `countRemote` starts counting them, and returns the function that stops it.
     later(turns.countRemote(tenant, deliveries));
     // The pause also affects latency-sensitive clients, so it must not last until the lingering reports are due.
-    if (turns.isUsedUp(tenant)) clock.afterTurn(this.linger.flush);
+    if (turns.mustWait(tenant)) clock.afterTurn(this.linger.flush);
   }
 
   #enqueue({ sinks, deliveries, later }: FanOut, collector: OutcomeCollector): void {
@@ -303,7 +310,7 @@ export class SinkPublisher {
       const sink = sinks[at];
       const delivery = deliveries[at];
       if (sink === undefined || delivery === undefined) continue;
-      collector.expect();
+      collector.addSink();
       this.#deps.sender.queueOf(sink).add(delivery, later);
     }
   }

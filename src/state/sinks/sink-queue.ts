@@ -96,7 +96,7 @@ export interface SinkQueueDeps {
   readonly explain: () => StuckDiagnosis;
   readonly clock: Clock;
   /** Raises the health warnings of this node. */
-  readonly concerns: NodeHealth;
+  readonly health: NodeHealth;
   readonly scheduling: SinkScheduling;
   /**
    * Starts an attempt to deliver the event. Returns false if none could start, as when no node runs the sink. Unless
@@ -112,19 +112,19 @@ export interface SinkQueueDeps {
  * would mislead, because it does respond.
  */
 function findLimitRemedy(id: string, error: ClusterError | undefined): string | undefined {
-  const end = 'Reports then resume automatically.';
+  const resumeHint = 'Reports then resume automatically.';
   if (readField(error?.details, 'isBackpressure') === true) {
-    return `Its outputs wait for a stream, bridge or rule that takes no more. Repair that one. ${end}`;
+    return `Its outputs wait for a stream, bridge or rule that takes no more. Repair that one. ${resumeHint}`;
   }
   const reason = readField(error?.details, 'reason');
-  if (reason === 'backlog') return `Repair what it waits for, which the warning of its backlog names. ${end}`;
+  if (reason === 'backlog') return `Repair what it waits for, which the warning of its backlog names. ${resumeHint}`;
   if (error?.code === 'overloaded' && id.startsWith('rule ') && findTenant(id.slice('rule '.length)) !== undefined) {
-    return `The rules of its tenant are at a limit. Look for actions that fail or hang (see scalebus rule ls), or raise ruleMax. ${end}`;
+    return `The rules of its tenant are at a limit. Look for actions that fail or hang (see scalebus rule ls), or raise ruleMax. ${resumeHint}`;
   }
   if (reason !== 'limit') return undefined;
   return id.startsWith('bridge ')
-    ? `Its queue is full, and has whenFull: refuse. Repair the server that it sends to (see scalebus bridge ls), or raise the limit of its queue. ${end}`
-    : `It is full, and has whenFull: refuse. Repair the consumer or bridge that reads it, or raise its limit. ${end}`;
+    ? `Its queue is full, and has whenFull: refuse. Repair the server that it sends to (see scalebus bridge ls), or raise the limit of its queue. ${resumeHint}`
+    : `It is full, and has whenFull: refuse. Repair the consumer or bridge that reads it, or raise its limit. ${resumeHint}`;
 }
 
 /** The period of the tick, which retries events and checks their deadlines. */
@@ -138,7 +138,7 @@ const stuckRetriesPerMs = 5;
  * The smallest retry window of a tenant's rule. With a window of one, a single event that is always rejected would
  * block the queue.
  */
-const windowMin = 4;
+const tenantRuleWindowMin = 4;
 /**
  * A tenant's rule that has accepted nothing for this long is retried only every `stalledRetryMs`, because the retries
  * of many stuck rules add up.
@@ -149,7 +149,7 @@ const stalledRetryMs = 500;
  * How long a rule keeps the tenant's clients paused after its last rejection for an exhausted step quota. A sink that
  * is stuck for another reason must not stop its whole tenant.
  */
-const holdMsMax = 1000;
+const pauseMsMax = 1000;
 /**
  * How long an event must wait before its sink may get a backlog. This is longer than a burst, or the failover from a
  * dead process, and short enough for the waiting reports to still meet their deadline.
@@ -204,11 +204,11 @@ export class SinkQueue {
   readonly #deps: SinkQueueDeps;
   readonly #onTimer: () => void;
   /** All events that have not ended, in any state. */
-  readonly #open = new LiveList<Delivery>();
-  /** Number of events in `#open` with `isUnsent`. */
+  readonly #deliveries = new LiveList<Delivery>();
+  /** Number of events in `#deliveries` with `isUnsent`. */
   #unsentCount = 0;
-  /** A lower bound of the deadlines in `#open`, so that most ticks need no scan. */
-  #untilMs = Infinity;
+  /** A lower bound of the deadlines in `#deliveries`, so that most ticks need no scan. */
+  #earliestDeadlineMs = Infinity;
   /** The events that wait for their batch to be flushed. */
   readonly #held: Delivery[] = [];
   #cancelTimer: CancelTimer | undefined;
@@ -216,15 +216,15 @@ export class SinkQueue {
   /**
    * The cached error for the tenant's limit, because creating its stack trace would be most of the cost of a rejection.
    */
-  #tenantRefusal: ClusterError | undefined;
+  #tenantLimitError: ClusterError | undefined;
   /** Since when events have waited without any success. */
   #stuckSinceMs: number | undefined;
   /** When a tick last found the queue non-empty. */
-  #waitedAtMs = 0;
+  #lastNonEmptyMs = 0;
   /** The earliest time for the next retry window. */
   #resendAtMs = 0;
   /** True while the last retry window still waits for the tenant's time slice. */
-  #awaitsTurn = false;
+  #awaitsTimeSlice = false;
   /**
    * An event whose waiting time is being measured, picked as the newest one. It detects a sink that is merely too slow.
    * Such a sink needs a backlog too, but its successes keep resetting `#stuckSinceMs`.
@@ -236,7 +236,7 @@ export class SinkQueue {
    * True if the last failed attempt found no node, or an overloaded sink. Only then is a backlog requested. Deliberate
    * backpressure from a full queue does not count.
    */
-  #isRefusing = false;
+  #isOfflineOrOverloaded = false;
   /**
    * Number of retries that have succeeded since the last window was sent. Retries in flight do not count, or a node
    * that is behind would get ever larger windows.
@@ -244,12 +244,12 @@ export class SinkQueue {
   #acceptedCount = 0;
   #clearWarning: (() => void) | undefined;
   /**
-   * Resumes the tenant's clients. Set while they are paused, which lasts until no event is unsent or `holdMsMax` has
-   * passed since `#busyAtMs`.
+   * Resumes the tenant's clients. Set while they are paused, which lasts until no event is unsent or `pauseMsMax` has
+   * passed since `#quotaRejectedAtMs`.
    */
-  #endHold: (() => void) | undefined;
+  #resumeSenders: (() => void) | undefined;
   /** When the sink last rejected an event for an exhausted step quota. */
-  #busyAtMs = 0;
+  #quotaRejectedAtMs = 0;
 
   constructor(deps: SinkQueueDeps) {
     this.#deps = deps;
@@ -261,12 +261,12 @@ export class SinkQueue {
   add(delivery: Delivery, later?: (send: () => void) => void): void {
     const { clock, scheduling } = this.#deps;
     if (delivery.untilMs !== Infinity) {
-      const refusal = this.#findRefusal();
-      if (refusal !== undefined) return delivery.done(refusal);
+      const overloadError = this.#findOverloadError();
+      if (overloadError !== undefined) return delivery.done(overloadError);
       if (scheduling.kind !== 'operator') scheduling.waiting.count += 1;
     }
-    this.#open.add(delivery);
-    this.#untilMs = Math.min(this.#untilMs, delivery.untilMs);
+    this.#deliveries.add(delivery);
+    this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, delivery.untilMs);
     this.#cancelTimer ??= onGrid(clock, retryMs, this.#onTimer);
     this.#held.push(delivery);
     delivery.hasWaited = later !== undefined;
@@ -276,7 +276,7 @@ export class SinkQueue {
 
   /** Marks all events for resending, including those whose attempt is still in flight. */
   resend(): void {
-    for (const delivery of this.#open.all()) this.#setUnsent(delivery, true);
+    for (const delivery of this.#deliveries.all()) this.#setUnsent(delivery, true);
     this.#resendAtMs = 0;
   }
 
@@ -284,17 +284,17 @@ export class SinkQueue {
   end(error?: ClusterError): void {
     this.#cancelTimer?.();
     this.#clearStuckState();
-    for (const delivery of this.#open.all()) this.#finish(delivery, error);
+    for (const delivery of this.#deliveries.all()) this.#finish(delivery, error);
   }
 
-  #findRefusal(): ClusterError | undefined {
+  #findOverloadError(): ClusterError | undefined {
     const { id, scheduling } = this.#deps;
-    const { size } = this.#open;
+    const { size } = this.#deliveries;
     if (size >= deliveriesMax) return new ClusterError('overloaded', `${deliveriesMax} events wait for ${id}`);
     if (scheduling.kind === 'operator') return undefined;
     if (size < exemptQueueSize || scheduling.waiting.count < tenantWaitingMax) return undefined;
     const text = `${tenantWaitingMax} events wait for the sinks of the tenant, many of them for ${id}`;
-    return (this.#tenantRefusal ??= new ClusterError('overloaded', text));
+    return (this.#tenantLimitError ??= new ClusterError('overloaded', text));
   }
 
   readonly #sendHeld = (): void => {
@@ -316,7 +316,7 @@ export class SinkQueue {
       const resolve = (): void => this.#succeed(delivery, isFirst);
       const reject = (error: unknown): void => void this.#fail(delivery, error);
       if (this.#deps.send(delivery, isFirst, { resolve, reject })) return true;
-      [this.#lastError, this.#isRefusing] = [undefined, true];
+      [this.#lastError, this.#isOfflineOrOverloaded] = [undefined, true];
       return false;
     } catch (error) {
       return this.#fail(delivery, error);
@@ -332,7 +332,7 @@ export class SinkQueue {
 
   #endSample(): void {
     this.#sample = this.#sampleSinceMs = undefined;
-    this.#isRefusing = false;
+    this.#isOfflineOrOverloaded = false;
   }
 
   #clearStuckState(): void {
@@ -351,15 +351,15 @@ export class SinkQueue {
       return true;
     }
     this.#lastError = error;
-    this.#isRefusing = error.code === 'overloaded' && readField(error.details, 'isBackpressure') !== true;
+    this.#isOfflineOrOverloaded = error.code === 'overloaded' && readField(error.details, 'isBackpressure') !== true;
     if (!delivery.isLive) return false;
     this.#setUnsent(delivery, true);
     // The tenant's rules have used up their step quota. Pause its clients: otherwise more and more events would compete
     // for that quota, until none of them reached all its rules before the deadline.
     if (isBusyRefusal(error)) {
       const { clock, scheduling } = this.#deps;
-      this.#busyAtMs = clock.now();
-      if (scheduling.kind !== 'operator') this.#endHold ??= scheduling.holdSenders();
+      this.#quotaRejectedAtMs = clock.now();
+      if (scheduling.kind !== 'operator') this.#resumeSenders ??= scheduling.holdSenders();
     }
     return false;
   }
@@ -368,29 +368,29 @@ export class SinkQueue {
     this.#setUnsent(delivery, false);
     if (this.#unsentCount === 0) this.#releaseSenders();
     if (!delivery.isLive) return;
-    this.#open.delete(delivery);
+    this.#deliveries.delete(delivery);
     const { scheduling } = this.#deps;
     if (scheduling.kind !== 'operator' && delivery.untilMs !== Infinity) scheduling.waiting.count -= 1;
     delivery.done(error);
   }
 
   #releaseSenders(): void {
-    this.#endHold?.();
-    this.#endHold = undefined;
+    this.#resumeSenders?.();
+    this.#resumeSenders = undefined;
   }
 
-  #toCause({ cause }: StuckDiagnosis): string {
+  #describeCause({ cause }: StuckDiagnosis): string {
     return this.#lastError === undefined ? cause : withoutCode(this.#lastError.message);
   }
 
   #raiseWarning(diagnosis: StuckDiagnosis): void {
-    const { id, concerns } = this.#deps;
-    const message = `Reports on its topics are not acknowledged, because it does not take them: ${this.#toCause(diagnosis)}`;
+    const { id, health } = this.#deps;
+    const message = `Reports on its topics are not acknowledged, because it does not take them: ${this.#describeCause(diagnosis)}`;
     const limitRemedy = diagnosis.isAway ? undefined : findLimitRemedy(id, this.#lastError);
     // Show the warning to the tenant only if a limit is the cause. Other remedies name the operator's nodes and disks.
     const tenant = limitRemedy === undefined ? undefined : findTenant(id.slice(id.indexOf(' ') + 1));
     const warning = { kind: 'stopped', subject: id, message, remedy: limitRemedy ?? diagnosis.remedy } as const;
-    this.#clearWarning = concerns.raise(tenant === undefined ? warning : { ...warning, tenant });
+    this.#clearWarning = health.raise(tenant === undefined ? warning : { ...warning, tenant });
   }
 
   /**
@@ -405,38 +405,38 @@ export class SinkQueue {
       return;
     }
     const diagnosis = this.#deps.explain();
-    if (diagnosis.isAway || nowMs - this.#waitedAtMs < idleWarningMs) this.#raiseWarning(diagnosis);
+    if (diagnosis.isAway || nowMs - this.#lastNonEmptyMs < idleWarningMs) this.#raiseWarning(diagnosis);
     else this.#clearStuckState();
   }
 
   /** Requests a backlog if the sampled event has waited too long. Picks a new sample when the last one has ended. */
   #checkSample(nowMs: number): void {
-    if (this.#sample?.isLive !== true) this.#sample = this.#open.newest;
-    if (nowMs - (this.#sampleSinceMs ??= nowMs) >= stuckAfterMs && this.#isRefusing) this.#deps.onStuck?.();
+    if (this.#sample?.isLive !== true) this.#sample = this.#deliveries.newest;
+    if (nowMs - (this.#sampleSinceMs ??= nowMs) >= stuckAfterMs && this.#isOfflineOrOverloaded) this.#deps.onStuck?.();
   }
 
   #tick(): void {
     const { clock, explain } = this.#deps;
     const nowMs = clock.now();
-    if (nowMs - this.#busyAtMs >= holdMsMax) this.#releaseSenders();
-    if (this.#open.size === 0) return this.#tickIdle(nowMs);
-    this.#waitedAtMs = nowMs;
+    if (nowMs - this.#quotaRejectedAtMs >= pauseMsMax) this.#releaseSenders();
+    if (this.#deliveries.size === 0) return this.#tickIdle(nowMs);
+    this.#lastNonEmptyMs = nowMs;
     if (nowMs - (this.#stuckSinceMs ??= nowMs) >= warnAfterMs) this.#raiseWarning(explain());
     this.#checkSample(nowMs);
-    if (nowMs >= this.#untilMs) this.#failExpired(nowMs);
-    if (this.#unsentCount > 0 && nowMs >= this.#resendAtMs && !this.#awaitsTurn) this.#resendWindow(nowMs);
+    if (nowMs >= this.#earliestDeadlineMs) this.#failExpired(nowMs);
+    if (this.#unsentCount > 0 && nowMs >= this.#resendAtMs && !this.#awaitsTimeSlice) this.#resendWindow(nowMs);
   }
 
   #failExpired(nowMs: number): void {
     const { id, explain } = this.#deps;
     const expired: Delivery[] = [];
-    this.#untilMs = Infinity;
-    for (let delivery = this.#open.oldest; delivery !== undefined; delivery = delivery.livePrevious) {
+    this.#earliestDeadlineMs = Infinity;
+    for (let delivery = this.#deliveries.oldest; delivery !== undefined; delivery = delivery.livePrevious) {
       if (nowMs >= delivery.untilMs) expired.push(delivery);
-      else this.#untilMs = Math.min(this.#untilMs, delivery.untilMs);
+      else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, delivery.untilMs);
     }
     if (expired.length === 0) return;
-    const text = `${id} has not taken the event in time: ${this.#toCause(explain())}`;
+    const text = `${id} has not taken the event in time: ${this.#describeCause(explain())}`;
     const error = new ClusterError('deadline-exceeded', text);
     for (const delivery of expired) this.#finish(delivery, error);
   }
@@ -448,7 +448,7 @@ export class SinkQueue {
   #resendWindow(nowMs: number): void {
     const count = Math.min(this.#windowSize(), this.#unsentCount);
     const due: Delivery[] = [];
-    for (let next = this.#open.oldest; next !== undefined && due.length < count; next = next.livePrevious) {
+    for (let next = this.#deliveries.oldest; next !== undefined && due.length < count; next = next.livePrevious) {
       if (next.isUnsent) due.push(next);
     }
     let sentCount = 0;
@@ -465,8 +465,8 @@ export class SinkQueue {
   }
 
   #windowSize(): number {
-    const sentMin = this.#deps.scheduling.kind === 'tenant-rule' ? windowMin : windowBounds.min;
-    return Math.min(Math.max(sentMin, windowGrowth * this.#acceptedCount), windowBounds.max);
+    const sizeMin = this.#deps.scheduling.kind === 'tenant-rule' ? tenantRuleWindowMin : windowBounds.min;
+    return Math.min(Math.max(sizeMin, windowGrowth * this.#acceptedCount), windowBounds.max);
   }
 
   #scheduleResend(sentCount: number, nowMs: number): void {
@@ -474,8 +474,8 @@ export class SinkQueue {
     const isStalled = scheduling.kind === 'tenant-rule' && nowMs - (this.#stuckSinceMs ?? nowMs) >= stalledAfterMs;
     this.#acceptedCount = 0;
     if (scheduling.kind !== 'operator') {
-      this.#awaitsTurn = true;
-      scheduling.afterAttempts(() => (this.#awaitsTurn = false));
+      this.#awaitsTimeSlice = true;
+      scheduling.afterAttempts(() => (this.#awaitsTimeSlice = false));
     }
     this.#resendAtMs = nowMs + (isStalled ? stalledRetryMs : sentCount / stuckRetriesPerMs);
   }

@@ -133,12 +133,12 @@ export class SinkReceiver {
    * Runs the handler in the time slice of the event's tenant, if it has one. Retries and rejections take CPU time too,
    * so the tenant is charged for each attempt.
    */
-  #schedule(id: string, event: SinkEvent, onTurn?: () => void): Promise<unknown> {
+  #schedule(id: string, event: SinkEvent, onStart?: () => void): Promise<unknown> {
     const tenant = findBusTenant(event.topic);
     const turn =
       tenant === undefined ? resolved : tenantTurnsOf(this.#deps.clock).awaitTurn(tenant, acknowledgedDeliveryWeight);
     return turn.then(() => {
-      onTurn?.();
+      onStart?.();
       return this.#runHandler(id, event, false);
     });
   }

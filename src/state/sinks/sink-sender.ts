@@ -126,7 +126,7 @@ export class SinkSender {
     const queue = new SinkQueue({
       id,
       clock: host.environment.clock,
-      concerns: healthOf(host),
+      health: healthOf(host),
       scheduling: this.#createScheduling(sink),
       explain: () => explain(list.newest.get(id) ?? sink),
       send: (delivery, isFirst, callbacks) => this.#send(id, delivery, isFirst, callbacks),
@@ -176,10 +176,13 @@ export class SinkSender {
     const id = list.idOf(sink);
     const isLocal = node === host.name;
     // No duplicate can follow if this node generated the id and sends it for the first time, only to itself.
-    const isOwn = isFirst && isLocal && eventIds.isOwn(event.id);
+    const hasNoDuplicates = isFirst && isLocal && eventIds.isOwn(event.id);
     const tenant = findBusTenant(event.topic);
     if (tenant === undefined) {
-      return settleWith(isLocal ? receiver.receiveLocal(id, event, isOwn) : this.#callNode(node, id, event), callbacks);
+      return settleWith(
+        isLocal ? receiver.receiveLocal(id, event, hasNoDuplicates) : this.#callNode(node, id, event),
+        callbacks,
+      );
     }
     const turns = tenantTurnsOf(host.environment.clock);
     // The clients of a tenant are paused while many of its attempts are in flight. Retries do not count, or one stuck
@@ -189,7 +192,9 @@ export class SinkSender {
     // would be promoted to V8's old generation, and all objects of its attempt with it.
     turns.run(tenant, () => {
       turns.count(tenant, acknowledgedDeliveryWeight);
-      const attempt = isLocal ? receiver.receiveLocal(id, event, isOwn) : this.#callNodeForTenant(node, id, event);
+      const attempt = isLocal
+        ? receiver.receiveLocal(id, event, hasNoDuplicates)
+        : this.#callNodeForTenant(node, id, event);
       settleWith(onSettled === undefined ? attempt : attempt.finally(onSettled), callbacks);
     });
     return true;
@@ -202,17 +207,17 @@ export class SinkSender {
   #chooseNode(sink: GroupSink, topic: string, key: string | undefined): string | undefined {
     const { host, list, own } = this.#deps;
     const id = list.idOf(sink);
-    const claim = own.find(id);
+    const localSink = own.find(id);
     // A stateful rule forwards each event to the owner of its key anyway, so its local instance can take all of them.
-    if (claim?.isLocalFirst === true) return host.name;
-    for (let except: ReadonlySet<string> | undefined; ;) {
-      const node = host.clusterParts.bus.bypass.findMember(sink.group, topic, key, except);
-      if (node === undefined || node === host.name) return claim === undefined ? undefined : host.name;
+    if (localSink?.isLocalFirst === true) return host.name;
+    for (let excluded: ReadonlySet<string> | undefined; ;) {
+      const node = host.clusterParts.bus.bypass.findMember(sink.group, topic, key, excluded);
+      if (node === undefined || node === host.name) return localSink === undefined ? undefined : host.name;
       // The chosen member must have an entry in the list. A node without replication stores less safely, so it
       // qualifies only if no node with replication is listed.
       const entry = list.findEntry(id, node);
       if (entry !== undefined && (entry.isPlain !== true || list.replicatedEntriesOf(id).length === 0)) return node;
-      except = new Set(except).add(node);
+      excluded = new Set(excluded).add(node);
     }
   }
 

@@ -40,15 +40,15 @@ export function explainStuckSink(
     return { cause: 'it is away', remedy: toRemedy(sink), isAway: true, nodes };
   }
   const away = nodes.filter((node) => !running.includes(node));
-  const start = away.length === 0 ? '' : ` Start the missing nodes (${away.join(', ')}).`;
+  const startAdvice = away.length === 0 ? '' : ` Start the missing nodes (${away.join(', ')}).`;
   // A rule responds only when its outputs are stored, so the cause may be downstream.
-  const first =
+  const adviceStart =
     sink.kind === 'rule'
       ? 'If it writes to a stream or bridge, see whether that one is full. Otherwise check'
       : 'Check';
   return {
     cause: 'it does not answer in time',
-    remedy: `${first} the disk and the load of its running nodes (${running.join(', ')}), and whether the registry answers.${start} Reports then resume automatically.`,
+    remedy: `${adviceStart} the disk and the load of its running nodes (${running.join(', ')}), and whether the registry answers.${startAdvice} Reports then resume automatically.`,
     isAway: false,
   };
 }

@@ -1,5 +1,5 @@
 import type { CancelTimer } from '../../base/clock.js';
-import { begun, ClusterError, readField } from '../../base/errors.js';
+import { markAsMayHaveRun, ClusterError, readField } from '../../base/errors.js';
 import { classifyFailure, type FailureClass, isFailover, isTransient } from '../../base/failures.js';
 import { onGrid } from '../../base/time/grid.js';
 import { mayRetry, retry, type RetryPlan } from '../../base/time/retry.js';
@@ -136,12 +136,12 @@ export class AppendQueue {
     return Promise.reject(new ClusterError('overloaded', `${waitingMax} records wait for stream ${this.#stream}`));
   }
 
-  #enqueue(waiting: QueuedRecord): void {
-    this.#waiting.push(waiting);
-    if (!this.#isSending) void this.#send();
+  #enqueue(queued: QueuedRecord): void {
+    this.#waiting.push(queued);
+    if (!this.#isSending) void this.#sendAll();
   }
 
-  async #send(): Promise<void> {
+  async #sendAll(): Promise<void> {
     this.#isSending = true;
     // Wait for a microtask, so that the records of the same turn share a batch.
     await Promise.resolve();
@@ -164,7 +164,7 @@ export class AppendQueue {
         for (const { reject } of batch) reject(toOverallError(attempts, error));
         // Fail the queued records too. They would wait just as long and fail in the same way, or overtake the records
         // that the writer resends.
-        const failsAll = isUnsent(error) || (this.#writerRetries && isTransient(error));
+        const failsAll = wasNotExecuted(error) || (this.#writerRetries && isTransient(error));
         if (failsAll) for (const { reject } of this.#waiting.splice(0)) reject(error);
       }
     }
@@ -220,14 +220,14 @@ export class AppendQueue {
     const { self, hostOf, leaderOf } = this.#parts;
     const leader = this.#isReplicated === true ? leaderOf(this.#stream) : undefined;
     const results = hostOf(this.#stream).append(this.#stream, attempts.records, attempts);
-    return leader === undefined || leader === self ? results : this.#unlessDeposed(leader, results);
+    return leader === undefined || leader === self ? results : this.#rejectOnLeaderChange(leader, results);
   }
 
   /**
    * Rejects early if the leader stops responding and is replaced while its link stays open. Otherwise all later records
    * would wait for the deadline of this call.
    */
-  #unlessDeposed<T>(leader: string, response: Promise<T>): Promise<T> {
+  #rejectOnLeaderChange<T>(leader: string, response: Promise<T>): Promise<T> {
     this.#cancelLeaderChecks ??= onGrid(this.#parts.clock, leaderCheckMs, () => this.#checkLeader());
     return new Promise((resolve, reject) => {
       this.#inFlight = { leader, reject };
@@ -265,15 +265,15 @@ export class AppendQueue {
  */
 function toOverallError({ unknown }: BatchAttempts, last: unknown): unknown {
   if (unknown === undefined) return last;
-  // `begun` marks the error as that of a call which may have had an effect.
-  return isUnsent(last) ? unknown : begun(ClusterError.from(last, 'internal'));
+  // `markAsMayHaveRun` marks the error as that of a call which may have had an effect.
+  return wasNotExecuted(last) ? unknown : markAsMayHaveRun(ClusterError.from(last, 'internal'));
 }
 
 function createTooFewReceiptsError(): ClusterError {
   return new ClusterError('protocol', 'the leader of the stream sent too few receipts');
 }
 
-function isUnsent(error: unknown): boolean {
+function wasNotExecuted(error: unknown): boolean {
   return classifyAppend(error) === 'not-executed';
 }
 

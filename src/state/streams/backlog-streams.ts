@@ -84,21 +84,21 @@ async function readBatch(streams: BacklogHost, stream: string, eventsMax: number
       gaps.push(gap);
     },
   });
-  let [bytes, last] = [0, position - 1];
+  let [bytes, lastSequence] = [0, position - 1];
   const acknowledge = async (): Promise<void> => {
     // A stream that was removed and defined again has other events at these sequences.
     if (streams.local?.findHosted(stream) !== hosted) throw createMovedError(stream);
-    if (last < position) return;
-    await streams.hostOf(stream).acknowledge({ stream, consumer: backlogConsumer, settings: {} }, last);
+    if (lastSequence < position) return;
+    await streams.hostOf(stream).acknowledge({ stream, consumer: backlogConsumer, settings: {} }, lastSequence);
   };
   for await (const { topic, value, headers, source, key, timeMs, sequence, id = `${stream}/${sequence}` } of reading) {
     events.push({ topic, value, headers, source, id, key, timeMs });
     bytes += toHeapBytes(value);
-    last = sequence;
+    lastSequence = sequence;
     if (events.length >= eventsMax || bytes >= eventsMax * eventBytes) return { events, acknowledge, isLast: false };
   }
   // Also acknowledge a gap at the end, or the backlog would never become empty.
-  last = Math.max(last, ...gaps.map(({ to }) => to - 1));
+  lastSequence = Math.max(lastSequence, ...gaps.map(({ to }) => to - 1));
   return { events, acknowledge, isLast: true };
 }
 

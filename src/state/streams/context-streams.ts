@@ -12,7 +12,8 @@ export function toProgramStreams(host: FeatureHost, streams: Streams): Streams {
   // `keep` creates the wrapper once for each node.
   return host.keep('streams of the program', (): Streams => {
     const { contexts } = host.clusterParts;
-    const setMeta: typeof withoutMeta = contexts === undefined ? withoutMeta : (given) => contexts.addHeaders(given);
+    const setMeta: typeof withoutMeta =
+      contexts === undefined ? withoutMeta : (options) => contexts.addHeaders(options);
     const views = new WeakMap<EventStream, EventStream>();
     const toView = (stream: EventStream): EventStream => {
       const view = views.get(stream) ?? createView(stream, setMeta);

@@ -6,10 +6,10 @@ import type { FeatureHost } from '../../host/feature.js';
 import type { RunningResource } from '../../host/resource-kind.js';
 import type { NodeStreams } from './node-streams.js';
 
-interface Declared {
+interface DeclaredStream {
   readonly define: () => Promise<unknown>;
   /** The recreation in progress, if any. */
-  making?: Promise<void> | undefined;
+  recreation?: Promise<void> | undefined;
   /** Why the last recreation failed. */
   fault?: string | undefined;
 }
@@ -28,7 +28,7 @@ const pollIntervalMs = 1000;
 export class DeclaredStreams {
   readonly #host: FeatureHost;
   readonly #streams: NodeStreams;
-  readonly #all = new Map<string, Declared>();
+  readonly #byName = new Map<string, DeclaredStream>();
   #cancelTimer: CancelTimer | undefined;
 
   constructor(host: FeatureHost, streams: NodeStreams) {
@@ -38,17 +38,17 @@ export class DeclaredStreams {
   }
 
   /** Starts watching a stream. The result's `trouble` reports why the stream is missing, and `stop` ends the watch. */
-  add(name: string, define: Declared['define']): RunningResource {
-    const declared: Declared = { define };
-    this.#all.set(name, declared);
+  add(name: string, define: DeclaredStream['define']): RunningResource {
+    const declared: DeclaredStream = { define };
+    this.#byName.set(name, declared);
     this.#cancelTimer ??= onGrid(this.#host.parts.clock, pollIntervalMs, () => {
-      for (const one of this.#all.keys()) void this.#recreateIfMissing(one);
+      for (const one of this.#byName.keys()) void this.#recreateIfMissing(one);
     });
     return {
       trouble: () => (this.#streams.isMissing(name) ? declared.fault : undefined),
       stop: () => {
-        this.#all.delete(name);
-        if (this.#all.size > 0) return;
+        this.#byName.delete(name);
+        if (this.#byName.size > 0) return;
         this.#cancelTimer?.();
         this.#cancelTimer = undefined;
       },
@@ -56,15 +56,17 @@ export class DeclaredStreams {
   }
 
   #recreateIfMissing(name: string): Promise<void> | undefined {
-    const declared = this.#all.get(name);
+    const declared = this.#byName.get(name);
     if (declared === undefined || !this.#streams.isMissing(name)) return undefined;
-    return (declared.making ??= this.#recreate(name, declared).finally(() => (declared.making = undefined)));
+    return (declared.recreation ??= this.#recreate(name, declared).finally(() => (declared.recreation = undefined)));
   }
 
-  async #recreate(name: string, declared: Declared): Promise<void> {
+  async #recreate(name: string, declared: DeclaredStream): Promise<void> {
     try {
       // The resource may have just been deleted together with its stream, so confirm that it still exists.
-      if (!(await dataOwnersOf(this.#host).stillExists(`stream/${name}`)) || this.#all.get(name) !== declared) return;
+      if (!(await dataOwnersOf(this.#host).stillExists(`stream/${name}`)) || this.#byName.get(name) !== declared) {
+        return;
+      }
       await declared.define();
       declared.fault = undefined;
       const text = 'a stream was removed, so its resource has made it again: delete the resource to end it for good';

@@ -23,14 +23,14 @@ export function checkStreamName(what: string, name: unknown): void {
  * Validates a definition and normalizes it, with a fixed order and without defaults, so that equal definitions
  * serialize identically.
  */
-export function checkDefinition(given: StreamSettings): StreamDefinition {
+export function checkDefinition(settings: StreamSettings): StreamDefinition {
   // `usual` is the node's default number of replicas, which is not applied here.
-  return resolveReplication(readDefinition(given), { usual: undefined });
+  return resolveReplication(readDefinition(settings), { usual: undefined });
 }
 
 /** Like `checkDefinition`, but leaves `copies` and `strict` as they are given. */
-export function readDefinition(given: StreamSettings): StreamDefinition {
-  const checked = read(streamFields, given, { of: 'a stream' });
+export function readDefinition(settings: StreamSettings): StreamDefinition {
+  const checked = read(streamFields, settings, { of: 'a stream' });
   const { topics = [], sources = [], retention, whenFull, sync, partitions, keyLevels } = checked;
   if (partitions === undefined && keyLevels !== undefined) {
     throw optionError('keyLevels', 'give it only with partitions', keyLevels);
@@ -64,15 +64,19 @@ export function checkGroupName(name: string): void {
 }
 
 /**
- * Throws `invalid-options` if a definition requests a different partitioning than the stream has. `known` is one of its
+ * Throws `invalid-options` if a definition requests a different partitioning than the stream has. `existing` is one of its
  * partitions.
  */
-export function checkSamePartitioning(stream: string, known: Partition | undefined, given: StreamDefinition): void {
-  const there = { partitions: known?.count, keyLevels: known?.keyLevels };
+export function checkSamePartitioning(
+  stream: string,
+  existing: Partition | undefined,
+  requested: StreamDefinition,
+): void {
+  const current = { partitions: existing?.count, keyLevels: existing?.keyLevels };
   for (const name of ['partitions', 'keyLevels'] as const) {
-    if (given[name] === undefined || given[name] === there[name]) continue;
-    const text = `stream ${stream} exists with ${name} ${textOf(there[name])}, which is fixed when a stream is created`;
-    throw new ClusterError('invalid-options', `${text}: define a stream of another name for ${given[name]}`);
+    if (requested[name] === undefined || requested[name] === current[name]) continue;
+    const text = `stream ${stream} exists with ${name} ${formatValue(current[name])}, which is fixed when a stream is created`;
+    throw new ClusterError('invalid-options', `${text}: define a stream of another name for ${requested[name]}`);
   }
 }
 
@@ -105,13 +109,13 @@ export function logName(stream: string): string {
 }
 
 /** Throws `incompatible`, naming the field, when two definitions of one stream differ in more than `copies` and `strict`. */
-export function checkSameDefinition(stream: string, known: StreamDefinition, given: StreamDefinition): void {
+export function checkSameDefinition(stream: string, existing: StreamDefinition, requested: StreamDefinition): void {
   for (const name of ['topics', 'sources', 'retention', 'whenFull', 'sync'] as const) {
-    const [there, here] = [textOf(known[name]), textOf(given[name])];
-    if (there === here) continue;
+    const [existingText, requestedText] = [formatValue(existing[name]), formatValue(requested[name])];
+    if (existingText === requestedText) continue;
     throw new ClusterError(
       'incompatible',
-      `stream ${stream} exists with ${name} ${there}, and is defined here with ${here}: give the same definition everywhere`,
+      `stream ${stream} exists with ${name} ${existingText}, and is defined here with ${requestedText}: give the same definition everywhere`,
     );
   }
 }
@@ -157,7 +161,7 @@ function findFileBytes({ bytes, eventsPerTopic, untilAcknowledged }: Partial<Str
 }
 
 /** Formats a value for an error message, or for a comparison. */
-export function textOf(value: unknown): string {
+export function formatValue(value: unknown): string {
   if (value === undefined) return 'not set';
   // Earlier versions have stored `topics: null` for a source with all topics.
   return JSON.stringify(value, (name, part: unknown) => (name === 'topics' ? (part ?? undefined) : part));

@@ -28,7 +28,7 @@ export class ForeignSinks {
   /** The streams for which a query to the leader is in flight. */
   readonly #querying = new Set<string>();
   /** The unreplicated streams whose leader was seen running without them. */
-  readonly #missing = new Set<string>();
+  readonly #missingAtLeader = new Set<string>();
   readonly #logger: Logger;
 
   /**
@@ -73,30 +73,30 @@ export class ForeignSinks {
     this.#querying.add(name);
     // `#reconcile` warns if this stream then disappears, but only for an unreplicated one, which has no `term`: its
     // leader may have lost its data directory. A replicated stream is gone only if somebody has removed it.
-    if (term === undefined) this.#missing.add(name);
+    if (term === undefined) this.#missingAtLeader.add(name);
     void this.#forgetRemoved(name).finally(() => this.#querying.delete(name));
   }
 
   #reconcile(name: string): void {
-    const place = this.#directory.find(name);
-    const known = this.#claims.get(name);
+    const location = this.#directory.find(name);
+    const claimed = this.#claims.get(name);
     // A stream stays a sink while its leader does not announce it (`present` is false), as when it is offline.
-    if (place?.present === false) return known && this.#queryLeader(name, place);
-    if (this.#missing.delete(name) && place === undefined) {
+    if (location?.present === false) return claimed && this.#queryLeader(name, location);
+    if (this.#missingAtLeader.delete(name) && location === undefined) {
       const text =
         'reports wait for a stream no more, because its leader is back without it: if nobody has removed it, give that node its data directory again';
       this.#logger.warn(text, { stream: name });
     }
-    const patterns = place?.definition.topics;
+    const patterns = location?.definition.topics;
     if (patterns === undefined) {
       if (this.#claims.delete(name)) void this.#sinks.remove('stream', name);
       return;
     }
-    const leader = this.#directory.dataNodes().find((node) => node.name === place?.home);
+    const leader = this.#directory.dataNodes().find((node) => node.name === location?.home);
     // Step back if the leader has an older release (not `isCurrent`), or has replication and so registers the stream
     // itself.
     if (leader?.isCurrent !== true || leader.copies !== undefined) {
-      known?.claim.release();
+      claimed?.claim.release();
       this.#claims.delete(name);
       return;
     }

@@ -17,12 +17,12 @@ import {
   addProgress,
   truncateProgress,
   findAddedTopics,
-  findResumption,
+  findResumeSequence,
   planAddedTopics,
 } from './consumers/earlier-topics.js';
 import { TrimHold, trimHoldKey } from './consumers/trim-hold.js';
 import { ConsumerCoordinator } from './consumers/consumer-coordinator.js';
-import { textOf } from './definition.js';
+import { formatValue } from './definition.js';
 import { BeatJoin } from './replication/beat-join.js';
 import { partitionOf, syncOf, toPublicDefinition } from './replication-settings.js';
 import { readRecordHead } from './machine/record-head.js';
@@ -93,11 +93,11 @@ export class HostedStream {
   readonly #appendDeadLetter: AppendDeadLetter;
   readonly #state: StreamState;
   readonly #settings: StateTable;
-  /** Created on first use, like `#beat`, `#hold` and `#lazyConsumers`, so that an idle stream uses little memory. */
+  /** Created on first use, like `#beatJoin`, `#trimHold` and `#lazyConsumers`, so that an idle stream uses little memory. */
   #lazyOrigins: Origins | undefined;
-  #beat: BeatJoin | undefined;
+  #beatJoin: BeatJoin | undefined;
   /** Suspends the trimming of acknowledged records while a consumer changes its topics. */
-  #hold: TrimHold | undefined;
+  #trimHold: TrimHold | undefined;
   /** Set once the stream is retired. Later requests fail with it. */
   #endError: ClusterError | undefined;
   #lazyConsumers: Map<string, ConsumerCoordinator> | undefined;
@@ -126,11 +126,11 @@ export class HostedStream {
     this.recorder =
       topics === undefined ? undefined : new StreamRecorder(leader, topics, { ...parts, counts: this.#counts }, early);
     const names = Array.from(this.#settings.entries(), ([name]) => name);
-    const isCut = names.map((name) => this.#clampHistory(name)).includes(true);
-    for (const name of names) this.#start(name, leader.log.first);
-    if (names.length > 0 && this.#positions.has(trimHoldKey)) this.#holdRecords();
+    const wasClamped = names.map((name) => this.#clampHistory(name)).includes(true);
+    for (const name of names) this.#startConsumer(name, leader.log.first);
+    if (names.length > 0 && this.#positions.has(trimHoldKey)) this.#suspendTrimming();
     this.hasCorrected =
-      isCut || origins.size !== originCount || [...this.#consumers.values()].some(({ wasAhead }) => wasAhead);
+      wasClamped || origins.size !== originCount || [...this.#consumers.values()].some(({ wasAhead }) => wasAhead);
     this.#trim();
   }
 
@@ -140,7 +140,7 @@ export class HostedStream {
 
   /** Briefly delays a batch of reports until those of other nodes have arrived, so that they share one sync. */
   get beat(): BeatJoin {
-    return (this.#beat ??= new BeatJoin(this.#parts.clock));
+    return (this.#beatJoin ??= new BeatJoin(this.#parts.clock));
   }
 
   get #consumers(): ReadonlyMap<string, ConsumerCoordinator> {
@@ -182,9 +182,9 @@ export class HostedStream {
     }
     const { log, newest, replicated } = this.leader;
     // Transferred records must be on disk first, or a power failure here could reuse their sequences.
-    const syncs = request.log !== undefined && syncOf(this.definition) !== 'always';
+    const mustSync = request.log !== undefined && syncOf(this.definition) !== 'always';
     const source = new LogSource(log, request, {
-      syncs,
+      syncs: mustSync,
       lives: request.log === undefined ? undefined : this.#generations,
       newest,
       counts: this.#counts,
@@ -200,8 +200,8 @@ export class HostedStream {
    * is closed.
    */
   readForHub(request: ReadRequest): ChunkSource {
-    const syncs = syncOf(this.definition) !== 'always';
-    return new LogSource(this.leader.log, request, { syncs, lives: this.#generations });
+    const mustSync = syncOf(this.definition) !== 'always';
+    return new LogSource(this.leader.log, request, { syncs: mustSync, lives: this.#generations });
   }
 
   /**
@@ -268,7 +268,7 @@ export class HostedStream {
     // Another program may have created it meanwhile.
     if (this.#consumers.has(name)) return this.consumer({ stream: this.leader.name, consumer: name, settings });
     this.#putSettings(name, withoutHistory(settings));
-    return this.#start(name, start);
+    return this.#startConsumer(name, start);
   }
 
   /**
@@ -282,29 +282,29 @@ export class HostedStream {
     const addedStart = await this.#findAddedStart(request);
     if (this.#endError !== undefined) throw this.#endError;
     const consumer = this.findConsumer(name);
-    const known = this.#settingsOf(name);
-    if (known.patterns !== undefined && known.earlier === undefined) {
+    const stored = this.#settingsOf(name);
+    if (stored.patterns !== undefined && stored.earlier === undefined) {
       // Record where topics that are added later will start.
       this.#putSettings(name, {
-        ...known,
+        ...stored,
         earlier: [{ patterns: allTopics, position: consumer.position, open: [], isStart: true }],
       });
     }
-    const given = completeSettings(known, request.settings);
-    if (!hasSameTopics(known, given)) {
-      if (this.definition.retention?.untilAcknowledged === true) this.#holdRecords();
-      if (addedStart !== undefined) this.#beginAddedTopics(consumer, given, addedStart);
+    const requested = completeSettings(stored, request.settings);
+    if (!hasSameTopics(stored, requested)) {
+      if (this.definition.retention?.untilAcknowledged === true) this.#suspendTrimming();
+      if (addedStart !== undefined) this.#beginAddedTopics(consumer, requested, addedStart);
       if (!consumer.isVacant) {
-        const text = `consumer ${name} has the topics ${textOf(known.patterns ?? 'all')}, and takes ${textOf(given.patterns ?? 'all')} only when its other programs have stopped`;
+        const text = `consumer ${name} has the topics ${formatValue(stored.patterns ?? 'all')}, and takes ${formatValue(requested.patterns ?? 'all')} only when its other programs have stopped`;
         throw new ClusterError('incompatible', text);
       }
-      this.#changeTopics(consumer, given);
+      this.#changeTopics(consumer, requested);
     }
-    if (request.settings.patterns === undefined && !matchesAllTopics(given.patterns)) {
-      const fields = { stream: this.leader.name, consumer: name, topics: textOf(given.patterns) };
+    if (request.settings.patterns === undefined && !matchesAllTopics(requested.patterns)) {
+      const fields = { stream: this.leader.name, consumer: name, topics: formatValue(requested.patterns) };
       this.#parts.logger.warn("a program without topics gets only those of its consumer; give '/**' for all", fields);
     }
-    return this.findConsumer(name).join(sink, given, takesTurns);
+    return this.findConsumer(name).join(sink, requested, takesTurns);
   }
 
   /** Creates a consumer that was created on the other side of a network partition, unless it exists here too. */
@@ -327,7 +327,7 @@ export class HostedStream {
     if (earlier !== undefined) this.#putSettings(name, settings);
     this.#positions.put(name, consumerStateToBytes({ position: Math.min(start, this.leader.log.next), open: [] }));
     consumer.discard(new ClusterError('unavailable', `the position of consumer ${name} was changed`));
-    this.#start(name, start);
+    this.#startConsumer(name, start);
     // `storedOrUnknown` reports a failed write as an error whose outcome is unknown.
     await storedOrUnknown(this.#state.stored());
   }
@@ -353,10 +353,10 @@ export class HostedStream {
     const followers = this.leader.replicated?.inSyncFollowers() ?? [];
     // In the public result, `home` is the leader, `copy` its first in-sync follower, and `copyNodes` all of them.
     const [copy] = followers;
-    const all = definition.copies === 3 && { copyNodes: followers };
-    const nodes = { home: this.#parts.self, ...(copy !== undefined && { copy }), ...all };
-    const shown = toPublicDefinition(definition);
-    return { name, id: log.id, ...nodes, available: true, definition: shown, first, next, bytes, consumers };
+    const followerList = definition.copies === 3 && { copyNodes: followers };
+    const nodes = { home: this.#parts.self, ...(copy !== undefined && { copy }), ...followerList };
+    const publicDefinition = toPublicDefinition(definition);
+    return { name, id: log.id, ...nodes, available: true, definition: publicDefinition, first, next, bytes, consumers };
   }
 
   /** Returns a sample of the stream's metrics. */
@@ -380,7 +380,7 @@ export class HostedStream {
    * records for a module, so it has no lag. Programs cannot use these names.
    */
   consumerReadings(): readonly Reading<'stream' | 'consumer'>[] {
-    return [...this.#consumers].flatMap(([name, consumer]) => (name.startsWith('$') ? [] : [consumer.reading()]));
+    return [...this.#consumers].flatMap(([name, consumer]) => (name.startsWith('$') ? [] : [consumer.sampleMetrics()]));
   }
 
   /**
@@ -391,7 +391,7 @@ export class HostedStream {
     if (this.#endError !== undefined) return;
     this.#endError = error;
     this.recorder?.stop();
-    this.#hold?.stop();
+    this.#trimHold?.stop();
     for (const consumer of this.#consumers.values()) consumer.stop(error);
     this.leader.refuse(error);
   }
@@ -432,11 +432,11 @@ export class HostedStream {
   }
 
   /** Call it when the hub has stored more of this stream, so that those records can be trimmed. */
-  sent(): void {
+  onStoredAtHub(): void {
     this.#trim(true);
   }
 
-  #start(name: string, start: number): ConsumerCoordinator {
+  #startConsumer(name: string, start: number): ConsumerCoordinator {
     const consumer = new ConsumerCoordinator({
       name,
       stream: this.leader.name,
@@ -486,22 +486,25 @@ export class HostedStream {
     { patterns = allTopics }: ConsumerSettings,
     start: number,
   ): void {
-    const known = this.#settingsOf(name);
-    const added = planAddedTopics(known, state, patterns, Math.min(start, this.leader.log.next));
-    if (added !== undefined) this.#putSettings(name, { ...known, earlier: addProgress(known.earlier ?? [], added) });
+    const stored = this.#settingsOf(name);
+    const added = planAddedTopics(stored, state, patterns, Math.min(start, this.leader.log.next));
+    if (added !== undefined) this.#putSettings(name, { ...stored, earlier: addProgress(stored.earlier ?? [], added) });
   }
 
   /**
    * Changes a consumer's topics, and rewinds it to the first event of the new topics that it may have missed. The
    * writes are ordered so that a crash between them neither loses nor repeats an event.
    */
-  #changeTopics(consumer: ConsumerCoordinator, given: ConsumerSettings): void {
+  #changeTopics(consumer: ConsumerCoordinator, requested: ConsumerSettings): void {
     const { name, state } = consumer;
-    const known = this.#settingsOf(name);
-    const earlier = addProgress(known.earlier ?? [], { patterns: known.patterns ?? allTopics, ...state });
-    this.#putSettings(name, { ...known, earlier });
+    const stored = this.#settingsOf(name);
+    const earlier = addProgress(stored.earlier ?? [], { patterns: stored.patterns ?? allTopics, ...state });
+    this.#putSettings(name, { ...stored, earlier });
     const { first } = this.leader.log;
-    const position = Math.min(consumer.position, Math.max(first, findResumption(earlier, given.patterns ?? allTopics)));
+    const position = Math.min(
+      consumer.position,
+      Math.max(first, findResumeSequence(earlier, requested.patterns ?? allTopics)),
+    );
     const count = consumer.position - position;
     if (count > 0) {
       const fields = { stream: this.leader.name, consumer: name, count };
@@ -510,18 +513,23 @@ export class HostedStream {
     consumer.stop(new ClusterError('unavailable', `consumer ${name} gets other topics`));
     try {
       this.#positions.put(name, consumerStateToBytes({ position, open: [] }));
-      this.#changeSettings(name, given);
+      this.#changeSettings(name, requested);
     } finally {
-      this.#start(name, position);
+      this.#startConsumer(name, position);
     }
   }
 
-  #changeSettings(name: string, given: ConsumerSettings): void {
-    const known = this.#settingsOf(name);
-    const before = withoutHistory(known);
-    const { first = before, earlier } = known;
-    this.#putSettings(name, { ...given, first, ...(earlier && { earlier }) });
-    const fields = { stream: this.leader.name, consumer: name, before: textOf(before), now: textOf(given) };
+  #changeSettings(name: string, requested: ConsumerSettings): void {
+    const stored = this.#settingsOf(name);
+    const before = withoutHistory(stored);
+    const { first = before, earlier } = stored;
+    this.#putSettings(name, { ...requested, first, ...(earlier && { earlier }) });
+    const fields = {
+      stream: this.leader.name,
+      consumer: name,
+      before: formatValue(before),
+      now: formatValue(requested),
+    };
     this.#parts.logger.info('a consumer takes the options that its programs give now', fields);
   }
 
@@ -530,10 +538,10 @@ export class HostedStream {
    * those records, and new ones then reuse their sequences. Returns true if it has changed anything.
    */
   #clampHistory(name: string): boolean {
-    const known = this.#settingsOf(name);
+    const stored = this.#settingsOf(name);
     const { next } = this.leader.log;
-    if (known.earlier?.some(({ position }) => position > next) !== true) return false;
-    this.#putSettings(name, { ...known, earlier: known.earlier.map((one) => truncateProgress(one, next)) });
+    if (stored.earlier?.some(({ position }) => position > next) !== true) return false;
+    this.#putSettings(name, { ...stored, earlier: stored.earlier.map((one) => truncateProgress(one, next)) });
     return true;
   }
 
@@ -545,18 +553,20 @@ export class HostedStream {
     this.#settings.put(name, textToBytes(JSON.stringify(settings)));
   }
 
-  #holdRecords(): void {
-    (this.#hold ??= new TrimHold(this.#positions, this.#parts, () => this.#trim())).renew();
+  #suspendTrimming(): void {
+    (this.#trimHold ??= new TrimHold(this.#positions, this.#parts, () => this.#trim())).renew();
   }
 
   /**
    * With `untilAcknowledged`, deletes the records that every consumer has acknowledged. A hub counts as a consumer: the
-   * log retains what it still needs. `isSent` means that the hub has just stored more, so that a stream without
+   * log retains what it still needs. `hasHubAdvanced` means that the hub has just stored more, so that a stream without
    * consumers is trimmed too.
    */
-  #trim(isSent = false): void {
-    if (this.definition.retention?.untilAcknowledged !== true || (this.#consumers.size === 0 && !isSent)) return;
-    if (this.#hold !== undefined && this.#positions.has(trimHoldKey)) return;
+  #trim(hasHubAdvanced = false): void {
+    if (this.definition.retention?.untilAcknowledged !== true || (this.#consumers.size === 0 && !hasHubAdvanced)) {
+      return;
+    }
+    if (this.#trimHold !== undefined && this.#positions.has(trimHoldKey)) return;
     let minPosition = Number.POSITIVE_INFINITY;
     for (const consumer of this.#consumers.values()) minPosition = Math.min(minPosition, consumer.position);
     this.leader.log.trim(minPosition);

@@ -64,16 +64,17 @@ function createStreamKind(host: FeatureHost): ResourceKind {
     check: async (document) => {
       checkStream(document);
       const { name, tenant, isDraft } = document;
-      const given = readDocument(streamFields, document);
+      const settings = readDocument(streamFields, document);
       // The remaining checks depend on the existing streams. They apply only to a document that is being applied (a
       // *draft*), so that a stored one always starts.
-      if (isDraft !== true || (tenant === undefined && given.partitions === undefined)) return;
+      if (isDraft !== true || (tenant === undefined && settings.partitions === undefined)) return;
       const { streams } = await host.use(streamsRef);
-      const known = streams.partitions.find(name)[0]?.partition;
-      if (known !== undefined || streams.definitionOf(name) !== undefined) checkSamePartitioning(name, known, given);
-      else if (given.partitions !== undefined) streams.partitions.checkPossible(name);
+      const existingPartition = streams.partitions.find(name)[0]?.partition;
+      if (existingPartition !== undefined || streams.definitionOf(name) !== undefined) {
+        checkSamePartitioning(name, existingPartition, settings);
+      } else if (settings.partitions !== undefined) streams.partitions.checkPossible(name);
       if (tenant === undefined) return;
-      const { topics = [], partitions = known?.count } = given;
+      const { topics = [], partitions = existingPartition?.count } = settings;
       checkTenantPatterns(topics);
       limitPatterns(topics);
       const { directory, heapLimitBytes = Infinity } = streams.parts;
@@ -109,8 +110,8 @@ async function findLoss(
   const read = (document: ResourceDocument): StreamDefinition => readDefinition(readSettings(host, document));
   if (before !== undefined && !isCreated) return findRetentionLoss(read(before), read(after));
   const { streams } = await host.use(streamsRef);
-  const known = streams.definitionOf(after.name) ?? streams.partitions.find(after.name)[0]?.place.definition;
-  return known && findRetentionLoss(toPublicDefinition(known), read(after));
+  const existing = streams.definitionOf(after.name) ?? streams.partitions.find(after.name)[0]?.place.definition;
+  return existing && findRetentionLoss(toPublicDefinition(existing), read(after));
 }
 
 /** Reads the stream's settings from its document. For a tenant, it converts them to cluster-wide topics and limits. */
@@ -123,13 +124,13 @@ function readSettings({ parts }: FeatureHost, document: ResourceDocument): Strea
 }
 
 function checkStream(document: ResourceDocument): void {
-  const given = readDocument(streamFields, document);
-  if (document.tenant !== undefined) checkTenantStream(given);
+  const settings = readDocument(streamFields, document);
+  if (document.tenant !== undefined) checkTenantStream(settings);
   checkStreamName('name', document.name);
-  checkDefinition(given);
-  if (given.partitions === undefined) return;
+  checkDefinition(settings);
+  if (settings.partitions === undefined) return;
   checkGroupName(document.name);
-  checkPartitioned(given);
+  checkPartitioned(settings);
 }
 
 /** The validation of the kind `stream` that needs no running node. */

@@ -61,8 +61,8 @@ export class LeaderConflicts {
     if (!local.has(name)) return undefined;
     let winner: StreamPlace | undefined;
     // The directory has one entry for each online node that leads the stream. `home` names that node.
-    for (const place of directory.present(name)) {
-      if (winner === undefined || outranks(place, winner)) winner = place;
+    for (const candidate of directory.present(name)) {
+      if (winner === undefined || outranks(candidate, winner)) winner = candidate;
     }
     return winner?.home === self ? undefined : winner;
   }
@@ -70,9 +70,9 @@ export class LeaderConflicts {
   async #handOver(name: string, winner: StreamPlace): Promise<void> {
     const { home: leader } = winner;
     const { local, findHost, logger } = this.#parts;
-    const own = local.definitionOf(name);
+    const localDefinition = local.definitionOf(name);
     // This logs only once, because on later attempts the stream is retired and has no definition.
-    if (own !== undefined) this.#report(name, winner, own);
+    if (localDefinition !== undefined) this.#logConflict(name, winner, localDefinition);
     const host = findHost(leader);
     if (host === undefined) {
       this.#checkLater(name);
@@ -92,19 +92,23 @@ export class LeaderConflicts {
     }
   }
 
-  #report(stream: string, { home: leader, definition: winning, createdMs }: StreamPlace, own: StreamDefinition): void {
+  #logConflict(
+    stream: string,
+    { home: leader, definition: winning, createdMs }: StreamPlace,
+    localDefinition: StreamDefinition,
+  ): void {
     const { clock, logger } = this.#parts;
-    const place = { stream, home: leader };
+    const fields = { stream, home: leader };
     // A conflict about a new stream is normal for nodes that start together, or apply the same resource.
     logger[clock.wallMs() - createdMs < 1000 ? 'info' : 'warn'](
       'two nodes defined the same stream, as in a partition; the older one keeps it and gets all records',
-      place,
+      fields,
     );
     try {
-      checkSameDefinition(place.stream, winning, own);
+      checkSameDefinition(fields.stream, winning, localDefinition);
     } catch (error) {
       logger.error('the definition of this node does not count any more: give the same one everywhere', {
-        ...place,
+        ...fields,
         error,
       });
     }
@@ -145,8 +149,8 @@ async function moveStream(name: string, local: LocalStreams, target: StreamHost)
   // already has its older records.
   const { id, lives } = await target.sourceInfo(name);
   // `lives` are the generations of the other log, one for each opening. The logs are equal until these diverge.
-  const shared = id === log.id && lives !== undefined ? findGenerationFork(stream.generations(), lives) : 1;
-  const source = local.readRetired(name, Math.min(Math.max(from, shared), log.next));
+  const firstDivergent = id === log.id && lives !== undefined ? findGenerationFork(stream.generations(), lives) : 1;
+  const source = local.readRetired(name, Math.min(Math.max(from, firstDivergent), log.next));
   try {
     for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {
       await target.transfer(name, { log: log.id, from, ...chunk });
@@ -155,7 +159,7 @@ async function moveStream(name: string, local: LocalStreams, target: StreamHost)
   } finally {
     source.close();
   }
-  if (Math.max(from, shared) < log.next) {
+  if (Math.max(from, firstDivergent) < log.next) {
     throw new ClusterError('unavailable', `stream ${name} was closed before all of it had moved`);
   }
   await local.dropRetired(name);

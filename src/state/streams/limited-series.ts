@@ -47,53 +47,53 @@ export class LimitedSeries<Label extends string = string> {
 
   /** Exports the readings of everything that exists now, and removes the series of everything else. */
   update(readings: Iterable<Reading<Label>>): void {
-    const before = this.#rows;
-    const largest = new Map<string, number>();
+    const previousRows = this.#rows;
+    const sharedGauges = new Map<string, number>();
     let sharedLabels: MetricLabels = {};
     this.#rows = new Map();
     for (const { labels, events, values } of readings) {
       const key = Object.values(labels).join(' ');
-      const row = before.get(key) ?? this.#open(labels);
-      before.delete(key);
+      const row = previousRows.get(key) ?? this.#createRow(labels);
+      previousRows.delete(key);
       this.#rows.set(key, row);
-      this.#count(row, events);
+      this.#updateCounters(row, events);
       if (!row.isOwn) sharedLabels = row.labels;
       for (const [name, value] of Object.entries(values)) {
         if (row.isOwn) this.#setGauge(row.labels, name, value);
-        else largest.set(name, Math.max(value, largest.get(name) ?? 0));
+        else sharedGauges.set(name, Math.max(value, sharedGauges.get(name) ?? 0));
       }
     }
-    for (const row of before.values()) this.#close(row);
-    for (const [name, value] of largest) this.#setGauge(sharedLabels, name, value);
+    for (const row of previousRows.values()) this.#removeRow(row);
+    for (const [name, value] of sharedGauges) this.#setGauge(sharedLabels, name, value);
   }
 
-  #open(labels: MetricLabels): Row {
+  #createRow(labels: MetricLabels): Row {
     const isOwn = this.#ownCount < ownSeriesMax;
     if (isOwn) this.#ownCount += 1;
     const shared = Object.fromEntries(Object.keys(labels).map((name) => [name, othersName]));
     return { labels: isOwn ? labels : shared, isOwn, copied: {} };
   }
 
-  #count({ labels, copied }: Row, events: Readonly<Record<string, number>>): void {
+  #updateCounters({ labels, copied }: Row, events: Readonly<Record<string, number>>): void {
     const { name, help } = this.#names.events;
     for (const [event, count] of Object.entries(events)) {
-      const more = count - (copied[event] ?? 0);
+      const increase = count - (copied[event] ?? 0);
       // An event that is new is exported even with a count of 0, so that its series exists.
-      if (more <= 0 && event in copied) continue;
+      if (increase <= 0 && event in copied) continue;
       copied[event] = count;
-      this.#metrics.counter(name, help, { ...labels, event }).add(Math.max(0, more));
+      this.#metrics.counter(name, help, { ...labels, event }).add(Math.max(0, increase));
     }
   }
 
-  #setGauge(labels: MetricLabels, value: string, number: number): void {
-    const known = this.#names.values[value];
-    if (known !== undefined) this.#metrics.gauge(known.name, known.help, labels).set(number);
+  #setGauge(labels: MetricLabels, gaugeName: string, gaugeValue: number): void {
+    const series = this.#names.values[gaugeName];
+    if (series !== undefined) this.#metrics.gauge(series.name, series.help, labels).set(gaugeValue);
   }
 
-  #close({ labels, isOwn, copied }: Row): void {
+  #removeRow({ labels, isOwn, copied }: Row): void {
     const { events, values } = this.#names;
     // Some metrics backends cannot remove a series, so set it to 0 first.
-    for (const value of Object.keys(values)) this.#setGauge(labels, value, 0);
+    for (const gaugeName of Object.keys(values)) this.#setGauge(labels, gaugeName, 0);
     if (!isOwn) return;
     this.#ownCount -= 1;
     for (const { name } of Object.values(values)) this.#metrics.forget?.(name, labels);

@@ -6,7 +6,7 @@ import type { Log } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import type { ReceivedRecord } from './machine/packed-records.js';
-import { checkSameDefinition, logName, textOf, toLogOptions } from './definition.js';
+import { checkSameDefinition, logName, formatValue, toLogOptions } from './definition.js';
 import type { ReplicatedStorage, LocalStreamsParts, ReplicatedStreamManager } from './stream-context.js';
 import { type AppendDeadLetter, HostedStream } from './hosted-stream.js';
 import {
@@ -85,7 +85,7 @@ const quickReplicationBytes = 1024 * 1024;
 export class LocalStreams implements StreamHost {
   readonly #parts: LocalStreamsParts;
   /** The stored definitions of the unreplicated streams. */
-  readonly #rows: StateTable;
+  readonly #definitionRows: StateTable;
   readonly #streams = new Map<string, HostedStream>();
   #transfersOf: TransfersOf = () => Promise.resolve({});
   /** The manager of replicated streams. `undefined` until `useReplicatedStreams` is called during the start. */
@@ -99,9 +99,9 @@ export class LocalStreams implements StreamHost {
   /** The streams that have lost a conflict with another leader, until that leader has all their records. */
   readonly #retired = new Map<string, HostedStream>();
   /** One entry for each `define` on this node that is about to create a stream. */
-  readonly #intents = new Set<{ readonly name: string }>();
+  readonly #creationIntents = new Set<{ readonly name: string }>();
   /** The logs on disk whose definition is missing. */
-  readonly #lost: LostDefinitions;
+  readonly #lostDefinitions: LostDefinitions;
   readonly #capacity: StreamCapacity;
   /** Retries the reopening or deletion of closed streams, and remembers removals. */
   readonly closed: ClosedStreams;
@@ -109,8 +109,8 @@ export class LocalStreams implements StreamHost {
 
   constructor(parts: LocalStreamsParts) {
     this.#parts = parts;
-    this.#rows = parts.store.table(streamsTable);
-    this.#lost = new LostDefinitions(parts);
+    this.#definitionRows = parts.store.table(streamsTable);
+    this.#lostDefinitions = new LostDefinitions(parts);
     this.closed = new ClosedStreams(parts);
     this.#capacity = new StreamCapacity(parts, (name) => this.holdsReplica(name));
     this.leaderParts = { logger: parts.logger, capacity: new IndexCapacity(parts) };
@@ -125,15 +125,15 @@ export class LocalStreams implements StreamHost {
 
   /** Opens the unreplicated streams that are stored on this node. */
   async start(): Promise<void> {
-    const held = this.#parts.store.table(heldTable);
-    await this.closed.resume((name) => this.#rows.has(name) || held.has(name));
-    await Promise.all(Array.from(this.#rows.entries(), ([name]) => this.#openAfterRestart(name)));
+    const replicaRows = this.#parts.store.table(heldTable);
+    await this.closed.resume((name) => this.#definitionRows.has(name) || replicaRows.has(name));
+    await Promise.all(Array.from(this.#definitionRows.entries(), ([name]) => this.#openAfterRestart(name)));
     this.#metrics.start();
   }
 
   /** Searches for logs without a definition. Call it once the replicated streams are known too. */
   findLostDefinitions(): Promise<void> {
-    return this.#lost.find((name) => this.usesLog(name) || this.holdsReplica(name));
+    return this.#lostDefinitions.find((name) => this.usesLog(name) || this.holdsReplica(name));
   }
 
   /**
@@ -146,7 +146,7 @@ export class LocalStreams implements StreamHost {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#lost.stop();
+    this.#lostDefinitions.stop();
     this.#capacity.stop();
     const closing = this.closed.stop();
     this.scheduler.stop();
@@ -160,7 +160,7 @@ export class LocalStreams implements StreamHost {
     const results = await Promise.allSettled(
       streams.map(async ([name, stream]) => {
         // Store when recording stopped, so that the next start can mark the time since then as a gap.
-        this.#tryWrite(name, { ...this.#stored(name), stoppedMs: stream.recorder?.failingSinceMs ?? stoppedMs });
+        this.#tryWrite(name, { ...this.#readRow(name), stoppedMs: stream.recorder?.failingSinceMs ?? stoppedMs });
         await stream.stop(error);
       }),
     );
@@ -188,11 +188,11 @@ export class LocalStreams implements StreamHost {
       const sinceMs = await findLastTime(storage.ownLog);
       // The node may have subscribed to the stream's topics before it became the leader. If that feed is complete, no
       // event was missed. Otherwise a gap starts at the last record, or at the creation of an empty stream.
-      const early = storage.findEarlyFeed();
-      const stream = new HostedStream(leader, this.#parts, this.#appendDeadLetter, early);
+      const earlyFeed = storage.findEarlyFeed();
+      const stream = new HostedStream(leader, this.#parts, this.#appendDeadLetter, earlyFeed);
       this.#streams.set(name, stream);
-      const missedMs = sinceMs ?? (storage.isNew ? undefined : this.#parts.directory.find(name)?.createdMs);
-      if (missedMs !== undefined && early?.isComplete !== true) stream.missedSince(missedMs);
+      const gapStartMs = sinceMs ?? (storage.isNew ? undefined : this.#parts.directory.find(name)?.createdMs);
+      if (gapStartMs !== undefined && earlyFeed?.isComplete !== true) stream.missedSince(gapStartMs);
       return stream;
     });
   }
@@ -211,15 +211,15 @@ export class LocalStreams implements StreamHost {
 
   /** Returns true while an unreplicated stream, or one that is being deleted, has its files on this node. */
   usesLog(name: string): boolean {
-    return this.#rows.has(name) || this.closed.isDeleting(name);
+    return this.#definitionRows.has(name) || this.closed.isDeleting(name);
   }
 
   /**
    * Returns true if this node has recorded the removal of the stream with this id, and has no records under that name.
    */
   isRemoved(name: string, id: string): boolean {
-    const isNoted = this.#replicated?.isRemoved(id) === true || this.closed.listed.has(name, id);
-    return isNoted && this.#parts.isStarting?.() !== true && !this.#hasRecords(name);
+    const isRemovalRecorded = this.#replicated?.isRemoved(id) === true || this.closed.listed.has(name, id);
+    return isRemovalRecorded && this.#parts.isStarting?.() !== true && !this.#hasRecords(name);
   }
 
   names(): readonly string[] {
@@ -232,7 +232,7 @@ export class LocalStreams implements StreamHost {
 
   /** Call it when the hub of this edge has stored more of a stream. */
   sent(name: string): void {
-    this.#streams.get(name)?.sent();
+    this.#streams.get(name)?.onStoredAtHub();
   }
 
   findHosted(name: string): HostedStream | undefined {
@@ -244,7 +244,7 @@ export class LocalStreams implements StreamHost {
   }
 
   logOf(name: string): Log {
-    return this.#find(name).leader.log;
+    return this.#requireOpen(name).leader.log;
   }
 
   /**
@@ -253,8 +253,8 @@ export class LocalStreams implements StreamHost {
    */
   announce(name: string): Unlisten {
     const intent = { name };
-    this.#intents.add(intent);
-    return () => void this.#intents.delete(intent);
+    this.#creationIntents.add(intent);
+    return () => void this.#creationIntents.delete(intent);
   }
 
   async create(name: string, definition: StreamDefinition): Promise<void> {
@@ -265,11 +265,13 @@ export class LocalStreams implements StreamHost {
       throw new ClusterError('invalid-options', `stream ${name} has partitions: give the name of one without`);
     }
     const opening = this.#opening.get(name);
-    const known = opening === undefined ? this.#streams.get(name) : await opening;
-    if (known !== undefined) return checkSameDefinition(name, known.definition, definition);
+    const existing = opening === undefined ? this.#streams.get(name) : await opening;
+    if (existing !== undefined) return checkSameDefinition(name, existing.definition, definition);
     const create = (): Promise<void> => this.#createNew(name, definition);
     // Records that are already on this node need no new capacity.
-    return this.holdsReplica(name) || this.#lost.has(name) ? create() : this.#capacity.admit(name, definition, create);
+    return this.holdsReplica(name) || this.#lostDefinitions.has(name)
+      ? create()
+      : this.#capacity.admit(name, definition, create);
   }
 
   async #createNew(name: string, definition: StreamDefinition): Promise<void> {
@@ -278,7 +280,7 @@ export class LocalStreams implements StreamHost {
     if (!this.#hasRecords(name) && isStarting?.() !== true) store.write(listStateDeletions(store, name));
     if (
       this.#replicated !== undefined &&
-      !this.#lost.has(name) &&
+      !this.#lostDefinitions.has(name) &&
       ((definition.copies ?? 1) > 1 || this.#replicated.has(name))
     ) {
       await this.#replicated.create(name, definition);
@@ -286,15 +288,15 @@ export class LocalStreams implements StreamHost {
       return;
     }
     // A log whose definition was lost is opened unreplicated, and gets its followers afterwards.
-    const isLater = (definition.copies ?? 1) > 1;
+    const addsReplicasLater = (definition.copies ?? 1) > 1;
     const row = {
-      definition: isLater ? withoutReplication(definition) : definition,
+      definition: addsReplicasLater ? withoutReplication(definition) : definition,
       createdMs: this.#parts.clock.wallMs(),
     };
-    writeRow(this.#rows, name, row);
+    writeRow(this.#definitionRows, name, row);
     const stream = await this.#open(name, row);
     await this.#parts.store.stored();
-    if (isLater) await this.#serialize(() => this.#change(name, definition));
+    if (addsReplicasLater) await this.#serialize(() => this.#change(name, definition));
     await stream.ready();
   }
 
@@ -302,11 +304,11 @@ export class LocalStreams implements StreamHost {
    * Replaces the definition of a stream. With `onlyRaises`, it adopts only the settings that make the stream retain
    * more.
    */
-  update(name: string, given: StreamDefinition, onlyRaises = false): Promise<void> {
+  update(name: string, requested: StreamDefinition, onlyRaises = false): Promise<void> {
     return this.#serialize(() => {
-      const known = this.#find(name).definition;
-      const definition = resolveReplication(onlyRaises ? raiseDefinition(known, given) : given, {
-        known,
+      const current = this.#requireOpen(name).definition;
+      const definition = resolveReplication(onlyRaises ? raiseDefinition(current, requested) : requested, {
+        known: current,
         usual: this.#parts.usualCopies?.(),
       });
       return this.#capacity.admit(name, definition, () => this.#change(name, definition));
@@ -321,34 +323,34 @@ export class LocalStreams implements StreamHost {
     return this.#serialize(async () => {
       const leader = this.#streams.get(name)?.leader;
       if (leader === undefined || !isBelowDefault(leader.definition, defaultReplicas)) return false;
-      const { definition: known, log, replicated } = leader;
+      const { definition: current, log, replicated } = leader;
       // The stream got its followers in an earlier call, and waits for one to catch up before it becomes strict.
-      if (awaitsStrict(known) && replicated?.inSyncFollowers().length === 0) return false;
-      const isSlow = known.copies === undefined && log.bytes > quickReplicationBytes;
+      if (awaitsStrict(current) && replicated?.inSyncFollowers().length === 0) return false;
+      const needsCatchUp = current.copies === undefined && log.bytes > quickReplicationBytes;
       // `inherit` applies the node's default of replicas and `strict`, and `inheritReplicasOnly` omits `strict`.
       await this.#change(
         name,
-        (isSlow ? inheritReplicasOnly : inherit)(known, known.copies === 3 ? 3 : defaultReplicas),
+        (needsCatchUp ? inheritReplicasOnly : inherit)(current, current.copies === 3 ? 3 : defaultReplicas),
       );
       return true;
     });
   }
 
   async #change(name: string, definition: StreamDefinition): Promise<void> {
-    const stream = this.#find(name);
-    if (textOf(definition) === textOf(stream.definition)) return;
+    const stream = this.#requireOpen(name);
+    if (formatValue(definition) === formatValue(stream.definition)) return;
     if (!hasSameReplication(definition, stream.definition)) checkChangeable(name, this.#parts.directory.dataNodes());
     this.owners?.noteChange(name, stream.definition, definition);
     if (this.holdsReplica(name)) await this.#replicated?.redefine(name, definition);
     else if ((definition.copies ?? 1) > 1) await this.#addReplicas(name, stream, definition);
     else await this.#reopen(name, stream, definition);
-    const updated = this.#find(name);
+    const updated = this.#requireOpen(name);
     await storedOrUnknown(Promise.all([this.#parts.store.stored(), updated.leader.stored(), updated.ready()]));
   }
 
   async #reopen(name: string, { leader, recorder }: HostedStream, definition: StreamDefinition): Promise<void> {
-    const row = { definition, createdMs: this.#stored(name).createdMs };
-    writeRow(this.#rows, name, row);
+    const row = { definition, createdMs: this.#readRow(name).createdMs };
+    writeRow(this.#definitionRows, name, row);
     this.unhost(name, new ClusterError('unavailable', `stream ${name} gets a new definition`));
     const stoppedMs = recorder?.failingSinceMs ?? this.#parts.clock.wallMs();
     await this.#openClosed(name, { ...row, stoppedMs }, leader.log);
@@ -359,7 +361,7 @@ export class LocalStreams implements StreamHost {
    * its row, which the manager stores with the new state. If that fails, the stream reopens unreplicated.
    */
   async #addReplicas(name: string, stream: HostedStream, definition: StreamDefinition): Promise<void> {
-    const stored = this.#stored(name);
+    const stored = this.#readRow(name);
     const { log } = stream.leader;
     try {
       await this.#replicated?.adopt({ stream: name, id: log.id, definition, createdMs: stored.createdMs }, async () => {
@@ -368,7 +370,7 @@ export class LocalStreams implements StreamHost {
         this.#parts.directory.claim(name, { definition, createdMs: stored.createdMs, term: 0 });
         this.unhost(name, error);
         await log.close();
-        return [{ table: this.#rows.name, key: name }];
+        return [{ table: this.#definitionRows.name, key: name }];
       });
     } catch (error) {
       if (this.#isClosed(name)) await this.#openClosed(name, stored);
@@ -377,15 +379,15 @@ export class LocalStreams implements StreamHost {
   }
 
   #isClosed(name: string): boolean {
-    return this.#rows.has(name) && !this.#streams.has(name) && !this.#retired.has(name) && !this.#isStopped;
+    return this.#definitionRows.has(name) && !this.#streams.has(name) && !this.#retired.has(name) && !this.#isStopped;
   }
 
   /**
    * Reopens a closed stream. If the disk fails, the caller gets the error, and opening is retried in the background.
    */
   async #openClosed(name: string, stored: StoredStream, old?: Log): Promise<void> {
-    const again = async (): Promise<unknown> => this.#isClosed(name) && this.#open(name, stored);
-    await this.closed.finish(name, 'opened', this.#open(name, stored, old), again);
+    const retryOpen = async (): Promise<unknown> => this.#isClosed(name) && this.#open(name, stored);
+    await this.closed.finish(name, 'opened', this.#open(name, stored, old), retryOpen);
   }
 
   async remove(name: string): Promise<void> {
@@ -393,7 +395,7 @@ export class LocalStreams implements StreamHost {
       await this.#replicated.remove(name);
       return;
     }
-    const stream = this.#find(name);
+    const stream = this.#requireOpen(name);
     this.#metrics.update();
     this.#streams.delete(name);
     this.#parts.directory.forget(name);
@@ -403,7 +405,7 @@ export class LocalStreams implements StreamHost {
 
   /** Returns true for an unreplicated stream that this node leads, or is handing over to another node. */
   has(name: string): boolean {
-    return (this.#streams.has(name) && this.#rows.has(name)) || this.#retired.has(name);
+    return (this.#streams.has(name) && this.#definitionRows.has(name)) || this.#retired.has(name);
   }
 
   /**
@@ -411,7 +413,7 @@ export class LocalStreams implements StreamHost {
    * move to that leader.
    */
   retire(name: string): HostedStream {
-    const stream = this.#retired.get(name) ?? this.#find(name);
+    const stream = this.#retired.get(name) ?? this.#requireOpen(name);
     if (this.#streams.delete(name)) {
       this.#retired.set(name, stream);
       stream.retire(new ClusterError('unavailable', `stream ${name} moves to another node`));
@@ -452,67 +454,71 @@ export class LocalStreams implements StreamHost {
     records: readonly ReceivedRecord[],
     { beatOf }: AppendHints = {},
   ): Promise<readonly AppendResult[]> {
-    const others = beatOf === undefined ? undefined : this.#find(name).beat.join(beatOf, records.length);
-    if (others !== undefined) await others;
-    return this.#find(name).leader.appendAll(records);
+    const otherBatches = beatOf === undefined ? undefined : this.#requireOpen(name).beat.join(beatOf, records.length);
+    if (otherBatches !== undefined) await otherBatches;
+    return this.#requireOpen(name).leader.appendAll(records);
   }
 
   appendOne(name: string, record: NewRecord): Promise<AppendReceipt> {
-    return this.#find(name).leader.append(record);
+    return this.#requireOpen(name).leader.append(record);
   }
 
   read(request: ReadRequest): Promise<ChunkSource> {
-    return this.#find(request.stream).read(request);
+    return this.#requireOpen(request.stream).read(request);
   }
 
   async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
-    return this.#find(request.stream).join(request, sink);
+    return this.#requireOpen(request.stream).join(request, sink);
   }
 
   transferPosition(name: string, log: string): Promise<number> {
-    return this.#find(name).transferPosition(log);
+    return this.#requireOpen(name).transferPosition(log);
   }
 
   transfer(name: string, transfer: Transfer): Promise<number> {
-    return this.#find(name).transfer(transfer);
+    return this.#requireOpen(name).transfer(transfer);
   }
 
   async info(name: string): Promise<StreamInfo> {
-    if (!this.#streams.has(name) && [...this.#intents].some((intent) => intent.name === name)) {
+    if (!this.#streams.has(name) && [...this.#creationIntents].some((intent) => intent.name === name)) {
       // Older releases ignore `details`. They still wait, because `unavailable` tells them that the stream may be here.
       const details = { isCreating: true };
       throw new ClusterError('unavailable', `node ${this.#parts.self} is about to create stream ${name}`, { details });
     }
-    const info = await this.#find(name).info();
+    const info = await this.#requireOpen(name).info();
     return { ...info, ...(await this.#transfersOf(name)) };
   }
 
   async sourceInfo(name: string): Promise<SourceInfo> {
-    const stream = this.#find(name);
+    const stream = this.#requireOpen(name);
     // Read this before `info`. If recording resumes meanwhile, its gap marker then lies before the reported `next`.
     const failingSinceMs = stream.recorder?.failingSinceMs;
     return { ...(await stream.info()), lives: stream.generations(), failingSinceMs };
   }
 
   async acknowledge(request: ConsumerRequest, upTo: number): Promise<void> {
-    const consumer = await this.#find(request.stream).consumer(request);
+    const consumer = await this.#requireOpen(request.stream).consumer(request);
     await consumer.settle([{ kind: 'done', sequence: upTo, upTo: true }]);
   }
 
   async consumerInfo({ stream, consumer }: ConsumerRequest): Promise<ConsumerInfo> {
-    return this.#find(stream).findConsumer(consumer).info();
+    return this.#requireOpen(stream).findConsumer(consumer).info();
   }
 
   async resetConsumer({ stream, consumer }: ConsumerRequest, from: StartPoint): Promise<void> {
-    await this.#find(stream).resetConsumer(consumer, from);
+    await this.#requireOpen(stream).resetConsumer(consumer, from);
   }
 
   async removeConsumer({ stream, consumer }: ConsumerRequest): Promise<void> {
-    await this.#find(stream).removeConsumer(consumer);
+    await this.#requireOpen(stream).removeConsumer(consumer);
   }
 
   #hasRecords(name: string): boolean {
-    return (this.#rows.has(name) && !this.closed.isDeleting(name)) || this.holdsReplica(name) || this.#lost.has(name);
+    return (
+      (this.#definitionRows.has(name) && !this.closed.isDeleting(name)) ||
+      this.holdsReplica(name) ||
+      this.#lostDefinitions.has(name)
+    );
   }
 
   #hasPartitions(name: string): boolean {
@@ -520,20 +526,21 @@ export class LocalStreams implements StreamHost {
   }
 
   /** Returns an open stream. Otherwise throws an error whose code and details tell other nodes what this one knows. */
-  #find(name: string): HostedStream {
+  #requireOpen(name: string): HostedStream {
     const stream = this.#streams.get(name);
     if (stream !== undefined) return stream;
     const { directory, self, isStarting } = this.#parts;
     const text = `stream ${name} is not open on node ${self} now`;
     const hasRecords = this.#hasRecords(name);
     if (this.#isStopped || isStarting?.() === true || hasRecords) throw new ClusterError('unavailable', text);
-    const place = directory.find(name);
+    const location = directory.find(name);
     // Name the offline leader of a partition, so that a node that has never seen the partition does not create it
     // again. Strict partitions do not need this, because the registry lists them.
-    const isAway = place?.present === false && partitionOf(place.definition) !== undefined && !place.definition.strict;
-    const away = isAway ? { awayLeader: place.home } : undefined;
+    const hasOfflineLeader =
+      location?.present === false && partitionOf(location.definition) !== undefined && !location.definition.strict;
+    const away = hasOfflineLeader ? { awayLeader: location.home } : undefined;
     // Only replicated streams have a `term`. This node knows the stream, but has no replica of it.
-    if (place?.term !== undefined) {
+    if (location?.term !== undefined) {
       throw new ClusterError('unavailable', text, { details: { hasRecords: false, ...away } });
     }
     const details = this.#hasPartitions(name) ? { hasPartitions: true } : away;
@@ -547,7 +554,7 @@ export class LocalStreams implements StreamHost {
    * so its gap starts at its creation.
    */
   async #openAfterRestart(name: string): Promise<void> {
-    const stored = this.#stored(name);
+    const stored = this.#readRow(name);
     const stream = await this.#open(name, stored);
     const { first, next } = stream.leader.log;
     if (stored.stoppedMs === undefined && first === next) stream.missedSince(stored.createdMs);
@@ -570,7 +577,7 @@ export class LocalStreams implements StreamHost {
     const leader = new StreamLeader(name, definition, log, this.leaderParts);
     const stream = await openStream(leader, this.#parts, {
       stoppedMs,
-      bury: this.#appendDeadLetter,
+      appendDeadLetter: this.#appendDeadLetter,
       isStopped: () => this.#isStopped,
     });
     this.#streams.set(name, stream);
@@ -587,17 +594,19 @@ export class LocalStreams implements StreamHost {
   readonly #appendDeadLetter: AppendDeadLetter = async (name, record, source) => {
     const host = this.#parts.findLeader(name);
     // If the source uses the node's default (`usual`) number of replicas, so does the dead-letter stream.
-    const own = isInherited(source) || source.copies === undefined ? {} : { copies: source.copies };
-    if (host === undefined) await this.create(name, resolveReplication(own, { usual: this.#parts.usualCopies?.() }));
+    const replication = isInherited(source) || source.copies === undefined ? {} : { copies: source.copies };
+    if (host === undefined) {
+      await this.create(name, resolveReplication(replication, { usual: this.#parts.usualCopies?.() }));
+    }
     const [result] = await (host ?? this).append(name, [record]);
     if (result !== undefined && 'error' in result) throw result.error;
   };
 
-  #stored(name: string): StoredStream {
-    return findRow(this.#rows, name) ?? { definition: {}, createdMs: this.#parts.clock.wallMs() };
+  #readRow(name: string): StoredStream {
+    return findRow(this.#definitionRows, name) ?? { definition: {}, createdMs: this.#parts.clock.wallMs() };
   }
 
   #tryWrite(name: string, stored: StoredStream): void {
-    tryWriteRow(this.#rows, name, stored, this.#parts.logger);
+    tryWriteRow(this.#definitionRows, name, stored, this.#parts.logger);
   }
 }

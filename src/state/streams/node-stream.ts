@@ -39,7 +39,7 @@ export class NodeStream implements EventStream {
    * Remembers where recent reads ended. Merging a stream after a network partition can give those sequences to other
    * records, and a read that resumes there must then report a gap. Created on first use.
    */
-  #past: PastReadings | undefined;
+  #pastReadings: PastReadings | undefined;
 
   constructor(name: string, parts: NodeStreamParts) {
     this.name = name;
@@ -84,7 +84,9 @@ export class NodeStream implements EventStream {
         if (gap !== undefined) onGap(gap);
         return host.read(request);
       }
-      return canMerge(this.name) ? (this.#past ??= new PastReadings()).open(host, request, onGap) : host.read(request);
+      return canMerge(this.name)
+        ? (this.#pastReadings ??= new PastReadings()).open(host, request, onGap)
+        : host.read(request);
     };
     return new Reading({
       open: () => new PendingSource(open),

@@ -34,7 +34,7 @@ import type { Sinks } from '../sinks/api.js';
 import { checkAppendOptions } from './append-options.js';
 import { AppendQueue, type StoreBatch } from './append-queue.js';
 import { createBacklogStreams } from './backlog-streams.js';
-import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './definition.js';
+import { checkSameDefinition, checkStreamName, readDefinition, formatValue } from './definition.js';
 import { SinkAppender } from './sink-appender.js';
 import type { LocalStreams } from './local-streams.js';
 import type { ReplicatedScheduler } from './replicated-scheduler.js';
@@ -126,7 +126,7 @@ type StreamPresence =
  * How long to wait until a new stream is in the directory of this node and of every peer. A slower peer learns it
  * later.
  */
-const claimWaitMs = 2000;
+const announceWaitMs = 2000;
 /**
  * How long `remove` waits for a resource to recreate its stream. The nodes of a resource check for it once a second.
  */
@@ -146,7 +146,7 @@ const creatorWaitMs = 15_000;
 /** How long a call waits for the registry to say whether all replicas of a leaderless stream are declared lost. */
 const registryWaitMs = 250;
 const pollIntervalMs = 100;
-const openNames = new Set(['wait', 'waitMs', 'signal']);
+const openOptionNames = new Set(['wait', 'waitMs', 'signal']);
 
 /**
  * Implements the `Streams` API on any node. It looks up the leader of a stream in the `StreamDirectory`, and forwards
@@ -171,8 +171,8 @@ export class NodeStreams implements Streams {
   /** Names of the streams that `remove` is removing now, which must not be recreated yet. */
   readonly #removing = new Set<string>();
   readonly #parts: NodeStreamsParts;
-  readonly #streams = new Map<string, NodeStream>();
-  readonly #partitioned = new Map<string, PartitionedStream>();
+  readonly #handles = new Map<string, NodeStream>();
+  readonly #partitionedHandles = new Map<string, PartitionedStream>();
   readonly #streamParts: NodeStreamParts;
   readonly #startedAtMs: number;
   #isStopped = false;
@@ -220,8 +220,8 @@ export class NodeStreams implements Streams {
       backlogs: createBacklogStreams(this, appendToBacklog),
       replicasOf: (stream) => {
         // While a leader is offline, the directory may not know its last followers.
-        const own = parts.local?.holdsReplica(stream) === true ? [parts.self] : [];
-        return [...new Set([...parts.directory.replicasOf(stream), ...own])];
+        const localReplica = parts.local?.holdsReplica(stream) === true ? [parts.self] : [];
+        return [...new Set([...parts.directory.replicasOf(stream), ...localReplica])];
       },
       isRemoved: (stream, id) =>
         parts.local?.isRemoved(stream, id) === true &&
@@ -268,8 +268,8 @@ export class NodeStreams implements Streams {
     }
     // The stream exists with another definition, so change each of its partitions. `info` shows the definition of the
     // first one, so that one changes last.
-    for (const [one, given] of this.partitions.split(name, readDefinition(definition)).toReversed()) {
-      await (exact ? this.#change(one, given) : this.#raise(one, given));
+    for (const [partName, partDefinition] of this.partitions.split(name, readDefinition(definition)).toReversed()) {
+      await (exact ? this.#change(partName, partDefinition) : this.#raiseDefinition(partName, partDefinition));
     }
     return this.#getHandle(name);
   }
@@ -278,32 +278,33 @@ export class NodeStreams implements Streams {
    * Merges a definition into that of an existing stream, adopting only the settings that make it retain more. Warns if
    * the two still differ.
    */
-  async #raise(name: string, given: StreamDefinition): Promise<void> {
+  async #raiseDefinition(name: string, requested: StreamDefinition): Promise<void> {
     const { directory, usualCopies, logger } = this.#parts;
-    const { definition: known = {}, present = false } = directory.find(name) ?? {};
-    const raised = raiseDefinition(known, given);
+    const { definition: current = {}, present = false } = directory.find(name) ?? {};
+    const raised = raiseDefinition(current, requested);
     // `usual` is the node's default number of replicas, which applies if the definition has none.
-    const resolved = resolveReplication(raised, { known, usual: usualCopies?.() });
+    const resolved = resolveReplication(raised, { known: current, usual: usualCopies?.() });
     const isSame =
-      textOf(withoutReplication(resolved)) === textOf(withoutReplication(known)) && hasSameReplication(resolved, known);
+      formatValue(withoutReplication(resolved)) === formatValue(withoutReplication(current)) &&
+      hasSameReplication(resolved, current);
     // If the only difference is whether a value is inherited or explicit, change it only while the leader is online.
-    if (!isSame || (present && textOf(resolved) !== textOf(known))) {
+    if (!isSame || (present && formatValue(resolved) !== formatValue(current))) {
       await this.#checkSources(name, raised);
       await this.#change(name, raised, true);
       logger.info('a program has raised the definition of a stream', {
         stream: name,
-        definition: textOf(toPublicDefinition(resolved)),
+        definition: formatValue(toPublicDefinition(resolved)),
       });
     }
-    const fields = listDifferingFields(resolved, given).join(', ');
+    const fields = listDifferingFields(resolved, requested).join(', ');
     // Warn only once for a partitioned stream.
-    if (fields === '' || (partitionOf(known)?.index ?? 0) > 0) return;
+    if (fields === '' || (partitionOf(current)?.index ?? 0) > 0) return;
     logger.warn(
       'a stream keeps other values than this program defines: call streams.update to change them, or define it with { exact: true }',
       {
         stream: name,
         fields,
-        definition: textOf(toPublicDefinition(resolved)),
+        definition: formatValue(toPublicDefinition(resolved)),
       },
     );
   }
@@ -315,59 +316,64 @@ export class NodeStreams implements Streams {
    */
   async join(name: string, definition: StreamSettings, keyAfter?: readonly string[]): Promise<boolean> {
     checkStreamName('the name of a stream', name);
-    const given = readDefinition(definition);
+    const requested = readDefinition(definition);
     const { partitions } = this;
-    await this.#forgetAll(name);
-    // `checkWhole` rejects the name of a single partition.
-    partitions.checkWhole(name);
+    await this.#forgetIfRemoved(name);
+    // `rejectPartitionName` rejects the name of a single partition.
+    partitions.rejectPartitionName(name);
     if (partitions.isBeingRemoved(name)) await partitions.remove(name);
-    if (!this.#isKnown(name)) await this.#create(name, { ...given, ...withoutUndefined({ keyAfter }) });
+    if (!this.#isKnown(name)) await this.#create(name, { ...requested, ...withoutUndefined({ keyAfter }) });
     if (!this.#isKnown(name)) return true;
-    const all = partitions.split(name, given);
-    await partitions.complete(name);
-    return all.every(([one, own]) => this.#isDefinedAs(one, own));
+    const all = partitions.split(name, requested);
+    await partitions.createMissing(name);
+    return all.every(([one, partDefinition]) => this.#isDefinedAs(one, partDefinition));
   }
 
-  #isDefinedAs(name: string, given: StreamDefinition): boolean {
+  #isDefinedAs(name: string, definition: StreamDefinition): boolean {
     const { directory, usualCopies } = this.#parts;
     const place = directory.find(name);
     if (place === undefined) return true;
-    const known = place.definition;
-    checkSameDefinition(name, known, given);
-    const requested = resolveReplication(given, { known, usual: usualCopies?.() });
+    const current = place.definition;
+    checkSameDefinition(name, current, definition);
+    const requested = resolveReplication(definition, { known: current, usual: usualCopies?.() });
     // While the leader is offline, ignore whether a value is inherited or explicit. That change can wait until it is
     // back.
-    return place.present ? textOf(requested) === textOf(known) : hasSameReplication(requested, known);
+    return place.present ? formatValue(requested) === formatValue(current) : hasSameReplication(requested, current);
   }
 
   async update(name: string, definition: StreamSettings): Promise<EventStream> {
-    const given = readDefinition(definition);
+    const requested = readDefinition(definition);
     const stream = await this.open(name);
-    this.partitions.checkWhole(name);
-    const all = this.partitions.split(name, given);
-    await this.#checkSources(name, given);
+    this.partitions.rejectPartitionName(name);
+    const all = this.partitions.split(name, requested);
+    await this.#checkSources(name, requested);
     // `info` shows the definition of the first partition, so that one changes last.
-    for (const [one, own] of all.toReversed()) await this.#change(one, own);
+    for (const [one, partDefinition] of all.toReversed()) await this.#change(one, partDefinition);
     return stream;
   }
 
   /** Returns true if the stream has this definition. Omitted `copies` and `strict` match any value. */
   hasDefinition(name: string, definition: StreamSettings): boolean {
-    const given = readDefinition(definition);
+    const requested = readDefinition(definition);
     if (!this.#isKnown(name)) return false;
-    return this.partitions.split(name, given).every(([one, own]) => {
-      const known = this.definitionOf(one);
-      return textOf(resolveReplication(own, { known, usual: this.#parts.usualCopies?.() })) === textOf(known);
+    return this.partitions.split(name, requested).every(([one, partDefinition]) => {
+      const current = this.definitionOf(one);
+      return (
+        formatValue(resolveReplication(partDefinition, { known: current, usual: this.#parts.usualCopies?.() })) ===
+        formatValue(current)
+      );
     });
   }
 
   /** Sends a new definition to the leader. With `onlyRaises`, the leader lowers no setting. */
-  async #change(name: string, given: StreamDefinition, onlyRaises = false): Promise<void> {
+  async #change(name: string, definition: StreamDefinition, onlyRaises = false): Promise<void> {
     const { directory, clock } = this.#parts;
     const place = directory.find(name);
     // A leader of an older release accepts only complete definitions.
-    const isEarlier = directory.dataNodes().some((node) => node.name === place?.home && !node.isCurrent);
-    const sent = isEarlier ? resolveReplication(given, { known: place?.definition, usual: undefined }) : given;
+    const isOlderLeader = directory.dataNodes().some((node) => node.name === place?.home && !node.isCurrent);
+    const sent = isOlderLeader
+      ? resolveReplication(definition, { known: place?.definition, usual: undefined })
+      : definition;
     const untilMs = clock.now() + replicaWaitMs;
     // Retry, because programs that start together request the same change, and the stream is closed while one of them
     // runs.
@@ -414,24 +420,24 @@ export class NodeStreams implements Streams {
 
   async open(name: string, options?: StreamOpenOptions): Promise<EventStream> {
     checkStreamName('the name of a stream', name);
-    await this.#forgetAll(name);
-    // `names.map(streams.open)` passes an index as the second argument, which is ignored.
+    await this.#forgetIfRemoved(name);
+    // `names.map(handles.open)` passes an index as the second argument, which is ignored.
     const waitMs =
       options === undefined || typeof options === 'number' ? 0 : await this.#waitUntilDefined(name, options);
-    const replica = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
+    const possibleHolder = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
     if (this.partitions.isBeingRemoved(name)) throw new ClusterError('not-found', `stream ${name} is being removed`);
     // This node may know only the first partitions of a new stream so far.
     const missing = this.partitions.findMissing(name);
     if (missing.length > 0) await Promise.all(missing.map((one) => this.#waitForPlace(one)));
     if (this.#isKnown(name)) return this.#getHandle(name);
-    if (replica !== undefined) throw unservedError(name, replica);
+    if (possibleHolder !== undefined) throw createNotServedError(name, possibleHolder);
     const waited = waitMs > 0 ? ` within the wait of ${waitMs} ms` : '';
     throw new ClusterError('not-found', `no node defined a stream ${name}${waited}; streams are listed by list()`);
   }
 
   /** Waits until the stream is defined or the wait expires. Returns the configured wait, in milliseconds. */
   async #waitUntilDefined(name: string, options: StreamOpenOptions): Promise<number> {
-    checkOptionNames(options, openNames, 'streams.open');
+    checkOptionNames(options, openOptionNames, 'streams.open');
     const waitMs = findGivenMs('wait', options.wait, options.waitMs) ?? 0;
     checkNumber('waitMs', waitMs, 0, waitMaxMs);
     const { clock, directory, stopping } = this.#parts;
@@ -456,7 +462,7 @@ export class NodeStreams implements Streams {
       return partitionOf(this.definitionOf(name) ?? {})?.group ?? name;
     });
     const names = [...new Set(all)].toSorted();
-    return Promise.all(names.map((name) => this.#findPartitioned(name)?.sum() ?? this.#infoOf(name)));
+    return Promise.all(names.map((name) => this.#findPartitioned(name)?.sumInfo() ?? this.#infoOf(name)));
   }
 
   async publishAt(
@@ -481,7 +487,7 @@ export class NodeStreams implements Streams {
   }
 
   async remove(name: string): Promise<void> {
-    this.partitions.checkWhole(name);
+    this.partitions.rejectPartitionName(name);
     await this.partitions.forgetRemoved(name);
     this.#removing.add(name);
     try {
@@ -499,12 +505,12 @@ export class NodeStreams implements Streams {
    */
   async #waitUntilRecreated(name: string): Promise<void> {
     const { clock, directory, findHost, logger, owners } = this.#parts;
-    const isBack = (): boolean => {
+    const isRecreated = (): boolean => {
       const all = this.partitions.find(name);
       return directory.find(name) !== undefined || all.length === all[0]?.partition.count;
     };
     if ((await owners?.hasResource(name)) !== true) return;
-    if (await waitUntil(clock, recreateWaitMs, isBack, (check) => directory.listen(check))) {
+    if (await waitUntil(clock, recreateWaitMs, isRecreated, (check) => directory.listen(check))) {
       // Each node sends its events to the leader itself, so all must know the new stream.
       const others = directory.dataNodes().map(async (node) => findHost(node.name)?.whenKnown?.());
       const results = await Promise.allSettled([this.whenKnown(), ...others]);
@@ -527,12 +533,12 @@ export class NodeStreams implements Streams {
       // Nodes without replication may have removed the stream and left its sink entry, for which reports still wait.
       if (this.#parts.directory.find(name) === undefined) {
         await this.#parts.sinks?.removeListed('stream', name);
-        if (listed !== undefined) throw unservedError(name, listed);
+        if (listed !== undefined) throw createNotServedError(name, listed);
       }
       await this.hostOf(name).remove(name);
     }
     this.#parts.directory.forget(name);
-    this.#streams.delete(name);
+    this.#handles.delete(name);
     // Keep the sink entry of a declared stream, so that reports wait until its resource has recreated it.
     if (this.#parts.owners?.isDeclared(name) !== true) await this.#parts.sinks?.remove('stream', name);
   }
@@ -558,15 +564,15 @@ export class NodeStreams implements Streams {
   }
 
   async #checkKnown(name: string): Promise<void> {
-    const replica = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
-    if (replica !== undefined && !this.#isKnown(name)) throw unservedError(name, replica);
+    const possibleHolder = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
+    if (possibleHolder !== undefined && !this.#isKnown(name)) throw createNotServedError(name, possibleHolder);
   }
 
   #isKnown(name: string): boolean {
     return this.#parts.directory.find(name) !== undefined || this.partitions.find(name).length > 0;
   }
 
-  async #forgetAll(name: string): Promise<void> {
+  async #forgetIfRemoved(name: string): Promise<void> {
     await this.forgetRemoved(name);
     if (this.#parts.directory.find(name) === undefined) await this.partitions.forgetRemoved(name);
   }
@@ -578,24 +584,27 @@ export class NodeStreams implements Streams {
   #findPartitioned(name: string): PartitionedStream | undefined {
     const key = this.partitions.find(name)[0]?.partition;
     if (key === undefined) return undefined;
-    const used = this.#partitioned.get(name);
-    // `compare` returns false, and invalidates the handle, if the stream was recreated with other partitions.
-    if (used?.compare(key) === true) return used;
-    const access = { use: (one: string) => this.#getSingleHandle(one), infoOf: (one: string) => this.#infoOf(one) };
+    const cached = this.#partitionedHandles.get(name);
+    // `checkSamePartitioning` returns false, and invalidates the handle, if the stream was recreated with other partitions.
+    if (cached?.checkSamePartitioning(key) === true) return cached;
+    const access = {
+      getHandle: (one: string) => this.#getSingleHandle(one),
+      infoOf: (one: string) => this.#infoOf(one),
+    };
     const stream = new PartitionedStream(key, this.#streamParts, access);
-    this.#partitioned.set(name, stream);
+    this.#partitionedHandles.set(name, stream);
     this.#unlistenPartitions ??= this.#parts.directory.listen((one) => {
       const partition = partitionOf(this.definitionOf(one) ?? {});
-      if (partition !== undefined) this.#partitioned.get(partition.group)?.compare(partition);
+      if (partition !== undefined) this.#partitionedHandles.get(partition.group)?.checkSamePartitioning(partition);
     });
     return stream;
   }
 
   #getSingleHandle(name: string): NodeStream {
-    const used = this.#streams.get(name);
-    if (used !== undefined) return used;
+    const cached = this.#handles.get(name);
+    if (cached !== undefined) return cached;
     const stream = new NodeStream(name, this.#streamParts);
-    this.#streams.set(name, stream);
+    this.#handles.set(name, stream);
     return stream;
   }
 
@@ -604,25 +613,25 @@ export class NodeStreams implements Streams {
    * concurrent creators at least one sees the other. A node withdraws while one with a smaller name announces the same
    * stream. This is the mutual exclusion algorithm of Burns and Lamport.
    */
-  async #create(name: string, given: StoredDefinition): Promise<void> {
+  async #create(name: string, definition: StoredDefinition): Promise<void> {
     const { self, local } = this.#parts;
     if (local !== undefined) await this.#waitForStartingPeers(name);
-    let withdraw = local?.announce(name);
+    let withdrawIntent = local?.announce(name);
     // Runs after each round of queries. Withdraws the intent while a node with a smaller name is creating the stream. A
     // round counts only if the intent was announced while it ran.
-    const isAnnounced = (creators: readonly string[]): boolean => {
+    const updateIntent = (creators: readonly string[]): boolean => {
       if (local === undefined) return true;
-      const wasAnnounced = withdraw !== undefined;
-      withdraw?.();
-      withdraw = creators.some((node) => node < self) ? undefined : local.announce(name);
+      const wasAnnounced = withdrawIntent !== undefined;
+      withdrawIntent?.();
+      withdrawIntent = creators.some((node) => node < self) ? undefined : local.announce(name);
       return wasAnnounced;
     };
     try {
       // A node that is starting may have the stream.
-      const replica = await this.#waitForReplicas(name, isAnnounced);
-      if (!this.#isKnown(name)) await this.#createNew(name, given, replica);
+      const possibleHolder = await this.#waitForReplicas(name, updateIntent);
+      if (!this.#isKnown(name)) await this.#createNew(name, definition, possibleHolder);
     } finally {
-      withdraw?.();
+      withdrawIntent?.();
     }
   }
 
@@ -638,15 +647,15 @@ export class NodeStreams implements Streams {
     }
   }
 
-  /** Creates a stream that the directory does not list. `replica` is a node that may still have it, if any. */
-  async #createNew(name: string, given: StoredDefinition, replica: string | undefined): Promise<void> {
+  /** Creates a stream that the directory does not list. `possibleHolder` is a node that may still have it, if any. */
+  async #createNew(name: string, requested: StoredDefinition, possibleHolder: string | undefined): Promise<void> {
     const { local, usualCopies } = this.#parts;
     const defaultReplicas = usualCopies?.();
     // Never replace a partition that may exist: an empty one would make the results of the whole stream incomplete.
-    const mustWait = defaultReplicas !== undefined || given.strict === true || given.partition !== undefined;
-    if (replica !== undefined && mustWait) throw unservedError(name, replica);
-    if (given.partitions !== undefined) return this.partitions.begin(name, given, given.partitions);
-    const definition = resolveReplication(given, { usual: defaultReplicas });
+    const mustWait = defaultReplicas !== undefined || requested.strict === true || requested.partition !== undefined;
+    if (possibleHolder !== undefined && mustWait) throw createNotServedError(name, possibleHolder);
+    if (requested.partitions !== undefined) return this.partitions.createFirst(name, requested, requested.partitions);
+    const definition = resolveReplication(requested, { usual: defaultReplicas });
     const leader = this.#chooseLeader(name, definition);
     if (leader === undefined) {
       throw new ClusterError(
@@ -665,7 +674,7 @@ export class NodeStreams implements Streams {
   async #waitForPlace(name: string): Promise<boolean> {
     const { clock, directory } = this.#parts;
     const isKnown = (): boolean => this.#isKnown(name);
-    await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
+    await waitUntil(clock, announceWaitMs, isKnown, (done) => directory.listen(done));
     return isKnown();
   }
 
@@ -690,7 +699,7 @@ export class NodeStreams implements Streams {
     if (definition.sources === undefined) return;
     for (const { stream, edge } of definition.sources) {
       if (edge === undefined && this.partitions.find(stream).length > 0) {
-        throw partitionedError('invalid-options', stream);
+        throw createPartitionedError('invalid-options', stream);
       }
     }
     await this.#parts.checkSources?.(name, definition);
@@ -698,7 +707,7 @@ export class NodeStreams implements Streams {
 
   /** Resolves with true once every peer knows the streams that this node leads, or with false if one is slow. */
   whenKnown(): Promise<boolean> {
-    return waitFor(this.#parts.clock, claimWaitMs, (done) => this.#parts.directory.whenKnown(done));
+    return waitFor(this.#parts.clock, announceWaitMs, (done) => this.#parts.directory.whenKnown(done));
   }
 
   /**
@@ -709,8 +718,8 @@ export class NodeStreams implements Streams {
     const { self, directory, local } = this.#parts;
     const place = directory.find(name);
     if (place === undefined || place.present || place.home === self || local?.holdsReplica(name) === true) return;
-    const isGivenUp = place.definition.strict === true && (await this.#areReplicasLost(name));
-    const presence = isGivenUp ? 'none' : await this.#queryNode(name, place.home);
+    const areReplicasLost = place.definition.strict === true && (await this.#areReplicasLost(name));
+    const presence = areReplicasLost ? 'none' : await this.#queryNode(name, place.home);
     if (presence !== 'none' && presence !== 'creates' && presence !== 'has-partitions') return;
     // The leader may have lost its disk, while another node has a replica and has not taken over yet.
     const others = place.term === undefined ? [] : directory.dataNodes();
@@ -747,7 +756,9 @@ export class NodeStreams implements Streams {
       return listed === undefined ? undefined : ((await this.#waitForReplicas(name)) ?? listed);
     } catch (error) {
       // Without replication, a program may continue in a network partition by defining the stream again.
-      if (usualCopies?.() !== undefined && directory.find(name) === undefined) throw unknownError(name, error);
+      if (usualCopies?.() !== undefined && directory.find(name) === undefined) {
+        throw createRegistrySilentError(name, error);
+      }
       logger.debug('the registry did not respond for a stream', { stream: name, error });
       return undefined;
     }
@@ -755,20 +766,20 @@ export class NodeStreams implements Streams {
 
   /**
    * Waits until a stream is known, or no node may have it. Returns a node that still may have it when the wait expires.
-   * After each round of queries, `isValid` gets the nodes that are about to create the stream. If it returns false, the
+   * After each round of queries, `isRoundValid` gets the nodes that are about to create the stream. If it returns false, the
    * round is repeated.
    */
   async #waitForReplicas(
     name: string,
-    isValid?: (creators: readonly string[]) => boolean,
+    isRoundValid?: (creators: readonly string[]) => boolean,
   ): Promise<string | undefined> {
     const { clock } = this.#parts;
     const startMs = clock.now();
     while (!this.#isKnown(name)) {
       const { holders: replicas, creators } = await this.#findUnlistedReplicas(name);
       const waitMs = creators.length > 0 ? creatorWaitMs : replicas.length > 0 ? replicaWaitMs : 0;
-      const isOver = clock.now() >= startMs + (isValid?.(creators) === false ? creatorWaitMs : waitMs);
-      if (isOver || this.#isStopped) return replicas[0] ?? creators[0];
+      const isDone = clock.now() >= startMs + (isRoundValid?.(creators) === false ? creatorWaitMs : waitMs);
+      if (isDone || this.#isStopped) return replicas[0] ?? creators[0];
       await sleep(clock, pollIntervalMs);
     }
     return undefined;
@@ -811,7 +822,7 @@ export class NodeStreams implements Streams {
 
   async #infoOf(name: string): Promise<StreamInfo> {
     const place = this.#parts.directory.find(name);
-    const away = {
+    const unavailableInfo = {
       name,
       home: place?.home ?? '',
       available: false,
@@ -820,7 +831,7 @@ export class NodeStreams implements Streams {
     try {
       return await this.hostOf(name).info(name);
     } catch (error) {
-      if (error instanceof ClusterError) return away;
+      if (error instanceof ClusterError) return unavailableInfo;
       throw error;
     }
   }
@@ -844,22 +855,22 @@ export class NodeStreams implements Streams {
   }
 
   #explainUnknown(name: string): ClusterError {
-    if (this.#isKnown(name)) return partitionedError('not-found', name);
+    if (this.#isKnown(name)) return createPartitionedError('not-found', name);
     // After `not-found`, a consumer would continue without this partition forever.
     if (this.partitions.isMissing(name)) return new ClusterError('unavailable', `no node serves stream ${name} now`);
     return new ClusterError('not-found', `there is no stream ${name}`);
   }
 }
 
-function unknownError(stream: string, cause: unknown): ClusterError {
+function createRegistrySilentError(stream: string, cause: unknown): ClusterError {
   const text = `this node cannot tell whether there is a stream ${stream}, because the registry does not answer`;
   return new ClusterError('unavailable', text, { cause });
 }
 
-function partitionedError(code: 'not-found' | 'invalid-options', stream: string): ClusterError {
+function createPartitionedError(code: 'not-found' | 'invalid-options', stream: string): ClusterError {
   return new ClusterError(code, `stream ${stream} has partitions: name each one, such as ${partitionName(stream, 0)}`);
 }
 
-function unservedError(stream: string, replica: string): ClusterError {
+function createNotServedError(stream: string, replica: string): ClusterError {
   return new ClusterError('unavailable', `node ${replica} may have stream ${stream}, but does not serve it now`);
 }

@@ -37,7 +37,7 @@ import {
   nonNegativeInteger,
 } from '../../host/operations/inputs.js';
 import type { PermissionHolder } from '../../host/operations/operation-request.js';
-import { isFileStream, refuseFileStream, withoutSystemHeaders } from '../../cluster/access/system-names.js';
+import { isFileStream, createFileStreamRefusal, withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { countRows, limit, takeHeavyRows } from '../../host/operations/paging.js';
 import { wiresOf } from '../../host/operations/wire.js';
@@ -52,13 +52,13 @@ import { withTrace } from '../../host/operations/trace-headers.js';
 
 type Start = ConsumerReset['from'];
 
-const access = wiresOf(streamAccessContract);
+const wires = wiresOf(streamAccessContract);
 const view = { right: ['view', 'streams'] } as const;
 const manage = { right: ['manage', 'streams'] } as const;
 const stream = required('the stream');
-const starts = 'start, new, a sequence, a date, or a duration before now such as 2h';
+const startHelp = 'start, new, a sequence, a date, or a duration before now such as 2h';
 const expected = 'start, new, a sequence or a date, or a duration such as 2h';
-const start = converted(text({ expected }), toStart);
+const start = converted(text({ expected }), parseStart);
 const topic = flag('--topic <TOPIC>', 'topic of the event');
 const id = flag('--id <ID>', 'a second event with this id is not stored');
 const definitionFlags = fields({
@@ -95,7 +95,7 @@ export const operations = [
   defineOperation({
     ...view,
     summary: 'list the streams and where they live',
-    wire: access.list,
+    wire: wires.list,
     tenants: listOfTenant,
     http: 'GET /api/streams',
     cli: { usage: 'stream ls', lines: streamToLine, empty: 'no stream is defined; see scalebus stream define --help' },
@@ -104,7 +104,7 @@ export const operations = [
     ...view,
     summary: 'show a stream and its consumers',
     input: fields({ stream }),
-    wire: access.info,
+    wire: wires.info,
     tenants: infoOfTenant,
     http: 'GET /api/streams/{stream}',
     cli: { usage: 'stream info <stream>', lines: streamToLines },
@@ -115,14 +115,14 @@ export const operations = [
     input: fields({
       stream,
       from: optional(
-        `${starts}; the oldest by default`,
+        `${startHelp}; the oldest by default`,
         either([converted(nonNegativeInteger, (sequence) => ({ sequence })), start]),
       ),
       partition: optional('only this partition, from 0', nonNegativeInteger),
       last: optional('the newest records', boolean()),
       limit,
     }),
-    wire: access.read,
+    wire: wires.read,
     tenants: readOfTenant,
     relay: ({ stream: name, from, partition, topics, untilNow }, { items }) =>
       items({ stream: name, ...withoutUndefined({ from, partition, topics, untilNow }) }),
@@ -132,15 +132,15 @@ export const operations = [
       let from: Start = input.from ?? 'start';
       const { partition } = input;
       if (input.last === true) {
-        const info = await invoke(access.info, { stream: input.stream });
+        const info = await invoke(wires.info, { stream: input.stream });
         if (info.partitions !== undefined && partition === undefined) throw sequenceError(input.stream, 'last');
         const { first = 1, next = 1 } = info.partitions?.[partition ?? 0] ?? info;
         from = { sequence: Math.max(first, next - countRows(input.limit)) };
       }
       const query = { stream: input.stream, from, untilNow: true, ...withoutUndefined({ partition }) };
       // Records can be large, so the response counts against the console's memory budget (`holdItems`).
-      const counted = { timeoutMs: 10_000, ...options(), holdItems: () => holdItems('all') };
-      return takeHeavyRows(clock, follow(node.rpc, access.read, query, counted), input.limit);
+      const callOptions = { timeoutMs: 10_000, ...options(), holdItems: () => holdItems('all') };
+      return takeHeavyRows(clock, follow(node.rpc, wires.read, query, callOptions), input.limit);
     },
     commands: ['stream read'],
     differs: 'needs the `follow` permission for the stream; ask again with `from` for newer records',
@@ -149,18 +149,18 @@ export const operations = [
     usage: 'stream read <stream>',
     summary: 'print the events of a stream, and then follow new ones',
     flags: fields({
-      from: flag('--from <START>', starts, having(start, { defaultValue: 'start' })),
+      from: flag('--from <START>', startHelp, having(start, { defaultValue: 'start' })),
       topics: flag('--topic <PATTERN>', 'only events on this pattern; can be repeated', list(anyText)),
       partition: flag('--partition <N>', 'only this partition, from 0', nonNegativeInteger),
       countMax: flag('--count <N>', 'stop after N events', positiveInteger),
       untilNow: flag('--until-now', 'stop after the last stored event', boolean()),
     }),
-    run: async (work, { countMax, ...query }) => {
+    run: async (runtime, { countMax, ...query }) => {
       let count = 0;
-      for await (const item of work.follow(access.read, query)) {
-        work.print(item, itemToLine(item));
+      for await (const item of runtime.follow(wires.read, query)) {
+        runtime.print(item, itemToLine(item));
         count += 'event' in item ? 1 : 0;
-        if (count === countMax || work.terminal.signal.aborted) return;
+        if (count === countMax || runtime.terminal.signal.aborted) return;
       }
     },
   }),
@@ -174,16 +174,19 @@ export const operations = [
         uncheckedFields<StreamDefinition>('retention', 'sources'),
       ),
     }),
-    wire: access.define,
-    answer: (input, { invoke }) => invoke(access.define, checkNoFile(input)),
-    relay: (input, { call }) => call(checkNoFile(input)),
+    wire: wires.define,
+    answer: (input, { invoke }) => invoke(wires.define, rejectFileStreams(input)),
+    relay: (input, { call }) => call(rejectFileStreams(input)),
     http: 'POST /api/streams/{stream}/define',
     cli: {
       usage: 'stream define <name>',
       flags: definitionFlags,
-      send: ({ name, ageMs, bytes, events, eventsPerTopic, untilAcknowledged, ...rest }) => {
+      send: ({ name, ageMs, bytes, events, eventsPerTopic, untilAcknowledged, ...otherFields }) => {
         const retention = withoutUndefined({ ageMs, bytes, events, eventsPerTopic, untilAcknowledged });
-        return { stream: name, definition: Object.keys(retention).length === 0 ? rest : { ...rest, retention } };
+        return {
+          stream: name,
+          definition: Object.keys(retention).length === 0 ? otherFields : { ...otherFields, retention },
+        };
       },
       lines: streamToLine,
     },
@@ -201,12 +204,12 @@ export const operations = [
       expect: optional('fails with conflict if the topic has a record after this sequence', nonNegativeInteger),
     }),
     namedRight: ['append', 'stream'],
-    wire: access.append,
+    wire: wires.append,
     tenants: appendOfTenant,
     http: 'POST /api/streams/{stream}/append',
     audit: ['topic'],
     recorded: { isFrequent: true },
-    answer: (input, { invoke, caller, trace }) => invoke(access.append, checkAppend(withTrace(input, trace), caller)),
+    answer: (input, { invoke, caller, trace }) => invoke(wires.append, checkAppend(withTrace(input, trace), caller)),
     relay: (input, { call, caller }) => call(checkAppend(input, caller)),
     cli: {
       usage: 'stream append <stream> [value]',
@@ -227,20 +230,20 @@ export const operations = [
     ...manage,
     summary: 'delete a stream with its records and consumers',
     input: fields({ stream, yes: flag('--yes', 'also if a running history or bridge needs it', boolean()) }),
-    wire: access.remove,
+    wire: wires.remove,
     answer: async (input, { invoke }) => {
-      await invoke(access.remove, checkNoFile(input));
+      await invoke(wires.remove, rejectFileStreams(input));
     },
-    relay: (input, { call }) => call(checkNoFile(input)),
+    relay: (input, { call }) => call(rejectFileStreams(input)),
     tenants: { input: toClusterStreamName, output: unchanged },
     http: 'POST /api/streams/{stream}/remove',
     cli: {
       usage: 'stream remove <stream>',
-      show: ({ terminal }, declared, input) => {
+      show: ({ terminal }, resourceState, input) => {
         terminal.note(`stream ${input.stream} and its records are deleted`);
         // The result is set if a `stream` resource declares the stream, and therefore recreates it.
-        if (!declared) return;
-        const state = declared.isBack
+        if (!resourceState) return;
+        const state = resourceState.isBack
           ? 'has made it again, empty'
           : 'makes it again, but has not yet (see scalebus status)';
         terminal.note(
@@ -253,15 +256,15 @@ export const operations = [
   defineCommand({
     usage: 'consumer ls <stream>',
     summary: 'list the consumers of a stream',
-    run: async ({ call: ask, print }, input) => {
-      for (const one of (await ask(access.info, input)).consumers ?? []) print(one, consumerToLine(one));
+    run: async ({ call: query, print }, input) => {
+      for (const one of (await query(wires.info, input)).consumers ?? []) print(one, consumerToLine(one));
     },
   }),
   defineCommand({
     usage: 'consumer info <stream> <consumer>',
     summary: 'show a consumer',
-    run: async ({ call: ask, print }, { consumer, ...input }) => {
-      const found = (await ask(access.info, input)).consumers?.find(({ name }) => name === consumer);
+    run: async ({ call: query, print }, { consumer, ...input }) => {
+      const found = (await query(wires.info, input)).consumers?.find(({ name }) => name === consumer);
       if (found === undefined) {
         throw new ClusterError('not-found', `stream ${input.stream} has no consumer ${consumer}`);
       }
@@ -275,19 +278,19 @@ export const operations = [
       stream,
       consumer: required('the consumer'),
       from: required(
-        `${starts}; also { sequence } or { time }`,
-        converted(unchecked<Start>(), (given) => (typeof given === 'string' ? (findStart(given) ?? given) : given)),
+        `${startHelp}; also { sequence } or { time }`,
+        converted(unchecked<Start>(), (given) => (typeof given === 'string' ? (tryParseStart(given) ?? given) : given)),
       ),
     }),
-    wire: access.reset,
-    answer: (input, { invoke }) => invoke(access.reset, checkNoFile(input)),
-    relay: (input, { call }) => call(checkNoFile(input)),
+    wire: wires.reset,
+    answer: (input, { invoke }) => invoke(wires.reset, rejectFileStreams(input)),
+    relay: (input, { call }) => call(rejectFileStreams(input)),
     tenants: { input: toClusterStreamName, output: unchanged },
     http: 'POST /api/streams/{stream}/reset',
     audit: ['consumer'],
     cli: {
       usage: 'consumer reset <stream> <consumer>',
-      flags: fields({ from: flag('--from <START>', starts, having(start, { required: true })) }),
+      flags: fields({ from: flag('--from <START>', startHelp, having(start, { required: true })) }),
       send: (input) => input,
       show: ({ terminal }, _done, { consumer, from }) =>
         terminal.note(`consumer ${consumer} continues from ${toJson(from)}`),
@@ -299,32 +302,32 @@ export const operations = [
  * Rejects the streams that store files, because the permission for streams does not cover files. The node that receives
  * the request checks this, because the node that executes it may have an older release.
  */
-function checkNoFile<Input>(input: Input): Input {
+function rejectFileStreams<Input>(input: Input): Input {
   const named = [input, ...listIn(readField(input, 'definition'), 'sources')];
-  if (named.some((one) => isFileStream(readField(one, 'stream')))) throw refuseFileStream();
+  if (named.some((one) => isFileStream(readField(one, 'stream')))) throw createFileStreamRefusal();
   return input;
 }
 
 /** Checks that the caller may publish on the topic, and drops the headers that only the system may set. */
 function checkAppend({ headers, ...input }: AppendRequest, caller: PermissionHolder): AppendRequest {
   if (input.topic !== undefined && input.topic !== '') caller.require('publish', normalizeTopic(input.topic));
-  return { ...checkNoFile(input), ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };
+  return { ...rejectFileStreams(input), ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };
 }
 
-function findStart(given: string): Start | undefined {
-  if (given === 'start' || given === 'new') return given;
-  if (/^\d+$/.test(given)) return { sequence: Number(given) };
-  const time = findStartTime(given);
+function tryParseStart(input: string): Start | undefined {
+  if (input === 'start' || input === 'new') return input;
+  if (/^\d+$/.test(input)) return { sequence: Number(input) };
+  const time = findStartTime(input);
   return time === undefined ? undefined : { time };
 }
 
-function toStart(given: string): Start {
-  const found = findStart(given);
-  if (found === undefined) throw new Error(`give ${starts}`);
+function parseStart(input: string): Start {
+  const found = tryParseStart(input);
+  if (found === undefined) throw new Error(`give ${startHelp}`);
   return found;
 }
 
-function textToSource(given: string): StreamSource {
-  const colon = given.indexOf(':');
-  return colon === -1 ? { stream: given } : { edge: given.slice(0, colon), stream: given.slice(colon + 1) };
+function textToSource(input: string): StreamSource {
+  const colon = input.indexOf(':');
+  return colon === -1 ? { stream: input } : { edge: input.slice(0, colon), stream: input.slice(colon + 1) };
 }

@@ -41,13 +41,13 @@ export class Origins {
   /** The positions that have been loaded, by origin. */
   readonly #positions = new Map<string, OriginPosition>();
   /** For each origin, the next sequence after the records that a merge has added. */
-  readonly #merged = new Map<string, number>();
+  readonly #mergedNext = new Map<string, number>();
   readonly #loading = new Map<string, Promise<void>>();
   /**
    * The origins that have records but no row, each with a local sequence at or before its first record. Complete once
-   * `#survey` has run.
+   * `#scanForOrigins` has run.
    */
-  readonly #unlisted = new Map<string, number>();
+  readonly #originsWithoutRow = new Map<string, number>();
   /**
    * `seenAt` of the valid checkpoint row (`checkpointKey`), if any. Without it, each new origin would need a scan of
    * the whole log, and every start of an edge creates a new origin.
@@ -58,8 +58,8 @@ export class Origins {
    * the row.
    */
   readonly #checkpointMark: number;
-  #surveying: Promise<void> | undefined;
-  #isSurveyed = false;
+  #originScan: Promise<void> | undefined;
+  #hasScannedOrigins = false;
 
   /**
    * `corruptionId` identifies the last corruption of the state store. Any row that was written before it may be missing.
@@ -74,8 +74,8 @@ export class Origins {
     const ahead = Array.from(table.entries()).filter(([, bytes]) => bytesToPosition(bytes).seenAt > leader.log.next);
     if (ahead.length > 0) table.delete(checkpointKey);
     for (const [origin] of ahead) table.delete(origin);
-    const listed = table.has(checkpointKey) ? bytesToPosition(table.get(checkpointKey)) : undefined;
-    if (listed?.next === this.#checkpointMark) this.#checkpointAt = listed.seenAt;
+    const checkpoint = table.has(checkpointKey) ? bytesToPosition(table.get(checkpointKey)) : undefined;
+    if (checkpoint?.next === this.#checkpointMark) this.#checkpointAt = checkpoint.seenAt;
   }
 
   /**
@@ -84,7 +84,7 @@ export class Origins {
    */
   invalidate(origin: string): void {
     this.#positions.delete(origin);
-    this.#merged.delete(origin);
+    this.#mergedNext.delete(origin);
   }
 
   /** Returns the first sequence of an origin that this stream does not have yet; 1 for a new origin. */
@@ -99,12 +99,12 @@ export class Origins {
 
   /** Records that a merge has added these records from the other side of a network partition. */
   merged({ log, next }: BatchOrigin): void {
-    this.#noteUnlisted(log, this.#checkpointAt ?? 1);
-    this.#merged.set(log, Math.max(next, this.#merged.get(log) ?? 1));
+    this.#noteIfWithoutRow(log, this.#checkpointAt ?? 1);
+    this.#mergedNext.set(log, Math.max(next, this.#mergedNext.get(log) ?? 1));
   }
 
   #nextOf(origin: string): number {
-    return Math.max(this.#positions.get(origin)?.next ?? 1, this.#merged.get(origin) ?? 1);
+    return Math.max(this.#positions.get(origin)?.next ?? 1, this.#mergedNext.get(origin) ?? 1);
   }
 
   /**
@@ -123,7 +123,7 @@ export class Origins {
         `records ${next} to ${transfer.from} of the log are missing before this transfer`,
       );
     }
-    this.#noteUnlisted(transfer.log, this.#log.end);
+    this.#noteIfWithoutRow(transfer.log, this.#log.end);
     for (const batch of transfer.batches) {
       if (batch.next <= next) continue;
       this.#leader.checkCapacity();
@@ -140,32 +140,36 @@ export class Origins {
   /** Stores a position that `append` has returned, once the log has stored its records. */
   save(origin: string, position: OriginPosition): void {
     this.#table.put(origin, positionToBytes(position));
-    this.#unlisted.delete(origin);
+    this.#originsWithoutRow.delete(origin);
     const { seenAt } = position;
     // Every `checkpointStep` records, give each remaining origin a row, and then advance the checkpoint row.
-    if (!this.#isSurveyed || seenAt < (this.#checkpointAt ?? 1) + checkpointStep) return;
-    for (const [other, from] of this.#unlisted) this.#table.put(other, positionToBytes({ next: 1, seenAt: from }));
-    this.#unlisted.clear();
+    if (!this.#hasScannedOrigins || seenAt < (this.#checkpointAt ?? 1) + checkpointStep) return;
+    for (const [other, from] of this.#originsWithoutRow) {
+      this.#table.put(other, positionToBytes({ next: 1, seenAt: from }));
+    }
+    this.#originsWithoutRow.clear();
     this.#table.put(checkpointKey, positionToBytes({ next: this.#checkpointMark, seenAt }));
     this.#checkpointAt = seenAt;
   }
 
   /** Notes that an origin without a row may have records from the local sequence `from` on. */
-  #noteUnlisted(origin: string, from: number): void {
-    if (!this.#table.has(origin)) this.#unlisted.set(origin, Math.min(from, this.#unlisted.get(origin) ?? from));
+  #noteIfWithoutRow(origin: string, from: number): void {
+    if (!this.#table.has(origin)) {
+      this.#originsWithoutRow.set(origin, Math.min(from, this.#originsWithoutRow.get(origin) ?? from));
+    }
   }
 
   /** Scans the log for origins without a row, once after each opening. */
-  async #survey(): Promise<void> {
-    if (this.#isSurveyed) return;
+  async #scanForOrigins(): Promise<void> {
+    if (this.#hasScannedOrigins) return;
     const from = Math.max(this.#log.first, this.#checkpointAt ?? 1);
-    this.#surveying ??= scanLog(this.#log, from, ({ origin, first }) => {
-      if (origin !== undefined) this.#noteUnlisted(origin.log, first);
+    this.#originScan ??= scanLog(this.#log, from, ({ origin, first }) => {
+      if (origin !== undefined) this.#noteIfWithoutRow(origin.log, first);
     }).finally(() => {
-      this.#surveying = undefined;
+      this.#originScan = undefined;
     });
-    await this.#surveying;
-    this.#isSurveyed = true;
+    await this.#originScan;
+    this.#hasScannedOrigins = true;
   }
 
   async #load(origin: string): Promise<void> {
@@ -173,9 +177,9 @@ export class Origins {
     await this.#log.stored();
     // With a checkpoint the scan is short. Run it for known origins too, so that the checkpoint advances and the next
     // scan is short again.
-    if (!this.#table.has(origin) || this.#checkpointAt !== undefined) await this.#survey();
-    const unlisted = { next: 1, seenAt: this.#unlisted.get(origin) ?? this.#log.end };
-    const stored = this.#table.has(origin) ? bytesToPosition(this.#table.get(origin)) : unlisted;
+    if (!this.#table.has(origin) || this.#checkpointAt !== undefined) await this.#scanForOrigins();
+    const initialPosition = { next: 1, seenAt: this.#originsWithoutRow.get(origin) ?? this.#log.end };
+    const stored = this.#table.has(origin) ? bytesToPosition(this.#table.get(origin)) : initialPosition;
     let { next } = stored;
     await scanLog(this.#log, Math.max(this.#log.first, stored.seenAt), (batch) => {
       if (batch.origin?.log === origin) next = Math.max(next, batch.origin.next);
@@ -187,11 +191,11 @@ export class Origins {
 /** Converts a transferred batch for appending: adds its origin, and drops the records that this stream already has. */
 function toNewBatch(log: string, batch: RecordBatch, next: number): NewBatch {
   const { life, timeMs } = batch;
-  const known = Math.max(0, next - batch.first);
-  const count = batch.count - known;
+  const duplicateCount = Math.max(0, next - batch.first);
+  const count = batch.count - duplicateCount;
   if (count <= 0) throw new ClusterError('invalid-value', `a transfer ends at ${batch.next} and has fewer records`);
-  const origin = { log, life, first: batch.first + known, next: batch.next };
-  const body = known === 0 ? batch.body : sliceRecords(batch.body, known, batch.count);
+  const origin = { log, life, first: batch.first + duplicateCount, next: batch.next };
+  const body = duplicateCount === 0 ? batch.body : sliceRecords(batch.body, duplicateCount, batch.count);
   return { body, count, timeMs, origin };
 }
 

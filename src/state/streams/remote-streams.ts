@@ -1,6 +1,6 @@
 import { type CallerRetries, retriedByCaller, singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
 import type { RpcStream, ServiceClient } from '../../cluster/rpc/service-types.js';
-import { begun, ClusterError, isErrorCode, withoutCode } from '../../base/errors.js';
+import { markAsMayHaveRun, ClusterError, isErrorCode, withoutCode } from '../../base/errors.js';
 import { isFailover } from '../../base/failures.js';
 import { type Chunk, chunkToBytes, readChunk } from './machine/chunk.js';
 import { packRecords } from './machine/packed-records.js';
@@ -67,9 +67,10 @@ export class RemoteStreams implements StreamHost {
       const results = await this.#mapErrors(
         this.#client.append({ stream, records: [], packed, beatOf, isBrief }, options),
       );
-      const [only] = results;
-      const isForAll = isBrief === true && results.length === 1 && only !== undefined && 'sequence' in only;
-      if (isForAll) return records.map(() => only);
+      const [firstResult] = results;
+      const isSharedReceipt =
+        isBrief === true && results.length === 1 && firstResult !== undefined && 'sequence' in firstResult;
+      if (isSharedReceipt) return records.map(() => firstResult);
       if (results.length > 0) return results.map(toResult);
       // No results: the leader has an older release, which ignores `packed` and saw an empty batch.
       this.#unpackedCallsLeft = unpackedCalls;
@@ -161,8 +162,8 @@ function toResult(sent: SentResult): AppendResult {
   if (!('code' in sent)) return sent;
   const details = sent.reason === undefined ? undefined : { reason: sent.reason };
   const error = new ClusterError(isErrorCode(sent.code) ? sent.code : 'remote', withoutCode(sent.text), { details });
-  // `begun` marks the error as that of a call which may have had an effect.
-  return { error: sent.mayBeStored === true ? begun(error) : error };
+  // `markAsMayHaveRun` marks the error as that of a call which may have had an effect.
+  return { error: sent.mayBeStored === true ? markAsMayHaveRun(error) : error };
 }
 
 /** The chunks of a stream that another node sends. */
@@ -238,16 +239,18 @@ class RemoteMember implements MemberPort {
   async #receive(responses: AsyncIterator<LeaderMessage>): Promise<void> {
     let failure: unknown = new ClusterError('unavailable', 'the leader of the stream ended the consumer');
     try {
-      for (let next = await responses.next(); next.done !== true; next = await responses.next()) this.#take(next.value);
+      for (let next = await responses.next(); next.done !== true; next = await responses.next()) {
+        this.#onMessage(next.value);
+      }
     } catch (error) {
       failure = error;
     }
-    for (const { reject } of this.#settling.values()) reject(begun(ClusterError.from(failure, 'link-lost')));
+    for (const { reject } of this.#settling.values()) reject(markAsMayHaveRun(ClusterError.from(failure, 'link-lost')));
     this.#settling.clear();
     if (!this.#hasLeft) this.#sink.end(failure);
   }
 
-  #take(message: LeaderMessage): void {
+  #onMessage(message: LeaderMessage): void {
     if (message.kind === 'events') {
       this.#sink.deliver({ ...message, chunk: readChunk(message.chunk) });
     } else if (message.kind === 'stored') {

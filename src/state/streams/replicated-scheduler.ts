@@ -43,8 +43,8 @@ export class ReplicatedScheduler {
   readonly #alarm: Alarm;
   #role: PlacedRole | undefined;
   /** The keys of the scheduled events, by due time. Empty unless this node owns the slot. */
-  #waiting = new TimerQueue<string>();
-  #lastNumber = 0;
+  #dueQueue = new TimerQueue<string>();
+  #counter = 0;
 
   constructor(parts: ReplicatedSchedulerParts) {
     this.#parts = parts;
@@ -59,7 +59,7 @@ export class ReplicatedScheduler {
       strict: true,
       handle: (call) => this.#store(call),
       loaded: () => this.#load(),
-      released: () => void (this.#waiting = new TimerQueue()),
+      released: () => void (this.#dueQueue = new TimerQueue()),
     });
   }
 
@@ -68,7 +68,7 @@ export class ReplicatedScheduler {
     const { placement, life } = this.#parts;
     const body = scheduledEventToBytes(event, this.#parts);
     this.join();
-    const key = `${atMs} ${(this.#lastNumber += 1)} ${life}`;
+    const key = `${atMs} ${(this.#counter += 1)} ${life}`;
     // `repeat` allows retries, which are safe because they store the same key.
     await placement.call({ role: laterRole, key, body, repeat: true, timeoutMs: scheduleTimeoutMs });
   }
@@ -79,15 +79,15 @@ export class ReplicatedScheduler {
 
   /** Handles a `schedule` call on the owner. The event is queued once the replicas have confirmed it. */
   #store({ key, body }: OwnedCall): CallResult {
-    const waiting = this.#waiting;
-    if (waiting.size >= scheduledMax) {
+    const dueQueue = this.#dueQueue;
+    if (dueQueue.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time in this cluster`);
     }
     // `findRoomFault` returns an error if a replica of slot 0 has no space for more data.
     const capacityError = this.#role?.findRoomFault?.(0);
     if (capacityError !== undefined) throw capacityError;
     const confirmed = (): void => {
-      waiting.add(Number(key.split(' ')[0]), key);
+      dueQueue.add(Number(key.split(' ')[0]), key);
       this.#setAlarm(0);
     };
     return { answer: emptyBytes, change: { value: body }, confirmed };
@@ -95,18 +95,18 @@ export class ReplicatedScheduler {
 
   #load(): void {
     const keys = Array.from(this.#role?.records(0) ?? [], ([key]) => key);
-    for (const key of sortKeys(keys)) this.#waiting.add(Number(key.split(' ')[0]), key);
+    for (const key of sortKeys(keys)) this.#dueQueue.add(Number(key.split(' ')[0]), key);
     this.#setAlarm(0);
   }
 
   #setAlarm(delayMinMs: number): void {
-    if (this.#waiting.size === 0) return;
+    if (this.#dueQueue.size === 0) return;
     const { clock } = this.#parts;
     // Tells a simulated clock when the next event is due. The timer's delay is capped, so that a jump of the wall clock
     // is noticed.
-    clock.expect?.(this.#waiting.nextMs, timerDelayMaxMs);
+    clock.expect?.(this.#dueQueue.nextMs, timerDelayMaxMs);
     this.#alarm.set(
-      after(clock.now(), Math.min(timerDelayMaxMs, Math.max(delayMinMs, this.#waiting.nextMs - dueNowMs(clock)))),
+      after(clock.now(), Math.min(timerDelayMaxMs, Math.max(delayMinMs, this.#dueQueue.nextMs - dueNowMs(clock)))),
     );
   }
 
@@ -114,7 +114,7 @@ export class ReplicatedScheduler {
     const role = this.#role;
     if (role?.isServing(0) !== true) return this.#setAlarm(retryMs);
     const nowMs = dueNowMs(this.#parts.clock);
-    for (let key = this.#waiting.take(nowMs); key !== undefined; key = this.#waiting.take(nowMs)) {
+    for (let key = this.#dueQueue.take(nowMs); key !== undefined; key = this.#dueQueue.take(nowMs)) {
       void this.#publish(role, key);
     }
     this.#setAlarm(0);

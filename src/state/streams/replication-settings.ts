@@ -63,26 +63,26 @@ export function isInherited(definition: StoredDefinition): boolean {
 /**
  * Fills in `copies` and `strict`. An omitted field keeps the value of the existing stream. Throws `invalid-options`.
  */
-export function resolveReplication(given: StoredDefinition, { known, usual }: Defaults): StoredDefinition {
-  const rest = withoutReplication(given);
-  if (!isInherited(given) && (given.copies !== undefined || given.strict !== undefined)) {
-    return checkSync({ ...rest, ...completeExplicit(given, known ?? {}, usual) });
+export function resolveReplication(requested: StoredDefinition, { known, usual }: Defaults): StoredDefinition {
+  const base = withoutReplication(requested);
+  if (!isInherited(requested) && (requested.copies !== undefined || requested.strict !== undefined)) {
+    return checkSync({ ...base, ...completeExplicit(requested, known ?? {}, usual) });
   }
-  if (known !== undefined) return checkSync({ ...rest, ...replicationOf(known) });
-  return usual === undefined ? rest : inherit(rest, usual);
+  if (known !== undefined) return checkSync({ ...base, ...replicationOf(known) });
+  return usual === undefined ? base : inherit(base, usual);
 }
 
 /** Completes a definition that gives only one of `copies` and `strict`. A strict stream has at least two replicas. */
 function completeExplicit(
-  given: StreamDefinition,
-  known: StreamDefinition,
+  requested: StreamDefinition,
+  existing: StreamDefinition,
   defaultReplicas: ReplicationFactor | undefined,
 ): StreamDefinition {
-  const strict = given.strict ?? (known.strict === true && given.copies !== 1);
-  const copies = given.copies ?? largest(known.copies, defaultReplicas, strict ? 2 : 1);
+  const strict = requested.strict ?? (existing.strict === true && requested.copies !== 1);
+  const copies = requested.copies ?? largest(existing.copies, defaultReplicas, strict ? 2 : 1);
   if (strict) return { copies, strict };
   // Storing `copies: 1` explicitly prevents the node option from adding replicas.
-  return copies > 1 || defaultReplicas !== undefined || known.copies === 1 ? { copies } : {};
+  return copies > 1 || defaultReplicas !== undefined || existing.copies === 1 ? { copies } : {};
 }
 
 /**
@@ -169,21 +169,21 @@ export function findCommonReplicationFactor(
 }
 
 /**
- * Returns the default replication factor of a new stream. A node without a data directory passes no `own`, and follows
+ * Returns the default replication factor of a new stream. A node without a data directory passes no `localNode`, and follows
  * the other nodes. Returns `undefined` while any of them has an older release, which could not hold such replicas.
  */
 export function findDefaultReplicationFactor(
-  own: Pick<OtherNode, 'copies'> | undefined,
+  localNode: Pick<OtherNode, 'copies'> | undefined,
   others: readonly OtherNode[],
 ): ReplicationFactor | undefined {
   if (findMissingCapability(others, ({ isCurrent }) => isCurrent).length > 0) return undefined;
-  return findCommonReplicationFactor((own === undefined ? others : [own]).map(({ copies }) => copies));
+  return findCommonReplicationFactor((localNode === undefined ? others : [localNode]).map(({ copies }) => copies));
 }
 
 /** Throws `incompatible` while a node could misread a change of `copies` or `strict`. */
 export function checkChangeable(stream: string, nodes: readonly OtherNode[]): void {
-  const [old] = findMissingCapability(nodes, ({ isCurrent }) => isCurrent);
-  if (old === undefined) return;
-  const text = `copies and strict of stream ${stream} cannot change while node ${old} has an earlier release: update it`;
+  const [olderNode] = findMissingCapability(nodes, ({ isCurrent }) => isCurrent);
+  if (olderNode === undefined) return;
+  const text = `copies and strict of stream ${stream} cannot change while node ${olderNode} has an earlier release: update it`;
   throw new ClusterError('incompatible', text);
 }

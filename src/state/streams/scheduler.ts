@@ -45,7 +45,7 @@ export class Scheduler {
    */
   readonly #retryingTable: RetryingTable;
   /** The keys of the table, by due time. A key consists of the due time and a counter. */
-  readonly #waiting = new TimerQueue<string>();
+  readonly #keysByDueTime = new TimerQueue<string>();
   /** The highest counter in any key. */
   #lastNumber = 0;
   #isStopped = false;
@@ -57,7 +57,7 @@ export class Scheduler {
     this.#retryingTable = new RetryingTable(this.#table, parts.clock);
     const keys = sortKeys(Array.from(this.#table.entries(), ([key]) => key));
     for (const key of keys) {
-      this.#waiting.add(Number(key.split(' ')[0]), key);
+      this.#keysByDueTime.add(Number(key.split(' ')[0]), key);
       this.#lastNumber = numberOf(key);
     }
     this.#setTimer();
@@ -66,12 +66,12 @@ export class Scheduler {
   /** Resolves when the event is stored. */
   async schedule(event: ScheduledEvent, atMs: number): Promise<void> {
     if (this.#isStopped) throw new ClusterError('stopped', `node ${this.#parts.self} is stopped`, { ran: false });
-    if (this.#waiting.size >= scheduledMax) {
+    if (this.#keysByDueTime.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time at this node`);
     }
     const key = `${atMs} ${(this.#lastNumber += 1)}`;
     this.#table.put(key, scheduledEventToBytes(event, this.#parts));
-    this.#waiting.add(atMs, key);
+    this.#keysByDueTime.add(atMs, key);
     this.#setTimer();
     await storedOrUnknown(this.#parts.store.stored());
   }
@@ -84,17 +84,19 @@ export class Scheduler {
 
   #setTimer(): void {
     this.#cancelTimer();
-    if (this.#isStopped || this.#waiting.size === 0) return;
+    if (this.#isStopped || this.#keysByDueTime.size === 0) return;
     const { clock } = this.#parts;
     // Announce the due time to a simulated clock, so that it does not skip it. A real clock has no such method.
-    clock.expect?.(this.#waiting.nextMs, timerDelayMaxMs);
-    const waitMs = Math.min(timerDelayMaxMs, Math.max(0, this.#waiting.nextMs - dueNowMs(clock)));
+    clock.expect?.(this.#keysByDueTime.nextMs, timerDelayMaxMs);
+    const waitMs = Math.min(timerDelayMaxMs, Math.max(0, this.#keysByDueTime.nextMs - dueNowMs(clock)));
     this.#cancelTimer = clock.setTimer(after(clock.now(), waitMs), () => this.#publishDue());
   }
 
   #publishDue(): void {
     const nowMs = dueNowMs(this.#parts.clock);
-    for (let key = this.#waiting.take(nowMs); key !== undefined; key = this.#waiting.take(nowMs)) this.#publish(key);
+    for (let key = this.#keysByDueTime.take(nowMs); key !== undefined; key = this.#keysByDueTime.take(nowMs)) {
+      this.#publish(key);
+    }
     this.#setTimer();
   }
 

@@ -113,9 +113,9 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   // Makes the durable publisher, which delays the acknowledgement of device reports, also deliver to streams whose
   // leaders run without replication.
   const foreignSinks = sinks && new ForeignSinks(directory, sinks, environment, (name) => streams.forgetRemoved(name));
-  const hideLags = local && lagsOf(host).add(() => findStreamLags(local, clock));
+  const removeLagSource = local && lagsOf(host).add(() => findStreamLags(local, clock));
   const stop = async (): Promise<void> => {
-    hideLags?.();
+    removeLagSource?.();
     foreignSinks?.stop();
     scheduler?.stop();
     extension.stop();
@@ -232,16 +232,33 @@ function createStreams(
   // True while a member that may store streams has no link to this node, or does not serve streams yet.
   const hasStartingPeer = (): boolean =>
     findStoringMembers(clusterParts).some((node) => findHost(node) === undefined || !servers().includes(node));
-  const isGivenUp = (stream: string): Promise<boolean> => areReplicasLost(host.api(registry), stream);
+  const areAllReplicasLost = (stream: string): Promise<boolean> => areReplicasLost(host.api(registry), stream);
   const findListed = async (stream: string): Promise<string | undefined> =>
     host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined;
-  const isSilent = (node: string): boolean => links.watch.measureUnresponsiveMs(node) > 0;
-  const queries = { isSilent, isGivenUp, findListedNode: findListed, findHost, servers, hasStartingPeer, checkSources };
-  const more = {
+  const isUnresponsive = (node: string): boolean => links.watch.measureUnresponsiveMs(node) > 0;
+  const queries = {
+    isSilent: isUnresponsive,
+    isGivenUp: areAllReplicasLost,
+    findListedNode: findListed,
+    findHost,
+    servers,
+    hasStartingPeer,
+    checkSources,
+  };
+  const otherParts = {
     stopping: host.stopping,
     heapLimitBytes: environment.readHeap?.().limitBytes,
     findEarlierMember: () => findEarlierMember(host),
   };
-  const streams = new NodeStreams({ ...shared, ...queries, ...more, decoder, local, scheduler, contexts, metrics });
+  const streams = new NodeStreams({
+    ...shared,
+    ...queries,
+    ...otherParts,
+    decoder,
+    local,
+    scheduler,
+    contexts,
+    metrics,
+  });
   return streams;
 }

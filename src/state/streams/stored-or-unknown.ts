@@ -1,4 +1,4 @@
-import { begun, ClusterError } from '../../base/errors.js';
+import { markAsMayHaveRun, ClusterError } from '../../base/errors.js';
 
 /**
  * Waits until a change that is already applied is durable. If that fails, the change may still take effect, so the
@@ -6,6 +6,6 @@ import { begun, ClusterError } from '../../base/errors.js';
  */
 export function storedOrUnknown(stored: Promise<unknown>): Promise<unknown> {
   return stored.catch((error: unknown) => {
-    throw begun(ClusterError.from(error, 'disk-failed'));
+    throw markAsMayHaveRun(ClusterError.from(error, 'disk-failed'));
   });
 }

@@ -95,13 +95,16 @@ export function streamAccessHandlers(
  * Validates the patterns of an external definition or query. Throws `too-large` if it has too many patterns and
  * sources, or `invalid-topic`. Stored definitions have no such limit.
  */
-export function checkPatternCount(given: unknown): void {
-  const sources = listIn(given, 'sources');
-  const own = listIn(given, 'topics').length + sources.length;
+export function checkPatternCount(input: unknown): void {
+  const sources = listIn(input, 'sources');
+  const topLevelCount = listIn(input, 'topics').length + sources.length;
   // Do not iterate over the sources if there are already too many.
-  const count = own > patternsMax ? own : sources.reduce((sum: number, one) => sum + listIn(one, 'topics').length, own);
+  const count =
+    topLevelCount > patternsMax
+      ? topLevelCount
+      : sources.reduce((sum: number, one) => sum + listIn(one, 'topics').length, topLevelCount);
   if (count > patternsMax) throw new ClusterError('too-large', `give at most ${patternsMax} patterns and sources`);
-  const patterns = [given, ...sources].flatMap((one) => [readField(one, 'topics')].flat());
+  const patterns = [input, ...sources].flatMap((one) => [readField(one, 'topics')].flat());
   limitPatterns(patterns.filter((pattern) => typeof pattern === 'string'));
 }
 

@@ -7,7 +7,7 @@ import { partitionName, partitionsMax } from '../../base/partition.js';
 import type { ReplicationOption } from '../../host/replication-factor.js';
 import type { StreamDefinition } from './api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
-import { textOf } from './definition.js';
+import { formatValue } from './definition.js';
 import { type StoredPartition, partitionOf, toLegacyDefinition } from './replication-settings.js';
 import type { RetryingTable } from './retrying-table.js';
 
@@ -88,33 +88,33 @@ export class StreamDirectory {
   nodesRevision = 0;
   readonly #self: string;
   readonly #table: SharedTable;
-  readonly #memory: PlaceStore;
+  readonly #lastKnownLeaders: PlaceStore;
   readonly #unlisten: Unlisten;
   /** The streams that this node claims to lead. */
-  readonly #own = new Map<string, StreamPlace>();
-  /** The place that was last compared with `#memory`, by stream, so that the comparison is not repeated. */
-  readonly #compared = new Map<string, StreamPlace>();
+  readonly #ownClaims = new Map<string, StreamPlace>();
+  /** The place that was last compared with `#lastKnownLeaders`, by stream, so that the comparison is not repeated. */
+  readonly #lastRemembered = new Map<string, StreamPlace>();
   /**
    * Cache of the present leaders, invalidated when a row of their stream changes. The leader is looked up for each
    * batch of records.
    */
-  readonly #found = new Map<string, StreamPlace & { readonly present: true }>();
+  readonly #leaderCache = new Map<string, StreamPlace & { readonly present: true }>();
   readonly #preferredHere = new Set<string>();
   readonly #ownChanges = new Listeners<string>();
 
   constructor(self: string, table: SharedTable, memory: PlaceStore | undefined) {
     this.#self = self;
     this.#table = table;
-    this.#memory = memory ?? createMemory();
+    this.#lastKnownLeaders = memory ?? createInMemoryStore();
     for (const name of this.names()) this.find(name);
     this.#unlisten = table.listen((change) => {
       // `gone` means that a node has left the table with all its rows.
-      if (change.kind === 'gone') this.#found.clear();
+      if (change.kind === 'gone') this.#leaderCache.clear();
       if (change.kind === 'gone' || isNodeRow(change.key)) {
         this.nodesRevision += 1;
         return;
       }
-      this.#found.delete(change.key);
+      this.#leaderCache.delete(change.key);
       const place = this.find(change.key);
       // A running leader has deleted its row, so the stream was removed. This does not apply to a replicated stream
       // (with a `term`), which may only be changing its leader.
@@ -126,17 +126,17 @@ export class StreamDirectory {
 
   /** Returns the present leader of a stream, or else the remembered one. If several are present, returns the winner. */
   find(name: string): (StreamPlace & { readonly present: boolean }) | undefined {
-    const known = this.#found.get(name);
-    if (known !== undefined) return known;
+    const cached = this.#leaderCache.get(name);
+    if (cached !== undefined) return cached;
     let best: StreamPlace | undefined;
     for (const place of this.present(name)) if (best === undefined || outranks(place, best)) best = place;
     if (best !== undefined) {
       this.#remember(name, best);
       const found = Object.assign({}, best, { present: true } as const);
-      this.#found.set(name, found);
+      this.#leaderCache.set(name, found);
       return found;
     }
-    const remembered = bytesToPlace(this.#memory.get(name));
+    const remembered = bytesToPlace(this.#lastKnownLeaders.get(name));
     return remembered === undefined ? undefined : { ...remembered, present: false };
   }
 
@@ -166,14 +166,14 @@ export class StreamDirectory {
       const place = row && readClaim(row, node.name);
       if (place !== undefined) yield place;
     }
-    const own = this.#own.get(name);
+    const own = this.#ownClaims.get(name);
     if (own !== undefined) yield own;
   }
 
   names(): ReadonlySet<string> {
-    const names = new Set(this.#own.keys());
+    const names = new Set(this.#ownClaims.keys());
     for (const node of this.#table.nodes()) for (const name of this.#table.rowsOf(node).keys()) names.add(name);
-    for (const [name] of this.#memory.entries()) names.add(name);
+    for (const [name] of this.#lastKnownLeaders.entries()) names.add(name);
     for (const name of names) if (isNodeRow(name)) names.delete(name);
     return names;
   }
@@ -234,16 +234,16 @@ export class StreamDirectory {
   /** Announces that this node leads a stream. */
   claim(name: string, claim: Omit<StreamPlace, 'home'>): void {
     const place = { home: this.#self, ...claim };
-    this.#own.set(name, place);
-    this.#found.delete(name);
+    this.#ownClaims.set(name, place);
+    this.#leaderCache.delete(name);
     this.#table.set(name, placeToBytes(place));
     this.#remember(name, place);
     this.#ownChanges.tell(name);
   }
 
   withdraw(name: string): void {
-    this.#own.delete(name);
-    this.#found.delete(name);
+    this.#ownClaims.delete(name);
+    this.#leaderCache.delete(name);
     this.#table.remove(name);
     this.#ownChanges.tell(name);
   }
@@ -256,9 +256,9 @@ export class StreamDirectory {
 
   /** Forgets the remembered leader of a stream. A present leader is still found. */
   forgetLeader(name: string): void {
-    this.#compared.delete(name);
-    this.#found.delete(name);
-    this.#memory.delete(name);
+    this.#lastRemembered.delete(name);
+    this.#leaderCache.delete(name);
+    this.#lastKnownLeaders.delete(name);
   }
 
   /** Notifies the local listeners that this node has closed a stream. */
@@ -284,14 +284,14 @@ export class StreamDirectory {
   }
 
   #remember(name: string, place: StreamPlace): void {
-    if (this.#compared.get(name) === place) return;
-    this.#compared.set(name, place);
-    const known = bytesToPlace(this.#memory.get(name));
+    if (this.#lastRemembered.get(name) === place) return;
+    this.#lastRemembered.set(name, place);
+    const remembered = bytesToPlace(this.#lastKnownLeaders.get(name));
     // This node's own unreplicated streams need no entry, because it knows them from their files.
-    if (known === undefined && place.home === this.#self && place.term === undefined) return;
-    const isSame = known?.home === place.home && known.createdMs === place.createdMs;
-    if (isSame && textOf(known.definition) === textOf(place.definition)) return;
-    this.#memory.put(name, placeToBytes(place));
+    if (remembered === undefined && place.home === this.#self && place.term === undefined) return;
+    const isSame = remembered?.home === place.home && remembered.createdMs === place.createdMs;
+    if (isSame && formatValue(remembered.definition) === formatValue(place.definition)) return;
+    this.#lastKnownLeaders.put(name, placeToBytes(place));
   }
 }
 
@@ -312,7 +312,7 @@ function isNodeRow(key: string): boolean {
   return key.startsWith('$');
 }
 
-function createMemory(): PlaceStore {
+function createInMemoryStore(): PlaceStore {
   const rows = new Map<string, Uint8Array>();
   return {
     get: (name) => rows.get(name),
@@ -326,8 +326,8 @@ function createMemory(): PlaceStore {
 const offers = new WeakMap<Uint8Array, Omit<DataNode, keyof NodeId>>();
 
 function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
-  const known = offers.get(row);
-  if (known !== undefined) return known;
+  const cached = offers.get(row);
+  if (cached !== undefined) return cached;
   const parsed = parse(row);
   const copies = ([1, 2, 3] as const).find((one) => one === readField(parsed, 'copies'));
   // Older releases announce an empty row, which does not parse.
@@ -340,8 +340,8 @@ function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
 const claims = new WeakMap<Uint8Array, StreamPlace>();
 
 function readClaim(row: Uint8Array, leader: string): StreamPlace | undefined {
-  const known = claims.get(row);
-  if (known?.home === leader) return known;
+  const cached = claims.get(row);
+  if (cached?.home === leader) return cached;
   const parsed = bytesToPlace(row);
   if (parsed === undefined) return undefined;
   const place = { ...parsed, home: leader };

@@ -36,9 +36,9 @@ export class RecentIds implements StreamIndex {
   readonly ready: Promise<void>;
   readonly #sequences: IndexTable<number>;
 
-  constructor(log: Log, place: IndexOwner) {
-    this.#sequences = new IndexTable(place, { kind: 'ids', sizeMax: idsMax, onEvicted: () => true });
-    this.ready = readStored(log, (stored) => Math.max(log.first, stored - idsMax), this);
+  constructor(log: Log, owner: IndexOwner) {
+    this.#sequences = new IndexTable(owner, { kind: 'ids', sizeMax: idsMax, onEvicted: () => true });
+    this.ready = readStored(log, (end) => Math.max(log.first, end - idsMax), this);
   }
 
   find(id: string): number | undefined {
@@ -62,7 +62,7 @@ export class RecentIds implements StreamIndex {
  */
 export async function readStored(
   log: Log,
-  from: (stored: number) => number,
+  from: (end: number) => number,
   index: Pick<StreamIndex, 'add'>,
 ): Promise<void> {
   // Records that were appended before the index existed become readable only once they are stored.

@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.js';
-import type { FoundLag } from '../../host/lags.js';
+import type { PartialLag } from '../../host/lags.js';
 import type { Log } from '../../io/storage/log.js';
 import { backlogToSinkId } from '../sinks/api/backlog-names.js';
 import { findBacklogPosition } from './backlog-streams.js';
@@ -7,7 +7,7 @@ import type { LocalStreams } from './local-streams.js';
 import { findRecordTime } from './record-time.js';
 
 /** Returns the lag of a reader at a position in a log: how many records wait for it, and the age of the oldest. */
-export function findLogLag(log: Log, position: number, clock: Clock): Pick<FoundLag, 'waiting' | 'findOldestMs'> {
+export function findLogLag(log: Log, position: number, clock: Clock): Pick<PartialLag, 'waiting' | 'findOldestMs'> {
   const from = Math.max(position, log.first);
   const findOldestMs = async (): Promise<number> => {
     const timeMs = await findRecordTime(log, from);
@@ -20,8 +20,8 @@ export function findLogLag(log: Log, position: number, clock: Clock): Pick<Found
  * Returns the lags of the streams that this node leads: one for each consumer, and one for each backlog, which is a
  * stream in which reports wait for a stuck rule or bridge.
  */
-export function findStreamLags(local: LocalStreams, clock: Clock): readonly FoundLag[] {
-  return local.names().flatMap((stream): readonly FoundLag[] => {
+export function findStreamLags(local: LocalStreams, clock: Clock): readonly PartialLag[] {
+  return local.names().flatMap((stream): readonly PartialLag[] => {
     const hosted = local.findHosted(stream);
     if (hosted === undefined) return [];
     // The id of a backlog's reader (its sink) has the form `<kind> <name>`. Other streams have none.

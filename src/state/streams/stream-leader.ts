@@ -1,5 +1,5 @@
 import { ByteWriter } from '../../base/bytes.js';
-import { begun, ClusterError, readField } from '../../base/errors.js';
+import { markAsMayHaveRun, ClusterError, readField } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import type { ReceivedRecord } from './machine/packed-records.js';
@@ -54,18 +54,18 @@ export class StreamLeader {
   readonly log: Log;
   readonly #durability: Durability;
   /** The limits at which appends are rejected. Set only with `whenFull: refuse`. */
-  readonly #refusingAt: Partial<StreamRetention> | undefined;
+  readonly #refusalLimits: Partial<StreamRetention> | undefined;
   /** The replicated storage. `undefined` for an unreplicated stream. */
   readonly replicated: ReplicatedStorage | undefined;
   readonly #capacity: IndexCapacity | undefined;
   #watcher: RecordWatcher | undefined;
   #generations: LogGenerations | undefined;
   /**
-   * The index of recent ids. Like `#heads`, it is created on first use, and is usable once it is in `completeIndexes`.
+   * The index of recent ids. Like `#newestSequences`, it is created on first use, and is usable once it is in `completeIndexes`.
    */
   #ids: RecentIds | undefined;
   /** The index of each topic's newest sequence, for `expect`. */
-  #heads: TopicHeads | undefined;
+  #newestSequences: TopicHeads | undefined;
   /** The index of the records to retain. Set only with `retention.eventsPerTopic`. */
   readonly newest: NewestPerTopic | undefined;
   readonly #cleaner: TopicCleaner | undefined;
@@ -75,9 +75,9 @@ export class StreamLeader {
    * The cached error for a full stream. Thousands of reports can hit it at a time, and creating stack traces would be
    * most of their cost.
    */
-  #atLimit: ClusterError | undefined;
+  #limitError: ClusterError | undefined;
   /** The cached result of the size check, valid while the log has the same `first` and `end`. */
-  #measured: { readonly first: number; readonly end: number; readonly hasCapacity: boolean } | undefined;
+  #cachedSizeCheck: { readonly first: number; readonly end: number; readonly hasCapacity: boolean } | undefined;
   /** The last promise of `log.stored` that has a failure handler attached. */
   #lastStored: Promise<void> | undefined;
   /** Set while an index is loading. All appends wait for it, so that they keep their order. */
@@ -97,16 +97,16 @@ export class StreamLeader {
     this.#capacity = capacity;
     const perTopic = definition.retention?.eventsPerTopic;
     if (perTopic !== undefined) {
-      this.newest = new NewestPerTopic(this.#ownLog, perTopic, this.indexPlace);
+      this.newest = new NewestPerTopic(this.#ownLog, perTopic, this.indexOwner);
       this.#cleaner = new TopicCleaner(name, log, this.newest, logger);
     }
     this.#durability = durabilities[syncOf(definition)];
     const refuses = definition.whenFull === 'refuse' && definition.retention !== undefined;
-    this.#refusingAt = refuses ? retentionOf(definition) : undefined;
+    this.#refusalLimits = refuses ? retentionOf(definition) : undefined;
   }
 
   /** The stream and the heap budget to which the indexes of this leader are charged. */
-  get indexPlace(): IndexOwner {
+  get indexOwner(): IndexOwner {
     return { stream: this.name, capacity: this.#capacity };
   }
 
@@ -116,7 +116,7 @@ export class StreamLeader {
    */
   async append(record: ReceivedRecord): Promise<AppendReceipt> {
     const { head, expect } = record;
-    for (let loading = this.#prepare(record); loading !== undefined; loading = this.#prepare(record)) {
+    for (let loading = this.#loadIndexesFor(record); loading !== undefined; loading = this.#loadIndexesFor(record)) {
       try {
         await loading;
       } catch (error) {
@@ -129,7 +129,7 @@ export class StreamLeader {
       await this.stored();
     } catch (error) {
       // A failed write may have partly reached the disk, including this record.
-      throw begun(ClusterError.from(error, 'disk-failed'));
+      throw markAsMayHaveRun(ClusterError.from(error, 'disk-failed'));
     }
     return this.replicated === undefined ? receipt : withReplicaCount(receipt, this.replicated.replicaCount());
   }
@@ -138,7 +138,7 @@ export class StreamLeader {
   async appendAll(records: readonly ReceivedRecord[]): Promise<readonly AppendResult[]> {
     // Append one by one if any record has `expect`, because one record can evict from the index the topic that the next
     // one checks.
-    if (records.some((record) => record.expect !== undefined || this.#prepare(record) !== undefined)) {
+    if (records.some((record) => record.expect !== undefined || this.#loadIndexesFor(record) !== undefined)) {
       return Promise.all(records.map((record) => this.append(record).catch(toFailure)));
     }
     const results = records.map((record) => {
@@ -152,7 +152,7 @@ export class StreamLeader {
     try {
       await this.stored();
     } catch (error) {
-      const failure = { error: begun(ClusterError.from(error, 'disk-failed')) };
+      const failure = { error: markAsMayHaveRun(ClusterError.from(error, 'disk-failed')) };
       return results.map((result) => ('error' in result ? result : failure));
     }
     const replicas = this.replicated?.replicaCount();
@@ -195,7 +195,7 @@ export class StreamLeader {
 
   /** Releases the heap budget of the indexes. */
   release(): void {
-    for (const index of [this.#ids, this.#heads, this.newest, this.#watcher?.ids]) index?.release();
+    for (const index of [this.#ids, this.#newestSequences, this.newest, this.#watcher?.ids]) index?.release();
   }
 
   /** Appends a record, and returns its sequence synchronously. The record is durable only when `stored()` resolves. */
@@ -244,22 +244,22 @@ export class StreamLeader {
   checkCapacity(): void {
     if (this.hasCapacity()) return;
     const text = `stream ${this.name} has reached its limit: let its consumers catch up, or raise its retention`;
-    throw (this.#atLimit ??= new ClusterError('disk-full', text, { details: { reason: 'limit' } }));
+    throw (this.#limitError ??= new ClusterError('disk-full', text, { details: { reason: 'limit' } }));
   }
 
   hasCapacity(): boolean {
-    if (this.#refusingAt === undefined) return true;
-    const { events = Infinity, bytes = Infinity } = this.#refusingAt;
+    if (this.#refusalLimits === undefined) return true;
+    const { events = Infinity, bytes = Infinity } = this.#refusalLimits;
     const { first, next } = this.log;
     if (next - first >= events) return false;
     if (bytes === Infinity) return true;
     // Measuring a log walks its list of files, so cache the result. Unless the log is compacted, its size changes only
     // when `first` or `end` does.
     const { end } = this.#ownLog;
-    if (this.#measured?.end !== end || this.#measured.first !== first || this.#cleaner !== undefined) {
-      this.#measured = { first, end, hasCapacity: this.log.bytes < bytes || this.log.bytesFrom(first) < bytes };
+    if (this.#cachedSizeCheck?.end !== end || this.#cachedSizeCheck.first !== first || this.#cleaner !== undefined) {
+      this.#cachedSizeCheck = { first, end, hasCapacity: this.log.bytes < bytes || this.log.bytesFrom(first) < bytes };
     }
-    return this.#measured.hasCapacity;
+    return this.#cachedSizeCheck.hasCapacity;
   }
 
   /** The local log. The indexes read it because they must include unconfirmed records. */
@@ -269,14 +269,17 @@ export class StreamLeader {
 
   get #hasIndex(): boolean {
     return (
-      this.#watcher !== undefined || this.#ids !== undefined || this.#heads !== undefined || this.newest !== undefined
+      this.#watcher !== undefined ||
+      this.#ids !== undefined ||
+      this.#newestSequences !== undefined ||
+      this.newest !== undefined
     );
   }
 
   #index(record: IndexedRecord): void {
     this.#watcher?.ids.add(record);
     this.#ids?.add(record);
-    this.#heads?.add(record);
+    this.#newestSequences?.add(record);
     this.newest?.add(record);
     this.#cleaner?.added();
   }
@@ -299,9 +302,9 @@ export class StreamLeader {
    */
   #invalidateIndexes(): void {
     this.#ids?.release();
-    this.#heads?.release();
+    this.#newestSequences?.release();
     this.#ids = undefined;
-    this.#heads = undefined;
+    this.#newestSequences = undefined;
     this.newest?.invalidate();
     void this.#cleaner?.check();
   }
@@ -310,19 +313,19 @@ export class StreamLeader {
    * Returns the promise that a record must wait for before it is written, if any. It rejects if an index cannot be
    * loaded.
    */
-  #prepare({ topic, head, expect }: ReceivedRecord): Promise<void> | undefined {
+  #loadIndexesFor({ topic, head, expect }: ReceivedRecord): Promise<void> | undefined {
     // The index may have evicted the topic, which must then be looked up in the log. Request that before waiting, so
     // that all waiting records share one lookup.
-    const isForgotten = expect !== undefined && this.#heads?.requestLookUp(topic, expect) === true;
+    const needsLookUp = expect !== undefined && this.#newestSequences?.requestLookUp(topic, expect) === true;
     if (this.#loading !== undefined) return this.#loading;
     if (head.id !== undefined) {
-      this.#ids ??= new RecentIds(this.#ownLog, this.indexPlace);
+      this.#ids ??= new RecentIds(this.#ownLog, this.indexOwner);
       if (!completeIndexes.has(this.#ids)) return this.#load(this.#ids);
     }
     if (expect !== undefined) {
-      this.#heads ??= new TopicHeads(this.#ownLog, this.indexPlace);
-      if (!completeIndexes.has(this.#heads)) return this.#load(this.#heads);
-      if (isForgotten) return this.#load(this.#heads, this.#heads.lookUp());
+      this.#newestSequences ??= new TopicHeads(this.#ownLog, this.indexOwner);
+      if (!completeIndexes.has(this.#newestSequences)) return this.#load(this.#newestSequences);
+      if (needsLookUp) return this.#load(this.#newestSequences, this.#newestSequences.lookUp());
     }
     return undefined;
   }
@@ -331,13 +334,13 @@ export class StreamLeader {
   #load(index: StreamIndex, reading = index.ready): Promise<void> {
     // `refuse` has already released the other indexes, so one that is created later must not keep its heap budget.
     if (this.#refusal !== undefined) index.release();
-    this.#loading = this.#read(index, reading).finally(() => {
+    this.#loading = this.#awaitIndex(index, reading).finally(() => {
       this.#loading = undefined;
     });
     return this.#loading;
   }
 
-  async #read(index: StreamIndex, reading: Promise<void>): Promise<void> {
+  async #awaitIndex(index: StreamIndex, reading: Promise<void>): Promise<void> {
     try {
       await reading;
       completeIndexes.add(index);
@@ -345,13 +348,13 @@ export class StreamLeader {
       index.release();
       // The next record retries.
       if (this.#ids === index) this.#ids = undefined;
-      if (this.#heads === index) this.#heads = undefined;
+      if (this.#newestSequences === index) this.#newestSequences = undefined;
       throw error;
     }
   }
 
   #checkNewest(topic: string, expect: number): void {
-    const newest = this.#heads?.get(topic) ?? 0;
+    const newest = this.#newestSequences?.get(topic) ?? 0;
     if (newest <= expect) return;
     const text = `stream ${this.name} has record ${newest} on ${topic}, newer than the expected ${expect}`;
     throw new ClusterError('conflict', text, { details: { newest } });

@@ -20,11 +20,11 @@ const shrinkMs = 60_000;
  * numeric suffixes. A partition adds `.part-<index>`.
  */
 export function listOwnerIds(stream: string): readonly string[] {
-  const whole = stream.replace(/\.part-\d+$/, '');
-  const history = /^history\.(.+)\.[a-z]+(?:\.\d+-of-\d+)?$/.exec(whole) ?? /^bridge\.(.+)\.history$/.exec(whole);
-  const bridge = /^bridge\.(.+?)(?:\.\d+)?$/.exec(whole);
-  if (history !== null) return [`stream/${whole}`, `history/${history[1]}`];
-  return bridge === null ? [`stream/${whole}`] : [`stream/${whole}`, `bridge/${bridge[1]}`];
+  const baseName = stream.replace(/\.part-\d+$/, '');
+  const history = /^history\.(.+)\.[a-z]+(?:\.\d+-of-\d+)?$/.exec(baseName) ?? /^bridge\.(.+)\.history$/.exec(baseName);
+  const bridge = /^bridge\.(.+?)(?:\.\d+)?$/.exec(baseName);
+  if (history !== null) return [`stream/${baseName}`, `history/${history[1]}`];
+  return bridge === null ? [`stream/${baseName}`] : [`stream/${baseName}`, `bridge/${bridge[1]}`];
 }
 
 /** Returns the ids of the resources that can limit a stream's retention: its owners and its tenant. */
@@ -74,9 +74,9 @@ export class StreamOwners {
   noteChange(stream: string, before: StreamDefinition, after: StreamDefinition): void {
     const nowMs = this.#clock.now();
     for (const [name, untilMs] of this.#shrinksUntilMs) if (untilMs < nowMs) this.#shrinksUntilMs.delete(name);
-    const beginsToDrop = before.whenFull === 'refuse' && after.whenFull !== 'refuse';
+    const stopsRefusing = before.whenFull === 'refuse' && after.whenFull !== 'refuse';
     // `texts` describes each limit that the change lowers.
-    if (!this.#owners.isDiskLow() || (!beginsToDrop && findRetentionLoss(before, after).texts.length === 0)) return;
+    if (!this.#owners.isDiskLow() || (!stopsRefusing && findRetentionLoss(before, after).texts.length === 0)) return;
     this.#shrinksUntilMs.set(stream, nowMs + shrinkMs);
   }
 
@@ -108,9 +108,14 @@ export class StreamOwners {
       const stream = name.slice(logName('').length);
       // A history manages the grace period of its streams itself, so that erasures stay immediate. It deletes data by
       // writing to its `commits` stream, which may therefore need the reserve.
-      const part = /^history\..+\.(inbox|commits|young|days|hours)(?:\.part-\d+|\.\d+-of-\d+)?$/.exec(stream)?.[1];
-      if (part !== undefined) {
-        return logs.open(name, { ...options, usesReserve: () => part === 'commits' && this.isShrinking(stream) });
+      const historyPurpose = /^history\..+\.(inbox|commits|young|days|hours)(?:\.part-\d+|\.\d+-of-\d+)?$/.exec(
+        stream,
+      )?.[1];
+      if (historyPurpose !== undefined) {
+        return logs.open(name, {
+          ...options,
+          usesReserve: () => historyPurpose === 'commits' && this.isShrinking(stream),
+        });
       }
       const findGrace = (): LogGrace | undefined =>
         this.isDiskLow() ? undefined : (options?.findGrace?.() ?? this.#findGrace(stream));

@@ -54,14 +54,14 @@ function isInvalidEventError(error: unknown): error is ClusterError {
  *
  * A loss sets `#missedSinceMs`. The gap record is written before the next event, or by a retry timer, so it always
  * precedes the events that follow the loss. With replication, the recorder also registers the stream as a sink
- * (`#claim`), so that a device report is acknowledged only once the stream has stored it.
+ * (`#sinkRegistration`), so that a device report is acknowledged only once the stream has stored it.
  */
 export class StreamRecorder {
   /** The bus subscription that delivers the events. */
   readonly feed: RecorderFeed;
   readonly #leader: StreamLeader;
   readonly #parts: RecorderParts;
-  readonly #claim: Claim | undefined;
+  readonly #sinkRegistration: Claim | undefined;
   /** Start of a loss that no gap record covers yet. */
   #missedSinceMs: number | undefined;
   /** Start of the failed writes. It is cleared once a gap record that covers them is durable. */
@@ -79,9 +79,9 @@ export class StreamRecorder {
    * The gap record that was written while the stream was full. A full stream gets one, so that readers learn of the
    * loss, and the next one waits for space. `first` is the log's first sequence at that time.
    */
-  #gapAtLimit: { readonly sinceMs: number | undefined; readonly first: number } | undefined;
+  #gapWhileFull: { readonly sinceMs: number | undefined; readonly first: number } | undefined;
   /** The last promise of the leader that was watched for a failure. */
-  #stored: Promise<void> | undefined;
+  #lastWatchedWrite: Promise<void> | undefined;
   /** Clears the warning. Set while the stream rejects events. */
   #clearWarning: (() => void) | undefined;
   #skippedLog: LimitedLog | undefined;
@@ -97,11 +97,17 @@ export class StreamRecorder {
         const isOwn = partition === undefined || findTopicPartition(event.topic, partition) === partition.index;
         return isOwn ? this.#record(event, timing) : undefined;
       },
-      miss: (sinceMs) => this.#miss(sinceMs),
+      miss: (sinceMs) => this.#noteLoss(sinceMs),
     };
     this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, partition?.group ?? name, topics, sink);
-    this.#claim = parts.sinks?.claim({ kind: 'stream', name, patterns: topics, streamId: log.id, partition });
-    this.#tryWriteMissed();
+    this.#sinkRegistration = parts.sinks?.claim({
+      kind: 'stream',
+      name,
+      patterns: topics,
+      streamId: log.id,
+      partition,
+    });
+    this.#tryWriteGap();
   }
 
   /**
@@ -109,7 +115,7 @@ export class StreamRecorder {
    * On a full disk, this is the only sign of the gap.
    */
   get failingSinceMs(): number | undefined {
-    const gap = this.#gapAtLimit;
+    const gap = this.#gapWhileFull;
     const isStillFull = gap?.first === this.#leader.log.first && !this.#leader.hasCapacity();
     return (isStillFull ? gap.sinceMs : undefined) ?? this.#failingSinceMs;
   }
@@ -117,27 +123,27 @@ export class StreamRecorder {
   /** Records that events since `sinceMs` may be missing, for example because this node was down. */
   missedSince(sinceMs: number): void {
     this.#missedSinceMs = sinceMs;
-    this.#tryWriteMissed();
+    this.#tryWriteGap();
   }
 
   async ready(): Promise<void> {
-    await Promise.all([this.feed.subscription.ready({ scope: 'cluster' }), this.#claim?.known()]);
+    await Promise.all([this.feed.subscription.ready({ scope: 'cluster' }), this.#sinkRegistration?.known()]);
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#cancelRetry?.();
     this.feed.subscription.stop();
-    this.#claim?.release();
+    this.#sinkRegistration?.release();
     this.#clearWarning?.();
-    this.#tryWriteMissed();
+    this.#tryWriteGap();
   }
 
   /** Stops, and resolves when all events and gaps up to now are stored. */
   async finish(): Promise<void> {
     this.feed.subscription.stop();
     await this.#leader.stored();
-    this.#writeMissed();
+    this.#writeGap();
     await this.#leader.stored();
   }
 
@@ -147,25 +153,25 @@ export class StreamRecorder {
       if (this.#missedSinceMs !== undefined) {
         // Check the capacity first, because a gap record for each rejected event would let a full stream grow.
         this.#leader.checkCapacity();
-        this.#writeMissed();
+        this.#writeGap();
       }
       const bytes = SharedEvent.findPacked(event) ?? this.#encode(value);
       this.#leader.write({ topic, head: this.#headOf(source, headers), value: bytes }, timing);
     } catch (error) {
       if (isInvalidEventError(error)) this.#reportSkipped(topic, error);
       else this.#reportStop(error);
-      this.#fail(this.#parts.clock.wallMs(), error);
+      this.#handleWriteFailure(this.#parts.clock.wallMs(), error);
       throw error;
     }
     this.#clearWarning?.();
     this.#clearWarning = undefined;
-    this.#gapAtLimit = undefined;
+    this.#gapWhileFull = undefined;
     const stored = this.#leader.stored(timing);
     // All events of one write share the promise, so attach the handler only once.
-    if (stored !== this.#stored) {
-      this.#stored = stored;
+    if (stored !== this.#lastWatchedWrite) {
+      this.#lastWatchedWrite = stored;
       const sinceMs = this.#parts.clock.wallMs();
-      stored.catch((error: unknown) => this.#fail(sinceMs, error));
+      stored.catch((error: unknown) => this.#handleWriteFailure(sinceMs, error));
     }
     return stored;
   }
@@ -188,7 +194,7 @@ export class StreamRecorder {
     const { clock, logger, concerns } = this.#parts;
     const stream = this.#leader.name;
     const remedy = 'Publish smaller values that are data, or take the topic out of the stream.';
-    // Set this directly, because the warning of `#miss` would blame a lost node or the disk.
+    // Set this directly, because the warning of `#noteLoss` would blame a lost node or the disk.
     this.#missedSinceMs ??= clock.wallMs();
     this.#skippedLog ??= new LimitedLog(logger, clock);
     this.#skippedLog.warn('a stream cannot store an event, and shows a gap in its place', { stream, topic, error });
@@ -214,9 +220,9 @@ export class StreamRecorder {
   }
 
   /** Extends the current loss back to `sinceMs`, and schedules an attempt to write its gap record. */
-  #fail(sinceMs: number, error?: unknown): void {
+  #handleWriteFailure(sinceMs: number, error?: unknown): void {
     const { clock } = this.#parts;
-    if (this.#failingSinceMs === undefined) this.#miss(sinceMs, error);
+    if (this.#failingSinceMs === undefined) this.#noteLoss(sinceMs, error);
     this.#failingSinceMs = Math.min(sinceMs, this.#missedSinceMs ?? sinceMs, this.#failingSinceMs ?? sinceMs);
     this.#missedSinceMs = this.#failingSinceMs;
     if (this.#isStopped) return;
@@ -225,13 +231,15 @@ export class StreamRecorder {
       const isFull = !this.#leader.hasCapacity();
       const missedMs = this.#missedSinceMs;
       // A full stream that already has its gap record gets no second one, so only schedule the next attempt.
-      if (isFull && this.#gapAtLimit !== undefined && missedMs !== undefined) return this.#fail(missedMs);
-      this.#gapAtLimit = isFull ? { sinceMs: missedMs, first: this.#leader.log.first } : undefined;
-      this.#tryWriteMissed();
+      if (isFull && this.#gapWhileFull !== undefined && missedMs !== undefined) {
+        return this.#handleWriteFailure(missedMs);
+      }
+      this.#gapWhileFull = isFull ? { sinceMs: missedMs, first: this.#leader.log.first } : undefined;
+      this.#tryWriteGap();
     });
   }
 
-  #miss(sinceMs: number = this.#parts.clock.wallMs(), error?: unknown): void {
+  #noteLoss(sinceMs: number = this.#parts.clock.wallMs(), error?: unknown): void {
     if (this.#missedSinceMs !== undefined) return;
     this.#missedSinceMs = sinceMs;
     this.#parts.logger.warn(
@@ -243,24 +251,24 @@ export class StreamRecorder {
     );
   }
 
-  #tryWriteMissed(): void {
+  #tryWriteGap(): void {
     try {
-      this.#writeMissed();
+      this.#writeGap();
     } catch (error) {
       if (this.#failingSinceMs === undefined || this.#isStopped) {
         this.#parts.logger.warn('a stream cannot record that it misses events', { stream: this.#leader.name, error });
       }
-      this.#fail(this.#parts.clock.wallMs());
+      this.#handleWriteFailure(this.#parts.clock.wallMs());
     }
   }
 
-  #writeMissed(): void {
+  #writeGap(): void {
     const sinceMs = this.#missedSinceMs;
     if (sinceMs === undefined) return;
     const missed = { sinceMs, untilMs: this.#parts.clock.wallMs() };
     // These headers tell readers that no acknowledged device report is missing in the gap, because acknowledgements
     // wait for this stream.
-    const headers = this.#claim !== undefined && this.#leader.replicated !== undefined ? heldGapHeaders : {};
+    const headers = this.#sinkRegistration !== undefined && this.#leader.replicated !== undefined ? heldGapHeaders : {};
     const head = { source: '', headers, id: undefined, key: undefined, edge: undefined, missed };
     this.#leader.write({ topic: '', head, value: new Uint8Array(0) });
     this.#missedSinceMs = undefined;
@@ -275,7 +283,7 @@ export class StreamRecorder {
       if (this.#missedSinceMs === undefined) this.#failingSinceMs = undefined;
     } catch {
       // The next attempt writes the gap again, and `failingSinceMs` reports it until then.
-      this.#fail(sinceMs);
+      this.#handleWriteFailure(sinceMs);
     }
   }
 }

@@ -14,8 +14,8 @@ export function streamHandlers(local: LocalStreams, sinks?: Sinks): Omit<Service
     append: async ({ stream, records, packed, beatOf, isBrief }) => {
       // `packed` is a compact encoding of the records. If it cannot be read, nothing is stored and no results are
       // returned.
-      const given = packed === undefined ? records : findPackedRecords(packed);
-      const results = given === undefined ? [] : await local.append(stream, given, { beatOf });
+      const received = packed === undefined ? records : findPackedRecords(packed);
+      const results = received === undefined ? [] : await local.append(stream, received, { beatOf });
       // With `isBrief`, the caller needs only the last receipt, unless a record failed.
       if (isBrief === true && !results.some((result) => 'error' in result)) return results.slice(-1).map(toSentResult);
       return results.map(toSentResult);

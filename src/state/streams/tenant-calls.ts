@@ -66,13 +66,13 @@ export function toClusterStreamName<Input extends { readonly stream: string }>(i
 /** `list` for a tenant. */
 export const listOfTenant: TenantCall<void, readonly StreamInfo[]> = {
   input: unchanged,
-  output: (infos, tenant) => infos.flatMap((info) => findOwnInfo(info, tenant) ?? []),
+  output: (infos, tenant) => infos.flatMap((info) => toTenantInfo(info, tenant) ?? []),
 };
 
 /** `info` for a tenant. */
 export const infoOfTenant: TenantCall<{ readonly stream: string }, StreamInfo> = {
   input: toClusterStreamName,
-  output: findOwnInfo,
+  output: toTenantInfo,
 };
 
 /** `append` for a tenant. */
@@ -108,11 +108,11 @@ export const readOfTenant: TenantCall<StreamQuery, StreamItem> = {
  * Converts the info of a stream to the tenant's names and topics, without `upstream`. Returns `undefined` if the stream
  * is not the tenant's.
  */
-function findOwnInfo({ upstream: _upstream, ...info }: StreamInfo, tenant: string): StreamInfo | undefined {
+function toTenantInfo({ upstream: _upstream, ...info }: StreamInfo, tenant: string): StreamInfo | undefined {
   const name = findOwnName(tenant, info.name);
   if (name === undefined) return undefined;
   const topics = info.definition.topics?.flatMap((pattern) => findOwnTopic(tenant, pattern) ?? []);
-  const partitions = info.partitions?.flatMap((one) => findOwnInfo(one, tenant) ?? []);
+  const partitions = info.partitions?.flatMap((one) => toTenantInfo(one, tenant) ?? []);
   const definition = { ...info.definition, ...(topics && { topics }) };
   return { ...info, name, definition, ...(partitions && { partitions }) };
 }

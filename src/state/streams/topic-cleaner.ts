@@ -22,7 +22,7 @@ export class TopicCleaner {
   #retainedCount = 0;
   #isCleaning = false;
   /** True if another check was requested while one was running. */
-  #isDue = false;
+  #needsAnotherCheck = false;
 
   constructor(stream: string, log: Log, newest: NewestPerTopic, logger: Logger) {
     this.#stream = stream;
@@ -40,7 +40,7 @@ export class TopicCleaner {
 
   /** Trims the log to its oldest retained record, and compacts it if enough records have been added. */
   async check(): Promise<void> {
-    this.#isDue = this.#isCleaning;
+    this.#needsAnotherCheck = this.#isCleaning;
     if (this.#isCleaning) return;
     this.#isCleaning = true;
     try {
@@ -58,7 +58,7 @@ export class TopicCleaner {
     } finally {
       this.#isCleaning = false;
     }
-    if (this.#isDue) void this.check();
+    if (this.#needsAnotherCheck) void this.check();
   }
 
   async #clean(): Promise<void> {

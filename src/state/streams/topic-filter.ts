@@ -21,9 +21,9 @@ function cacheMatch(filter: TopicFilter, topic: string, isMatch: boolean): void 
     matchCaches = new WeakMap();
     cacheBytes = 0;
   }
-  const known = matchCaches.get(filter) ?? new Map<string, boolean>();
-  if (known.size >= topicsMax) known.clear();
-  matchCaches.set(filter, known.set(topic, isMatch));
+  const cache = matchCaches.get(filter) ?? new Map<string, boolean>();
+  if (cache.size >= topicsMax) cache.clear();
+  matchCaches.set(filter, cache.set(topic, isMatch));
 }
 
 /**
@@ -48,8 +48,8 @@ export class TopicFilter {
   }
 
   #matchesTopic(topic: string): boolean {
-    const known = matchCaches.get(this)?.get(topic);
-    if (known !== undefined) return known;
+    const cached = matchCaches.get(this)?.get(topic);
+    if (cached !== undefined) return cached;
     const segments = topicToSegments(topic);
     const isMatch = this.#patterns.some((pattern) => matchesPattern(pattern, segments));
     cacheMatch(this, topic, isMatch);
@@ -74,7 +74,7 @@ export class TopicFilter {
     let end = 0;
     let first = batch.first;
     let count = 0;
-    const close = (): void => {
+    const endRun = (): void => {
       if (count === 0) return;
       runs.push({ ...batch, first, next: first + count, count, body: batch.body.subarray(start, end) });
       count = 0;
@@ -84,7 +84,7 @@ export class TopicFilter {
       // Compaction may have removed records from the middle of a batch, so consecutive records can skip sequences.
       const isNext = sequence === first + count;
       const isSelected = this.matches(cursor.topic, sequence);
-      if (!isSelected || !isNext) close();
+      if (!isSelected || !isNext) endRun();
       if (!isSelected) continue;
       if (count === 0) {
         start = cursor.recordStart;
@@ -93,7 +93,7 @@ export class TopicFilter {
       end = cursor.valueEnd;
       count += 1;
     }
-    close();
+    endRun();
     return runs;
   }
 }

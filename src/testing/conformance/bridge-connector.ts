@@ -36,7 +36,7 @@ export interface BridgeEndFixture {
 
 const bridge = 'checked';
 const keyCount = 7;
-const restsMax = 3000;
+const pollsMax = 3000;
 
 /** Tests that every connector (`BridgeEnd`) over TCP must pass, inside a running bridge. */
 export function checkBridgeEnd(
@@ -159,19 +159,19 @@ async function leavesSilentServer(fixture: BridgeEndFixture): Promise<void> {
 
 async function receives(fixture: BridgeEndFixture): Promise<void> {
   const { node, fields } = fixture;
-  const got = new Map<unknown, unknown>();
+  const received = new Map<unknown, unknown>();
   let count = 0;
   node.bus.subscribe('/in', ({ value }) => {
     count += 1;
-    got.set(readField(value, 'n'), value);
+    received.set(readField(value, 'n'), value);
   });
   for (const end of [1500, 3000]) {
     await fixture.put?.(valuesOf(end - 1500, end));
     await node.bridges.start(bridge, fields);
-    await until(fixture, () => got.size === end);
+    await until(fixture, () => received.size === end);
     await node.bridges.stop(bridge);
   }
-  assert.deepEqual([...got.values()], valuesOf(0, 3000));
+  assert.deepEqual([...received.values()], valuesOf(0, 3000));
   // If the second start had received the first 1500 messages again, there would be 4500.
   assert.ok(count < 4500, 'the first messages were never acknowledged');
 }
@@ -212,10 +212,10 @@ async function until(
   { node, waiter }: BridgeEndFixture,
   condition: (info: BridgeInfo) => boolean,
 ): Promise<BridgeInfo> {
-  for (let rests = 0; ; rests += 1) {
+  for (let polls = 0; ; polls += 1) {
     const info = await node.bridges.info(bridge);
     if (condition(info)) return info;
-    assert.ok(rests < restsMax, `never true: ${String(condition)} for ${JSON.stringify(info)}`);
+    assert.ok(polls < pollsMax, `never true: ${String(condition)} for ${JSON.stringify(info)}`);
     await waiter.rest();
   }
 }

@@ -39,13 +39,13 @@ export function checkCodec(runner: TestRunner, name: string, make: () => Codec, 
     runner.it('turns random bytes into a value or invalid-value', async () => {
       const codec = make();
       const random = new SeededRandom(17);
-      for (let round = 0; round < 3000; round += 1) decodeQuietly(codec, drawBytes(random, 40));
+      for (let round = 0; round < 3000; round += 1) assertDecodesOrRejects(codec, drawBytes(random, 40));
       for (const value of samples(range)) {
         const bytes = codec.encode(value);
         for (let length = 0; length < Math.min(bytes.length, 200); length += 1) {
-          decodeQuietly(codec, bytes.slice(0, length));
+          assertDecodesOrRejects(codec, bytes.slice(0, length));
         }
-        for (let round = 0; round < 200; round += 1) decodeQuietly(codec, corrupt(bytes, random));
+        for (let round = 0; round < 200; round += 1) assertDecodesOrRejects(codec, corrupt(bytes, random));
       }
     });
   });
@@ -184,7 +184,7 @@ function corrupt(bytes: Uint8Array, random: Random): Uint8Array {
   return corrupted;
 }
 
-function decodeQuietly(codec: Codec, bytes: Uint8Array): void {
+function assertDecodesOrRejects(codec: Codec, bytes: Uint8Array): void {
   try {
     codec.decode(bytes);
   } catch (error) {

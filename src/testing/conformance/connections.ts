@@ -65,7 +65,7 @@ const cases: Readonly<Record<string, Case>> = {
 
   'keeps the order of many writes of all sizes': async (network) => {
     const { left, right } = await network.pair();
-    const sent = pattern(1_500_000);
+    const sent = pseudoRandomBytes(1_500_000);
     for (let start = 0, size = 1; start < sent.length; size = ((size * 7) % 40_009) + 1) {
       left.connection.write(sent.subarray(start, start + size));
       start += size;
@@ -78,14 +78,14 @@ const cases: Readonly<Record<string, Case>> = {
   'keeps bytes that came before the first listener': async (network) => {
     const { dialed, accepted } = await network.rawPair();
     const left = new RecordingEnd(dialed);
-    left.connection.write(pattern(1000));
+    left.connection.write(pseudoRandomBytes(1000));
     // Receiving a byte from the other side proves that time has passed.
     accepted.write(Uint8Array.of(1));
     await network.until(() => left.length === 1);
     const right = new RecordingEnd(accepted);
     assert.equal(right.length, 0, 'nothing is delivered inside listen');
     await network.until(() => right.length === 1000);
-    assert.ok(sameBytes(right.bytes(), pattern(1000)));
+    assert.ok(sameBytes(right.bytes(), pseudoRandomBytes(1000)));
   },
 
   'reports refused if nothing listens': async (network) => {
@@ -103,7 +103,7 @@ const cases: Readonly<Record<string, Case>> = {
   'holds a sender back while the receiver is paused, and tells when all is taken': async (network) => {
     const { left, right } = await network.pair();
     right.connection.pause();
-    const flood = pattern(network.fixture.floodBytes);
+    const flood = pseudoRandomBytes(network.fixture.floodBytes);
     for (let start = 0; start < flood.length; start += 65_536) {
       left.connection.write(flood.subarray(start, start + 65_536));
     }
@@ -122,7 +122,7 @@ const cases: Readonly<Record<string, Case>> = {
   'can be paused inside a delivery': async (network) => {
     const { left, right } = await network.pair();
     right.onBytes = () => right.connection.pause();
-    const sent = pattern(600_000);
+    const sent = pseudoRandomBytes(600_000);
     left.connection.write(sent);
     await network.until(() => right.length > 0);
     const first = right.length;
@@ -136,59 +136,59 @@ const cases: Readonly<Record<string, Case>> = {
 
   'ends gracefully: everything sent arrives, then both sides are told once': async (network) => {
     const { left, right } = await network.pair();
-    const sent = pattern(700_000);
+    const sent = pseudoRandomBytes(700_000);
     left.connection.write(sent);
     left.connection.end();
     left.connection.end();
     left.connection.write(Uint8Array.of(9));
-    await network.until(() => left.ends.length > 0 && right.ends.length > 0);
+    await network.until(() => left.closeReasons.length > 0 && right.closeReasons.length > 0);
     assert.ok(sameBytes(right.bytes(), sent));
-    await network.untilStable(() => left.ends.length + right.ends.length);
-    assert.deepEqual([left.ends, right.ends], [['ended'], ['ended']]);
+    await network.untilStable(() => left.closeReasons.length + right.closeReasons.length);
+    assert.deepEqual([left.closeReasons, right.closeReasons], [['ended'], ['ended']]);
     right.connection.write(Uint8Array.of(9));
     right.connection.end();
     right.connection.destroy();
     await network.untilStable(() => left.length);
     assert.equal(left.length, 0);
-    assert.deepEqual([left.ends, right.ends], [['ended'], ['ended']]);
+    assert.deepEqual([left.closeReasons, right.closeReasons], [['ended'], ['ended']]);
   },
 
   'does not cut off what the other side had written before the end came': async (network) => {
     const { left, right } = await network.pair();
-    const sent = pattern(700_000);
+    const sent = pseudoRandomBytes(700_000);
     right.connection.write(sent);
     left.connection.end();
-    await network.until(() => left.ends.length > 0 && right.ends.length > 0);
+    await network.until(() => left.closeReasons.length > 0 && right.closeReasons.length > 0);
     assert.ok(sameBytes(left.bytes(), sent));
-    assert.deepEqual([left.ends, right.ends], [['ended'], ['ended']]);
+    assert.deepEqual([left.closeReasons, right.closeReasons], [['ended'], ['ended']]);
   },
 
   'ends when both sides end at once': async (network) => {
     const { left, right } = await network.pair();
     left.connection.end();
     right.connection.end();
-    await network.until(() => left.ends.length > 0 && right.ends.length > 0);
-    assert.deepEqual([left.ends, right.ends], [['ended'], ['ended']]);
+    await network.until(() => left.closeReasons.length > 0 && right.closeReasons.length > 0);
+    assert.deepEqual([left.closeReasons, right.closeReasons], [['ended'], ['ended']]);
   },
 
   'tells an end that comes while paused': async (network) => {
     const { left, right } = await network.pair();
     right.connection.pause();
     left.connection.end();
-    await network.until(() => left.ends.length > 0 && right.ends.length > 0);
-    assert.deepEqual(right.ends, ['ended']);
+    await network.until(() => left.closeReasons.length > 0 && right.closeReasons.length > 0);
+    assert.deepEqual(right.closeReasons, ['ended']);
   },
 
   'delivers what came before an end after a pause': async (network) => {
     const { left, right } = await network.pair();
     right.connection.pause();
-    left.connection.write(pattern(10_000));
+    left.connection.write(pseudoRandomBytes(10_000));
     left.connection.end();
     await network.untilStable(() => right.length);
-    assert.deepEqual([right.length, right.ends], [0, []]);
+    assert.deepEqual([right.length, right.closeReasons], [0, []]);
     right.connection.resume();
-    await network.until(() => right.ends.length > 0);
-    assert.deepEqual([right.length, right.ends], [10_000, ['ended']]);
+    await network.until(() => right.closeReasons.length > 0);
+    assert.deepEqual([right.length, right.closeReasons], [10_000, ['ended']]);
   },
 
   [lingerTestTitle]: async (network) => {
@@ -196,8 +196,8 @@ const cases: Readonly<Record<string, Case>> = {
     right.connection.pause();
     left.connection.write(new Uint8Array(network.fixture.floodBytes));
     left.connection.end();
-    await network.until(() => left.ends.length > 0);
-    assert.deepEqual(left.ends, ['destroyed']);
+    await network.until(() => left.closeReasons.length > 0);
+    assert.deepEqual(left.closeReasons, ['destroyed']);
     right.connection.destroy();
   },
 
@@ -208,11 +208,11 @@ const cases: Readonly<Record<string, Case>> = {
     left.connection.destroy();
     left.connection.destroy();
     left.connection.write(Uint8Array.of(2));
-    assert.equal(left.ends.length, 0, 'nothing is told inside destroy');
-    await network.until(() => left.ends.length > 0 && right.ends.length > 0);
-    await network.untilStable(() => left.ends.length + right.ends.length);
-    assert.deepEqual(left.ends, ['destroyed']);
-    assert.deepEqual(right.ends, [network.fixture.tellsResets ? 'reset' : 'ended']);
+    assert.equal(left.closeReasons.length, 0, 'nothing is told inside destroy');
+    await network.until(() => left.closeReasons.length > 0 && right.closeReasons.length > 0);
+    await network.untilStable(() => left.closeReasons.length + right.closeReasons.length);
+    assert.deepEqual(left.closeReasons, ['destroyed']);
+    assert.deepEqual(right.closeReasons, [network.fixture.tellsResets ? 'reset' : 'ended']);
     assert.equal(right.length, 1);
   },
 
@@ -220,17 +220,17 @@ const cases: Readonly<Record<string, Case>> = {
     const { left, right } = await network.pair();
     right.connection.pause();
     left.connection.destroy();
-    await network.until(() => right.ends.length > 0);
-    assert.equal(right.ends.length, 1);
+    await network.until(() => right.closeReasons.length > 0);
+    assert.equal(right.closeReasons.length, 1);
   },
 
   'delivers nothing after destroy, not even from inside a delivery': async (network) => {
     const { left, right } = await network.pair();
     right.onBytes = () => right.connection.destroy();
     left.connection.write(new Uint8Array(500_000));
-    await network.until(() => right.ends.length > 0 && left.ends.length > 0);
+    await network.until(() => right.closeReasons.length > 0 && left.closeReasons.length > 0);
     assert.equal(right.deliveries, 1);
-    assert.deepEqual(right.ends, ['destroyed']);
+    assert.deepEqual(right.closeReasons, ['destroyed']);
   },
 
   'stops accepting on close, and lets accepted connections live': async (network) => {
@@ -260,7 +260,7 @@ const cases: Readonly<Record<string, Case>> = {
 /** One end of a connection, which records everything that it receives. */
 class RecordingEnd {
   readonly connection: Connection;
-  readonly ends: ConnectionEnd[] = [];
+  readonly closeReasons: ConnectionEnd[] = [];
   readonly #chunks: Uint8Array[] = [];
   drains = 0;
   deliveries = 0;
@@ -270,11 +270,11 @@ class RecordingEnd {
   constructor(connection: Connection) {
     this.connection = connection;
     const handlers: ConnectionHandlers = {
-      onBytes: (bytes) => this.#take(bytes),
+      onBytes: (bytes) => this.#record(bytes),
       onDrain: () => {
         this.drains += 1;
       },
-      onClosed: (reason) => this.ends.push(reason),
+      onClosed: (reason) => this.closeReasons.push(reason),
     };
     connection.listen(handlers);
   }
@@ -290,8 +290,8 @@ class RecordingEnd {
     return all;
   }
 
-  #take(bytes: Uint8Array): void {
-    assert.equal(this.ends.length, 0, 'bytes after the end');
+  #record(bytes: Uint8Array): void {
+    assert.equal(this.closeReasons.length, 0, 'bytes after the end');
     this.#chunks.push(bytes.slice());
     this.length += bytes.length;
     this.deliveries += 1;
@@ -369,7 +369,7 @@ class TestNetwork {
  * Returns pseudo-random bytes, so that swapped, missing or repeated data is detected. Compare them with `sameBytes`,
  * because `deepEqual` takes seconds to print the difference of a megabyte.
  */
-function pattern(length: number): Uint8Array {
+function pseudoRandomBytes(length: number): Uint8Array {
   const bytes = new Uint8Array(length);
   for (let index = 0, state = 1; index < length; index += 1) {
     state = (Math.imul(state, 1_103_515_245) + 12_345) >>> 0;

@@ -86,8 +86,8 @@ const cases: Readonly<Record<string, Case>> = {
   'does not throw for unreachable addresses': async (network) => {
     const [left, right] = [await network.bind(), await network.bindOther()];
     const recorded = new RecordingSocket(right);
-    const gone = await network.bindOther();
-    await network.settle(gone.close());
+    const closedSocket = await network.bindOther();
+    await network.settle(closedSocket.close());
     const invalidAddresses = [
       '',
       ':',
@@ -97,7 +97,7 @@ const cases: Readonly<Record<string, Case>> = {
       `${network.otherHost}:0`,
       `${network.otherHost}:99999`,
     ];
-    for (const to of [network.otherAddressOf(gone), ...invalidAddresses]) left.send(to, Uint8Array.of(1));
+    for (const to of [network.otherAddressOf(closedSocket), ...invalidAddresses]) left.send(to, Uint8Array.of(1));
     left.send(network.otherAddressOf(right), Uint8Array.of(2));
     await network.until(() => recorded.got.length === 1);
     assert.deepEqual(recorded.got, ['2']);

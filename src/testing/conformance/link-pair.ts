@@ -36,7 +36,7 @@ export interface LinksFixture extends Waiter {
 export class LinkPair {
   readonly fixture: LinksFixture;
   /** Number of streams that the acceptors of `incoming` have received. */
-  seenCount = 0;
+  acceptedCount = 0;
 
   constructor(fixture: LinksFixture) {
     this.fixture = fixture;
@@ -93,10 +93,10 @@ export class LinkPair {
    * Accepts streams of this kind on the right side, with `sink` as their sink. The returned object is updated with the
    * latest stream.
    */
-  incoming(kind: StreamRequest['kind'], sink: RecordingSink): OpenedStream {
+  acceptStreams(kind: StreamRequest['kind'], sink: RecordingSink): OpenedStream {
     const opened: OpenedStream = { stream: undefined, first: '' };
     this.serve(kind, (incoming) => {
-      this.seenCount += 1;
+      this.acceptedCount += 1;
       opened.stream = incoming.stream;
       opened.first = formatPayload(incoming.payload);
       return sink;
@@ -140,8 +140,8 @@ export class RecordingSink implements StreamSink {
   readonly events: string[] = [];
   readonly lengths: number[] = [];
   fault: StreamFault | undefined;
-  last: Uint8Array = emptyBytes;
-  items = 0;
+  lastData: Uint8Array = emptyBytes;
+  itemCount = 0;
   bytes = 0;
   isOver = false;
   /** Set to false to only count the items, without storing their payloads. */
@@ -152,10 +152,10 @@ export class RecordingSink implements StreamSink {
   onEnd: (() => void) | undefined;
 
   onNext(payload: PayloadView): void {
-    this.items += 1;
+    this.itemCount += 1;
     this.bytes += payload.dataLength;
     if (this.recordsPayloads) {
-      this.last = payload.data().slice();
+      this.lastData = payload.data().slice();
       this.lengths.push(payload.dataLength);
       this.events.push(`next ${formatPayload(payload)}`);
     }

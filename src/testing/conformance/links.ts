@@ -102,14 +102,14 @@ const cases: Readonly<Record<string, Case>> = {
     );
     const recorder = new RecordingSink();
     const stream = pair.open(left, { interaction: 'stream', credit: 3 }, recorder);
-    await pair.until(() => recorder.items === 3);
+    await pair.until(() => recorder.itemCount === 3);
     await pair.rest();
-    assert.equal(recorder.items, 3);
+    assert.equal(recorder.itemCount, 3);
     assert.equal(count, 3);
     stream.request(4);
-    await pair.until(() => recorder.items === 7);
+    await pair.until(() => recorder.itemCount === 7);
     await pair.rest();
-    assert.equal(recorder.items, 7);
+    assert.equal(recorder.itemCount, 7);
     stream.request(100);
     await pair.until(() => recorder.isOver);
     assert.deepEqual(recorder.events.slice(-2), ['next |10', 'complete']);
@@ -118,7 +118,7 @@ const cases: Readonly<Record<string, Case>> = {
   'runs a channel both ways, each with its own credit': async (pair) => {
     const { left } = await pair.links();
     const responder = new RecordingSink();
-    const opened = pair.incoming('rpc', responder);
+    const opened = pair.acceptStreams('rpc', responder);
     const requester = new RecordingSink();
     const stream = pair.open(left, { interaction: 'channel', credit: 2, data: textToBytes('first') }, requester);
     assert.equal(stream.credit, 0);
@@ -132,7 +132,7 @@ const cases: Readonly<Record<string, Case>> = {
     stream.nextAndComplete(emptyBytes, textToBytes('b'));
     await pair.until(() => responder.events.includes('complete'));
     other.next(emptyBytes, textToBytes('x'));
-    await pair.until(() => requester.items === 1);
+    await pair.until(() => requester.itemCount === 1);
     other.complete();
     await pair.until(() => requester.isOver);
     assert.deepEqual(responder.events, ['next |a', 'next |b', 'complete']);
@@ -163,7 +163,7 @@ const cases: Readonly<Record<string, Case>> = {
   'takes a cancel to the other side and hears nothing after it': async (pair) => {
     const { left } = await pair.links();
     const responder = new RecordingSink();
-    const opened = pair.incoming('rpc', responder);
+    const opened = pair.acceptStreams('rpc', responder);
     const requester = new RecordingSink();
     const stream = pair.open(left, { interaction: 'stream', credit: 10 }, requester);
     await pair.until(() => opened.stream !== undefined);
@@ -178,7 +178,7 @@ const cases: Readonly<Record<string, Case>> = {
 
   'lets a responder end the requester of a channel and go on itself': async (pair) => {
     const { left } = await pair.links();
-    const opened = pair.incoming('rpc', new RecordingSink());
+    const opened = pair.acceptStreams('rpc', new RecordingSink());
     const requester = new RecordingSink();
     const stream = pair.open(left, { interaction: 'channel', credit: 10 }, requester);
     await pair.until(() => opened.stream !== undefined);
@@ -197,7 +197,7 @@ const cases: Readonly<Record<string, Case>> = {
     const recorder = pair.sendRequest(left, long);
     await pair.until(() => recorder.isOver);
     assert.equal(recorder.events.at(-1), 'complete');
-    assert.ok(sameBytes(recorder.last, long));
+    assert.ok(sameBytes(recorder.lastData, long));
   },
 
   'carries more than a frame can hold': async (pair) => {
@@ -208,7 +208,7 @@ const cases: Readonly<Record<string, Case>> = {
     });
     const recorder = pair.sendRequest(left, textToBytes('more than 16 MiB, please'));
     await pair.until(() => recorder.isOver);
-    assert.equal(recorder.last.length, 17 * 1024 * 1024);
+    assert.equal(recorder.lastData.length, 17 * 1024 * 1024);
   },
 
   'lets a short call pass a long one': async (pair) => {
@@ -243,20 +243,20 @@ const cases: Readonly<Record<string, Case>> = {
     const offered = 64 * 1024 * 1024;
     const block = pattern(8192);
     let sent = 0;
-    let sentInOneGo = 0;
+    let sentSynchronously = 0;
     pair.serve('rpc', (incoming) => {
       const sink = pair.produce(incoming, () => {
         sent += block.length;
         return sent > offered ? undefined : block;
       });
-      sentInOneGo = sent;
+      sentSynchronously = sent;
       return sink;
     });
     const recorder = new RecordingSink();
     recorder.recordsPayloads = false;
     pair.open(left, { interaction: 'stream', credit: 0x7fff_ffff }, recorder);
     await pair.until(() => recorder.isOver);
-    assert.ok(sentInOneGo < offered / 2, `${sentInOneGo} bytes were offered at once`);
+    assert.ok(sentSynchronously < offered / 2, `${sentSynchronously} bytes were offered at once`);
     assert.equal(recorder.bytes, offered);
   },
 
@@ -264,12 +264,12 @@ const cases: Readonly<Record<string, Case>> = {
     const { left, right } = await pair.links();
     const events: string[] = [];
     const responder = new RecordingSink();
-    pair.incoming('rpc', responder);
+    pair.acceptStreams('rpc', responder);
     const requester = new RecordingSink();
     requester.onEnd = () => events.push('stream');
     pair.fixture.left.listen((event) => events.push(event.kind));
     pair.open(left, { interaction: 'stream', credit: 10 }, requester);
-    await pair.until(() => pair.seenCount === 1);
+    await pair.until(() => pair.acceptedCount === 1);
     pair.fixture.breakLink();
     await pair.until(() => requester.isOver && responder.isOver && !left.up && !right.up);
     await pair.until(() => events.includes('down'));
@@ -293,7 +293,7 @@ const cases: Readonly<Record<string, Case>> = {
     const { left } = await pair.links();
     const { streamsMax } = pair.fixture;
     if (streamsMax === 0) return;
-    pair.incoming('rpc', new RecordingSink());
+    pair.acceptStreams('rpc', new RecordingSink());
     const first = pair.open(left, { interaction: 'stream' }, new RecordingSink());
     for (let count = 1; count < streamsMax; count += 1) pair.open(left, { interaction: 'stream' }, new RecordingSink());
     assert.equal(left.open(request({ interaction: 'stream' }), new RecordingSink()), 'full');
@@ -342,7 +342,7 @@ const cases: Readonly<Record<string, Case>> = {
     await pair.links();
     pair.echo('swim');
     const { right, left } = pair.fixture;
-    let isInside = true;
+    let isInsideExchangeCall = true;
     const responses: (Uint8Array | undefined)[] = [];
     for (const name of [right.self.name, undefined]) {
       const exchange = {
@@ -353,11 +353,11 @@ const cases: Readonly<Record<string, Case>> = {
         timeoutMs: 5000,
       } as const;
       left.exchange(exchange, (response) => {
-        assert.ok(!isInside);
+        assert.ok(!isInsideExchangeCall);
         responses.push(response);
       });
     }
-    isInside = false;
+    isInsideExchangeCall = false;
     await pair.until(() => responses.length === 2);
     assert.deepEqual(
       responses.map((response) => bytesToText(response ?? emptyBytes)),
@@ -368,7 +368,7 @@ const cases: Readonly<Record<string, Case>> = {
   'ends an exchange that nobody answers': async (pair) => {
     await pair.links();
     const responder = new RecordingSink();
-    pair.incoming('swim', responder);
+    pair.acceptStreams('swim', responder);
     const { left, right } = pair.fixture;
     let calls = 0;
     let hasResponse = true;

@@ -58,10 +58,10 @@ const cases: Readonly<Record<string, Case>> = {
       for (let index = 0; index < 500; index += 1) appendText(log, `${durability} ${index}`);
       before.set(durability, log);
     }
-    const again = await reopen();
-    assert.deepEqual(await again.list(), durabilities.toSorted());
+    const reopened = await reopen();
+    assert.deepEqual(await reopened.list(), durabilities.toSorted());
     for (const durability of durabilities) {
-      const log = await again.open(durability, { durability });
+      const log = await reopened.open(durability, { durability });
       assert.deepEqual([log.first, log.next, log.loss], [1, 501, undefined]);
       assert.equal(log.id, before.get(durability)?.id);
       assert.ok(log.life > (before.get(durability)?.life ?? 0));
@@ -197,9 +197,9 @@ const cases: Readonly<Record<string, Case>> = {
     ] as const) {
       let at: number | undefined = 1;
       while (at !== undefined) at = (await log.clean(at, (topic) => topic === 'kept'))?.next;
-      const left = (await readAll(log, 1)).map((record) => Number(record.split(' ')[0]));
-      assert.ok(left.length >= min && left.length <= max, `${left.length} records are left`);
-      assert.ok([7, 107, 207, 300].every((sequence) => left.includes(sequence)));
+      const remaining = (await readAll(log, 1)).map((record) => Number(record.split(' ')[0]));
+      assert.ok(remaining.length >= min && remaining.length <= max, `${remaining.length} records are left`);
+      assert.ok([7, 107, 207, 300].every((sequence) => remaining.includes(sequence)));
       hold.release();
     }
     assert.ok(log.bytes < before / 8, `${log.bytes} of ${before} bytes`);
@@ -297,9 +297,9 @@ const cases: Readonly<Record<string, Case>> = {
       const log = await logs.open(name);
       appendText(log, name);
     }
-    const again = await reopen();
-    assert.deepEqual(await again.list(), names.toSorted());
-    for (const name of names) assert.deepEqual(await readAll(await again.open(name), 1), [`1 t [] ${name}`]);
+    const reopened = await reopen();
+    assert.deepEqual(await reopened.list(), names.toSorted());
+    for (const name of names) assert.deepEqual(await readAll(await reopened.open(name), 1), [`1 t [] ${name}`]);
   },
 
   'removes a log, whose name may be used again': async (logs) => {

@@ -55,7 +55,7 @@ const cases: Readonly<Record<string, (fixture: MembershipFixture) => Promise<voi
     await fixture.settle(a.start());
     const replay = new ReplayedMembers(a);
     const [b] = await startAll(fixture, ['b', 'c']);
-    await fixture.until(() => isMutual([a, ...(b === undefined ? [] : [b])]));
+    await fixture.until(() => seeEachOtherAlive([a, ...(b === undefined ? [] : [b])]));
     await fixture.kill('c');
     await fixture.until(() => a.findMember('c')?.status !== 'alive');
     await fixture.rest();
@@ -151,10 +151,10 @@ const cases: Readonly<Record<string, (fixture: MembershipFixture) => Promise<voi
 
   'takes evidence without losing a healthy member': async (fixture) => {
     const [a, b] = await startTwo(fixture);
-    let inside = true;
+    let isInsideReport = true;
     const events: string[] = [];
     a.listen((event) => {
-      assert.ok(!inside, 'an event inside report');
+      assert.ok(!isInsideReport, 'an event inside report');
       events.push(event.kind);
     });
     const { name, epoch, address } = b.self;
@@ -162,7 +162,7 @@ const cases: Readonly<Record<string, (fixture: MembershipFixture) => Promise<voi
     a.report({ node: { name, epoch: epoch - 1 }, address, kind: 'refused' });
     a.report({ node: { name: 'nobody', epoch: 1 }, address, kind: 'refused' });
     a.report({ node: { name, epoch }, address, kind: 'heard' });
-    inside = false;
+    isInsideReport = false;
     await fixture.rest();
     assert.equal(a.findMember('b')?.status, 'alive');
     assert.ok(!events.includes('failed'));
@@ -182,7 +182,7 @@ async function startAll(fixture: MembershipFixture, names: readonly string[]): P
   const all: Membership[] = [];
   for (const name of names) all.push(await fixture.make(name));
   await fixture.settle(Promise.all(all.map((one) => one.start())));
-  await fixture.until(() => isMutual(all));
+  await fixture.until(() => seeEachOtherAlive(all));
   return all;
 }
 
@@ -192,7 +192,7 @@ async function startTwo(fixture: MembershipFixture): Promise<readonly [Membershi
   return [a, b];
 }
 
-function isMutual(all: readonly Membership[]): boolean {
+function seeEachOtherAlive(all: readonly Membership[]): boolean {
   return all.every((one) =>
     all.every((other) => {
       const seen = one.findMember(other.self.name);

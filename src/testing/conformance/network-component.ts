@@ -126,7 +126,7 @@ const withSubscriptions: Cases = {
     const message: TransportMessage = { topic: 'mine/x', payload: textToBytes('go'), qos: 1, headers: {} };
     await assert.rejects(fixture.settle(client.send(message)), { code: 'unavailable' });
     assert.equal(await device.ask('mine/x'), true);
-    owner.refuse = true;
+    owner.refusesSubscriptions = true;
     assert.equal(await device.ask('other/x'), false);
     await fixture.settle(client.send(message));
     await fixture.until(() => device.got.length === 1);
@@ -137,7 +137,7 @@ const withSubscriptions: Cases = {
 
 const withoutSubscriptions: Cases = {
   'sends a client a message, at the latest when it asks': async (fixture, owner) => {
-    const device = await greet(fixture, owner);
+    const device = await startWithOneDevice(fixture, owner);
     assert.equal(await device.ask('mine/x'), true);
     const message = { topic: 'mine/x', payload: textToBytes('go') };
     await fixture.settle(must(owner.clients[0], 'a client').send({ ...message, qos: 1, headers: {} }));
@@ -198,7 +198,7 @@ const withConnections: Cases = {
 
 const withoutConnections: Cases = {
   'goes on after garbage': async (fixture, owner) => {
-    const device = await greet(fixture, owner);
+    const device = await startWithOneDevice(fixture, owner);
     (await fixture.connect('rude')).garble();
     await fixture.rest();
     device.say('later', textToBytes('still here'));
@@ -206,7 +206,7 @@ const withoutConnections: Cases = {
   },
 
   'ends every client when it stops, and may be stopped twice': async (fixture, owner) => {
-    await greet(fixture, owner);
+    await startWithOneDevice(fixture, owner);
     await fixture.settle(fixture.component.stop());
     await fixture.settle(fixture.component.stop());
     assert.deepEqual(owner.ends, ['stopping']);
@@ -216,7 +216,7 @@ const withoutConnections: Cases = {
 };
 
 /** Starts the component, and lets one device send its first message. */
-async function greet(fixture: NetworkComponentFixture, owner: Owner): Promise<DeviceSide> {
+async function startWithOneDevice(fixture: NetworkComponentFixture, owner: Owner): Promise<DeviceSide> {
   await owner.start(fixture);
   const device = await fixture.connect('c1');
   device.say('a', textToBytes('hello'));
@@ -229,20 +229,20 @@ class Owner {
   readonly clients: DeviceClient[] = [];
   readonly messages: TransportMessage[] = [];
   readonly ends: DisconnectReason[] = [];
-  refuse = false;
+  refusesSubscriptions = false;
 
   async start(fixture: NetworkComponentFixture): Promise<void> {
-    await fixture.settle(fixture.component.start((client) => this.#take(client)));
+    await fixture.settle(fixture.component.start((client) => this.#acceptClient(client)));
   }
 
-  #take(client: DeviceClient): void {
+  #acceptClient(client: DeviceClient): void {
     this.clients.push(client);
     const handlers: DeviceClientHandlers = {
       onMessage: (message) => {
         this.messages.push({ ...message, payload: Uint8Array.from(message.payload) });
         return 'taken';
       },
-      onSubscribe: () => (this.refuse ? 'not-authorized' : 'granted'),
+      onSubscribe: () => (this.refusesSubscriptions ? 'not-authorized' : 'granted'),
       onUnsubscribe: () => undefined,
       onClosed: (end) => this.ends.push(end),
     };

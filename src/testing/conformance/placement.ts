@@ -30,7 +30,7 @@ export interface PlacementFixture extends Waiter {
 }
 
 /** A role that all nodes have joined. `call` appends its string to the record of the key `k`. */
-interface Joined {
+interface JoinedRole {
   readonly fixture: PlacementFixture;
   readonly roles: readonly CheckedRole[];
   /** The role on the node that owns the key `k`. */
@@ -42,7 +42,7 @@ interface Joined {
 
 const slots = 8;
 
-const checks: Readonly<Record<string, (joined: Joined) => Promise<void>>> = {
+const checks: Readonly<Record<string, (joined: JoinedRole) => Promise<void>>> = {
   'runs the calls of all nodes on the one owner': async ({ fixture, roles, owner, call }) => {
     for (const node of roles.keys()) assert.equal(await call('x', node), 'x'.repeat(node + 1));
     assert.equal(new Set(fixture.placements.map((one) => one.explain('texts', 'k').owner)).size, 1);
@@ -82,8 +82,8 @@ const checks: Readonly<Record<string, (joined: Joined) => Promise<void>>> = {
     await assert.rejects(call('throw'), { code: 'invalid-value' });
     await assert.rejects(call('hang'), { code: 'deadline-exceeded' });
     for (const placement of fixture.placements) {
-      const lost = placement.call({ role: 'other', key: 'k', body: textToBytes('') });
-      await assert.rejects(fixture.settle(lost), { code: 'not-found' });
+      const misroutedCall = placement.call({ role: 'other', key: 'k', body: textToBytes('') });
+      await assert.rejects(fixture.settle(misroutedCall), { code: 'not-found' });
       assert.throws(() => placement.join({ name: 'texts', handle: ({ body }) => ({ answer: body }) }), {
         code: 'in-use',
       });
@@ -117,7 +117,7 @@ export function checkPlacement(
   describeCases(runner, `${name} as a placement`, checks, async (check) => check(await join(await create(), options)));
 }
 
-async function join(fixture: PlacementFixture, options: Partial<PlacementRole>): Promise<Joined> {
+async function join(fixture: PlacementFixture, options: Partial<PlacementRole>): Promise<JoinedRole> {
   const { placements } = fixture;
   const loaded = placements.map(() => new Set<number>());
   const roles = placements.map((placement, node) => {

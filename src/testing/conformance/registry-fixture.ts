@@ -36,7 +36,7 @@ export class RegistryTest {
   readonly fixture: RegistryFixture;
   readonly clock: Clock;
   /** Names of the clients whose session calls fail, as if their processes were partitioned. */
-  readonly silent: Set<string> = new Set();
+  readonly partitioned: Set<string> = new Set();
   readonly #clients: RegistryClient[] = [];
   readonly #closed = new AbortController();
 
@@ -48,7 +48,10 @@ export class RegistryTest {
   /** Connects a client. The default session timeout is long, so that the session does not expire on a busy machine. */
   async connect(name: string, sessionMs = 30_000): Promise<RegistryClient> {
     const options = testClientOptions(name, this.clock, sessionMs);
-    const client = new RegistryClient(this.#silenceable(name, await this.fixture.provider.connect(options)), options);
+    const client = new RegistryClient(
+      this.#withPartitioning(name, await this.fixture.provider.connect(options)),
+      options,
+    );
     this.#clients.push(client);
     await this.until(() => client.state !== 'connecting');
     return client;
@@ -63,7 +66,7 @@ export class RegistryTest {
   }
 
   /** Retries a call until an outage is over. */
-  repeat<T>(call: () => Promise<T>): Promise<T> {
+  retry<T>(call: () => Promise<T>): Promise<T> {
     return retryUntilAborted(this.clock, this.#closed.signal, call);
   }
 
@@ -92,10 +95,10 @@ export class RegistryTest {
     }
   }
 
-  /** Wraps a backend, so that its session calls fail while the client's name is in `silent`. */
-  #silenceable(name: string, backend: RegistryBackend): RegistryBackend {
+  /** Wraps a backend, so that its session calls fail while the client's name is in `partitioned`. */
+  #withPartitioning(name: string, backend: RegistryBackend): RegistryBackend {
     const call = <T>(run: () => Promise<T>): Promise<T> =>
-      this.silent.has(name) ? Promise.reject(new ClusterError('unavailable', 'cut off by the test')) : run();
+      this.partitioned.has(name) ? Promise.reject(new ClusterError('unavailable', 'cut off by the test')) : run();
     return {
       get: (...input) => backend.get(...input),
       list: (...input) => backend.list(...input),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { after } from '../../base/clock.js';
 import { SeededRandom } from '../../base/random.js';
 import { sleep } from '../../base/time/waiting.js';
-import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
 import type { Registry, RegistryEvent } from '../../state/registry/api.js';
 import { type RegistryFixture, RegistryTest } from './registry-fixture.js';
@@ -40,7 +40,7 @@ const testMsMax = 600_000;
  * do not.
  */
 function inRealTime(running: Promise<void>): Promise<void> {
-  const clock = holdProcess(new NodeClock());
+  const clock = withProcessKeptAlive(new NodeClock());
   return new Promise((resolve, reject) => {
     const cancel = clock.setTimer(after(clock.now(), testMsMax), () => reject(new Error('the test does not end')));
     running.finally(cancel).then(resolve, reject);
@@ -141,18 +141,18 @@ const sessionCases: Cases = {
     const b = await test.connect('b', test.fixture.sessionMs);
     const states = test.collect(b.state$);
     for (const path of ['/e/kept', '/e/deleted', '/e/taken']) {
-      await test.repeat(() => b.put(path, 'b', { ephemeral: true }));
+      await test.retry(() => b.put(path, 'b', { ephemeral: true }));
     }
     await b.delete('/e/deleted');
     const session = await b.session();
     // From now on, the session calls of `b` fail, so its session expires.
-    test.silent.add('b');
+    test.partitioned.add('b');
     await test.until(async () => (await a.children('/e')).length === 0);
     assert.equal(session.isValid, false);
     const late = await b.commit({ writes: [{ type: 'put', path: '/e/late', value: '', session: session.id }] });
     assert.equal(late.committed, false);
     await a.put('/e/taken', 'a');
-    test.silent.delete('b');
+    test.partitioned.delete('b');
     await test.until(() => states.slice(-2).join() === 'lost,reconnected');
     assert.deepEqual(
       (await a.list('/e')).entries.map(({ path, value }) => `${path} ${value}`),
@@ -221,7 +221,7 @@ const lockCases: Cases = {
   'gives the lock of a silent holder to the next one, and refuses the old token': async (test, a) => {
     const b = await test.connect('b', test.fixture.sessionMs);
     const old = await b.lock('job');
-    test.silent.add('b');
+    test.partitioned.add('b');
     const next = await a.lock('job');
     assert.ok(!old.isHeld && next.token > old.token);
     await assert.rejects(b.put('/guarded', '', { lock: old }), conflict);
@@ -257,25 +257,25 @@ const loadCases: Cases = {
   'stays linearizable under load while its servers fail': async (test, a) => {
     const { clock, fixture } = test;
     const load = new RegistryLoad(new SeededRandom(1), 100);
-    const progress = async (): Promise<void> => {
+    const awaitProgress = async (): Promise<void> => {
       const { writes, locks } = load.counts;
       await test.until(() => load.counts.writes >= writes + 20 && load.counts.locks >= locks + 2);
     };
     for (const name of ['b', 'c', 'd']) load.add({ registry: await test.connect(name, fixture.sessionMs), clock });
     try {
-      await progress();
+      await awaitProgress();
       for (const fault of fixture.faults) {
         await fault.begin();
         await sleep(clock, fixture.sessionMs);
         await fault.end();
-        await progress();
+        await awaitProgress();
       }
     } finally {
-      await test.repeat(() => load.stop(a));
+      await test.retry(() => load.stop(a));
     }
-    // Wait until the watchers of the load have seen all its writes. `judge` then returns the violations of
+    // Wait until the watchers of the load have seen all its writes. `findViolations` then returns the violations of
     // linearizability.
     await test.until(() => load.isWatched);
-    assert.deepEqual(load.judge(), []);
+    assert.deepEqual(load.findViolations(), []);
   },
 };

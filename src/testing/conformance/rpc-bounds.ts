@@ -29,7 +29,7 @@ const bounds = defineService('conformance.bounds', {
   },
 });
 
-const lending = defineService('conformance.lending', {
+const bufferReuse = defineService('conformance.lending', {
   version: '1.0.0',
   methods: { echo: call<Uint8Array, Uint8Array>({ raw: true }) },
 });
@@ -37,30 +37,30 @@ const lending = defineService('conformance.lending', {
 const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = {
   'refuses what no link carries where it is, before any of it is sent': async (fixture) => {
     const { client, runs } = await serve(fixture);
-    const refused = async (calling: Promise<unknown>, ran: boolean): Promise<void> => {
+    const expectTooLarge = async (calling: Promise<unknown>, ran: boolean): Promise<void> => {
       const error = await fixture.settle(rejected(calling));
       assert.deepEqual([error.code, mayHaveRun(error)], ['too-large', ran], error.message);
       assert.match(error.message, /\d+ bytes/);
     };
     const [nothing, oversized] = [new Uint8Array(0), new Uint8Array(payloadBytesMax + 1)];
-    await refused(client.size(oversized), false);
-    await refused(client.post(oversized), false);
-    await refused(collect(client.many(oversized)), false);
+    await expectTooLarge(client.size(oversized), false);
+    await expectTooLarge(client.post(oversized), false);
+    await expectTooLarge(collect(client.many(oversized)), false);
     assert.deepEqual(runs, []);
-    await refused(client.large(nothing), true);
+    await expectTooLarge(client.large(nothing), true);
     const items = client.many(nothing)[Symbol.asyncIterator]();
     assert.deepEqual((await fixture.settle(items.next())).value, Uint8Array.of(1));
-    await refused(items.next(), true);
-    await refused(collect(client.mirror([nothing, oversized])), true);
+    await expectTooLarge(items.next(), true);
+    await expectTooLarge(collect(client.mirror([nothing, oversized])), true);
     assert.equal((await fixture.settle(client.size(Uint8Array.of(7)))).length, 1, 'the link goes on');
   },
 
   'sends raw bytes as they were, when caller and handler use their buffers again at once': async (fixture) => {
     const { one, two } = fixture;
     const [input, response] = [new Uint8Array(20_000), new Uint8Array(20_000)];
-    two.register(lending, { echo: (bytes) => response.fill(bytes.at(-1) ?? 0).subarray(0, bytes.length) });
-    await fixture.settle(one.whenAvailable(lending));
-    const client = one.client(lending);
+    two.register(bufferReuse, { echo: (bytes) => response.fill(bytes.at(-1) ?? 0).subarray(0, bytes.length) });
+    await fixture.settle(one.whenAvailable(bufferReuse));
+    const client = one.client(bufferReuse);
     let fill = 0;
     const check = async (length: number): Promise<void> => {
       const expected = new Uint8Array(length).fill((fill += 1));
@@ -83,13 +83,13 @@ const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = 
   },
 };
 
-interface Served {
+interface ServedBounds {
   readonly client: ServiceClient<typeof bounds.methods>;
   /** Names of the handlers that were called, in order. */
   readonly runs: string[];
 }
 
-async function serve(fixture: RpcFixture): Promise<Served> {
+async function serve(fixture: RpcFixture): Promise<ServedBounds> {
   const { one, two } = fixture;
   const runs: string[] = [];
   const tooMuch = new Uint8Array(payloadBytesMax + 1);

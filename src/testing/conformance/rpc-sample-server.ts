@@ -87,9 +87,9 @@ export class SampleServer {
   /** Number of items that `endless` has yielded. */
   produced = 0;
   /** Total credit that the source of `credited` has been granted. */
-  asked = 0;
+  grantedCredit = 0;
   readonly client: ServiceClient<SampleMethods>;
-  readonly #waiting: (() => void)[] = [];
+  readonly #hangingCalls: (() => void)[] = [];
 
   constructor({ one, two }: RpcFixture) {
     two.register(sample, this.handlers());
@@ -98,7 +98,7 @@ export class SampleServer {
 
   /** Resolves all pending `hang` calls. */
   release(): void {
-    for (const go of this.#waiting.splice(0)) go();
+    for (const resolve of this.#hangingCalls.splice(0)) resolve();
   }
 
   /** Returns the handlers, which another node may also register. */
@@ -119,7 +119,7 @@ export class SampleServer {
       hang: (input, context) => {
         context.signal.addEventListener('abort', () => this.aborted.push(input));
         return new Promise((resolve) => {
-          this.#waiting.push(() => resolve('late'));
+          this.#hangingCalls.push(() => resolve('late'));
         });
       },
       where: (_input, context) => {
@@ -135,7 +135,7 @@ export class SampleServer {
         fromCredit((request) => {
           let sent = 0;
           request.onCredit((count) => {
-            this.asked += count;
+            this.grantedCredit += count;
             for (let index = 0; index < count && sent < input; index += 1) request.next((sent += 1));
             if (sent === input) request.complete();
           });

@@ -15,13 +15,13 @@ import { describeCases, type TestRunner } from './suite.js';
 export function checkRpc(runner: TestRunner, name: string, make: () => Promise<RpcFixture>): void {
   describeCases(runner, `calls over ${name}`, cases, async (check) => {
     const fixture = await make();
-    const served = new SampleServer(fixture);
+    const server = new SampleServer(fixture);
     try {
       await fixture.settle(fixture.one.whenAvailable(sample));
-      await check(bindFixture(fixture), served);
+      await check(bindFixture(fixture), server);
       await fixture.until(() => fixture.streamCount() === 0);
     } finally {
-      served.release();
+      server.release();
       await fixture.stop();
     }
   });
@@ -66,15 +66,15 @@ const cases: Readonly<Record<string, Case>> = {
   },
 
   'calls itself with the same rules': async ({ settle, two, twoName }) => {
-    const own = two.client(sample);
-    assert.equal(await settle(own.echo('here')), 'here');
-    const error = await settle(rejected(own.fail('plain')));
+    const localClient = two.client(sample);
+    assert.equal(await settle(localClient.echo('here')), 'here');
+    const error = await settle(rejected(localClient.fail('plain')));
     assert.equal(error.code, 'remote');
     assert.equal(error.node, twoName);
-    assert.equal((await settle(own.where(undefined))).caller, twoName);
-    assert.deepEqual(await settle(collect(own.count(5))), [1, 2, 3, 4, 5]);
-    assert.deepEqual(await settle(collect(own.upper(['a', 'b']))), ['A', 'B']);
-    await expectCode(settle(own.hang('local', { timeoutMs: 50 })), 'deadline-exceeded');
+    assert.equal((await settle(localClient.where(undefined))).caller, twoName);
+    assert.deepEqual(await settle(collect(localClient.count(5))), [1, 2, 3, 4, 5]);
+    assert.deepEqual(await settle(collect(localClient.upper(['a', 'b']))), ['A', 'B']);
+    await expectCode(settle(localClient.hang('local', { timeoutMs: 50 })), 'deadline-exceeded');
   },
 
   'carries code, message, details, causes and node of an error': async ({ settle, twoName }, { client }) => {
@@ -167,7 +167,7 @@ const cases: Readonly<Record<string, Case>> = {
     const items = served.client.credited(1000, { credit: 10 })[Symbol.asyncIterator]();
     await settle(items.next());
     await rest();
-    assert.ok(served.asked >= 10 && served.asked <= 20, `asked for ${served.asked}`);
+    assert.ok(served.grantedCredit >= 10 && served.grantedCredit <= 20, `asked for ${served.grantedCredit}`);
     await items.return?.();
   },
 
@@ -190,12 +190,12 @@ const cases: Readonly<Record<string, Case>> = {
     await rest();
     for (let value = 1; value <= 20; value += 1) source.next(value);
     source.complete();
-    const got = [(await settle(first)).value];
+    const received = [(await settle(first)).value];
     for (let next = await settle(items.next()); next.done !== true; next = await settle(items.next())) {
-      got.push(next.value);
+      received.push(next.value);
     }
     // The credit covers the first two items, and the handler's buffer keeps the newest four.
-    assert.deepEqual(got, [1, 2, 17, 18, 19, 20]);
+    assert.deepEqual(received, [1, 2, 17, 18, 19, 20]);
   },
 
   'works on some items at once and rejects with the first error': async ({ settle, until }, served) => {
@@ -216,13 +216,13 @@ const cases: Readonly<Record<string, Case>> = {
   },
 
   'gives the items before an error, then the error': async ({ settle }, { client }) => {
-    const got: number[] = [];
+    const received: number[] = [];
     const all = async (): Promise<void> => {
-      for await (const item of client.failing(3)) got.push(item);
+      for await (const item of client.failing(3)) received.push(item);
     };
     const error = await settle(rejected(all()));
     assert.equal(error.code, 'remote');
-    assert.deepEqual(got, [1, 2, 3]);
+    assert.deepEqual(received, [1, 2, 3]);
   },
 
   'talks both ways, and lets the handler end first': async ({ settle }, { client }) => {
@@ -242,16 +242,16 @@ const cases: Readonly<Record<string, Case>> = {
   },
 
   'fails what is in flight when the link is lost, and recovers': async ({ settle, rest, drop, one }, served) => {
-    const call1 = rejected(served.client.hang('lost', { timeoutMs: 5000 }));
+    const hangingCall = rejected(served.client.hang('lost', { timeoutMs: 5000 }));
     const items = served.client.endless('lost stream')[Symbol.asyncIterator]();
     await settle(items.next());
     await rest();
     drop();
-    assert.equal((await settle(call1)).code, 'link-lost');
-    const rest2 = async (): Promise<void> => {
+    assert.equal((await settle(hangingCall)).code, 'link-lost');
+    const readRemaining = async (): Promise<void> => {
       while ((await items.next()).done !== true);
     };
-    assert.equal((await settle(rejected(rest2()))).code, 'link-lost');
+    assert.equal((await settle(rejected(readRemaining()))).code, 'link-lost');
     await settle(one.whenAvailable(sample));
     assert.equal(await settle(served.client.echo('again')), 'again');
   },

@@ -27,7 +27,7 @@ const cases: Readonly<Record<string, (fixture: SessionOwnerFixture) => Promise<v
   'answers each client once, and listens to it at once': async (fixture) => {
     const client = await connect(fixture, 'c1');
     await fixture.rest();
-    assert.deepEqual([client.answers, client.grant?.clientId, client.hasHandlers], [1, 'c1', true]);
+    assert.deepEqual([client.responseCount, client.grant?.clientId, client.hasHandlers], [1, 'c1', true]);
   },
 
   'assigns a different id to each client without one': async (fixture) => {
@@ -41,15 +41,15 @@ const cases: Readonly<Record<string, (fixture: SessionOwnerFixture) => Promise<v
     const first = await connect(fixture, 'c1');
     const other = await connect(fixture, 'c2');
     const second = await connect(fixture, 'c1');
-    await fixture.until(() => first.closedFor !== undefined);
-    assert.deepEqual([first.closedFor, other.closedFor, second.closedFor], ['taken-over', undefined, undefined]);
+    await fixture.until(() => first.closeReason !== undefined);
+    assert.deepEqual([first.closeReason, other.closeReason, second.closeReason], ['taken-over', undefined, undefined]);
   },
 
   'forgets a client that has ended': async (fixture) => {
     const first = await connect(fixture, 'c1');
     first.grant?.onEnded?.();
     await connect(fixture, 'c1');
-    assert.equal(first.closedFor, undefined);
+    assert.equal(first.closeReason, undefined);
   },
 
   'leaves the connected client alone when another one has gone before its answer': async (fixture) => {
@@ -58,14 +58,14 @@ const cases: Readonly<Record<string, (fixture: SessionOwnerFixture) => Promise<v
     gone.leave();
     fixture.owner.onConnect(gone.request);
     await fixture.rest();
-    assert.equal(first.closedFor, undefined);
+    assert.equal(first.closeReason, undefined);
   },
 };
 
 async function connect(fixture: SessionOwnerFixture, clientId: string): Promise<RecordingClient> {
   const client = new RecordingClient(clientId);
   fixture.owner.onConnect(client.request);
-  await fixture.until(() => client.answers > 0);
+  await fixture.until(() => client.responseCount > 0);
   return client;
 }
 
@@ -75,9 +75,9 @@ class RecordingClient {
   readonly #cancel = new CancelSource();
   grant: SessionGrant | undefined;
   refusal: SessionRefusal | undefined;
-  answers = 0;
+  responseCount = 0;
   hasHandlers = false;
-  closedFor: string | undefined;
+  closeReason: string | undefined;
 
   constructor(clientId: string) {
     this.request = {
@@ -93,7 +93,7 @@ class RecordingClient {
       cancel: this.#cancel,
       accept: (grant) => this.#accept(grant),
       refuse: (refusal) => {
-        this.answers += 1;
+        this.responseCount += 1;
         this.refusal = refusal;
       },
     };
@@ -105,7 +105,7 @@ class RecordingClient {
 
   #accept(grant: SessionGrant): DeviceClient | undefined {
     if (this.#cancel.cancelled) return undefined;
-    this.answers += 1;
+    this.responseCount += 1;
     this.grant = grant;
     return {
       clientId: must(grant.clientId, 'a client id'),
@@ -117,7 +117,7 @@ class RecordingClient {
       },
       send: async () => undefined,
       close: (reason) => {
-        this.closedFor = reason;
+        this.closeReason = reason;
         grant.onEnded?.();
       },
     };

@@ -66,24 +66,24 @@ const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {
   },
 
   'knows the sessions of each client': (sessions) => {
-    const hub = stubClient();
-    const mine = [1, 2, 3].map((number) => open(sessions, device(number), hub));
+    const gateway = stubClient();
+    const mine = [1, 2, 3].map((number) => open(sessions, device(number), gateway));
     open(sessions, device(4), stubClient());
-    assert.deepEqual(new Set(sessions.of(hub)), new Set(mine));
+    assert.deepEqual(new Set(sessions.of(gateway)), new Set(mine));
     open(sessions, device(2), stubClient());
-    assert.equal(sessions.of(hub).length, 2);
+    assert.equal(sessions.of(gateway).length, 2);
     assert.equal(sessions.all().length, 4);
   },
 
   'refuses one more than it has capacity for, and changes nothing': (sessions) => {
-    const hub = stubClient();
-    for (let number = 0; number < 100; number += 1) open(sessions, device(number), hub);
+    const gateway = stubClient();
+    for (let number = 0; number < 100; number += 1) open(sessions, device(number), gateway);
     const events = listen(sessions);
-    assert.equal(sessions.open(device(100), hub), undefined);
+    assert.equal(sessions.open(device(100), gateway), undefined);
     assert.equal(sessions.size, 100);
     assert.deepEqual(events, []);
     // At the limit, a client can still open a session that it already has.
-    assert.notEqual(sessions.open(device(99), hub), undefined);
+    assert.notEqual(sessions.open(device(99), gateway), undefined);
   },
 
   'holds 2,000 devices whose clients come, go and take over': (sessions) => {

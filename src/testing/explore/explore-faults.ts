@@ -86,8 +86,12 @@ export async function exploreFaults(
   }
   const settings = { createTest, settleMs, signal };
   const explored = { runs: 0, faults: 0, stepsDone: 0, fingerprint: 0 };
-  const run = async (plan: Plan, drawn: readonly FaultKind[]): Promise<RunResult> => {
-    const result = await new ProgramRun(plan, { ...settings, drawn, recordsStory: replay !== undefined }).run();
+  const run = async (plan: Plan, faultKindsToDraw: readonly FaultKind[]): Promise<RunResult> => {
+    const result = await new ProgramRun(plan, {
+      ...settings,
+      drawn: faultKindsToDraw,
+      recordsStory: replay !== undefined,
+    }).run();
     if (result.failure !== undefined) throw await explain(result, result.failure, settings, replay !== undefined);
     explored.runs += 1;
     explored.faults += result.plan.faults.length;
@@ -105,8 +109,8 @@ export async function exploreFaults(
     for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1) {
       const random = new SeededRandom(seed).fork('plan');
       // Each seed uses only some kinds, because one kind of fault can mask a bug that another would expose.
-      const drawn = faults.length === 0 ? [] : Array.from({ length: 3 }, () => pickRandom(random, faults));
-      await run({ seed, steps: drawSteps(random, steps), faults: [] }, drawn);
+      const faultKindsToDraw = faults.length === 0 ? [] : Array.from({ length: 3 }, () => pickRandom(random, faults));
+      await run({ seed, steps: drawSteps(random, steps), faults: [] }, faultKindsToDraw);
     }
     return explored;
   } finally {
@@ -131,13 +135,20 @@ function assertSomeStepDone({ stepsDone, stepErrors }: RunResult): void {
  * Shrinks the plan of a failed run to the steps and faults that matter, runs it again while recording its story (the
  * timeline for the report), and returns the error to throw.
  */
-async function explain(found: RunResult, failure: Failure, settings: RunSettings, isReplay: boolean): Promise<unknown> {
+async function explain(
+  failedRun: RunResult,
+  failure: Failure,
+  settings: RunSettings,
+  isReplay: boolean,
+): Promise<unknown> {
   // A final failure does not depend on the plan, so there is nothing to shrink.
   if (failure.isFinal === true) return failure.error;
   const runAgain = (plan: Plan, recordsStory = false): Promise<RunResult> =>
     new ProgramRun(plan, { ...settings, recordsStory }).run();
   const stillFails = async (plan: Plan): Promise<boolean> => (await runAgain(plan)).failure?.what === failure.what;
-  const recorded = isReplay ? found : await runAgain(await shrinkPlan(found.plan, found.names, stillFails), true);
+  const recorded = isReplay
+    ? failedRun
+    : await runAgain(await shrinkPlan(failedRun.plan, failedRun.names, stillFails), true);
   const { plan, story } = recorded;
   if (recorded.failure?.what !== failure.what) {
     const reason =

@@ -43,7 +43,7 @@ export class ExternalSystems {
   /** The errors with which calls have rejected. */
   readonly #errors = new Set<unknown>();
   /** The asynchronous callbacks of the program that a system is waiting for. */
-  readonly #awaited = new Set<{ readonly owner: SimProcess; readonly abort: () => void }>();
+  readonly #pendingCallbacks = new Set<{ readonly owner: SimProcess; readonly abort: () => void }>();
 
   constructor(time: ProgramTime, hooks: ExternalsHooks) {
     this.#time = time;
@@ -57,16 +57,16 @@ export class ExternalSystems {
       if (typeof key === 'symbol' || key === 'constructor' || value === null || Array.isArray(value)) return value;
       if (typeof value === 'object') return this.wrap(`${system}.${key}`, value);
       if (typeof value !== 'function') return value;
-      return (...given: unknown[]) => {
+      return (...originalArgs: unknown[]) => {
         const caller = this.#hooks.findCaller();
-        const args = given.map(copyIfData);
-        let isOpen = true;
-        const sent = args.map((arg) => (isCallback(arg) ? this.#bind(arg, caller.owner, () => isOpen) : arg));
+        const args = originalArgs.map(copyIfData);
+        let isCallPending = true;
+        const sent = args.map((arg) => (isCallback(arg) ? this.#bind(arg, caller.owner, () => isCallPending) : arg));
         const run = async (): Promise<unknown> => {
           try {
             return copyIfData(await Reflect.apply(value, fake, sent));
           } finally {
-            isOpen = false;
+            isCallPending = false;
           }
         };
         return this.#send({
@@ -91,8 +91,8 @@ export class ExternalSystems {
    * transaction.
    */
   onEnd(process: SimProcess): void {
-    for (const awaited of this.#awaited) {
-      if (awaited.owner === process && this.#awaited.delete(awaited)) awaited.abort();
+    for (const awaited of this.#pendingCallbacks) {
+      if (awaited.owner === process && this.#pendingCallbacks.delete(awaited)) awaited.abort();
     }
   }
 
@@ -108,8 +108,8 @@ export class ExternalSystems {
       if (!types.isPromise(result) || !isCallOpen()) return result;
       return new Promise((resolve, reject) => {
         const awaited = { owner, abort: () => (isCallOpen() ? reject(createError()) : undefined) };
-        this.#awaited.add(awaited);
-        result.finally(() => this.#awaited.delete(awaited)).then(resolve, reject);
+        this.#pendingCallbacks.add(awaited);
+        result.finally(() => this.#pendingCallbacks.delete(awaited)).then(resolve, reject);
       });
     };
   }

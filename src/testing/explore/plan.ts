@@ -97,7 +97,7 @@ export function parsePlan(text: string): Plan {
  * The result is minimal: no single fault or step can be removed from it. `names` are the nodes of the program.
  */
 export async function shrinkPlan(
-  first: Plan,
+  original: Plan,
   names: readonly string[],
   stillFails: (plan: Plan) => Promise<boolean>,
 ): Promise<Plan> {
@@ -115,7 +115,7 @@ export async function shrinkPlan(
     }
     return undefined;
   };
-  let plan = first;
+  let plan = original;
   for (let before: Plan | undefined; before !== plan;) {
     before = plan;
     for (const part of ['faults', 'steps'] as const) {

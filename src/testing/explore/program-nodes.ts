@@ -34,7 +34,7 @@ export class ProgramNodes {
   readonly #processes = new Map<string, SimProcess>();
   readonly #stopping = new Set<SimProcess>();
   /** The nodes that are partitioned. A name appears once for each active cut. */
-  readonly #cut: string[] = [];
+  readonly #partitioned: string[] = [];
   /**
    * The armed faults, which take effect at the next call or response of their node. `refuse` fails a call to an
    * external system, and `lose` drops a response after the work is done.
@@ -93,7 +93,7 @@ export class ProgramNodes {
       this.#hooks.record(name, `ends, because its setup has failed: ${errorToLine(error)}`);
       // This restart does not extend the run, because a setup that always fails would otherwise keep it from ending.
       const busyUntilMs = this.#busyUntilMs;
-      this.#end(name, restartMs);
+      this.#killAndRestart(name, restartMs);
       this.#busyUntilMs = busyUntilMs;
     }
   }
@@ -104,8 +104,8 @@ export class ProgramNodes {
     for (const name of this.#names.filter((one) => node === allNodes || one === node)) {
       const process = this.#processOf(name);
       if (!process.isAlive) continue;
-      const places = this.#time.sourceLinesOf(process).slice(-3);
-      const waiting = places.length === 0 ? '' : ` while it waits at ${places.join(', ')}`;
+      const sourceLines = this.#time.sourceLinesOf(process).slice(-3);
+      const waiting = sourceLines.length === 0 ? '' : ` while it waits at ${sourceLines.join(', ')}`;
       if (kind === 'lose' || kind === 'refuse') this.#armed.push(fault);
       else if (kind === 'restart') void this.#stop(process, forMs);
       else if (kind === 'cut') this.cut(name, 'is partitioned from the other nodes', forMs);
@@ -113,10 +113,10 @@ export class ProgramNodes {
         this.#hooks.record(name, `is paused for ${forMs / 1000} s${waiting}`, true);
         this.#cluster.network.machine(name).loop.pause(forMs);
         // The pause ends by itself. The empty timer only extends `busyUntilMs`.
-        this.#later(forMs, () => undefined);
+        this.#scheduleFaultEnd(forMs, () => undefined);
       } else {
         this.#hooks.record(name, `${kind === 'kill' ? 'is killed' : 'loses its power'}${waiting}`, true);
-        this.#end(name, forMs, kind === 'power');
+        this.#killAndRestart(name, forMs, kind === 'power');
       }
     }
   }
@@ -138,13 +138,13 @@ export class ProgramNodes {
   cut(name: string, text: string, forMs: number): void {
     const { faults } = this.#cluster.network;
     this.#hooks.record(name, `${text} for ${forMs / 1000} s`, true);
-    this.#cut.push(name);
+    this.#partitioned.push(name);
     faults.isolate(name);
-    this.#later(forMs, () => {
-      this.#cut.splice(this.#cut.indexOf(name), 1);
+    this.#scheduleFaultEnd(forMs, () => {
+      this.#partitioned.splice(this.#partitioned.indexOf(name), 1);
       // `heal` ends all partitions, so restore those that are still active.
       faults.heal();
-      for (const other of this.#cut) faults.isolate(other);
+      for (const other of this.#partitioned) faults.isolate(other);
     });
   }
 
@@ -168,15 +168,15 @@ export class ProgramNodes {
     }
     if (!process.isAlive) return;
     this.#hooks.record(name, 'has stopped, and its process ends');
-    this.#end(name, forMs);
+    this.#killAndRestart(name, forMs);
   }
 
-  #end(name: string, forMs: number, isPowerCut = false): void {
+  #killAndRestart(name: string, forMs: number, isPowerCut = false): void {
     this.#processOf(name).isAlive = false;
     this.#hooks.onEnd(this.#processOf(name));
     if (isPowerCut) this.#cluster.failPower(name);
     else this.#cluster.kill(name, 'reset');
-    this.#later(forMs, () => this.#startAgain(name));
+    this.#scheduleFaultEnd(forMs, () => this.#startAgain(name));
   }
 
   #startAgain(name: string): void {
@@ -186,7 +186,7 @@ export class ProgramNodes {
   }
 
   /** Schedules `run`, and extends `busyUntilMs` until then. */
-  #later(delayMs: number, run: () => void): void {
+  #scheduleFaultEnd(delayMs: number, run: () => void): void {
     this.#busyUntilMs = Math.max(this.#busyUntilMs, this.#time.nowMs + delayMs);
     this.#time.at(this.#time.nowMs + delayMs, run);
   }

@@ -108,7 +108,7 @@ export class ProgramRun implements Sandboxed {
    */
   #aim = { left: 0, oneIn: 1, untilMs: 0 };
   /** True while a check of `always` is scheduled for the end of the turn. */
-  #isCheckPlanned = false;
+  #isCheckScheduled = false;
   #isEnded = false;
 
   constructor(plan: Plan, settings: RunSettings) {
@@ -239,17 +239,20 @@ export class ProgramRun implements Sandboxed {
 
   #optionsOf(name: string): NodeOptions {
     const { options = {}, nodes } = this.#test;
-    const givenTo = (one: string): NodeOptions => (typeof options === 'function' ? options(one) : options);
-    const given = givenTo(name);
+    const userOptionsOf = (one: string): NodeOptions => (typeof options === 'function' ? options(one) : options);
+    const userOptions = userOptionsOf(name);
     // Unless the test configures a registry, the client hosts it, because no fault hits the client. The client needs a
     // data directory only if it takes part in replication (`copies`).
-    const isVoter = name === clientName && Object.keys(nodes).every((one) => givenTo(one).registry === undefined);
+    const isVoter = name === clientName && Object.keys(nodes).every((one) => userOptionsOf(one).registry === undefined);
     return {
-      ...((name !== clientName || given.copies !== undefined) && { data: '/data' }),
+      ...((name !== clientName || userOptions.copies !== undefined) && { data: '/data' }),
       ...(isVoter && { registry: true }),
-      ...given,
-      logger: this.#watchLog(name, given.logger),
-      rpc: { ...given.rpc, serverInterceptors: [this.#watchCalls(name), ...(given.rpc?.serverInterceptors ?? [])] },
+      ...userOptions,
+      logger: this.#watchLog(name, userOptions.logger),
+      rpc: {
+        ...userOptions.rpc,
+        serverInterceptors: [this.#watchCalls(name), ...(userOptions.rpc?.serverInterceptors ?? [])],
+      },
     };
   }
 
@@ -279,8 +282,8 @@ export class ProgramRun implements Sandboxed {
   #onActivity(owner: Pick<SimProcess, 'name'>): void {
     const { name } = owner;
     this.time.stayAwake();
-    if (!this.#isCheckPlanned && this.#test.always !== undefined) {
-      this.#isCheckPlanned = true;
+    if (!this.#isCheckScheduled && this.#test.always !== undefined) {
+      this.#isCheckScheduled = true;
       this.#cluster.simulator.afterTurn(() => this.#checkAlways());
     }
     const [aim, random] = [this.#aim, this.#random];
@@ -319,7 +322,7 @@ export class ProgramRun implements Sandboxed {
   }
 
   #checkAlways(): void {
-    this.#isCheckPlanned = false;
+    this.#isCheckScheduled = false;
     if (this.#startMs === undefined) return;
     try {
       const result = this.#test.always?.();
@@ -383,8 +386,8 @@ export class ProgramRun implements Sandboxed {
    * Returns a logger that watches for handler errors. The log is the only place that the errors of all kinds of
    * handlers reach.
    */
-  #watchLog(node: string, given: NodeOptions['logger']): Logger {
-    const logger = completeLogger(adaptLogger(given || silentLogger), (error) =>
+  #watchLog(node: string, userLogger: NodeOptions['logger']): Logger {
+    const logger = completeLogger(adaptLogger(userLogger || silentLogger), (error) =>
       this.#fail(node, 'the logger fails', error),
     );
     return createLogger((level, text, fields) => {

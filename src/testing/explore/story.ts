@@ -25,12 +25,12 @@ const valueLengthMax = 60;
 
 /** Formats a story as a table of times, nodes and events. */
 export function formatStory(lines: readonly StoryLine[]): string {
-  const marks = [
+  const focusIndexes = [
     ...lines.flatMap(({ isFault }, index) => (isFault === true ? [index] : [])),
     lines.length - contextLines,
   ];
   const isShown = (index: number): boolean =>
-    lines.length <= linesMax || marks.some((mark) => Math.abs(mark - index) <= contextLines);
+    lines.length <= linesMax || focusIndexes.some((mark) => Math.abs(mark - index) <= contextLines);
   const width = lines.reduce((max, { node }) => Math.max(max, node.length), 0);
   return lines
     .flatMap(({ atMs, node, text, place, isFault }, index) => {
@@ -59,12 +59,12 @@ export function errorToLine(error: unknown): string {
  */
 export function findSourceLine(error: unknown = createDeepError()): string | undefined {
   // The frame of this function reveals the directory of the package, even if it is linked or runs from source.
-  const [own = ''] = sourceLinesOf(new Error('own'));
-  const packageDirectory = /^.*[/\\](?:src|dist)[/\\]/.exec(own)?.[0] ?? own;
-  const place = sourceLinesOf(error).find(
+  const [ownFrame = ''] = sourceLinesOf(new Error('own'));
+  const packageDirectory = /^.*[/\\](?:src|dist)[/\\]/.exec(ownFrame)?.[0] ?? ownFrame;
+  const sourceLine = sourceLinesOf(error).find(
     (one) => !one.startsWith(packageDirectory) && !/^node:|[/\\]node_modules[/\\]/.test(one),
   );
-  return place === undefined ? undefined : relative('.', place);
+  return sourceLine === undefined ? undefined : relative('.', sourceLine);
 }
 
 /** Creates an error with a long stack trace, because the program's frame may be far below those of scalebus. */

@@ -21,7 +21,7 @@ describe('a ticker', () => {
     host = new SimHost('host', simulator);
     hasWork = false;
     const rest = (): number | undefined => (hasWork ? undefined : 500);
-    ticker = new Ticker(host.clock, { tickMs: 100, tick: () => times.push(simulator.now()), rest });
+    ticker = new Ticker(host.clock, { tickMs: 100, tick: () => times.push(simulator.now()), idlePeriodMs: rest });
     ticker.start();
     ticksIn(3000);
   });

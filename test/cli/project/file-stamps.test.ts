@@ -7,7 +7,7 @@ import { SavedParts } from '../../../src/cli/project/file-stamps.js';
 describe('the file watcher of a project', () => {
   let folder: string;
   let saved: SavedParts;
-  const look = (times: number): boolean[] => Array.from({ length: times }, () => saved.take('part', [folder]));
+  const look = (times: number): boolean[] => Array.from({ length: times }, () => saved.consumeChange('part', [folder]));
 
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'scalebus-saved-'));

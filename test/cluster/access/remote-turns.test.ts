@@ -100,7 +100,7 @@ describe('the load that a client of a tenant puts on the rules of another node',
       const [client, out] = [await site.connect(user, 'one', {}, `${at}:1883`), watch('a', '/out')];
       const work = countWork();
       // The rules have no steps at first, so events wait in their backlogs, or are refused and repeated.
-      Budget.of(site.node.parts.clock, 'acme').take(250_000);
+      Budget.of(site.node.parts.clock, 'acme').spendOutsideEvaluation(250_000);
       flood(client, qos, 60);
       await site.plant.pass(5000);
       assert.deepEqual(out, numbers(60).map(String));
@@ -161,7 +161,7 @@ describe('the load that a client of a tenant puts on the rules of another node',
       return from(cause, code);
     };
     try {
-      Budget.of(site.node.parts.clock, 'acme').take(250_000);
+      Budget.of(site.node.parts.clock, 'acme').spendOutsideEvaluation(250_000);
       flood(client, 1, 20);
       await site.plant.pass(5000);
     } finally {
@@ -175,7 +175,7 @@ describe('the load that a client of a tenant puts on the rules of another node',
     await start({ copies: 3 });
     const { clusterParts } = hostOf(site.plant.node('c'));
     const event = { topic: '/$tenant/acme/mqtt/in', value: 1, headers: {}, source: 'c', id: 'one' };
-    Budget.of(site.node.parts.clock, 'acme').take(250_000);
+    Budget.of(site.node.parts.clock, 'acme').spendOutsideEvaluation(250_000);
     const taken = clusterParts.rpc.client(sinksContract).take({ taker: 'rule tenant--acme.r0', event }, { node: 'a' });
     await site.plant.settle(assert.rejects(taken, { code: 'overloaded' }));
   });
@@ -207,9 +207,9 @@ describe('the load that a client of a tenant puts on the rules of another node',
     const out = watch('a', '/out');
     turns.countRemote('acme', remoteDeliveriesMax);
     await site.read(user, 'tenants/quotas');
-    assert.ok(turns.isUsedUp('acme'));
+    assert.ok(turns.mustWait('acme'));
     await site.read(user, 'publish', { topic: '/mqtt/in', value: 'x' });
-    assert.ok(!turns.isUsedUp('acme'));
+    assert.ok(!turns.mustWait('acme'));
     await site.plant.pass(100);
     assert.deepEqual(out, ['x']);
   });

@@ -64,7 +64,7 @@ describe('the work that a tenant with many rules causes in one turn', () => {
     const [arrived, out] = [watch('/mqtt/in'), watch('/out')];
     const client = await site.connect('admin@acme', 'one');
     // The rules refuse all events at first.
-    Budget.of(site.node.parts.clock, 'acme').take(250_000);
+    Budget.of(site.node.parts.clock, 'acme').spendOutsideEvaluation(250_000);
     send(client, 30, 1);
     await site.plant.pass(5000);
     assert.ok(arrived.turnMax <= 10, `${arrived.turnMax} messages`);
@@ -139,7 +139,7 @@ describe('the work that a tenant with many rules causes in one turn', () => {
       const [client, out] = [await site.connect('admin@acme', 'one'), watch('/out')];
       const turns = tenantTurnsOf(site.node.parts.clock);
       // No turn has capacity, as behind many other senders.
-      turns.isUsedUp = () => true;
+      turns.mustWait = () => true;
       turns.wait = () => () => undefined;
       send(client, 3, 0);
       await site.plant.pass(100);
@@ -154,7 +154,7 @@ describe('the work that a tenant with many rules causes in one turn', () => {
       await start([witness, ...filters('/mqtt/in').slice(1)], { metrics });
       const [client, arrived] = [await site.connect('admin@acme', 'one'), watch('/mqtt/in')];
       const turns = tenantTurnsOf(site.node.parts.clock);
-      turns.isUsedUp = () => true;
+      turns.mustWait = () => true;
       turns.wait = () => () => undefined;
       send(client, 900, 0);
       await site.plant.pass(100);
@@ -182,7 +182,7 @@ describe('the work that a tenant with many rules causes in one turn', () => {
       errorCount += 1;
       return refuse();
     };
-    budget.take(250_000);
+    budget.spendOutsideEvaluation(250_000);
     send(client, 100, 0);
     await site.plant.pass(2000);
     assert.deepEqual([errorCount, events.overCount + out.values.length], [1, 100]);

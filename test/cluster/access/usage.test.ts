@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { LiveAccess } from '../../../src/cluster/access/live-access.js';
 import { AccountAccess, noPermissions } from '../../../src/cluster/access/account-access.js';
 import { mergeQuotas } from '../../../src/cluster/access/quota-fields.js';
-import type { HeldKind, Payer, Quotas } from '../../../src/cluster/access/machine/quotas.js';
+import type { ResourceKind, Payer, Quotas } from '../../../src/cluster/access/machine/quotas.js';
 import { Usage } from '../../../src/cluster/access/usage.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
@@ -15,7 +15,7 @@ describe('the usage of a node', () => {
     const usage = new Usage({ clock, readHeap: () => reading });
     usage.open(payer('large')).add('filters', 1, 200);
     usage.open(payer('small')).add('filters', 1, 30);
-    const refusedAt = async (liveBytes: number, kind: HeldKind = 'filters', isOld = false): Promise<string[]> => {
+    const refusedAt = async (liveBytes: number, kind: ResourceKind = 'filters', isOld = false): Promise<string[]> => {
       reading = { ...reading, liveBytes, isOld };
       await clock.runAsync(100);
       return ['large', 'small', 'new'].filter((owner) => usage.findRefusal(payer(owner), kind)?.limit === 'heap');
@@ -42,7 +42,7 @@ describe('the usage of a node', () => {
       const steps = {
         publishers: usage.hasHeavyQueues('large'),
         clean: large.findRefusal('queued') !== undefined,
-        stored: usage.findLastRefusal(large.payer, 1, true) !== undefined,
+        stored: usage.findQueueingRefusal(large.payer, 1, true) !== undefined,
         strict: usage.findStrictRefusal(large.payer, 1) !== undefined,
       };
       return [usage.findQueueState(), ...Object.entries(steps).flatMap(([name, is]) => (is ? [name] : []))].join(' ');

@@ -15,15 +15,15 @@ describe('the time slices of tenants', () => {
     const order: string[] = [];
     const wait = (name: string): (() => void) =>
       turns.wait('acme', () => {
-        order.push(turns.isUsedUp('acme') ? `${name} without room` : name);
+        order.push(turns.mustWait('acme') ? `${name} without room` : name);
         turns.count('acme', turnDeliveriesMax);
       });
     turns.count('acme', turnDeliveriesMax);
-    assert.deepEqual([turns.isUsedUp('acme'), turns.isUsedUp('zeta')], [true, false]);
+    assert.deepEqual([turns.mustWait('acme'), turns.mustWait('zeta')], [true, false]);
     const [, cancel] = ['a', 'b', 'c'].map(wait);
     cancel?.();
     await clock.runAsync(100);
-    assert.deepEqual([order, turns.isUsedUp('acme')], [['a', 'c'], false]);
+    assert.deepEqual([order, turns.mustWait('acme')], [['a', 'c'], false]);
   });
 
   it('alternate between accepted work and senders, and work does not wait for other nodes', async () => {
@@ -78,7 +78,7 @@ describe('the time slices of tenants', () => {
       doneCount += 1;
     };
     for (let left = 3; left > 0; left -= 1) turns.run('acme', () => slowWork());
-    assert.deepEqual([doneCount, turns.isUsedUp('zeta')], [1, false]);
+    assert.deepEqual([doneCount, turns.mustWait('zeta')], [1, false]);
     const doneByTurn = Array.from({ length: 4 }, () => {
       // The clock of Node.js has two rounds in each turn.
       for (let round = 0; round < 2; round += 1) for (const run of runs.splice(0)) run();
@@ -97,7 +97,7 @@ describe('the time slices of tenants', () => {
     await clock.runAsync(900);
     assert.equal(hasPassed, false);
     await clock.runAsync(5000);
-    assert.deepEqual([hasPassed, turns.isUsedUp('acme')], [true, false]);
+    assert.deepEqual([hasPassed, turns.mustWait('acme')], [true, false]);
   });
 
   it('are limited to one per second while senders are paused, and unlimited again afterwards', async () => {
@@ -113,9 +113,9 @@ describe('the time slices of tenants', () => {
       });
     }
     await clock.runAsync(2500);
-    assert.deepEqual([passedCount, turns.isUsedUp('acme'), turns.isUsedUp('zeta')], [4, true, false]);
+    assert.deepEqual([passedCount, turns.mustWait('acme'), turns.mustWait('zeta')], [4, true, false]);
     end();
     await clock.runAsync(100);
-    assert.deepEqual([passedCount, turns.isUsedUp('acme')], [7, false]);
+    assert.deepEqual([passedCount, turns.mustWait('acme')], [7, false]);
   });
 });

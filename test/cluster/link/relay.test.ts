@@ -44,8 +44,8 @@ describe('a relay', () => {
     });
     const sink = new RecordingSink();
     must(a.links.findLink('b'), 'a relayed link').open(request({ interaction: 'response', data }), sink);
-    await world.until(() => sink.items === 1);
-    assert.equal(Buffer.compare(sink.last, data), 0);
+    await world.until(() => sink.itemCount === 1);
+    assert.equal(Buffer.compare(sink.lastData, data), 0);
     assert.ok(c.metrics.sum('scalebus_link_relayed_bytes_total') > 10_000_000);
   });
 

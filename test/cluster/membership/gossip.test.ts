@@ -30,7 +30,7 @@ describe('user gossip', function suite() {
     assert.ok(got.size <= 2 * 10 * 19, 'no node gets its own message');
     assert.deepEqual([...new Set(got.values())], [1]);
     assert.ok(tookMs < 4000, `took ${tookMs} ms`);
-    assert.ok(sim.agree(), 'one view');
+    assert.ok(sim.allAgree(), 'one view');
   });
 
   it('goes only to the addressed member, not to another epoch of its name', async () => {

@@ -17,7 +17,7 @@ describe('a SWIM cluster stays stable', () => {
       await sim.start(`n${index}`, { seeds: ['n1:7400', 'n2:7400', 'n3:7400'] });
       await sim.run(1000 / 300);
     }
-    await sim.until(() => sim.agree(), 'one view', 20_000);
+    await sim.until(() => sim.allAgree(), 'one view', 20_000);
     const tookMs = sim.simulator.now() - from;
     assert.ok(tookMs < 6000, `one view after ${tookMs} ms`);
     assert.deepEqual(
@@ -36,7 +36,7 @@ describe('a SWIM cluster stays stable', () => {
       sim.network.faults.heal();
       await sim.run(2000);
     }
-    await sim.until(() => sim.agree(), 'one view', 10_000);
+    await sim.until(() => sim.allAgree(), 'one view', 10_000);
     const others = sim.events.filter(({ kind, observer, member }) => {
       return kind === 'failed' && observer !== 'n5' && member.name !== 'n5';
     });
@@ -92,7 +92,7 @@ describe('a SWIM cluster stays stable', () => {
     assert.ok(sim.get('n3').swim.counts['refuted-self'] > 50, 'it was accused');
     liar.stop();
     await sim.run(60_000);
-    assert.ok(sim.agree(), 'one view without the liar');
+    assert.ok(sim.allAgree(), 'one view without the liar');
   });
 
   for (const [duration, durationMs] of [
@@ -113,7 +113,7 @@ describe('a SWIM cluster stays stable', () => {
       for (const name of names) assert.equal(sim.get(name).members().length, 3);
       if (isLong) assert.equal(sim.get('n1').swim.view.goneCount, 0);
       sim.network.faults.heal();
-      const healedMs = await sim.until(() => sim.agree(), 'one view', 60_000);
+      const healedMs = await sim.until(() => sim.allAgree(), 'one view', 60_000);
       assert.ok(healedMs <= 15_000, `healed after ${healedMs} ms`);
       assert.deepEqual(
         names.map((name) => sim.get(name).self.epoch),
@@ -126,10 +126,10 @@ describe('a SWIM cluster stays stable', () => {
     const sim = new SimMembers({ seed: 85 });
     const seeds = ['[fd00::1]:7400'];
     for (const index of [1, 2, 3]) await sim.start(`v6-${index}`, { host: `fd00::${index}`, seeds });
-    await sim.until(() => sim.agree(), 'one view', 5000);
+    await sim.until(() => sim.allAgree(), 'one view', 5000);
     assert.equal(sim.get('fd00::1').findMember('v6-3')?.address, '[fd00::3]:7400');
     sim.kill('fd00::2');
-    await sim.until(() => sim.agree(), 'the others to agree', 20_000);
+    await sim.until(() => sim.allAgree(), 'the others to agree', 20_000);
   });
 
   it('through a rolling upgrade from wire version 1, to 1 and 2, to 2 only', async function upgrade() {
@@ -138,7 +138,7 @@ describe('a SWIM cluster stays stable', () => {
     const names = ['n1', 'n2', 'n3', 'n4', 'n5'];
     const seeds = names.map((name) => `${name}:7400`);
     for (const name of names) await sim.start(name, { seeds, wireVersions: { min: 1, max: 1 } });
-    await sim.until(() => sim.agree(), 'version 1 to agree');
+    await sim.until(() => sim.allAgree(), 'version 1 to agree');
     for (const wireVersions of [
       { min: 1, max: 2 },
       { min: 2, max: 2 },
@@ -150,7 +150,7 @@ describe('a SWIM cluster stays stable', () => {
         await sim.run(1000);
         const { started } = await sim.start(name, { seeds, wireVersions });
         await sim.simulator.settle(started, 3000);
-        await sim.until(() => sim.agree(), `${name} with ${wireVersions.min} to ${wireVersions.max}`, 10_000);
+        await sim.until(() => sim.allAgree(), `${name} with ${wireVersions.min} to ${wireVersions.max}`, 10_000);
       }
     }
     assert.deepEqual(

@@ -62,7 +62,7 @@ describe('a cluster with a key', function security() {
     const { counts } = sim.get('n1').swim;
     assert.ok(sim.network.faults.counts.duplicated > 20, 'duplicates');
     assert.ok(counts['drop-replay'] > 5, `${counts['drop-replay']} replays dropped`);
-    assert.ok(sim.agree(), 'one view');
+    assert.ok(sim.allAgree(), 'one view');
   });
 });
 

@@ -14,7 +14,7 @@ describe('a stalled member', () => {
         sim.network.machine('n2').loop.pause(5000);
         await sim.run(5000);
         const resumedAt = sim.simulator.now();
-        await sim.until(() => sim.agree(), 'everyone alive everywhere', 500);
+        await sim.until(() => sim.allAgree(), 'everyone alive everywhere', 500);
         await sim.run(6000);
         assert.deepEqual(kindsOf(sim, 'failed'), [], `sim seed ${50 + seed}`);
         const suspected = sim.seen('suspect', 'n2');
@@ -47,10 +47,10 @@ describe('a stalled member', () => {
       }
       await sim.run(6000);
       assert.ok(sim.simulator.now() - stalledAt >= 10_000, 'it wakes now');
-      await sim.until(() => sim.agree(), 'everyone alive everywhere', 2000);
+      await sim.until(() => sim.allAgree(), 'everyone alive everywhere', 2000);
       assert.equal(sim.get('n3').self.epoch, epoch);
       await sim.run(20_000);
-      assert.ok(sim.agree(), 'still one view');
+      assert.ok(sim.allAgree(), 'still one view');
       for (const { member } of sim.events.filter((event) => event.kind === 'failed')) assert.equal(member.name, 'n3');
       assert.deepEqual(
         kindsOf(sim, 'suspect').filter((name) => name !== 'n3'),
@@ -72,7 +72,7 @@ describe('a stalled member', () => {
         }
         await sim.run(2000);
       }
-      await sim.until(() => sim.agree(), 'one view after the stalls', 10_000);
+      await sim.until(() => sim.allAgree(), 'one view after the stalls', 10_000);
       const stalledAt = sim.simulator.now();
       sim.network.machine('n4').loop.pause(15_000);
       await sim.run(10_000);

@@ -22,7 +22,7 @@ describe('a simulated SWIM cluster', function cluster() {
     const sim = new SimMembers({ seed: 2 });
     await sim.startMany(5);
     await sim.run(5000);
-    assert.ok(sim.agree());
+    assert.ok(sim.allAgree());
     for (const observer of ['n1', 'n2', 'n3', 'n4', 'n5']) {
       for (const subject of ['n1', 'n2', 'n3', 'n4', 'n5']) {
         if (subject !== observer) {
@@ -46,7 +46,7 @@ describe('a simulated SWIM cluster', function cluster() {
         await sim.simulator.settle(started, 3000);
         assert.equal(membership.members().length, count);
         assert.ok(count === 1 || sim.simulator.now() - from < 2000);
-        await sim.until(() => sim.agree(), 'all to agree');
+        await sim.until(() => sim.allAgree(), 'all to agree');
       }
     });
   }
@@ -74,7 +74,7 @@ describe('a simulated SWIM cluster', function cluster() {
     await sim.run(3000);
     const diedAt = sim.simulator.now();
     sim.kill('n5');
-    await sim.until(() => sim.agree(), 'the survivors to agree');
+    await sim.until(() => sim.allAgree(), 'the survivors to agree');
     const suspected = Math.min(...sim.seen('suspect', 'n5').map((event) => event.atMs)) - diedAt;
     const failed = sim.seen('failed', 'n5').map((event) => event.atMs - diedAt);
     assert.equal(failed.length, 7);
@@ -92,11 +92,11 @@ describe('a simulated SWIM cluster', function cluster() {
     await sim.startMany(10);
     await sim.run(2000);
     await sim.leave('n3');
-    await sim.until(() => sim.agree(), 'the others to agree', 3000);
+    await sim.until(() => sim.allAgree(), 'the others to agree', 3000);
     assert.equal(sim.seen('left', 'n3').length, 9);
     await sim.run(20_000);
     assert.equal(sim.seen('failed', 'n3').length, 0);
-    assert.ok(sim.agree());
+    assert.ok(sim.allAgree());
   });
 
   it('reports a restart at the same address as failed, then joined', async () => {
@@ -110,9 +110,9 @@ describe('a simulated SWIM cluster', function cluster() {
     const { membership, started } = await sim.start('n4');
     await sim.simulator.settle(started, 3000);
     assert.ok(membership.self.epoch > before);
-    await sim.until(() => sim.agree(), 'one view', 5000);
+    await sim.until(() => sim.allAgree(), 'one view', 5000);
     await sim.run(15_000);
-    assert.ok(sim.agree());
+    assert.ok(sim.allAgree());
     for (const observer of ['n1', 'n2', 'n3', 'n5', 'n6']) {
       assert.deepEqual(
         sim.events
@@ -132,7 +132,7 @@ describe('a simulated SWIM cluster', function cluster() {
     const { membership, started } = await sim.start('n4', { epoch: 1000 });
     await sim.simulator.settle(started, 3000);
     assert.ok(membership.self.epoch > before);
-    await sim.until(() => sim.agree(), 'one view', 5000);
+    await sim.until(() => sim.allAgree(), 'one view', 5000);
     assert.equal(sim.get('n2').findMember('n4')?.epoch, membership.self.epoch);
   });
 
@@ -153,7 +153,7 @@ describe('a simulated SWIM cluster', function cluster() {
     sim.kill('n3');
     const { started } = await sim.start('n3', { host: 'elsewhere' });
     await sim.simulator.settle(started, 5000);
-    await sim.until(() => sim.agree(), 'one view', 5000);
+    await sim.until(() => sim.allAgree(), 'one view', 5000);
     assert.equal(sim.get('n1').findMember('n3')?.address, 'elsewhere:7400');
   });
 
@@ -168,7 +168,7 @@ describe('a simulated SWIM cluster', function cluster() {
     assert.throws(() => sim.get('n8').watch.requireQuorum(), { code: 'quorum-lost' });
     await sim.run(600_000);
     sim.network.faults.heal();
-    const healedMs = await sim.until(() => sim.agree(), 'one view', 30_000);
+    const healedMs = await sim.until(() => sim.allAgree(), 'one view', 30_000);
     assert.ok(healedMs < 15_000, `healed after ${healedMs} ms`);
     assert.ok(!sim.get('n8').watch.partition.partitioned);
     sim.get('n8').watch.requireQuorum();
@@ -187,7 +187,7 @@ describe('a simulated SWIM cluster', function cluster() {
       sim.events.filter((event) => event.kind === 'suspect' && event.observer === 'n2'),
       [],
     );
-    assert.ok(sim.agree());
+    assert.ok(sim.allAgree());
     assert.ok(sim.get('n2').swim.counts.stalled >= 3);
   });
 

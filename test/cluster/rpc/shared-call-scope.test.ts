@@ -25,7 +25,7 @@ describe('the call scopes of several nodes in one process', () => {
       scope.current(),
       await Promise.resolve().then(() => scope.current()),
     ];
-    scope.watch();
+    scope.enableTracking();
     assert.deepEqual(await scope.run(builtIn, handler, undefined), [builtIn, undefined]);
     assert.deepEqual(await scope.run(call, handler, undefined), [call, call]);
     assert.deepEqual(await scope.run(builtIn, handler, undefined), [builtIn, builtIn]);

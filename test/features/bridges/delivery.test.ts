@@ -7,7 +7,7 @@ describe('the delivery of a bridge', function () {
   it('dead-letters only the messages that cannot be delivered, and replays them with their ids', async () => {
     const lab = await new BridgeLab().open({ forwards: [{ from: '/plant/*', value: 'value.text' }] });
     const { cluster, node, targets } = lab;
-    targets[0].judge = ({ topic }) => (topic === 'plant/secret' ? 0x99 : 0);
+    targets[0].chooseReasonCode = ({ topic }) => (topic === 'plant/secret' ? 0x99 : 0);
     node.bus.publish('/plant/a', { other: 1 });
     node.bus.publish('/plant/a', { text: 'x'.repeat(20_000) });
     void node.bridges.send('up', '/plant/secret', { text: 'refused' }, { id: 'order 1' });
@@ -16,7 +16,7 @@ describe('the delivery of a bridge', function () {
     await cluster.pass(1000);
     assert.match((await lab.deadReasons()).join('\n'), /^mapping: value.text.*\ntoo-large: .*\nrefused: .*code 0x99/);
     assert.match(lab.logged.join(), /has given up a message/);
-    targets[0].judge = () => 0;
+    targets[0].chooseReasonCode = () => 0;
     for (const count of [3, 2]) {
       assert.equal(await cluster.settle(node.bridges.replay('up')), count);
       await cluster.pass(1000);
@@ -35,7 +35,7 @@ describe('the delivery of a bridge', function () {
 
   it('blocks only the key of a message that is being retried', async () => {
     const lab = await new BridgeLab().open({ retry: { attempts: 3, backoff: '1s' } });
-    lab.targets[0].judge = ({ payload }) => (payload.toString() === '1' ? 0x97 : 0);
+    lab.targets[0].chooseReasonCode = ({ payload }) => (payload.toString() === '1' ? 0x97 : 0);
     lab.publish(1, 2);
     await lab.cluster.pass(100);
     lab.publish(3, 2);
@@ -92,7 +92,7 @@ describe('the delivery of a bridge', function () {
     await cluster.settle(node.bridges.resume('up'));
     await cluster.settle(sendAll());
     assert.equal(lab.texts.length, 8);
-    targets[0].judge = () => 0x99;
+    targets[0].chooseReasonCode = () => 0x99;
     await assert.rejects(cluster.settle(sendAll()), { code: 'rejected' });
   });
 

@@ -28,7 +28,7 @@ describe('a bridge that cannot write', () => {
         return { facts: [info.ready, metric, ...states], counters: info.counters, lines };
       };
       if (cause === 'refuses the login') targets[1].set('refuses');
-      else targets[1].judge = () => 0x87;
+      else targets[1].chooseReasonCode = () => 0x87;
       await cluster.settle(resources.apply([{ file: 'f', text: bridge }]));
       await cluster.pass(1000);
       bus.publish('/out/a', 1);
@@ -41,7 +41,7 @@ describe('a bridge that cannot write', () => {
       assert.deepEqual([bad.facts, bad.counters.taken], [[false, '0', 'ready', 'failed', 'ready'], 2]);
       assert.equal(bad.lines.filter((line) => /not ready: .*not authorized/.test(line)).length, 2);
       targets[1].set();
-      targets[1].judge = () => 0;
+      targets[1].chooseReasonCode = () => 0;
       await cluster.pass(35_000);
       const well = await look();
       assert.deepEqual([well.facts, well.counters.delivered], [[true, '1', 'ready', 'ready', 'ready'], 2]);

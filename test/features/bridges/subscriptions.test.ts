@@ -196,7 +196,7 @@ describe('the subscriptions of a bridge', function () {
       lab.node.bus.subscribe('/mqtt/site/lamp', ({ value }) => seen.push(value));
       await lab.cluster.pass(100);
       target.retained = ['site/lamp'];
-      target.judge = () => 0x97;
+      target.chooseReasonCode = () => 0x97;
       target.set();
       assert.ok((await lab.time(() => seen.length > 0)) > 20_000);
       assert.ok(lab.logged.some((line) => line.includes('retained messages still wait')));

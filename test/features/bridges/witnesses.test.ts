@@ -16,13 +16,13 @@ describe('a refusal that counts only if other messages succeed @slow', function 
 
     it(`dead-letters nothing while every message gets ${name}`, async () => {
       const lab = await open();
-      lab.targets[0].judge = () => answer;
+      lab.targets[0].chooseReasonCode = () => answer;
       lab.publish(30, 3);
       await lab.cluster.pass(120_000);
       const { ready, trouble = '' } = await lab.info();
       assert.equal(ready, false);
       assert.match(trouble, words);
-      lab.targets[0].judge = () => 0;
+      lab.targets[0].chooseReasonCode = () => 0;
       await lab.cluster.pass(45_000);
       const healed = await lab.info();
       assert.deepEqual([healed.counters.delivered, healed.ready, healed.trouble], [30, true, undefined]);
@@ -31,7 +31,7 @@ describe('a refusal that counts only if other messages succeed @slow', function 
     it(`dead-letters a single message that gets ${name}, and delays other devices by less than 5 s`, async () => {
       for (const pauseMs of [0, 3000, 20_000]) {
         const lab = await open();
-        lab.targets[0].judge = ({ payload }) => (payload.toString() === '1' ? answer : 0);
+        lab.targets[0].chooseReasonCode = ({ payload }) => (payload.toString() === '1' ? answer : 0);
         lab.publish(1, 2);
         await lab.cluster.pass(pauseMs);
         for (let round = 0; round < 4; round += 1) {
@@ -50,7 +50,7 @@ describe('a refusal that counts only if other messages succeed @slow', function 
   it("reports the server's error to a sender on any node whose message is still queued", async () => {
     const lab = await new BridgeLab(['a', 'b']).open({ ack: 'delivered', ack_timeout: '2s' });
     const { cluster } = lab;
-    lab.targets[0].judge = () => 0x87;
+    lab.targets[0].chooseReasonCode = () => 0x87;
     for (const name of cluster.running) {
       await assert.rejects(cluster.settle(cluster.node(name).bridges.send('up', '/alarm', 1)), {
         code: 'deadline-exceeded',
@@ -61,13 +61,13 @@ describe('a refusal that counts only if other messages succeed @slow', function 
 
   it('uses up no attempts of a message while all messages fail', async () => {
     const lab = await new BridgeLab().open({ backup_server: [], retry: { attempts: 4, backoff_max: '1s' } });
-    lab.targets[0].judge = () => 0x97;
+    lab.targets[0].chooseReasonCode = () => 0x97;
     lab.publish(10, 10);
     await lab.cluster.pass(60_000);
     // The quota is back, and suffices for five messages at a time.
     for (let round = 0; round < 4; round += 1) {
       let left = 5;
-      lab.targets[0].judge = () => ((left -= 1) >= 0 ? 0 : 0x97);
+      lab.targets[0].chooseReasonCode = () => ((left -= 1) >= 0 ? 0 : 0x97);
       await lab.cluster.pass(2000);
     }
     const { delivered, dropped } = (await lab.info()).counters;
@@ -76,7 +76,7 @@ describe('a refusal that counts only if other messages succeed @slow', function 
 
   it('isolates two messages in one batch that make an MQTT 3.1.1 server close the connection', async () => {
     const lab = await new BridgeLab().open({ proto_ver: 4, backup_server: [] });
-    lab.targets[0].judge = ({ payload }) => (['30', '41'].includes(payload.toString()) ? 'close' : 0);
+    lab.targets[0].chooseReasonCode = ({ payload }) => (['30', '41'].includes(payload.toString()) ? 'close' : 0);
     lab.publish(60);
     await lab.cluster.pass(120_000);
     assert.deepEqual(
@@ -88,7 +88,7 @@ describe('a refusal that counts only if other messages succeed @slow', function 
 
   it('delays other devices by less than 5 s for each further message that closes an MQTT 3.1.1 connection', async () => {
     const lab = await new BridgeLab().open({ proto_ver: 4, backup_server: [] });
-    lab.targets[0].judge = ({ payload }) => (payload.toString() === '0' ? 'close' : 0);
+    lab.targets[0].chooseReasonCode = ({ payload }) => (payload.toString() === '0' ? 'close' : 0);
     for (let round = 0; round < 4; round += 1) {
       lab.node.bus.publish(`/plant/bad${round}`, 0);
       for (let step = 0; step < 6; step += 1) {
@@ -103,7 +103,7 @@ describe('a refusal that counts only if other messages succeed @slow', function 
 
   it('keeps up with many devices whose topics are not allowed, on one connection', async () => {
     const lab = await new BridgeLab().open();
-    lab.targets[0].judge = ({ payload }) => (Number(payload.toString()) % 2 === 1 ? 0x87 : 0);
+    lab.targets[0].chooseReasonCode = ({ payload }) => (Number(payload.toString()) % 2 === 1 ? 0x87 : 0);
     for (let round = 0; round < 10; round += 1) {
       lab.publish(100, 50);
       await lab.cluster.pass(200);

@@ -107,7 +107,7 @@ describe('WaitingEvents', () => {
     assert.deepEqual([waiting.mustWait(event), waiting.mustWait(toEvent(long, {}))], [true, false]);
     const both = [add(event), add(event)];
     assert.deepEqual([taken, waiting.mustWait(toEvent(1))], [[], true]);
-    await simulator.settle(Promise.resolve(waiting.whenTaken()), 1000);
+    await simulator.settle(Promise.resolve(waiting.whenDrained()), 1000);
     assert.ok(taken.length === 2 && taken[0] === taken[1]);
     assert.deepEqual([await settle(both), waiting.mustWait(toEvent(1))], [['taken', 'taken'], false]);
   });

@@ -35,7 +35,7 @@ async function start(account: Omit<Account, 'key'> = rights, more: PairOptions =
 async function ask(name: string, question: string, node = 'edge'): Promise<unknown> {
   const device = new Asker(fleet, pair.cluster.node(node), name);
   fleet.accept(node, device);
-  device.say(`ask/${question}`, {});
+  device.publish(`ask/${question}`, {});
   await pair.cluster.until(() => device.answers.length > 0, 20_000);
   const [answer] = device.answers;
   return readField(readField(answer, 'error'), 'code') ?? readField(answer, 'output');

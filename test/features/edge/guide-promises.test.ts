@@ -193,8 +193,8 @@ describe('an edge, as documented in its guide,', () => {
 
   it('sends 4 MiB before it waits for an acknowledgement', async () => {
     const window = new SendWindow();
-    for (const next of [1, 2, 3, 4]) assert.equal(await window.enter(next, 2 ** 20), true);
-    const further = window.enter(5, 1);
+    for (const next of [1, 2, 3, 4]) assert.equal(await window.reserve(next, 2 ** 20), true);
+    const further = window.reserve(5, 1);
     window.close();
     assert.equal(await further, false);
   });

@@ -38,7 +38,7 @@ describe('features/rollouts/rollout-leader', () => {
         .map(({ message }) => message),
       [reason],
     );
-    bad.habit = 'quick';
+    bad.behaviour = 'quick';
     await plant.settle(rollouts.retry('two'));
     await plant.settle(rollouts.resume('two'));
     await plant.settle(devices.remove('lamp/e'));
@@ -125,7 +125,7 @@ describe('features/rollouts/rollout-leader', () => {
     const failing = ['a', 'b'].map((id) => site.device(id, 'refuses').connect());
     site.device('c', 'hangs').connect();
     await site.apply({ failedMax: '100%' });
-    for (const device of failing) device.habit = 'quick';
+    for (const device of failing) device.behaviour = 'quick';
     const late = site.device('d').connect();
     await site.plant.settle(site.rollouts.retry('two', { device: 'lamp/b' }));
     await site.plant.pass(70_000);
@@ -175,7 +175,7 @@ describe('features/rollouts/rollout-leader', () => {
     await site.apply({ name: 'three', version: '3' });
     assert.deepEqual(await site.show(), ['running', 'a downloading 10', 'b skipped the newer rollout three has it']);
     assert.equal(slow.orders.length, 1);
-    slow.habit = 'quick';
+    slow.behaviour = 'quick';
     away.connect();
     await site.plant.pass(135_000);
     assert.deepEqual([slow.version, away.version, away.orders.length], ['3', '3', 1]);

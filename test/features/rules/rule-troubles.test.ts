@@ -126,7 +126,7 @@ describe('a broken rule', () => {
       await cluster.settle(runRuleText(node, text));
     }
     await cluster.pass(3000);
-    for (let id = 0; id < 12; id += 1) fleet.connect('n3', `p/d${id}`).say('report', { t: 1 });
+    for (let id = 0; id < 12; id += 1) fleet.connect('n3', `p/d${id}`).publish('report', { t: 1 });
     await cluster.pass(20_000);
     cluster.kill('n3', 'reset');
     await cluster.pass(60_000);

@@ -177,14 +177,14 @@ async function callAll(link: Link): Promise<void> {
     return sink;
   };
   assert.deepEqual((await ask(textToBytes('ping'))).events, ['next |ping', 'complete']);
-  assert.equal((await ask(pattern(1_000_000))).last.length, 1_000_000);
+  assert.equal((await ask(pattern(1_000_000))).lastData.length, 1_000_000);
   assert.match((await ask(textToBytes('fail'))).events.join(' '), /^fail 0x201 no/);
 
   const numbers = new RecordingSink();
   const stream = link.open(request({ interaction: 'stream', credit: 2, data: textToBytes('5') }), numbers);
-  await waiter.until(() => numbers.items === 2);
+  await waiter.until(() => numbers.itemCount === 2);
   await waiter.rest();
-  assert.equal(numbers.items, 2);
+  assert.equal(numbers.itemCount, 2);
   if (typeof stream !== 'string') stream.request(10);
   await waiter.until(() => numbers.isOver);
   assert.deepEqual(numbers.events.slice(-2), ['next |5', 'complete']);

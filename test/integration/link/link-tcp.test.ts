@@ -68,9 +68,9 @@ describe('links over TCP', () => {
         [link, sink] = [present, new RecordingSink()];
         link.open(request({ interaction: 'response', data }), sink);
       }
-      return sink.items === 1;
+      return sink.itemCount === 1;
     });
-    assert.equal(Buffer.compare(sink.last, data), 0);
+    assert.equal(Buffer.compare(sink.lastData, data), 0);
     assert.ok(link instanceof RsocketLink && link.connection.certificate?.names.includes('node-b') === true);
     for (const node of [left, right, relay]) await node.stop();
   });

@@ -1,9 +1,9 @@
 /** Stands in for a node of `scalebus dev`, in the way that its argument names. */
 import { createProcessTerminal } from '../../../src/cli/process-terminal.js';
-import { endAfterDev } from '../../../src/cli/project/dev-child.js';
+import { killAfterDevExits } from '../../../src/cli/project/dev-child.js';
 
 if (process.argv[2] === 'blocked') {
-  endAfterDev(0);
+  killAfterDevExits(0);
   // As an endless loop in the code of a project.
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 120_000);
 } else {

@@ -13,7 +13,7 @@ function open() {
   const clock = new Simulator({ seed: 1 });
   const got: unknown[] = [];
   const queue = new LongValueQueue(clock, toQueueDecoder(codec), {
-    take: (value) => got.push(value),
+    onValue: (value) => got.push(value),
     fail: ({ code }) => got.push(code),
   });
   /** A link uses its bytes again. */

@@ -28,7 +28,7 @@ describe('record writer', () => {
 
   it('writes a long string completely at any capacity, and grows the writer only if needed', () => {
     const records = new RecordWriter();
-    records.learn(['a']);
+    records.define(['a']);
     for (const text of ['a', 'é', '€', '😀'].flatMap((one) => [one.repeat(100), `${'a'.repeat(100)}${one}`])) {
       const byteCount = Buffer.byteLength(text);
       for (let capacity = 90; capacity < 420; capacity += 1) {
@@ -86,7 +86,7 @@ describe('record writer', () => {
 
   it('appends, and rolls back the partial output of a value that it cannot write', () => {
     const records = new RecordWriter();
-    records.learn(['a']);
+    records.define(['a']);
     const writer = new ByteWriter(4);
     writer.u8(9);
     assert.ok(records.write({ a: 'one' }, writer));
@@ -99,8 +99,8 @@ describe('record writer', () => {
 
   it('takes time linear in the length of the value, however its objects vary', () => {
     const records = new RecordWriter();
-    records.learn(['inner', 'a']);
-    records.learn(['inner', 'b']);
+    records.define(['inner', 'a']);
+    records.define(['inner', 'b']);
     let value: unknown = 0;
     for (let depth = 0; depth < dataDepthMax; depth += 1) {
       value = [1, 2, 4, 7, 8].includes(depth % 9) ? { inner: value, a: depth } : { inner: value, b: depth };
@@ -110,7 +110,7 @@ describe('record writer', () => {
 
   it('works again after a getter has thrown, and notices what a getter changes', () => {
     const records = new RecordWriter();
-    records.learn(['a', 'b']);
+    records.define(['a', 'b']);
     const thrown = new Error('no');
     const failing = {
       a: 1,
@@ -143,7 +143,7 @@ describe('record writer', () => {
 
   it('is retried after many failures', () => {
     const records = new RecordWriter();
-    records.learn(['a']);
+    records.define(['a']);
     const writer = new ByteWriter(8);
     for (let round = 0; round < 1000; round += 1) assert.equal(records.write(1n, writer), false);
     let tries = 1;
@@ -190,7 +190,7 @@ function keysOf(encoder: { readonly definitionCount: number; definition(index: n
 
 function write(keyLists: readonly (readonly string[])[], value: unknown): Uint8Array | undefined {
   const records = new RecordWriter();
-  for (const keys of keyLists) records.learn(keys);
+  for (const keys of keyLists) records.define(keys);
   const writer = new ByteWriter(8);
   if (records.write(value, writer)) return writer.take();
   assert.equal(writer.length, 0);

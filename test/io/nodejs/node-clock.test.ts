@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import timers from 'node:timers';
 import { after } from '../../../src/base/clock.js';
 import { sleep } from '../../../src/base/time/waiting.js';
-import { holdProcess, NodeClock } from '../../../src/io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../../../src/io/nodejs/node-clock.js';
 
 /** Replaces what Jest and Vitest replace, and `node:timers` as `node:test` does. Its time begins at 0, and moves only by `advance`. */
 class FakeTimers {
@@ -107,13 +107,13 @@ describe("Node's clock", () => {
 
     it('allows no unneeded timer to stay pending, like a clock that keeps the process alive', () => {
       const clock = new NodeClock();
-      assert.deepEqual([clock.mayLeaveTimer(), 'mayLeaveTimer' in holdProcess(clock)], [true, false]);
+      assert.deepEqual([clock.mayLeaveTimer(), 'mayLeaveTimer' in withProcessKeptAlive(clock)], [true, false]);
       fake = new FakeTimers();
       assert.equal(clock.mayLeaveTimer(), false);
     });
 
     it('continues in real time when nobody advances them, and can still be advanced', async () => {
-      const clock = holdProcess(new NodeClock());
+      const clock = withProcessKeptAlive(new NodeClock());
       const beforeMs = clock.now();
       const earlier = sleep(clock, 2);
       fake = new FakeTimers();

@@ -7,7 +7,7 @@ import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type { CommitOptions, ResourceCommit } from '../../../src/state/resources/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { systems } from '../../../src/features/history/databases/run-database-store.js';
+import { databaseTypes } from '../../../src/features/history/databases/run-database-store.js';
 import type { HistoryDatabase } from '../../../src/features/history/databases/history-database.js';
 import { streams as streamsFeature } from '../../../src/state/streams/feature.js';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
@@ -379,12 +379,12 @@ describe('a grace period @slow', () => {
   });
 
   it('retains the rows of a database', async () => {
-    const { load } = systems.postgresql;
+    const { load } = databaseTypes.postgresql;
     const keptDays: number[] = [];
     const expire = async (beforeMs: number): Promise<void> =>
       void keptDays.push(Math.round((site.simulator.wallMs() - beforeMs) / dayMs));
     const database = new Proxy({}, { get: (_, method) => (method === 'expire' ? expire : () => Promise.resolve()) });
-    systems.postgresql.load = async () => () => database as HistoryDatabase;
+    databaseTypes.postgresql.load = async () => () => database as HistoryDatabase;
     try {
       for (const [keep, purge] of [
         ['9d', false],
@@ -396,7 +396,7 @@ describe('a grace period @slow', () => {
         });
       }
     } finally {
-      systems.postgresql.load = load;
+      databaseTypes.postgresql.load = load;
     }
     assert.deepEqual(keptDays, [9, 9, 1]);
   });

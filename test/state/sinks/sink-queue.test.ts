@@ -35,7 +35,7 @@ describe('the queue of a sink', () => {
       id: 'stream s',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
-      concerns: new NodeHealth(clock),
+      health: new NodeHealth(clock),
       scheduling: { kind: 'operator' },
       send: byPromise(({ event }) => {
         if (!isFull) return Promise.resolve(taken.push(event.id));
@@ -61,7 +61,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway }),
       clock,
-      concerns: new NodeHealth(clock),
+      health: new NodeHealth(clock),
       scheduling: { kind: 'operator' },
       send: byPromise(() => (isAway ? undefined : sleep(clock, 300))),
       onStuck: () => void (stuckCount += 1),
@@ -82,7 +82,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
-      concerns: new NodeHealth(clock),
+      health: new NodeHealth(clock),
       send: byPromise(() => Promise.reject(error)),
       scheduling: forTenant({
         holdSenders: () => {
@@ -109,7 +109,7 @@ describe('the queue of a sink', () => {
         id,
         explain: () => ({ cause: '', remedy: '', isAway: false }),
         clock,
-        concerns: new NodeHealth(clock),
+        health: new NodeHealth(clock),
         scheduling: forTenant({ waiting: ofTenant }),
         send: byPromise(() => {
           if (sentCount === 0) clock.afterTurn(() => (sentCount = 0));
@@ -141,7 +141,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
-      concerns: new NodeHealth(clock),
+      health: new NodeHealth(clock),
       scheduling: forTenant({ kind: 'tenant-rule' }),
       send: byPromise(async (_delivery, isFirst) => {
         if (!isFirst) repeatedCount += 1;
@@ -166,7 +166,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
-      concerns: new NodeHealth(clock),
+      health: new NodeHealth(clock),
       scheduling: forTenant({ kind: 'tenant-rule' }),
       send: byPromise(({ event }, isFirst) => {
         if (!isBusy) return Promise.resolve(taken.push(event.id));
@@ -194,7 +194,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
-      concerns: new NodeHealth(clock),
+      health: new NodeHealth(clock),
       scheduling: forTenant({ kind: 'tenant-rule', afterAttempts: (done) => void turns.push(done) }),
       send: byPromise(async ({ event }, isFirst) => {
         if (isFirst || event.id === '0') throw busy;
@@ -220,7 +220,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway: true }),
       clock,
-      concerns: new NodeHealth(clock),
+      health: new NodeHealth(clock),
       scheduling: { kind: 'operator' },
       send: () => false,
     });
@@ -247,7 +247,7 @@ describe('the queue of a sink', () => {
         id: 'stream s',
         explain: () => ({ cause: '', remedy: '', isAway }),
         clock,
-        concerns,
+        health: concerns,
         scheduling: { kind: 'operator' },
         send: byPromise(({ event }) => (event.id === 'passes' ? Promise.resolve() : new Promise(() => undefined))),
       });

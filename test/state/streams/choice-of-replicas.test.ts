@@ -59,7 +59,7 @@ describe('the followers of a stream led by node a1 on host a', () => {
       names.push(node.name);
     }
     return choice
-      .spread(names.map((name) => ({ name })))
+      .sortByIsolation(names.map((name) => ({ name })))
       .slice(0, 2)
       .map(({ name }) => name.charAt(0))
       .toSorted();

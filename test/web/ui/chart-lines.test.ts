@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
-import { type Drawn, findDots, findValueAt, joinLines, toDrawn } from '../../../web/ui/chart-lines.js';
+import { type PlotValues, findDots, findValueAt, joinLines, toPlotValues } from '../../../web/ui/chart-lines.js';
 
-function draw(...lines: readonly (readonly number[])[]): Drawn[] {
-  return toDrawn(joinLines(lines.map((times) => ({ name: '', points: times.map((ms) => [ms, ms] as const) })))).drawn;
+function draw(...lines: readonly (readonly number[])[]): PlotValues[] {
+  return toPlotValues(joinLines(lines.map((times) => ({ name: '', points: times.map((ms) => [ms, ms] as const) }))))
+    .drawn;
 }
 
 describe('the lines of a chart', () => {

@@ -34,8 +34,8 @@ interface KindTableProps {
  * tenants.
  */
 export function KindTable({ kind, title, note, empty, columns, mayChange, question, actions }: KindTableProps): VNode {
-  const by = `after-${kind}`;
-  const loaded = useApi(address('resources', { filter: kind, after: parameter(by), limit: 50 }), 5000);
+  const cursorParameter = `after-${kind}`;
+  const loaded = useApi(address('resources', { filter: kind, after: parameter(cursorParameter), limit: 50 }), 5000);
   const rows = useMemo(
     () =>
       loaded.data?.rows.map(({ id, text }): KindRow => Object.assign(splitId(id), { id, value: findValue(text) })) ??
@@ -76,7 +76,7 @@ export function KindTable({ kind, title, note, empty, columns, mayChange, questi
                 ]}
               />
             )}
-            <Pages by={by} next={hasMore ? rows.at(-1)?.id : undefined} />
+            <Pages by={cursorParameter} next={hasMore ? rows.at(-1)?.id : undefined} />
           </>
         )}
       </Show>

@@ -45,7 +45,7 @@ export function Tokens({ session }: ViewProps): VNode {
   );
 }
 
-function toRevoke({ id, label, user }: TokenInfo): VNode {
+function toRevokeButton({ id, label, user }: TokenInfo): VNode {
   return (
     <Action
       label="Revoke"
@@ -77,7 +77,7 @@ function TokenTable({ all }: { all: readonly TokenInfo[] }): VNode {
           ],
           ['Made', ({ createdMs }) => timeToText(createdMs)],
           ['Expires', ({ expiresMs }) => timeToText(expiresMs)],
-          ['Actions', toRevoke, 'right'],
+          ['Actions', toRevokeButton, 'right'],
         ]}
       />
       <Pages next={start + pageRows < all.length ? String(start + pageRows) : undefined} />
@@ -92,8 +92,8 @@ function TokenDialog(props: { onMade: (created: { id: string; token: string }) =
   const create = async ({ label = '', life, password = '' }: FormValues): Promise<void> => {
     // `life` is the selected choice, such as `30 days`.
     const lifeMs = Number.parseInt(life ?? '', 10) * 86_400_000;
-    const limit = isLimited && { rights: isFields(permissions) ? permissions : {} };
-    props.onMade(await post('tokens/create', { label, lifeMs, password, ...limit }));
+    const restriction = isLimited && { rights: isFields(permissions) ? permissions : {} };
+    props.onMade(await post('tokens/create', { label, lifeMs, password, ...restriction }));
   };
   return (
     <Dialog

@@ -12,7 +12,7 @@ import { compareUrgency, findDevice, useLabels, useModels } from './alarm-info.j
 import { AlarmReason, RuleLink, Subject } from './alarm-parts.js';
 import { MuteAlarm } from './mutes.js';
 
-const fields = [{ name: 'note', label: 'Note' }];
+const noteFields = [{ name: 'note', label: 'Note' }];
 
 /**
  * The table of active alarms, the most urgent first, with buttons to acknowledge, mute and clear them. A rule raises at
@@ -81,7 +81,7 @@ export function ActiveAlarms({
             'wide',
           ],
           ['Raised', ({ raisedMs }) => timeToText(raisedMs)],
-          ['Acknowledged', (alarm) => <Handling alarm={alarm} />],
+          ['Acknowledged', (alarm) => <HandlingStatus alarm={alarm} />],
           session.manage.includes('alarms') && [
             'Actions',
             (alarm) => <Actions alarm={alarm} mayMute={session.modules.includes('mutes')} />,
@@ -112,7 +112,7 @@ function AcknowledgeMany({ alarms, onDone }: { alarms: readonly Alarm[]; onDone:
         <Action
           label={`Acknowledge ${alarms.length}`}
           question="The selected alarms stay active, and are no longer repeated."
-          fields={fields}
+          fields={noteFields}
           run={run}
         />
       )}
@@ -143,7 +143,11 @@ function Deliveries({ alarm: { deliveries = [] } }: { alarm: Alarm }): VNode {
 }
 
 /** Shows who acknowledged an alarm, and whether it is muted or escalated. */
-function Handling({ alarm: { seen, by = 'somebody', note = '', muted, escalation = 0 } }: { alarm: Alarm }): VNode {
+function HandlingStatus({
+  alarm: { seen, by = 'somebody', note = '', muted, escalation = 0 },
+}: {
+  alarm: Alarm;
+}): VNode {
   return (
     <>
       <Text of={seen ? `by ${by}${note && `: ${note}`}` : 'not yet'} />
@@ -161,7 +165,7 @@ function Actions({ alarm, mayMute }: { alarm: Alarm; mayMute: boolean }): VNode 
         <Action
           label="Acknowledge"
           question={`The alarm ${rule} ${key} stays active, and is no longer repeated.`}
-          fields={fields}
+          fields={noteFields}
           run={({ note }) => post('alarms/acknowledge', { rule, key, id, note })}
         />
       )}
@@ -170,7 +174,7 @@ function Actions({ alarm, mayMute }: { alarm: Alarm; mayMute: boolean }): VNode 
         label="Clear"
         isDangerous
         question={`This ends the alarm ${rule} ${key}.`}
-        fields={fields}
+        fields={noteFields}
         run={({ note }) => post('alarms/clear', { rule, key, id, note })}
       />
     </>

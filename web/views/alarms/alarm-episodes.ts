@@ -34,7 +34,7 @@ export function entriesToEpisodes(entries: readonly HistoryEntry[]): readonly Ep
     const [key, severity] = [textOf(entry, 'key'), textOf(entry, 'severity')];
     const raisedMs = Number(readField(entry, 'raisedMs') ?? timeMs);
     const id = JSON.stringify([rule, key, device, raisedMs]);
-    const before = episodes.get(id) ?? {
+    const episode = episodes.get(id) ?? {
       id,
       rule,
       key,
@@ -47,18 +47,18 @@ export function entriesToEpisodes(entries: readonly HistoryEntry[]): readonly Ep
       handling: [],
     };
     episodes.set(id, {
-      ...before,
+      ...episode,
       // `alarmSeverities` is sorted from highest to lowest, so this selects the higher of the two.
-      severity: alarmSeverities.find((one) => one === severity || one === before.severity) ?? severity,
-      handling: [...new Set([...before.handling, ...describeChange(entry, before)])],
+      severity: alarmSeverities.find((one) => one === severity || one === episode.severity) ?? severity,
+      handling: [...new Set([...episode.handling, ...describeChange(entry, episode)])],
       ...(textOf(entry, 'change') === 'cleared' && { endedMs: timeMs }),
     });
   }
   return [...episodes.values()].toSorted((left, right) => right.raisedMs - left.raisedMs);
 }
 
-/** Describes an entry for the `handling` list. `before` is the episode up to that entry. */
-function describeChange(entry: unknown, before: Episode): readonly string[] {
+/** Describes an entry for the `handling` list. `episode` is the episode up to that entry. */
+function describeChange(entry: unknown, episode: Episode): readonly string[] {
   const [change, by, note] = [textOf(entry, 'change'), textOf(entry, 'by'), textOf(entry, 'note')];
   const person = `by ${by || 'somebody'}${note && `: ${note}`}`;
   if (change === 'seen') return [`acknowledged ${person}`];
@@ -67,8 +67,8 @@ function describeChange(entry: unknown, before: Episode): readonly string[] {
   // `by` of a `cleared` entry names the user who cleared the alarm. But if the alarm cleared by itself, it names the
   // user who acknowledged it. If that acknowledgement may lie before the loaded entries, the two cases look alike, and
   // the neutral word "handled" is used.
-  if (change !== 'cleared' || by === '' || before.handling.includes(`acknowledged ${person}`)) return [];
-  const isCertain = before.hasRaise || before.handling.some((one) => one.startsWith('acknowledged'));
+  if (change !== 'cleared' || by === '' || episode.handling.includes(`acknowledged ${person}`)) return [];
+  const isCertain = episode.hasRaise || episode.handling.some((one) => one.startsWith('acknowledged'));
   return [`${isCertain ? 'cleared' : 'handled'} ${person}`];
 }
 

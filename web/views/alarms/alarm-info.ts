@@ -75,6 +75,6 @@ export function useLabels(
 /** Formats labels on one line. `site` comes first, because the line may be truncated. */
 function labelsToLine(labels: Labels): string {
   const { site, ...others } = Object.fromEntries(listOtherLabels(labels));
-  const rest = Object.entries({ site, ...others }).flatMap(([label, text]) => (text ? `${label}=${text}` : []));
-  return rest.join(', ');
+  const pairs = Object.entries({ site, ...others }).flatMap(([label, text]) => (text ? `${label}=${text}` : []));
+  return pairs.join(', ');
 }

@@ -20,7 +20,12 @@ const fields: readonly FieldProps[] = [
   { name: 'rule', label: 'Rule' },
   { name: 'severity', label: 'Severity', hint: 'All', choices: ['', ...alarmSeverities] },
 ];
-const seenField: FieldProps = { name: 'acknowledged', label: 'Acknowledged', hint: 'All', choices: ['', 'no', 'yes'] };
+const acknowledgedField: FieldProps = {
+  name: 'acknowledged',
+  label: 'Acknowledged',
+  hint: 'All',
+  choices: ['', 'no', 'yes'],
+};
 
 /**
  * The Alarms page of the console. The URL parameter `show` selects one of four lists: the active alarms (the empty
@@ -92,7 +97,7 @@ function Active({ filter, session }: { filter: AlarmFilter; session: SessionInfo
       title="Active alarms"
       note={loaded.data && `${numberToText(loaded.data.total)} ${isFiltered ? 'found' : 'in all'}`}
     >
-      <Filter fields={[...fields, seenField]} />
+      <Filter fields={[...fields, acknowledgedField]} />
       <Show of={loaded}>
         {(page) => (
           <>

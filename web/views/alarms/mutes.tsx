@@ -13,7 +13,7 @@ import { Action, type FieldProps, type FormValues } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
 import { RuleLink, Subject } from './alarm-parts.js';
 
-const hours: Readonly<Record<string, number>> = {
+const hoursByDurationLabel: Readonly<Record<string, number>> = {
   '15 minutes': 0.25,
   '1 hour': 1,
   '4 hours': 4,
@@ -23,13 +23,13 @@ const hours: Readonly<Record<string, number>> = {
   '30 days': 720,
 };
 /** End of a sentence about muted alarms, shared by several messages. */
-const effect = 'are still raised and listed, but run no action.';
-const lengthFields: readonly FieldProps[] = [
+const muteEffectText = 'are still raised and listed, but run no action.';
+const durationFields: readonly FieldProps[] = [
   {
     name: 'length',
     label: 'For',
     initial: '1 hour',
-    choices: Object.keys(hours),
+    choices: Object.keys(hoursByDurationLabel),
   },
   { name: 'note', label: 'Note', hint: 'Why' },
 ];
@@ -41,9 +41,13 @@ const targetFields: readonly FieldProps[] = [
 ];
 
 function mute({ length = '', from = '', ...inputs }: FormValues): Promise<unknown> {
-  const given = Object.entries(inputs).filter(([, text]) => text.trim() !== '');
-  const begin = from === '' ? {} : { fromMs: Date.parse(from) };
-  return post('alarms/mute', { ...Object.fromEntries(given), ...begin, forMs: (hours[length] ?? 1) * 3_600_000 });
+  const filledInputs = Object.entries(inputs).filter(([, text]) => text.trim() !== '');
+  const startTime = from === '' ? {} : { fromMs: Date.parse(from) };
+  return post('alarms/mute', {
+    ...Object.fromEntries(filledInputs),
+    ...startTime,
+    forMs: (hoursByDurationLabel[length] ?? 1) * 3_600_000,
+  });
 }
 
 /** The button that mutes a rule for a device, or the whole rule if its alarm has no device. */
@@ -52,9 +56,11 @@ export function MuteAlarm({ rule, device }: { rule: string; device: string | und
     <Action
       label="Mute"
       question={
-        device === undefined ? `All alarms of ${rule} ${effect}` : `The alarms of ${rule} for ${device} ${effect}`
+        device === undefined
+          ? `All alarms of ${rule} ${muteEffectText}`
+          : `The alarms of ${rule} for ${device} ${muteEffectText}`
       }
-      fields={lengthFields}
+      fields={durationFields}
       run={(values) => mute({ ...values, rule, device: device ?? '' })}
     />
   );
@@ -67,8 +73,8 @@ export function Mutes({ session }: { session: SessionInfo }): VNode {
   const add = (
     <Action
       label="Add a mute"
-      question={`Fill in at least one of the first four fields. Alarms that match all of them ${effect}`}
-      fields={[...targetFields, ...lengthFields]}
+      question={`Fill in at least one of the first four fields. Alarms that match all of them ${muteEffectText}`}
+      fields={[...targetFields, ...durationFields]}
       run={mute}
     >
       <label class="field">
@@ -78,7 +84,7 @@ export function Mutes({ session }: { session: SessionInfo }): VNode {
     </Action>
   );
   return (
-    <Card title="Mutes" note={`Muted alarms ${effect}`} tools={mayChange && add}>
+    <Card title="Mutes" note={`Muted alarms ${muteEffectText}`} tools={mayChange && add}>
       <Show of={loaded}>
         {(mutes) => (
           <Table

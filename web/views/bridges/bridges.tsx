@@ -85,7 +85,7 @@ function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange:
   // `trouble` is the reason why the bridge cannot write, and `intake.missed` counts events that never reached its
   // queue.
   const { name, type, state, trouble, counters, intake, received, parts } = bridge;
-  const reasons = Object.entries({ ...counters.dropped, missed: intake.missed }).filter(([, count]) => count > 0);
+  const dropCounts = Object.entries({ ...counters.dropped, missed: intake.missed }).filter(([, count]) => count > 0);
   return (
     <Card
       title={name}
@@ -107,8 +107,8 @@ function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange:
             ['Waiting', counters.waiting, `${numberToText(counters.inFlight)} in flight`],
             [
               'Dropped',
-              <Losses of={sumOf(reasons, ([, count]) => count)} />,
-              reasons.map(([reason, count]) => `${count} ${reason}`).join(', '),
+              <Losses of={sumOf(dropCounts, ([, count]) => count)} />,
+              dropCounts.map(([reason, count]) => `${count} ${reason}`).join(', '),
             ],
             ['Received', received.published],
           ]}

@@ -6,10 +6,10 @@ import { Notice } from '../../ui/basics.js';
 import { useWork } from '../../ui/forms.js';
 
 function resultToText({ server, node, isReached, note, tookMs }: Result): string {
-  const what = isReached
+  const outcome = isReached
     ? `${server} responds to node ${node} in ${tookMs} ms`
     : `${server} has failed from node ${node}`;
-  return note === undefined ? `${what}.` : `${what}: ${note}`;
+  return note === undefined ? `${outcome}.` : `${outcome}: ${note}`;
 }
 
 /**

@@ -43,24 +43,24 @@ interface BulkWorkProps<Item> {
  * warns before the page is closed.
  */
 function useProgress<Item>({ items, work, givesUp = true }: BulkWorkProps<Item>, signal: AbortSignal): Progress<Item> {
-  const [shown, setShown] = useState<Progress<Item>>({ done: 0, failures: [], state: 'running' });
+  const [displayedProgress, setShown] = useState<Progress<Item>>({ done: 0, failures: [], state: 'running' });
   useLayoutEffect(() => {
-    const leaving = new AbortController();
-    addEventListener('beforeunload', (event) => event.preventDefault(), { signal: leaving.signal });
-    let shownMs = 0;
+    const unloadWarning = new AbortController();
+    addEventListener('beforeunload', (event) => event.preventDefault(), { signal: unloadWarning.signal });
+    let lastUpdateMs = 0;
     const onProgress = (progress: Progress<Item>): void => {
-      if (performance.now() - shownMs < 100) return;
-      shownMs = performance.now();
+      if (performance.now() - lastUpdateMs < 100) return;
+      lastUpdateMs = performance.now();
       setShown(progress);
     };
     const run = async (): Promise<void> => {
       setShown(await runOnEach(items, work, { signal, onProgress, givesUp }));
-      leaving.abort();
+      unloadWarning.abort();
       refresh();
     };
     void run();
   }, []);
-  return shown;
+  return displayedProgress;
 }
 
 /** Runs `work` on each item as soon as it is mounted. Shows the progress, a Stop button and the failures. */
@@ -71,12 +71,12 @@ export function BulkWork<Item>(props: BulkWorkProps<Item>): VNode {
   const button = useRef<HTMLButtonElement>(null);
   useLayoutEffect(() => button.current?.focus(), []);
   const tried = done + failures.length;
-  const rest = `${countToText(items.length - tried)} ${items.length - tried === 1 ? 'was' : 'were'} not tried.`;
+  const untriedText = `${countToText(items.length - tried)} ${items.length - tried === 1 ? 'was' : 'were'} not tried.`;
   const endMessages = {
     running: '',
     ended: '',
-    stopped: `Stopped. ${rest}`,
-    'gave-up': `Stopped after ${failuresInRowMax} failures in a row. ${rest}`,
+    stopped: `Stopped. ${untriedText}`,
+    'gave-up': `Stopped after ${failuresInRowMax} failures in a row. ${untriedText}`,
   };
   const summary = [
     describe(done),
@@ -152,14 +152,14 @@ export function BulkDialog({
   onClose: () => void;
 }): VNode {
   const { label, question, result, isDangerous, givesUp = true, fields, prepare } = action;
-  const [begun, setBegun] = useState<{ readonly work: (device: string) => Promise<unknown> }>();
+  const [running, setBegun] = useState<{ readonly work: (device: string) => Promise<unknown> }>();
   const { error, start } = useWork();
   const names =
     devices.slice(0, 5).join(', ') + (devices.length > 5 ? ` and ${numberToText(devices.length - 5)} more` : '');
   return (
     <Modal title={`${label}: ${countToText(devices.length)}`} onClose={onClose}>
       {(close) =>
-        begun === undefined ? (
+        running === undefined ? (
           <form class="stack" onSubmit={onSubmit((values) => start(async () => setBegun({ work: prepare(values) })))}>
             <p>{question}</p>
             <p class="muted">
@@ -177,7 +177,7 @@ export function BulkDialog({
         ) : (
           <BulkWork
             items={devices}
-            work={(device) => begun.work(device).then(() => onDone(device))}
+            work={(device) => running.work(device).then(() => onDone(device))}
             nameOf={(device) => device}
             describe={(done) => `${countToText(done)} ${result}.`}
             givesUp={givesUp}

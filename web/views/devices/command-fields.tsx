@@ -17,7 +17,7 @@ const anyValueModel: ValueModel = { type: 'any' };
 /**
  * How long to queue a command for an offline device, as `[milliseconds, label]`. The empty value means not to queue it.
  */
-const keepChoices = [
+const offlineChoices = [
   ['', 'Fail'],
   ['3600000', 'Keep the command for 1 hour'],
   ['86400000', 'Keep the command for 1 day'],
@@ -38,15 +38,15 @@ export function CommandFields({ command }: { command: CommandModel | undefined }
     />
   );
   // If the model declares no input for the command, the field is only offered under "More options".
-  const isPlain = command !== undefined && command.input === undefined;
+  const declaresNoInput = command !== undefined && command.input === undefined;
   return (
     <>
-      {!isPlain && input}
+      {!declaresNoInput && input}
       <details>
         <summary>More options</summary>
         <div class="device-fields">
-          {isPlain && input}
-          <SelectField name="keep" label="If the device is offline" choices={keepChoices} />
+          {declaresNoInput && input}
+          <SelectField name="keep" label="If the device is offline" choices={offlineChoices} />
           <SelectField name="wait" label="The command is done when" choices={waitChoices} />
         </div>
       </details>
@@ -75,7 +75,7 @@ export function readCommand(
  * A select, named `name`, for a command or property of a model, followed by the inputs of the selected one. If `parts`
  * is undefined, the user types the name.
  */
-function PartChoice<Part extends { readonly title?: string }>({
+function CommandOrPropertySelect<Part extends { readonly title?: string }>({
   label,
   parts,
   children,
@@ -88,11 +88,16 @@ function PartChoice<Part extends { readonly title?: string }>({
   return (
     <>
       <Labelled label={label}>
-        {(own) =>
+        {(controlProps) =>
           parts === undefined ? (
-            <input {...own} name="name" required autocomplete="off" spellcheck={false} />
+            <input {...controlProps} name="name" required autocomplete="off" spellcheck={false} />
           ) : (
-            <select {...own} name="name" value={name} onInput={({ currentTarget }) => setName(currentTarget.value)}>
+            <select
+              {...controlProps}
+              name="name"
+              value={name}
+              onInput={({ currentTarget }) => setName(currentTarget.value)}
+            >
               {Object.entries(parts).map(([one, part]) => (
                 <option key={one} value={one}>
                   {toVisible(titleOf(one, part))}
@@ -112,9 +117,9 @@ function PartChoice<Part extends { readonly title?: string }>({
 /** Form fields to select a command of a product and enter its input. */
 export function AnyCommandFields({ product }: { product: ProductModel | undefined }): VNode {
   return (
-    <PartChoice label="Command" parts={product?.commands}>
+    <CommandOrPropertySelect label="Command" parts={product?.commands}>
       {(command) => <CommandFields command={command} />}
-    </PartChoice>
+    </CommandOrPropertySelect>
   );
 }
 
@@ -140,11 +145,11 @@ export function hasChoice(parts: object | undefined): boolean {
 /** Form fields to select a writable property of a product and enter its value. */
 export function AnyValueFields({ product }: { product: ProductModel | undefined }): VNode {
   return (
-    <PartChoice label="Property" parts={findWritable(product)}>
+    <CommandOrPropertySelect label="Property" parts={findWritable(product)}>
       {(model) => (
         <ModelField fieldKey="value" name="Value" model={{ ...(model ?? anyValueModel), title: 'Value' }} isRequired />
       )}
-    </PartChoice>
+    </CommandOrPropertySelect>
   );
 }
 

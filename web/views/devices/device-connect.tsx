@@ -38,7 +38,7 @@ export function Connect(props: ConnectProps): VNode {
  * first, and among them those of the page's node.
  */
 function ConnectCommand({ info, product, session, fleet }: ConnectProps & { fleet: FleetListeners }): VNode {
-  const [chosen, choose] = useState('');
+  const [selectedName, choose] = useState('');
   const [nowMs] = useState(Date.now);
   const { device, secretNames = [] } = info;
   const sender: Sender = {
@@ -61,7 +61,7 @@ function ConnectCommand({ info, product, session, fleet }: ConnectProps & { flee
   const usable = fleet.listeners
     .filter((one) => one.protocols.includes('json') && findLogin(one, sender) !== undefined)
     .toSorted((one, other) => rank(one) - rank(other));
-  const listener = usable.find((one) => nameOf(one) === chosen) ?? usable[0];
+  const listener = usable.find((one) => nameOf(one) === selectedName) ?? usable[0];
   if (listener === undefined) return <NextStep text={explainNoListener(fleet)} />;
   if (!hasJsonTopic(device)) {
     return (
@@ -72,8 +72,12 @@ function ConnectCommand({ info, product, session, fleet }: ConnectProps & { flee
     <div class="stack">
       {usable.length > 1 && (
         <Labelled label="Listener">
-          {(own) => (
-            <select {...own} value={nameOf(listener)} onInput={({ currentTarget }) => choose(currentTarget.value)}>
+          {(controlProps) => (
+            <select
+              {...controlProps}
+              value={nameOf(listener)}
+              onInput={({ currentTarget }) => choose(currentTarget.value)}
+            >
               {usable.map((one) => (
                 <option key={nameOf(one)}>{nameOf(one)}</option>
               ))}
@@ -84,7 +88,7 @@ function ConnectCommand({ info, product, session, fleet }: ConnectProps & { flee
       <CopyableLine text={toConnectLine(listener, hostFor(listener), sender)} />
       <Notice
         tone={info.disabled === true ? 'warn' : 'info'}
-        text={info.disabled === true ? 'The device is disabled, so it is refused.' : explain(listener, sender)}
+        text={info.disabled === true ? 'The device is disabled, so it is refused.' : listSetupHints(listener, sender)}
       />
     </div>
   );
@@ -105,7 +109,7 @@ function explainNoListener({ listeners, missing, userPrefix }: FleetListeners): 
 }
 
 /** Returns hints on what the user must fill in or set up before the command works. */
-function explain(listener: Listener, sender: Sender): string {
+function listSetupHints(listener: Listener, sender: Sender): string {
   const login = findLogin(listener, sender);
   const hints = [
     login === 'device' && explainPassword(sender),

@@ -24,7 +24,7 @@ export function DeviceNow({
   alarms: readonly Alarm[];
   properties: Readonly<Record<string, unknown>> | undefined;
 }): VNode {
-  const alarmed = listAlarmed(alarms);
+  const alarmedProperties = listAlarmed(alarms);
   // Flattens nested properties into their scalar values, in the order of the product's model.
   const values = Object.keys({ ...product?.properties, ...properties })
     .flatMap((name) => Array.from(leavesOf(keyToPath(name), findOwn(properties, name))))
@@ -44,7 +44,7 @@ export function DeviceNow({
       ))}
       {values.length > 0 && (
         <dl class="card device-now">
-          {putFirst(values, alarmed)
+          {putFirst(values, alarmedProperties)
             .slice(0, valuesMax)
             .map(({ property, value }) => {
               const { title, unit = '' } = describeProperty(product ? [product] : [], { device, property });
@@ -53,7 +53,7 @@ export function DeviceNow({
                   <dt>
                     <Text of={title} max={60} />
                   </dt>
-                  <dd class={alarmed.includes(property) ? 'losses' : undefined}>
+                  <dd class={alarmedProperties.includes(property) ? 'losses' : undefined}>
                     <Text of={`${valueToText(value, findOwn(product?.properties, property))} ${unit}`} max={40} />
                   </dd>
                 </div>

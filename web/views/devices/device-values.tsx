@@ -30,7 +30,7 @@ interface LatestValues {
  *
  * A desired value (`wanted`) is one that the cluster writes to the device until the device reports it. It can be set
  * for the device itself, or be inherited from its product or one of its labels. `wanted` has all of these merged, and
- * `own` only those of the device itself, which are the only ones that can be removed here.
+ * `ownDesired` only those of the device itself, which are the only ones that can be removed here.
  */
 export function Values({
   info: { device, wanted },
@@ -38,10 +38,10 @@ export function Values({
   mayChange,
   values,
 }: DeviceProps & { values: Loaded<LatestValues> }): VNode {
-  const own = useApi(wanted && address('devices/wanted', { target: device }), 5000).data;
-  const isOwn = (name: string): boolean => findOwn(own?.[0]?.values, name) !== undefined;
+  const ownDesired = useApi(wanted && address('devices/wanted', { target: device }), 5000).data;
+  const hasOwnDesiredValue = (name: string): boolean => findOwn(ownDesired?.[0]?.values, name) !== undefined;
   const modelOf = (name: string): ValueModel | undefined => findOwn(product?.properties, name);
-  const isWritable = Object.values(product?.properties ?? {}).some(({ write }) => write === true);
+  const hasWritableProperty = Object.values(product?.properties ?? {}).some(({ write }) => write === true);
   const tools = (
     <>
       {wanted && <DesiredBadge of={wanted.state} />}
@@ -54,7 +54,9 @@ export function Values({
     return (
       <>
         {toValue(value, modelOf(name))}{' '}
-        {own !== undefined && !isOwn(name) && <small class="muted">by its product or a label</small>}
+        {ownDesired !== undefined && !hasOwnDesiredValue(name) && (
+          <small class="muted">by its product or a label</small>
+        )}
       </>
     );
   };
@@ -76,17 +78,17 @@ export function Values({
             columns={[
               ['Property', (name) => <Titled name={name} model={modelOf(name)} />],
               ['Reported', (name) => toValue(findOwn(properties, name), modelOf(name))],
-              (isWritable || wanted !== undefined) && ['Desired', toDesired],
+              (hasWritableProperty || wanted !== undefined) && ['Desired', toDesired],
               ['Reported at', (name) => findOwn(timesMs, name) && timeToText(timesMs[name]), 'wide'],
               mayChange &&
-                (isWritable || wanted !== undefined) && [
+                (hasWritableProperty || wanted !== undefined) && [
                   'Actions',
                   (name) => (
                     <RowTools
                       device={device}
                       name={name}
                       model={modelOf(name)}
-                      isWanted={isOwn(name)}
+                      isWanted={hasOwnDesiredValue(name)}
                       initial={findOwn(wanted?.values, name) ?? findOwn(properties, name)}
                     />
                   ),
@@ -105,7 +107,12 @@ function SetAnyValue({ device }: { device: string }): VNode {
   return (
     <DialogButton label="Set a value">
       {(close) => (
-        <SetDialog label="Set a value" device={device} read={(typed) => readAnyValue(typed, undefined)} onClose={close}>
+        <SetDialog
+          label="Set a value"
+          device={device}
+          read={(formValues) => readAnyValue(formValues, undefined)}
+          onClose={close}
+        >
           <AnyValueFields product={undefined} />
         </SetDialog>
       )}
@@ -161,7 +168,7 @@ function RowTools({
             <SetDialog
               label={toVisible(`Set ${title}`, 60)}
               device={device}
-              read={(typed) => ({ [name]: readModelField(typed, 'value', name, model) ?? {} })}
+              read={(formValues) => ({ [name]: readModelField(formValues, 'value', name, model) ?? {} })}
               onClose={close}
             >
               <ModelField fieldKey="value" name={name} model={model} initial={initial} isRequired />
@@ -195,10 +202,10 @@ function SetDialog({
   onClose: () => void;
   children: VNode;
 }): VNode {
-  const set = async (typed: FormValues): Promise<unknown> =>
-    typed['way'] === 'want'
-      ? post('devices/want', { target: device, values: read(typed) })
-      : post('devices/command', { device, name: 'write', input: read(typed) });
+  const set = async (formValues: FormValues): Promise<unknown> =>
+    formValues['way'] === 'want'
+      ? post('devices/want', { target: device, values: read(formValues) })
+      : post('devices/command', { device, name: 'write', input: read(formValues) });
   return (
     <Dialog label={label} question={`The value goes to ${device}.`} run={set} onClose={onClose}>
       {children}

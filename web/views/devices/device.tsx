@@ -133,10 +133,10 @@ function Head({ info, product, mayChange, alarmCount }: DeviceProps & { alarmCou
 function DeviceDetails({ info, product }: { info: DeviceInfo; product: ProductModel | undefined }): VNode {
   const { device, sinceMs, reason, node, edge, via, parent = via, labels, settings, secretNames } = info;
   const name = nameToRef(device).product;
-  const others = listOtherLabels(labels);
-  const toSetting = ([own, value]: readonly [string, unknown]): readonly [string, string] => {
-    const model = findOwn(product?.settings, own);
-    return [titleOf(own, model), model === undefined ? settingToText(value) : valueWithUnit(value, model)];
+  const otherLabels = listOtherLabels(labels);
+  const toSetting = ([settingName, value]: readonly [string, unknown]): readonly [string, string] => {
+    const model = findOwn(product?.settings, settingName);
+    return [titleOf(settingName, model), model === undefined ? settingToText(value) : valueWithUnit(value, model)];
   };
   return (
     <DetailList
@@ -157,8 +157,8 @@ function DeviceDetails({ info, product }: { info: DeviceInfo; product: ProductMo
         ['Secrets', secretNames?.join(', ') ?? 'none'],
         [
           'Labels',
-          others.length > 0 && (
-            <Chips of={others} linkOf={(by, site) => linkTo('sites', { by, site: toSite(device, site) })} />
+          otherLabels.length > 0 && (
+            <Chips of={otherLabels} linkOf={(by, site) => linkTo('sites', { by, site: toSite(device, site) })} />
           ),
         ],
         ['Settings', settings && <Chips of={Object.entries(settings).map(toSetting)} />],

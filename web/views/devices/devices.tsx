@@ -72,8 +72,8 @@ function List(props: ListProps): VNode {
   const { data: counts, error } = useApi(address('devices/count', { product, label }), 10_000);
   // True if there are no devices at all: the first page is empty although no filter is set.
   const isUnused = page.data?.devices.length === 0 && Object.values(filter).join('') + parameter('after') === '';
-  const seen = page.data?.devices.map(({ device }) => nameToRef(device).product) ?? [];
-  const choices = [...new Set(['', product, ...products.map(({ name }) => name), ...seen])].toSorted();
+  const listedProducts = page.data?.devices.map(({ device }) => nameToRef(device).product) ?? [];
+  const choices = [...new Set(['', product, ...products.map(({ name }) => name), ...listedProducts])].toSorted();
   return (
     <>
       <Notice text={error === page.error ? '' : error} />
@@ -111,7 +111,7 @@ function List(props: ListProps): VNode {
  */
 function Tools({ session, products, filter, page: { devices, scope } }: ListProps & { page: DeviceTablePage }): VNode {
   const properties = findProperties(devices, products);
-  const adding = { products: products.map(({ name }) => name), product: filter.product, scope };
+  const addDialogProps = { products: products.map(({ name }) => name), product: filter.product, scope };
   const mayAdd = session.manage.includes('devices') && mayAddDevices(scope);
   return (
     <>
@@ -125,11 +125,11 @@ function Tools({ session, products, filter, page: { devices, scope } }: ListProp
       )}
       {mayAdd && (
         <>
-          <DialogButton label="Import">{(close) => <ImportDialog {...adding} onClose={close} />}</DialogButton>
+          <DialogButton label="Import">{(close) => <ImportDialog {...addDialogProps} onClose={close} />}</DialogButton>
           <DialogButton label="Add a device" isPrimary>
-            {(close) => <AddDialog {...adding} onClose={close} />}
+            {(close) => <AddDialog {...addDialogProps} onClose={close} />}
           </DialogButton>
-          {parameter('new') !== '' && <AddDialog {...adding} onClose={endAdding} />}
+          {parameter('new') !== '' && <AddDialog {...addDialogProps} onClose={endAdding} />}
         </>
       )}
     </>

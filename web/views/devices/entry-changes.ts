@@ -35,19 +35,19 @@ export function readSetting(text: string): unknown {
  * is the noun for those errors, `label` or `setting`.
  */
 export function findChanges(what: string, before: readonly Pair[], typed: readonly Pair[]): readonly Pair[] {
-  const [old, now] = [new Map(before), new Map<string, string>()];
-  for (const [given, text] of typed) {
+  const [old, current] = [new Map(before), new Map<string, string>()];
+  for (const [typedName, text] of typed) {
     // Names are trimmed, except for an existing one, which may have been stored with spaces.
-    const name = old.has(given) ? given : given.trim();
+    const name = old.has(typedName) ? typedName : typedName.trim();
     if (name === '' && text === '') continue;
     if (name === '' && !old.has(name)) throw new Error(`A ${what} has no name.`);
-    if (now.has(name)) throw new Error(`The ${what} ${name} is there twice.`);
+    if (current.has(name)) throw new Error(`The ${what} ${name} is there twice.`);
     if (text === '') throw new Error(`The ${what} ${name} has no value. Give it one, or remove it.`);
-    now.set(name, text);
+    current.set(name, text);
   }
-  return [...new Set([...old.keys(), ...now.keys()])]
-    .filter((name) => old.get(name) !== now.get(name))
-    .map((name) => [name, now.get(name) ?? '']);
+  return [...new Set([...old.keys(), ...current.keys()])]
+    .filter((name) => old.get(name) !== current.get(name))
+    .map((name) => [name, current.get(name) ?? '']);
 }
 
 /** Generates a secret of 120 random bits, in characters that are safe for any shell and device. */

@@ -77,7 +77,7 @@ export function AddDialog({
         hint="Optional. The device needs it at a listener with logins. It cannot be read again."
         isRequired={false}
       />
-      <Pairs what="label" legend="Labels" pairs={labels} onChange={setLabels} />
+      <PairsEditor what="label" legend="Labels" pairs={labels} onChange={setLabels} />
     </Dialog>
   );
 }
@@ -111,22 +111,24 @@ export function EditDialog({
 }): VNode {
   const { device, parent: oldParent = '' } = info;
   // Settings that the product's model declares get inputs of their type. All others are edited as name-value strings.
-  const declared = listTypedSettings(product, info.settings);
-  const oldSettings = settingsToPairs(info.settings).filter(([name]) => !declared.some((one) => one.name === name));
+  const typedSettings = listTypedSettings(product, info.settings);
+  const oldSettings = settingsToPairs(info.settings).filter(
+    ([name]) => !typedSettings.some((one) => one.name === name),
+  );
   const [labels, setLabels] = useState(listOtherLabels(info.labels));
   const [settings, setSettings] = useState<readonly Pair[]>(oldSettings);
-  const save = async (typed: FormValues): Promise<unknown> => {
-    const { parent = '', displayName = '' } = typed;
+  const save = async (formValues: FormValues): Promise<unknown> => {
+    const { parent = '', displayName = '' } = formValues;
     const allLabels = withName(labels, toNameLabel(info.labels), displayName);
-    const changed = declared.flatMap(({ name, model, value }) => {
-      const now = readModelField(typed, toFieldKey('setting', name), name, model);
+    const changedTypedSettings = typedSettings.flatMap(({ name, model, value }) => {
+      const newValue = readModelField(formValues, toFieldKey('setting', name), name, model);
       // An empty string removes the setting.
-      return JSON.stringify(now) === JSON.stringify(value) ? [] : [[name, now ?? ''] as const];
+      return JSON.stringify(newValue) === JSON.stringify(value) ? [] : [[name, newValue ?? ''] as const];
     });
     const entry: DeviceEntry = {
       labels: Object.fromEntries(findChanges('label', Object.entries(info.labels ?? {}), allLabels)),
       settings: Object.fromEntries([
-        ...changed,
+        ...changedTypedSettings,
         ...findChanges('setting', oldSettings, settings).map(([name, text]) => [name, readSetting(text)] as const),
       ]),
       ...(parent !== oldParent && { parent: parent.trim() }),
@@ -141,10 +143,10 @@ export function EditDialog({
       onClose={onClose}
     >
       <NameField initial={findDisplayName(info.labels) ?? ''} />
-      <Pairs what="label" legend="Labels" pairs={labels} onChange={setLabels} />
-      {declared.length > 0 && <TypedSettings of={declared} />}
+      <PairsEditor what="label" legend="Labels" pairs={labels} onChange={setLabels} />
+      {typedSettings.length > 0 && <TypedSettings of={typedSettings} />}
       {(product?.settings === undefined || oldSettings.length > 0) && (
-        <Pairs
+        <PairsEditor
           what="setting"
           legend={product?.settings === undefined ? 'Settings' : 'Settings as text'}
           pairs={settings}
@@ -181,7 +183,7 @@ function TypedSettings({ of }: { of: ReturnType<typeof listTypedSettings> }): VN
 }
 
 /** How long the old secret stays valid, as `[milliseconds, label]`. The empty value revokes it immediately. */
-const overlaps = [
+const overlapChoices = [
   ['', 'Ends immediately, and the device is disconnected'],
   ['3600000', 'Counts for 1 more hour'],
   ['86400000', 'Counts for 1 more day'],
@@ -218,7 +220,7 @@ export function SecretDialog({
         offers={[...new Set(['password', 'accessToken', ...secretNames])]}
         isRequired
       />
-      {secretNames.length > 0 && <SelectField name="overlap" label="The old secret" choices={overlaps} />}
+      {secretNames.length > 0 && <SelectField name="overlap" label="The old secret" choices={overlapChoices} />}
     </Dialog>
   );
 }
@@ -227,10 +229,10 @@ function SecretField({ label, hint, isRequired }: { label: string; hint?: string
   const [secret, setSecret] = useState('');
   return (
     <Labelled label={label} hint={hint}>
-      {(own) => (
+      {(controlProps) => (
         <div class="device-inputs">
           <input
-            {...own}
+            {...controlProps}
             name="secret"
             value={secret}
             required={isRequired}
@@ -248,7 +250,7 @@ function SecretField({ label, hint, isRequired }: { label: string; hint?: string
 }
 
 /** An editable list of names and values. `what` is the noun for one pair, `label` or `setting`. */
-function Pairs({
+function PairsEditor({
   what,
   legend,
   pairs,

@@ -39,17 +39,18 @@ export function ExportDialog({
   const save = async ({ format = 'csv' }: FormValues): Promise<void> => {
     const { DeviceTable, toJsonLine } = await import('../../../src/features/devices/commands/device-table.js');
     const devices: ExportedDevice[] = [];
-    const last = only && [...only].toSorted().at(-1);
+    const lastSelectedName = only && [...only].toSorted().at(-1);
     // The state or labels of a selected device may have changed since it was selected, so filter by name only.
     const query = only === undefined ? filter : { search: filter.search, product: filter.product };
     for (let after: string | undefined = ''; after !== undefined;) {
       setNote(`${countToText(devices.length)} so far…`);
-      const at: string = after;
-      const page = await get(address('devices/export', { ...query, after: at, limit: 1000 }));
+      const cursor: string = after;
+      const page = await get(address('devices/export', { ...query, after: cursor, limit: 1000 }));
       if (signal.aborted) return;
       devices.push(...page.devices.filter(({ device }) => only?.has(device) ?? true));
       // Pages are sorted by name, so stop once the last selected device has been read.
-      after = last !== undefined && (page.next ?? last) >= last ? undefined : page.next;
+      after =
+        lastSelectedName !== undefined && (page.next ?? lastSelectedName) >= lastSelectedName ? undefined : page.next;
     }
     if (devices.length === 0) return setNote('None of these devices has an entry, so there is nothing to save.');
     const table = new DeviceTable();

@@ -36,7 +36,7 @@ export interface ImportProps {
 
 /** Maximum number of rows that get a dry run. Each dry run is a request, and writes an entry to the audit log. */
 const dryRunRowsMax = 500;
-const shownMax = 100;
+const previewRowsMax = 100;
 /** Tone and label of each result. The order of the keys is the sort order of the preview. */
 const badges = {
   refused: ['bad', 'refuse'],
@@ -50,17 +50,17 @@ const badges = {
  * dry-run the first rows to preview what would change. After confirmation it sends one request for each row, and skips
  * those that the preview refused.
  */
-export function ImportDialog({ products, product: first, scope, onClose }: ImportProps): VNode {
+export function ImportDialog({ products, product: initialProduct, scope, onClose }: ImportProps): VNode {
   const [file, setFile] = useState<File>();
-  const [product, setProduct] = useState(first);
-  const [isBegun, setBegun] = useState(false);
+  const [product, setProduct] = useState(initialProduct);
+  const [isImporting, setImporting] = useState(false);
   const preview = usePreview(file, product, scope);
   const refused = new Set(preview.data?.trials.filter(({ result }) => result === 'refused').map(({ line }) => line));
   const rows = preview.data?.rows.filter(({ line }) => !refused.has(line)) ?? [];
   return (
     <Modal title="Import devices" onClose={onClose}>
       {(close) =>
-        isBegun ? (
+        isImporting ? (
           <Importing rows={rows} skipped={refused.size} scope={scope} close={close} />
         ) : (
           <>
@@ -68,14 +68,22 @@ export function ImportDialog({ products, product: first, scope, onClose }: Impor
               label="File"
               hint="CSV with a header such as product,id,password,site, or JSON lines. Other columns become settings if the product declares them, or else labels."
             >
-              {(own) => (
-                <input {...own} type="file" onChange={({ currentTarget }) => setFile(currentTarget.files?.[0])} />
+              {(controlProps) => (
+                <input
+                  {...controlProps}
+                  type="file"
+                  onChange={({ currentTarget }) => setFile(currentTarget.files?.[0])}
+                />
               )}
             </Labelled>
             <Labelled label="Product of rows that name none">
-              {(own) => (
-                <select {...own} value={product} onInput={({ currentTarget }) => setProduct(currentTarget.value)}>
-                  {[...new Set(['', first, ...products])].map((one) => (
+              {(controlProps) => (
+                <select
+                  {...controlProps}
+                  value={product}
+                  onInput={({ currentTarget }) => setProduct(currentTarget.value)}
+                >
+                  {[...new Set(['', initialProduct, ...products])].map((one) => (
                     <option key={one} value={one}>
                       {one || 'none'}
                     </option>
@@ -91,7 +99,7 @@ export function ImportDialog({ products, product: first, scope, onClose }: Impor
                 Cancel
               </button>
               {rows.length > 0 && (
-                <button type="button" class="primary" onClick={() => setBegun(true)}>
+                <button type="button" class="primary" onClick={() => setImporting(true)}>
                   Import {countToText(rows.length)}
                 </button>
               )}
@@ -144,21 +152,21 @@ function PreviewRows({ preview, products }: { preview: Preview; products: readon
   const { columns, rows, trials } = preview;
   const count = (expected: DryRunRow['result']): string =>
     numberToText(trials.filter(({ result }) => result === expected).length);
-  const rest =
+  const untriedRowsText =
     rows.length > dryRunRowsMax
       ? ` ${countToText(rows.length - dryRunRowsMax, 'further row')} can be read, and are not compared with the cluster.`
       : '';
-  const unknown = [...preview.products].filter((name) => !products.includes(name));
+  const unknownProducts = [...preview.products].filter((name) => !products.includes(name));
   return (
     <>
       <Notice
         tone="info"
-        text={`${count('added')} to add, ${count('changed')} to change, ${count('unchanged')} unchanged, ${count('refused')} to refuse.${rest} Nothing is changed yet.`}
+        text={`${count('added')} to add, ${count('changed')} to change, ${count('unchanged')} unchanged, ${count('refused')} to refuse.${untriedRowsText} Nothing is changed yet.`}
       />
-      {unknown.length > 0 && products.length > 0 && (
+      {unknownProducts.length > 0 && products.length > 0 && (
         <Notice
           tone="warn"
-          text={`There is no model for the product ${unknown.slice(0, 10).join(', ')}. Capital letters matter.`}
+          text={`There is no model for the product ${unknownProducts.slice(0, 10).join(', ')}. Capital letters matter.`}
         />
       )}
       <Notice tone="warn" text={preview.warnings.join('\n')} />
@@ -169,7 +177,7 @@ function PreviewRows({ preview, products }: { preview: Preview; products: readon
       )}
       <Table
         name="Preview"
-        rows={trials.slice(0, shownMax)}
+        rows={trials.slice(0, previewRowsMax)}
         empty="The file has no rows."
         columns={[
           ['Line', ({ line }) => line, 'right'],
@@ -180,7 +188,7 @@ function PreviewRows({ preview, products }: { preview: Preview; products: readon
           ['Note', ({ note }) => note, 'wide'],
         ]}
       />
-      {trials.length > shownMax && <p class="muted">The first {shownMax} are shown, refused rows first.</p>}
+      {trials.length > previewRowsMax && <p class="muted">The first {previewRowsMax} are shown, refused rows first.</p>}
     </>
   );
 }

@@ -40,7 +40,7 @@ export async function readImportPlan(
 ): Promise<ImportPlan> {
   const file = openFile(bytes, product, models);
   // Warns about likely typos in the values of settings, such as `9O` among `90` and `85`.
-  const strays = new SettingTypoDetector(models, file.delimiter);
+  const typoDetector = new SettingTypoDetector(models, file.delimiter);
   const rows: ImportRow[] = [];
   const errors: { line: number; fault: string }[] = [];
   for await (const row of file.rows) {
@@ -48,13 +48,13 @@ export async function readImportPlan(
     if ('fault' in row) errors.push({ ...row, fault: row.fault.replace('give --product', 'give a product above') });
     else {
       rows.push(row);
-      strays.add(row);
+      typoDetector.add(row);
     }
     // Yield to the browser, so that it can paint and handle input.
     if ((rows.length + errors.length) % 2000 === 0) await new Promise((resolve) => void setTimeout(resolve));
   }
   const products = new Set(rows.map(({ device }) => nameToRef(device).product));
-  const warnings = strays.list().map(({ line, text }) => `Line ${line}: ${text}.`);
+  const warnings = typoDetector.list().map(({ line, text }) => `Line ${line}: ${text}.`);
   for (const note of file.notes) warnings.push(`The import has ${note}.`);
   return { columns: file.columns.filter(({ title }) => title !== ''), rows, faults: errors, products, warnings };
 }

@@ -22,7 +22,7 @@ import { Chips, StateBadge, CheckboxField, DesiredBadge } from './parts.js';
 
 const [defaultColumnCount, columnsMax, summaryValuesMax] = [4, 12, 3];
 
-function readChosen(): readonly string[] {
+function readChosenColumns(): readonly string[] {
   return splitNames(parameter('columns')).slice(0, columnsMax);
 }
 
@@ -30,7 +30,7 @@ function readChosen(): readonly string[] {
 export function listRequestedProperties(products: readonly ProductModel[], product: string): readonly string[] {
   const models = products.filter(({ name }) => product === '' || name === product);
   const defaults = models.flatMap(({ properties = {} }) => Object.keys(properties).slice(0, defaultColumnCount));
-  return [...new Set([...readChosen(), ...defaults])].slice(0, 60);
+  return [...new Set([...readChosenColumns(), ...defaults])].slice(0, 60);
 }
 
 /** The properties that can be shown as columns when all rows belong to one product. */
@@ -45,12 +45,12 @@ export function findProperties(
   rows: readonly DeviceTableRow[],
   products: readonly ProductModel[],
 ): Properties | undefined {
-  const [name, other] = new Set(rows.map(({ device }) => nameToRef(device).product));
-  if (name === undefined || other !== undefined) return undefined;
+  const [name, secondProduct] = new Set(rows.map(({ device }) => nameToRef(device).product));
+  if (name === undefined || secondProduct !== undefined) return undefined;
   const product = products.find((one) => one.name === name);
   const reported = rows.flatMap(({ values }) => Object.keys(values)).toSorted();
   const all = [...new Set([...Object.keys(product?.properties ?? {}), ...reported])];
-  const chosen = readChosen().filter((one) => all.includes(one));
+  const chosen = readChosenColumns().filter((one) => all.includes(one));
   return { product, all, shown: chosen.length > 0 ? chosen : all.slice(0, defaultColumnCount) };
 }
 
@@ -167,8 +167,8 @@ export function ColumnsDialog({
   properties: Properties;
   onClose: () => void;
 }): VNode {
-  const choose = async (ticks: FormValues): Promise<void> => {
-    const chosen = all.filter((_name, index) => `c${index}` in ticks);
+  const choose = async (checkedBoxes: FormValues): Promise<void> => {
+    const chosen = all.filter((_name, index) => `c${index}` in checkedBoxes);
     if (chosen.length > columnsMax) throw new Error(`Choose at most ${columnsMax} properties.`);
     location.hash = linkWith({ columns: joinNames(chosen) });
   };

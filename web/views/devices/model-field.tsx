@@ -25,11 +25,12 @@ export function ModelField(props: ModelFieldProps): VNode {
     const hint = [isRequired ? '' : 'optional', model.oneOf === undefined ? limitsToText(model) : ''];
     return (
       <Labelled label={labelOf(name, model)} hint={hint.filter(Boolean).join(', ')}>
-        {(own) => toInput({ ...own, name: fieldKey, required: isRequired }, props)}
+        {(controlProps) => toInput({ ...controlProps, name: fieldKey, required: isRequired }, props)}
       </Labelled>
     );
   }
-  const given = typeof initial === 'object' && initial !== null ? Object.fromEntries(Object.entries(initial)) : {};
+  const initialFields =
+    typeof initial === 'object' && initial !== null ? Object.fromEntries(Object.entries(initial)) : {};
   return (
     <fieldset class="device-fields">
       <legend>
@@ -37,14 +38,14 @@ export function ModelField(props: ModelFieldProps): VNode {
       </legend>
       {Object.entries(model.fields)
         .filter(([, field]) => field.write !== false)
-        .map(([own, field]) => (
+        .map(([fieldName, field]) => (
           <ModelField
-            key={own}
-            fieldKey={toFieldKey(fieldKey, own)}
-            name={own}
+            key={fieldName}
+            fieldKey={toFieldKey(fieldKey, fieldName)}
+            name={fieldName}
             model={field}
             isRequired={isRequired && field.required === true}
-            initial={findOwn(given, own)}
+            initial={findOwn(initialFields, fieldName)}
           />
         ))}
     </fieldset>
@@ -52,19 +53,19 @@ export function ModelField(props: ModelFieldProps): VNode {
 }
 
 /**
- * Returns the input element that suits the model's type. `own` has its HTML attributes. The value of a select option is
+ * Returns the input element that suits the model's type. `attributes` has its HTML attributes. The value of a select option is
  * the index of the choice, so that its type is preserved.
  */
 function toInput(
-  own: { readonly name: string; readonly required: boolean },
+  attributes: { readonly name: string; readonly required: boolean },
   { model, initial }: ModelFieldProps,
 ): VNode {
   const { type, min, max, lengthMax } = model;
   const choices = choicesOf(model);
   if (choices !== undefined) {
     return (
-      <select {...own}>
-        <option value="">{own.required ? 'Choose…' : 'not given'}</option>
+      <select {...attributes}>
+        <option value="">{attributes.required ? 'Choose…' : 'not given'}</option>
         {choices.map((one, index) => (
           <option key={index} value={index} selected={one === initial}>
             {toVisible(String(one))}
@@ -74,16 +75,18 @@ function toInput(
     );
   }
   const text = typeof initial === 'string' || typeof initial === 'number' ? String(initial) : '';
-  if (type === 'text') return <input {...own} defaultValue={text} maxLength={lengthMax} autocomplete="off" />;
-  if (type === 'time') return <input {...own} type="datetime-local" step={1} />;
-  if (type === 'number') return <input {...own} type="number" step="any" min={min} max={max} defaultValue={text} />;
+  if (type === 'text') return <input {...attributes} defaultValue={text} maxLength={lengthMax} autocomplete="off" />;
+  if (type === 'time') return <input {...attributes} type="datetime-local" step={1} />;
+  if (type === 'number') {
+    return <input {...attributes} type="number" step="any" min={min} max={max} defaultValue={text} />;
+  }
   if (type === 'integer') {
-    return <input {...own} type="number" min={min && Math.ceil(min)} max={max} defaultValue={text} />;
+    return <input {...attributes} type="number" min={min && Math.ceil(min)} max={max} defaultValue={text} />;
   }
   const example = type === 'any' ? '{"on": true}' : JSON.stringify(sampleOf(model, Date.now()));
   return (
     <textarea
-      {...own}
+      {...attributes}
       rows={2}
       placeholder={`JSON, such as ${example}`}
       spellcheck={false}

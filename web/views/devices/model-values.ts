@@ -97,10 +97,13 @@ export function readModelField(
   model: ValueModel,
 ): unknown {
   if (model.type === 'object' && model.fields !== undefined) {
-    const given = Object.entries(model.fields)
-      .map(([own, field]) => [own, readModelField(formValues, toFieldKey(key, own), own, field)] as const)
+    const fieldValues = Object.entries(model.fields)
+      .map(
+        ([fieldName, field]) =>
+          [fieldName, readModelField(formValues, toFieldKey(key, fieldName), fieldName, field)] as const,
+      )
       .filter(([, value]) => value !== undefined);
-    return given.length === 0 ? undefined : Object.fromEntries(given);
+    return fieldValues.length === 0 ? undefined : Object.fromEntries(fieldValues);
   }
   const text = formValues[key] ?? '';
   if (text === '') return undefined;

@@ -107,18 +107,18 @@ export function AutocompleteField({
 }): VNode {
   return (
     <Labelled label={label} hint={hint}>
-      {(own) => (
+      {(controlProps) => (
         <>
           <input
-            {...own}
+            {...controlProps}
             name={name}
             defaultValue={initial}
-            list={`${own.id}-list`}
+            list={`${controlProps.id}-list`}
             required={isRequired}
             autocomplete="off"
             spellcheck={false}
           />
-          <datalist id={`${own.id}-list`}>
+          <datalist id={`${controlProps.id}-list`}>
             {offers.map((one) => (
               <option key={one} value={one} />
             ))}
@@ -141,8 +141,8 @@ export function SelectField({
 }): VNode {
   return (
     <Labelled label={label}>
-      {(own) => (
-        <select {...own} name={name}>
+      {(controlProps) => (
+        <select {...controlProps} name={name}>
           {choices.map(([value, text]) => (
             <option key={value} value={value}>
               {toVisible(text)}

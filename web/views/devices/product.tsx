@@ -95,8 +95,8 @@ function Settings({ of }: { of: Readonly<Record<string, ValueModel>> }): VNode {
         rows={Object.entries(of)}
         empty="Its devices have no settings."
         columns={[
-          ['Setting', ([own, model]) => <Titled name={own} model={model} />],
-          ['Values', ([, model]) => describe(model), 'wide'],
+          ['Setting', ([settingName, model]) => <Titled name={settingName} model={model} />],
+          ['Values', ([, model]) => describeValueModel(model), 'wide'],
         ]}
       />
     </Card>
@@ -112,9 +112,9 @@ function Messages({ product: { commands = {}, events = {} } }: { product: Produc
           rows={Object.entries(commands)}
           empty="The model lists no commands."
           columns={[
-            ['Command', ([own, model]) => <Titled name={own} model={model} />],
-            ['Input', ([, { input }]) => describe(input), 'wide'],
-            ['Reply', ([, { output }]) => describe(output)],
+            ['Command', ([commandName, model]) => <Titled name={commandName} model={model} />],
+            ['Input', ([, { input }]) => describeValueModel(input), 'wide'],
+            ['Reply', ([, { output }]) => describeValueModel(output)],
           ]}
         />
       </Card>
@@ -124,8 +124,8 @@ function Messages({ product: { commands = {}, events = {} } }: { product: Produc
           rows={Object.entries(events)}
           empty="The model lists no events."
           columns={[
-            ['Event', ([own, model]) => <Titled name={own} model={model} />],
-            ['Data', ([, { data }]) => describe(data), 'wide'],
+            ['Event', ([eventName, model]) => <Titled name={eventName} model={model} />],
+            ['Data', ([, { data }]) => describeValueModel(data), 'wide'],
           ]}
         />
       </Card>
@@ -133,7 +133,7 @@ function Messages({ product: { commands = {}, events = {} } }: { product: Produc
   );
 }
 
-function describe(model: ValueModel | undefined): string {
+function describeValueModel(model: ValueModel | undefined): string {
   if (model === undefined) return '';
   return model.fields === undefined
     ? [model.type, limitsToText(model), unitOf(model)].filter(Boolean).join(', ')
@@ -194,7 +194,7 @@ function Properties({
     <Action
       label="Want a value"
       question={`All devices of ${product.name} get this value, also later ones, unless a label or the device itself has another desired value.`}
-      run={async (typed) => post('devices/want', { target, values: readAnyValue(typed, product) })}
+      run={async (formValues) => post('devices/want', { target, values: readAnyValue(formValues, product) })}
     >
       <AnyValueFields product={product} />
     </Action>

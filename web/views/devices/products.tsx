@@ -94,7 +94,9 @@ function useCounts(names: readonly string[]): { readonly counts: Counts; readonl
       for (const product of names) {
         if (abort.signal.aborted) return;
         const { online, offline, silent, unknown } = await get(address('devices/count', { product }));
-        setCounts((known) => new Map(known).set(product, { all: online + offline + silent + unknown, online }));
+        setCounts((previousCounts) =>
+          new Map(previousCounts).set(product, { all: online + offline + silent + unknown, online }),
+        );
       }
     };
     read().catch((cause: unknown) => setError(`The devices were not counted: ${messageOf(cause)}`));

@@ -32,11 +32,11 @@ export async function runOnEach<Item>(
   },
 ): Promise<Progress<Item>> {
   // All workers share this iterator, so each item is processed once.
-  const rest = items.values();
+  const remainingItems = items.values();
   const failures: { item: Item; why: string }[] = [];
   let [done, failuresInRow, hasGivenUp] = [0, 0, false];
-  const run = async (): Promise<void> => {
-    for (const item of rest) {
+  const runWorker = async (): Promise<void> => {
+    for (const item of remainingItems) {
       if (signal.aborted || hasGivenUp) return;
       try {
         await work(item);
@@ -50,7 +50,7 @@ export async function runOnEach<Item>(
       onProgress?.({ done, failures, state: 'running' });
     }
   };
-  await Promise.all(Array.from({ length: concurrency }, run));
+  await Promise.all(Array.from({ length: concurrency }, runWorker));
   if (done + failures.length === items.length) return { done, failures, state: 'ended' };
   return { done, failures, state: signal.aborted ? 'stopped' : 'gave-up' };
 }

@@ -39,20 +39,20 @@ interface SelectionProps {
  * do not shift.
  */
 export function SelectionBar({ selected, select, filter, hasMore, products, mayChange }: SelectionProps): VNode {
-  const [open, setOpen] = useState<{
+  const [openDialog, setOpenDialog] = useState<{
     readonly action: BulkAction;
     readonly devices: readonly string[];
     readonly done: Set<string>;
   }>();
   const close = (): void => {
     // Devices that failed or were not attempted stay selected for a retry.
-    select(new Set([...selected].filter((device) => open?.done.has(device) !== true)));
-    setOpen(undefined);
+    select(new Set([...selected].filter((device) => openDialog?.done.has(device) !== true)));
+    setOpenDialog(undefined);
   };
   const devices = [...selected];
-  const { product: first } = nameToRef(devices[0] ?? '/');
-  const isOneProduct = devices.every((device) => device.startsWith(`${first}/`));
-  const actions = mayChange ? listActions(products.find(({ name }) => isOneProduct && name === first)) : [];
+  const { product: firstProduct } = nameToRef(devices[0] ?? '/');
+  const isOneProduct = devices.every((device) => device.startsWith(`${firstProduct}/`));
+  const actions = mayChange ? listActions(products.find(({ name }) => isOneProduct && name === firstProduct)) : [];
   return (
     <div class="row selection-bar" role="group" aria-label="Selection">
       <span role="status" class={selected.size === 0 ? 'muted' : undefined}>
@@ -71,25 +71,25 @@ export function SelectionBar({ selected, select, filter, hasMore, products, mayC
             </a>
           )}
           <DialogButton label="Export these">
-            {(end) => <ExportDialog filter={filter} only={selected} onClose={end} />}
+            {(closeDialog) => <ExportDialog filter={filter} only={selected} onClose={closeDialog} />}
           </DialogButton>
           {actions.map((action) => (
             <button
               key={action.label}
               type="button"
               aria-haspopup="dialog"
-              onClick={() => setOpen({ action, devices: devices.toSorted(), done: new Set() })}
+              onClick={() => setOpenDialog({ action, devices: devices.toSorted(), done: new Set() })}
             >
               {action.label}
             </button>
           ))}
         </>
       )}
-      {open !== undefined && (
+      {openDialog !== undefined && (
         <BulkDialog
-          action={open.action}
-          devices={open.devices}
-          onDone={(device) => open.done.add(device)}
+          action={openDialog.action}
+          devices={openDialog.devices}
+          onDone={(device) => openDialog.done.add(device)}
           onClose={close}
         />
       )}
@@ -110,8 +110,8 @@ function SelectAll({ filter, select }: Pick<SelectionProps, 'filter' | 'select'>
     for (let after: string | undefined = ''; after !== undefined && !signal.aborted;) {
       setCount(names.size);
       if (names.size >= selectedMax) throw new Error(`More than ${countToText(selectedMax)} match. Narrow the filter.`);
-      const at: string = after;
-      const { devices, next } = await get(address('devices', { ...filter, after: at, limit: 1000 }));
+      const cursor: string = after;
+      const { devices, next } = await get(address('devices', { ...filter, after: cursor, limit: 1000 }));
       for (const { device } of devices) names.add(device);
       after = next;
     }
@@ -140,8 +140,8 @@ function listActions(product: ProductModel | undefined): readonly BulkAction[] {
     givesUp: false,
     fields: <AnyCommandFields product={product} />,
     prepare: (values) => {
-      const sent = readAnyCommand(values, product);
-      return (device) => post('devices/command', { ...sent, device });
+      const request = readAnyCommand(values, product);
+      return (device) => post('devices/command', { ...request, device });
     },
   };
   const setDesired: BulkAction = {
@@ -149,8 +149,8 @@ function listActions(product: ProductModel | undefined): readonly BulkAction[] {
     question: 'Each device gets this value now, or when it connects, until it reports it.',
     result: 'got the desired value',
     fields: <AnyValueFields product={product} />,
-    prepare: (typed) => {
-      const values = readAnyValue(typed, product);
+    prepare: (formValues) => {
+      const values = readAnyValue(formValues, product);
       return (target) => post('devices/want', { target, values });
     },
   };

@@ -15,7 +15,13 @@ interface Gap extends Span {
 /**
  * Aggregates that accumulate readings. An alarm limit applies to single readings, so it is not drawn on their charts.
  */
-const accumulated: ReadonlySet<HistoryAggregate> = new Set(['sum', 'count', 'increase', 'integral', 'hoursInState']);
+const accumulatingAggregates: ReadonlySet<HistoryAggregate> = new Set([
+  'sum',
+  'count',
+  'increase',
+  'integral',
+  'hoursInState',
+]);
 
 /**
  * Parses the gaps out of the notes of a history query result. The notes are plain sentences, and nodes of all releases
@@ -62,6 +68,6 @@ export function alarmsToMarks(
     const reading = readings?.find((one) => one.property === property);
     return reading === undefined
       ? []
-      : { rule, raisedMs, limit: accumulated.has(aggregate) ? undefined : reading.limit };
+      : { rule, raisedMs, limit: accumulatingAggregates.has(aggregate) ? undefined : reading.limit };
   });
 }

@@ -61,8 +61,8 @@ function useNewest<Item extends { readonly timeMs: number }>(
     return (await readNewest(readSpan, span, rowsMax)).toReversed();
   };
   const loaded = useLoad(`${device} ${range.to}`, load, range.to === '' ? 10_000 : 0);
-  const end = range.to === '' ? '' : ` before ${timeToText(Date.parse(range.to))}`;
-  return { ...loaded, note: `The last ${rowsMax}${end}. Move the range of the charts to see earlier ones.` };
+  const endText = range.to === '' ? '' : ` before ${timeToText(Date.parse(range.to))}`;
+  return { ...loaded, note: `The last ${rowsMax}${endText}. Move the range of the charts to see earlier ones.` };
 }
 
 function Readings({ device, product }: RecordsProps): VNode {
@@ -80,9 +80,9 @@ function Readings({ device, product }: RecordsProps): VNode {
       'right',
     ];
   });
-  const cut = paths.length > chartsMax ? ` ${chartsMax} of ${paths.length} properties are shown.` : '';
+  const truncationNote = paths.length > chartsMax ? ` ${chartsMax} of ${paths.length} properties are shown.` : '';
   return (
-    <Card title="Readings" note={loaded.note + cut}>
+    <Card title="Readings" note={loaded.note + truncationNote}>
       <Show of={loaded}>
         {() => (
           <Table

@@ -19,7 +19,7 @@ interface ExportProps {
 
 /** Maximum number of readings in an export. The browser holds the whole file in memory until it is complete. */
 const readingsMax = 1_000_000;
-const [ofCharts, ofReadings] = ['The values of the charts', 'Each reading, as it was reported'];
+const [chartValuesChoice, rawReadingsChoice] = ['The values of the charts', 'Each reading, as it was reported'];
 
 /**
  * The Export button of the history charts, which saves the shown time range as a CSV file. The user chooses between the
@@ -39,13 +39,13 @@ export function ExportHistory(props: ExportProps): VNode {
 
 function ExportDialog({ shown, products, onClose }: ExportProps & { onClose: () => void }): VNode {
   const [count, setCount] = useState(0);
-  const stop = useMemo(() => new AbortController(), []);
-  useEffect(() => () => stop.abort(), []);
+  const abortController = useMemo(() => new AbortController(), []);
+  useEffect(() => () => abortController.abort(), []);
   const saveReadings = async (): Promise<void> => {
     const parts = [csvHeader];
     let total = 0;
     for await (const points of readPoints(shown)) {
-      stop.signal.throwIfAborted();
+      abortController.signal.throwIfAborted();
       setCount((total += sumOf(points, ({ properties }) => Object.keys(properties).length)));
       if (total > readingsMax) {
         throw new Error(
@@ -60,9 +60,9 @@ function ExportDialog({ shown, products, onClose }: ExportProps & { onClose: () 
     <Dialog
       label="Save as CSV"
       question="The file has the chosen devices, properties and range. Its times are in UTC."
-      fields={[{ name: 'content', label: 'Content', choices: [ofCharts, ofReadings] }]}
+      fields={[{ name: 'content', label: 'Content', choices: [chartValuesChoice, rawReadingsChoice] }]}
       run={async ({ content }) =>
-        content === ofReadings
+        content === rawReadingsChoice
           ? saveReadings()
           : saveFile('history.csv', [seriesToCsv(shown.series, products, shown.every)])
       }

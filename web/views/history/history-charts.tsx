@@ -46,7 +46,7 @@ const periods = [
   ['week', 'Week'],
   ['month', 'Month'],
 ] as const;
-const moves: Readonly<Record<string, Move>> = {
+const movesByKey: Readonly<Record<string, Move>> = {
   '+': 'in',
   '=': 'in',
   '-': 'out',
@@ -56,7 +56,7 @@ const moves: Readonly<Record<string, Move>> = {
 const keyboard = {
   keys: 'Plus and minus zoom, and the left and right arrows move the range.',
   onKey: (event: KeyboardEvent): void => {
-    const move = moves[event.key];
+    const move = movesByKey[event.key];
     if (move === undefined || event.ctrlKey || event.metaKey || event.altKey) return;
     event.preventDefault();
     goBy(move, defaultRange);
@@ -87,10 +87,10 @@ export function HistoryCharts({
   const request = { ...readHistoryRequest(devices), first: listAlarmed(alarms) };
   // A range with a fixed end is never refreshed (0). One that ends now is refreshed every 5 s if it is at most an hour
   // long, and otherwise every minute.
-  const everyMs = request.to !== '' ? 0 : (findLengthMs(request.from) ?? Infinity) <= 3_600_000 ? 5000 : 60_000;
-  const loaded = useLoad(JSON.stringify(request), () => loadHistory(request), everyMs);
+  const refreshMs = request.to !== '' ? 0 : (findLengthMs(request.from) ?? Infinity) <= 3_600_000 ? 5000 : 60_000;
+  const loaded = useLoad(JSON.stringify(request), () => loadHistory(request), refreshMs);
   const products = useApi(address('products'), 60_000).data ?? noProducts;
-  const shown = loaded.data;
+  const history = loaded.data;
   return (
     <>
       <section class="card history-tools">
@@ -101,10 +101,12 @@ export function HistoryCharts({
               <RangeBar usual={defaultRange} />
               <div class="row">
                 {tools}
-                {shown !== undefined && shown.series.length > 0 && <ExportHistory shown={shown} products={products} />}
+                {history !== undefined && history.series.length > 0 && (
+                  <ExportHistory shown={history} products={products} />
+                )}
               </div>
             </div>
-            <ChartOptions wish={request} shown={shown} products={products} />
+            <ChartOptions wish={request} shown={history} products={products} />
           </>
         )}
       </section>
@@ -153,7 +155,9 @@ function ChartOptions({
     const device = shown?.known.find((one) => one.property === property)?.device ?? devices[0] ?? '';
     return describeProperty(products, { device, property }).title;
   };
-  const offered = (shown?.known ?? []).map(({ property }) => property).filter((one) => !properties.includes(one));
+  const addableProperties = (shown?.known ?? [])
+    .map(({ property }) => property)
+    .filter((one) => !properties.includes(one));
   return (
     <div class="filter">
       <Select
@@ -168,18 +172,22 @@ function ChartOptions({
         value=""
         choices={[
           ['', properties.length === 0 ? 'All' : 'Add another'],
-          ...offered.slice(0, 1000).map((one) => [one, titleOf(one)] as const),
+          ...addableProperties.slice(0, 1000).map((one) => [one, titleOf(one)] as const),
         ]}
-        take={(one) => choose([...properties, one])}
+        take={(one) => selectProperties([...properties, one])}
       />
       {properties.map((one) => (
-        <Chip key={one} name={titleOf(one)} remove={() => choose(properties.filter((other) => other !== one))} />
+        <Chip
+          key={one}
+          name={titleOf(one)}
+          remove={() => selectProperties(properties.filter((other) => other !== one))}
+        />
       ))}
     </div>
   );
 }
 
-function choose(properties: readonly string[]): void {
+function selectProperties(properties: readonly string[]): void {
   navigate({ properties: joinNames(properties) });
 }
 
@@ -246,14 +254,15 @@ function Charts({
   const { wish, span, every, series, known, notes, hasHistory, isUnrecorded } = shown;
   const charts = useMemo(() => putFirst(seriesToCharts(series, products, wish), wish.first), [shown, products]);
   const aggregate = aggregates.find(([name]) => name === wish.aggregate)?.[1];
-  const isCut = known.length > chartsMax && new Set(series.map(({ property }) => property)).size === chartsMax;
+  const hasOmittedCharts =
+    known.length > chartsMax && new Set(series.map(({ property }) => property)).size === chartsMax;
   return (
     <>
       <HistoryNotes notes={notes} />
       <Notice
         tone="info"
         text={
-          isCut
+          hasOmittedCharts
             ? `At most ${chartsMax} of the ${known.length} properties are drawn. Choose others under Properties.`
             : ''
         }
@@ -287,7 +296,7 @@ function Charts({
                 gaps={splitNotes(notes).gaps}
                 alarms={alarmsToMarks(alarms, property, wish.aggregate)}
                 keyboard={keyboard}
-                onZoom={(marked) => goToRange(spanToRange(marked))}
+                onZoom={(selectedSpan) => goToRange(spanToRange(selectedSpan))}
               />
             ))}
           </div>

@@ -11,7 +11,7 @@ import { describeProperty, isSelected, type Series, toPaths, toUnit } from './hi
  * Matches units such as `°C` or `%`. They need no escaping: although they do not begin with a letter, no spreadsheet
  * reads them as a formula or a number.
  */
-const signUnit = /^[°%‰℃℉\p{Sc}][\p{L}/]*$/u;
+const symbolUnitPattern = /^[°%‰℃℉\p{Sc}][\p{L}/]*$/u;
 
 /**
  * Returns a CSV file with one line for each value in the charts. Periods without readings are omitted. `period` is not
@@ -21,9 +21,11 @@ export function seriesToCsv(series: readonly Series[], products: readonly Produc
   const lines = series.flatMap((one) => {
     const { device, property, aggregate, points } = one;
     const unit = toUnit(aggregate, describeProperty(products, one).unit) ?? '';
-    const end = unit === '' || signUnit.test(unit) ? unit : toCell(unit);
-    const middle = `${period},${toCell(property)},${aggregate}`;
-    return points.map(([ms, value]) => `${toCell(device)},${new Date(ms).toISOString()},${middle},${value},${end}\r\n`);
+    const unitCell = unit === '' || symbolUnitPattern.test(unit) ? unit : toCell(unit);
+    const sharedCells = `${period},${toCell(property)},${aggregate}`;
+    return points.map(
+      ([ms, value]) => `${toCell(device)},${new Date(ms).toISOString()},${sharedCells},${value},${unitCell}\r\n`,
+    );
   });
   return `\uFEFFdevice,time,period,property,aggregate,value,unit\r\n${lines.join('')}`;
 }

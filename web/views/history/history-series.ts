@@ -109,8 +109,8 @@ export function reportsToSeries(
 ): readonly Series[] {
   const byPath = new Map<string, [number, number][]>();
   for (const { timeMs, properties } of reports) {
-    for (const [path, given] of toPaths(properties)) {
-      const value = findNumber(given);
+    for (const [path, rawValue] of toPaths(properties)) {
+      const value = findNumber(rawValue);
       if (value === undefined) continue;
       if (byPath.get(path)?.push([timeMs, value]) === undefined) byPath.set(path, [[timeMs, value]]);
     }
@@ -126,10 +126,11 @@ export function addOlderSeries(stored: readonly Series[], streamed: readonly Ser
   const all = [...stored];
   for (const one of streamed) {
     const at = stored.findIndex(({ device, property }) => device === one.device && property === one.property);
-    const later = stored[at];
-    const points = one.points.filter(([ms]) => ms < (later?.points[0]?.[0] ?? Infinity));
-    if (later?.aggregate === one.aggregate) all[at] = { ...later, points: [...points, ...later.points] };
-    else if (points.length > 0) all.push({ ...one, points });
+    const historySeries = stored[at];
+    const points = one.points.filter(([ms]) => ms < (historySeries?.points[0]?.[0] ?? Infinity));
+    if (historySeries?.aggregate === one.aggregate) {
+      all[at] = { ...historySeries, points: [...points, ...historySeries.points] };
+    } else if (points.length > 0) all.push({ ...one, points });
   }
   return all;
 }
@@ -153,9 +154,9 @@ export function describeProperty(
   for (const part of property.length > 1000 ? [property] : (property.match(/(?:\\.|[^.\\])+/gs) ?? [property])) {
     const name = part.replaceAll(/\\(.)/gs, '$1');
     const fields: Readonly<Record<string, ValueModel>> = model?.fields ?? {};
-    const known = Object.hasOwn(fields, name) ? fields[name] : undefined;
-    titles.push(known?.title ?? name);
-    model = known ?? model?.items;
+    const fieldModel = Object.hasOwn(fields, name) ? fields[name] : undefined;
+    titles.push(fieldModel?.title ?? name);
+    model = fieldModel ?? model?.items;
   }
   return { title: titles.join(' · '), unit: unitOf(model) };
 }
@@ -183,8 +184,8 @@ export function seriesToCharts(
     const key = `${one.property}\n${unit ?? ''}`;
     if (groups.get(key)?.own.push(one) === undefined) groups.set(key, { title, unit, own: [one] });
   }
-  const toLine = ({ device, points, aggregate: own }: Series): Parameters<typeof joinLines>[0][number] => ({
-    name: own === aggregate ? device : `${device} (${own})`,
+  const toLine = ({ device, points, aggregate: seriesAggregate }: Series): Parameters<typeof joinLines>[0][number] => ({
+    name: seriesAggregate === aggregate ? device : `${device} (${seriesAggregate})`,
     colour: devices.indexOf(device),
     points,
   });

@@ -13,20 +13,24 @@ const suggestionsMax = 12;
 
 /** The History page, which compares the readings of several devices. */
 export function History({ session }: ViewProps): VNode {
-  const named = splitNames(parameter('devices'));
-  const devices = named.slice(0, devicesMax);
+  const requestedDevices = splitNames(parameter('devices'));
+  const devices = requestedDevices.slice(0, devicesMax);
   return (
     <HistoryCharts devices={devices}>
       <DeviceChoice devices={devices} mayAdd={session.manage.includes('devices')} />
       <Notice
         tone="info"
-        text={named.length > devicesMax ? `Only the first ${devicesMax} of ${named.length} devices are drawn.` : ''}
+        text={
+          requestedDevices.length > devicesMax
+            ? `Only the first ${devicesMax} of ${requestedDevices.length} devices are drawn.`
+            : ''
+        }
       />
     </HistoryCharts>
   );
 }
 
-function choose(devices: readonly string[]): void {
+function selectDevices(devices: readonly string[]): void {
   location.hash = linkWith({ devices: joinNames(devices) });
 }
 
@@ -40,11 +44,11 @@ function DeviceChoice({ devices, mayAdd }: { devices: readonly string[]; mayAdd:
   const [typed, setTyped] = useState('');
   const search = typed.trim();
   const found = useLoad(search, () => findDevices(search), devices.length === 0 ? 5000 : 0);
-  const offers = (found.data ?? []).filter((one) => !devices.includes(one)).slice(0, suggestionsMax);
+  const suggestions = (found.data ?? []).filter((one) => !devices.includes(one)).slice(0, suggestionsMax);
   const isFull = devices.length >= devicesMax;
   const add = (device: string | undefined): void => {
     if (device === undefined || isFull) return;
-    choose([...devices, device]);
+    selectDevices([...devices, device]);
     setTyped('');
     document.getElementById(id)?.focus();
   };
@@ -54,14 +58,14 @@ function DeviceChoice({ devices, mayAdd }: { devices: readonly string[]; mayAdd:
       <NextStep text="There is no device yet. When one reports numbers, you can draw them here." action={action} />
     );
   }
-  const isOpen = search !== '' || devices.length === 0;
+  const showsSuggestions = search !== '' || devices.length === 0;
   return (
     <>
       <form
         class="filter"
         onSubmit={(event) => {
           event.preventDefault();
-          if (!found.isStale) add(offers.find((one) => one === search) ?? offers[0]);
+          if (!found.isStale) add(suggestions.find((one) => one === search) ?? suggestions[0]);
         }}
       >
         <div class="field narrow">
@@ -77,15 +81,20 @@ function DeviceChoice({ devices, mayAdd }: { devices: readonly string[]; mayAdd:
           />
         </div>
         {devices.map((one, colour) => (
-          <Chip key={one} name={one} colour={colour} remove={() => choose(devices.filter((other) => other !== one))} />
+          <Chip
+            key={one}
+            name={one}
+            colour={colour}
+            remove={() => selectDevices(devices.filter((other) => other !== one))}
+          />
         ))}
       </form>
       <Notice text={found.error} />
-      {isOpen &&
+      {showsSuggestions &&
         (isFull ? (
           <Notice tone="info" text={`A chart has at most ${devicesMax} devices. Remove one first.`} />
         ) : (
-          <Suggestions offers={offers} isStale={found.isStale} add={add} />
+          <Suggestions offers={suggestions} isStale={found.isStale} add={add} />
         ))}
       {devices.length === 0 && (
         <p class="muted">Choose up to {devicesMax} devices. Each property gets a chart, with a line for each device.</p>

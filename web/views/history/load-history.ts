@@ -95,26 +95,26 @@ export async function loadHistory(request: HistoryRequest): Promise<ShownHistory
   const streamed = streamResults.flatMap(({ series }) => series);
   const byPath = new Map([...streamed, ...stored].map(({ device, property }) => [property, { device, property }]));
   const known = [...byPath.values()].toSorted((left, right) => compareNames(left.property, right.property));
-  const drawn = putFirst(known, request.first)
+  const chartedProperties = putFirst(known, request.first)
     .map(({ property }) => property)
     .filter((path) => request.properties.length === 0 || isSelected(path, request.properties))
     .slice(0, chartsMax);
-  const property = drawn.filter((path) => stored.some((one) => one.property === path));
+  const property = chartedProperties.filter((path) => stored.some((one) => one.property === path));
   // Only the calendar periods `day`, `week` and `month` depend on the time zone.
   const zone = /^\d/.test(every) ? '' : Intl.DateTimeFormat().resolvedOptions().timeZone;
   const query = { device: recorded, property, from, to, every, zone, aggregate: [aggregate] };
   const result = property.length === 0 ? undefined : await get(address('readings/query', query));
-  const isMixed = aggregate !== 'mean' && streamed.length > 0;
+  const hasMixedAggregates = aggregate !== 'mean' && streamed.length > 0;
   const hasHistory = withHistory.length > 0;
   const isUnrecorded = !hasHistory && streamResults.every((one) => one.isUnrecorded === true);
   const notes = [
     ...((result ?? overview)?.notes ?? []),
     ...(isUnrecorded ? [] : streamResults.flatMap(({ note }) => note ?? [])),
-    ...(isMixed ? ['Reports that are only in a stream are shown as means.'] : []),
+    ...(hasMixedAggregates ? ['Reports that are only in a stream are shown as means.'] : []),
   ];
   const series = addOlderSeries(
     result === undefined ? [] : resultToSeries(result, aggregate),
-    streamed.filter((one) => drawn.includes(one.property)),
+    streamed.filter((one) => chartedProperties.includes(one.property)),
   );
   const parts = streamResults.filter((one) => one.series.length > 0).map(({ part }) => part);
   return { wish: request, span, every, series, known, recorded, streamed: parts, hasHistory, isUnrecorded, notes };

@@ -26,8 +26,8 @@ const buttons: readonly (readonly [Move, label: string, sign: string])[] = [
  * releases have `range` instead of `from`.
  */
 export function readRange(defaultRange: string): TimeRange {
-  const given = { from: parameter('from') || parameter('range'), to: parameter('to') };
-  return findSpan(given, Date.now()) === undefined ? { from: defaultRange, to: '' } : given;
+  const urlRange = { from: parameter('from') || parameter('range'), to: parameter('to') };
+  return findSpan(urlRange, Date.now()) === undefined ? { from: defaultRange, to: '' } : urlRange;
 }
 
 /** Navigates to another time range. It resets the period and the page, which applied to the old range. */
@@ -49,8 +49,8 @@ export function RangeBar({ usual }: { usual: string }): VNode {
   const [dialogRange, setDialogRange] = useState<readonly [from: string, to: string]>();
   const { fromMs = 0, toMs = 0 } = findSpan(range, Date.now()) ?? {};
   const isPreset = range.to === '' && presets.includes(range.from);
-  const isLast = range.to === '' && findLengthMs(range.from) !== undefined;
-  const text = isLast
+  const isRelative = range.to === '' && findLengthMs(range.from) !== undefined;
+  const text = isRelative
     ? `The last ${range.from}`
     : `${timeToText(fromMs)} to ${range.to === '' ? 'now' : timeToText(toMs)}`;
   return (

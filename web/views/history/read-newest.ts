@@ -18,8 +18,8 @@ export async function readNewest<Item extends { readonly timeMs: number }>(
   const [firstMs = fromMs, lastMs = fromMs] = [items[0]?.timeMs, items.at(-1)?.timeMs];
   if (next === undefined || toMs - firstMs <= 1) return items.slice(-count);
   // The first split assumes that the device reports at a steady rate, and leaves about half a page in the later part.
-  const cutMs = Math.max(Math.ceil((firstMs + toMs) / 2), isFirst ? toMs - Math.ceil((lastMs - firstMs + 1) / 2) : 0);
-  const later = await readNewest(read, { fromMs: cutMs, toMs }, count, false);
+  const splitMs = Math.max(Math.ceil((firstMs + toMs) / 2), isFirst ? toMs - Math.ceil((lastMs - firstMs + 1) / 2) : 0);
+  const later = await readNewest(read, { fromMs: splitMs, toMs }, count, false);
   if (later.length >= count) return later;
-  return [...(await readNewest(read, { fromMs: firstMs, toMs: cutMs }, count - later.length, false)), ...later];
+  return [...(await readNewest(read, { fromMs: firstMs, toMs: splitMs }, count - later.length, false)), ...later];
 }

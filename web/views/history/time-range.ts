@@ -17,11 +17,11 @@ const unitsMs: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600
 const spanMsMin = 10_000;
 const periodsMax = 400;
 const periods = '1s 2s 5s 10s 15s 30s 1m 2m 5m 10m 15m 30m 1h 2h 3h 6h 12h day week month'.split(' ');
-const calendar: Readonly<Record<string, string>> = { day: '1d', week: '7d', month: '30d' };
+const calendarPeriodLengths: Readonly<Record<string, string>> = { day: '1d', week: '7d', month: '30d' };
 
 /** Parses a duration such as `5m`. `day`, `week` and `month` count as 1, 7 and 30 days. */
 export function findLengthMs(text: string): number | undefined {
-  const [, count, unit = ''] = /^(\d{1,9})([smhd])$/.exec(calendar[text] ?? text) ?? [];
+  const [, count, unit = ''] = /^(\d{1,9})([smhd])$/.exec(calendarPeriodLengths[text] ?? text) ?? [];
   return count === undefined ? undefined : Number(count) * (unitsMs[unit] ?? 0);
 }
 
@@ -57,7 +57,7 @@ export function moveRange(range: TimeRange, move: Move, nowMs: number): TimeRang
   const span = findSpan(range, nowMs);
   if (span === undefined) return range;
   const [fromMs, toMs] = [span.fromMs, span.toMs].map(
-    (ms, end) => ms + (moves[move][end] ?? 0) * (span.toMs - span.fromMs),
+    (ms, boundIndex) => ms + (moves[move][boundIndex] ?? 0) * (span.toMs - span.fromMs),
   );
   const moved = { fromMs: fromMs ?? 0, toMs: toMs ?? 0 };
   // A range that ends in the past stays absolute, except that zooming into a range that ends now keeps that end.
@@ -71,11 +71,11 @@ export function moveRange(range: TimeRange, move: Move, nowMs: number): TimeRang
 }
 
 /**
- * Returns the finest period that a chart can show. For times before `hoursUntilMs`, the history has only hourly
+ * Returns the finest period that a chart can show. For times before `hourlyOnlyBeforeMs`, the history has only hourly
  * summaries.
  */
-export function choosePeriod({ fromMs, toMs }: Span, hoursUntilMs = 0): string {
-  const periodMsMin = Math.max((toMs - fromMs) / periodsMax, fromMs < hoursUntilMs ? 3_600_000 : 0);
+export function choosePeriod({ fromMs, toMs }: Span, hourlyOnlyBeforeMs = 0): string {
+  const periodMsMin = Math.max((toMs - fromMs) / periodsMax, fromMs < hourlyOnlyBeforeMs ? 3_600_000 : 0);
   return periods.find((period) => (findLengthMs(period) ?? 0) >= periodMsMin) ?? 'month';
 }
 

@@ -38,23 +38,23 @@ export function listBacklogs(
   lagsOfNodes: readonly Lag[] = [],
 ): readonly Backlog[] {
   const lags = mergeLags(lagsOfNodes);
-  const ofBridges = bridges.map(({ name, state, ready, counters }): Backlog => {
-    const ifConnected = ready === false ? 'not ready' : undefined;
+  const bridgeRows = bridges.map(({ name, state, ready, counters }): Backlog => {
+    const stateIfConnected = ready === false ? 'not ready' : undefined;
     const waiting = counters.waiting + counters.inFlight;
-    const row = { kind: 'Bridge', name, waiting, state: state === 'connected' ? ifConnected : state } as const;
+    const row = { kind: 'Bridge', name, waiting, state: state === 'connected' ? stateIfConnected : state } as const;
     // Prefer the lag to the counters, because it also counts the reports that wait in a separate stream while the
     // bridge is stuck.
     const lag = lags.find((one) => one.kind === 'bridge' && one.name === name);
     return lag === undefined ? row : { ...row, waiting: lag.waiting, oldestMs: lag.oldestMs };
   });
-  const others = lags.flatMap(({ kind, name, waiting, oldestMs }): Backlog[] => {
+  const lagRows = lags.flatMap(({ kind, name, waiting, oldestMs }): Backlog[] => {
     if (kind === 'consumer' || (kind === 'bridge' && bridges.some((one) => one.name === name))) return [];
     // A bridge that has a lag but no status is shown as `away`, the state of a queue that nothing sends from.
     return [{ kind: titles[kind], name, waiting, oldestMs, state: kind === 'bridge' ? 'away' : stateOf(oldestMs) }];
   });
   // The queue of a bridge is also a stream. Skip it, because the bridge already has a row.
-  const ofStreams = streams.filter(({ name }) => !name.startsWith('bridge.')).flatMap(streamToBacklogs);
-  return [...ofBridges, ...others, ...ofStreams].toSorted(
+  const streamRows = streams.filter(({ name }) => !name.startsWith('bridge.')).flatMap(streamToBacklogs);
+  return [...bridgeRows, ...lagRows, ...streamRows].toSorted(
     (left, right) =>
       Number(left.state === undefined) - Number(right.state === undefined) ||
       (right.waiting ?? 0) - (left.waiting ?? 0),
@@ -75,8 +75,8 @@ function streamToBacklogs({ name: stream, consumers = [], upstream = [], stopped
       }),
     // `upstream` lists the transfers from this edge to its hub. `unknownSinceMs` is set while the hub is unreachable.
     ...upstream.map(({ waiting, oldestMs, stopped, unknownSinceMs }): Backlog => {
-      const ifRunning = unknownSinceMs === undefined ? stateOf(oldestMs) : 'away';
-      const state = stopped === undefined ? ifRunning : 'stopped';
+      const stateIfRunning = unknownSinceMs === undefined ? stateOf(oldestMs) : 'away';
+      const state = stopped === undefined ? stateIfRunning : 'stopped';
       return { kind: 'To the hub', name: stream, stream, waiting, oldestMs, state };
     }),
     ...stoppedSources.map(({ source }): Backlog => ({ kind: 'From an edge', name: source, stream, state: 'stopped' })),

@@ -49,7 +49,7 @@ export function findRange(line: DayLine): readonly [low: number, high: number] |
 }
 
 /** Returns a round maximum for the y axis, chosen so that its half is also round. */
-export function findTop(high: number): number {
+export function findAxisMax(high: number): number {
   if (high <= 0) return 2;
   const power = 10 ** Math.floor(Math.log10(high));
   return power * ([2, 4, 6, 8, 10].find((one) => one * power >= 1.05 * high) ?? 12);

@@ -34,7 +34,7 @@ export function FirstSteps(props: FirstStepsProps): VNode | null {
  * Polls the list at `path` until `findName` finds an item in it, and returns that item's name. `isFilled` is
  * `undefined` until the first response arrives. If `path` is false, nothing is loaded and the list counts as empty.
  */
-function useFirst<T>(
+function useFirstItem<T>(
   path: Address<T> | false,
   findName: (response: T) => string | undefined,
 ): { readonly isFilled: boolean | undefined; readonly name?: string | undefined } {
@@ -47,18 +47,18 @@ function useFirst<T>(
 
 function Steps({ session, counts, hide }: FirstStepsProps & { hide: () => void }): VNode | null {
   const hasDevices = canRead(session, 'devices');
-  const product = useFirst(hasDevices && address('products'), (all) => all[0]?.name);
-  const rule = useFirst(canRead(session, 'rules') && address('rules', { limit: 1 }), ({ rules }) => rules[0]?.name);
-  const history = useFirst(
+  const product = useFirstItem(hasDevices && address('products'), (all) => all[0]?.name);
+  const rule = useFirstItem(canRead(session, 'rules') && address('rules', { limit: 1 }), ({ rules }) => rules[0]?.name);
+  const history = useFirstItem(
     canRead(session, 'devices', 'history') && address('readings/histories'),
     (all) => all[0]?.name,
   );
   // Devices in the state `unknown` have been added, but have never connected.
-  const seen = counts && counts.online + counts.offline + counts.silent;
+  const everConnectedCount = counts && counts.online + counts.offline + counts.silent;
   const has = {
     product: product.isFilled,
-    device: hasDevices && counts && (seen ?? 0) + counts.unknown > 0,
-    report: hasDevices && (seen === undefined ? undefined : seen > 0),
+    device: hasDevices && counts && (everConnectedCount ?? 0) + counts.unknown > 0,
+    report: hasDevices && (everConnectedCount === undefined ? undefined : everConnectedCount > 0),
     rule: rule.isFilled,
     history: history.isFilled,
   };

@@ -7,7 +7,7 @@ import { numberToText, timeToText } from '../../data/format.js';
 import { linkWith, parameter } from '../../data/routing.js';
 import { Card, Show } from '../../ui/basics.js';
 import { type Column, Table } from '../../ui/table.js';
-import { countMinutes, type DayLine, findRange, findTop, indexToMs, toDayLine, toRuns } from './day-lines.js';
+import { countMinutes, type DayLine, findRange, findAxisMax, indexToMs, toDayLine, toRuns } from './day-lines.js';
 
 /** A chart: its title, and the figures whose sum it shows. */
 export type Series = readonly [title: string, names: readonly Figure[]];
@@ -17,7 +17,7 @@ interface ChartLine {
   readonly line: DayLine;
 }
 
-const ranges = [1, 6, 24];
+const rangeHours = [1, 6, 24];
 const tableRows = 12;
 
 /**
@@ -31,18 +31,18 @@ export function LastDay({ series }: { series: readonly Series[] }): VNode {
   const { columns = {}, endMs = 0 } = loaded.data ?? {};
   const minutes = countMinutes(columns);
   // Default to the shortest range that has all data. A short recording would be a thin stripe on a 24-hour axis.
-  const defaultHours = ranges.find((one) => minutes > 0 && minutes <= 60 * one) ?? 24;
-  const hours = ranges.find((one) => String(one) === parameter('hours')) ?? defaultHours;
+  const defaultHours = rangeHours.find((one) => minutes > 0 && minutes <= 60 * one) ?? 24;
+  const hours = rangeHours.find((one) => String(one) === parameter('hours')) ?? defaultHours;
   const [isTable, setTable] = useState(false);
   const [pointer, setPointer] = useState<number>();
   useEffect(() => setPointer(undefined), [hours]);
-  const drawn = useMemo(
+  const chartLines = useMemo(
     () => series.map(([title, names]) => ({ title, line: toDayLine(columns, names, 60 * hours) })),
     [loaded.data, hours, series.join()],
   );
   const tools = (
     <>
-      {ranges.map((one) => (
+      {rangeHours.map((one) => (
         <a key={one} class="button" aria-current={one === hours} href={linkWith({ hours: one })}>
           {one} h
         </a>
@@ -60,10 +60,10 @@ export function LastDay({ series }: { series: readonly Series[] }): VNode {
           if (minutes === 0) {
             return <p class="empty">The record begins within a minute, once a node runs devices, rules or streams.</p>;
           }
-          if (isTable) return <Ranges name={title} drawn={drawn} length={60 * hours} endMs={endMs} />;
+          if (isTable) return <Ranges name={title} drawn={chartLines} length={60 * hours} endMs={endMs} />;
           return (
             <div class="day" onPointerLeave={() => setPointer(undefined)}>
-              {drawn.map((one) => (
+              {chartLines.map((one) => (
                 <DayChart key={one.title} {...one} endMs={endMs} pointer={pointer} point={setPointer} />
               ))}
             </div>
@@ -83,10 +83,10 @@ interface DayChartProps extends ChartLine {
 
 function DayChart({ title, line, endMs, pointer, point }: DayChartProps): VNode {
   const { length } = line;
-  const top = findTop(findRange(line)?.[1] ?? 0);
-  const shapes = useMemo(() => toShapes(line, top), [line]);
+  const axisMax = findAxisMax(findRange(line)?.[1] ?? 0);
+  const shapes = useMemo(() => toShapes(line, axisMax), [line]);
   const clockAt = (minuteIndex: number): string => toClock(indexToMs(minuteIndex, length, endMs));
-  const follow = ({ clientX, currentTarget }: PointerEvent & { readonly currentTarget: Element }): void => {
+  const trackPointer = ({ clientX, currentTarget }: PointerEvent & { readonly currentTarget: Element }): void => {
     const { left, width } = currentTarget.getBoundingClientRect();
     point(Math.max(0, Math.min(length - 1, Math.floor((length * (clientX - left)) / width))));
   };
@@ -101,7 +101,7 @@ function DayChart({ title, line, endMs, pointer, point }: DayChartProps): VNode 
         </span>
       </figcaption>
       <div class="scale" aria-hidden="true">
-        {[top, top / 2, 0].map((one) => (
+        {[axisMax, axisMax / 2, 0].map((one) => (
           <span key={one}>{one.toLocaleString('en', { notation: 'compact' })}</span>
         ))}
       </div>
@@ -110,8 +110,8 @@ function DayChart({ title, line, endMs, pointer, point }: DayChartProps): VNode 
         aria-label={`${title}: ${rangeToText(line)}`}
         viewBox={`0 0 ${length} 100`}
         preserveAspectRatio="none"
-        onPointerMove={follow}
-        onPointerDown={follow}
+        onPointerMove={trackPointer}
+        onPointerDown={trackPointer}
       >
         <path class="gap" d={shapes.gap} />
         <path class="rules" d={[0, 50, 100].map((y) => `M0 ${y}h${length}`).join('')} />
@@ -129,9 +129,9 @@ function DayChart({ title, line, endMs, pointer, point }: DayChartProps): VNode 
 }
 
 /** Builds the SVG paths of a chart, in a view box with one unit per minute and a height of 100. */
-function toShapes(line: DayLine, top: number): Readonly<Record<'gap' | 'area' | 'line', string>> {
+function toShapes(line: DayLine, axisMax: number): Readonly<Record<'gap' | 'area' | 'line', string>> {
   const shapes = { gap: '', area: '', line: '' };
-  const toY = (minuteIndex: number): string => (100 - (100 * (line[minuteIndex] ?? 0)) / top).toFixed(1);
+  const toY = (minuteIndex: number): string => (100 - (100 * (line[minuteIndex] ?? 0)) / axisMax).toFixed(1);
   for (const { from, to, isGap } of toRuns(line)) {
     if (isGap) shapes.gap += `M${from} 0H${to}V100H${from}Z`;
     else {
@@ -150,17 +150,20 @@ function toShapes(line: DayLine, top: number): Readonly<Record<'gap' | 'area' | 
  */
 function Ranges(props: { name: string; drawn: readonly ChartLine[]; length: number; endMs: number }): VNode {
   const { name, drawn, length, endMs } = props;
-  const size = length / tableRows;
+  const minutesPerRow = length / tableRows;
   const toColumn = ({ title, line }: ChartLine): Column<number> => [
     title,
-    (from) => rangeToText(line.slice(from, from + size)),
+    (from) => rangeToText(line.slice(from, from + minutesPerRow)),
     'right',
   ];
   return (
     <Table<number>
       name={name}
-      rows={Array.from({ length: tableRows }, (_, row) => length - (row + 1) * size)}
-      columns={[['Until', (from) => timeToText(indexToMs(from + size - 1, length, endMs))], ...drawn.map(toColumn)]}
+      rows={Array.from({ length: tableRows }, (_, row) => length - (row + 1) * minutesPerRow)}
+      columns={[
+        ['Until', (from) => timeToText(indexToMs(from + minutesPerRow - 1, length, endMs))],
+        ...drawn.map(toColumn),
+      ]}
     />
   );
 }

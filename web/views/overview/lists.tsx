@@ -15,7 +15,7 @@ import { AlarmReason, Subject } from '../alarms/alarm-parts.js';
 import type { Backlog } from './backlog-rows.js';
 
 const rowsMax = 6;
-const pages: Partial<Record<Backlog['kind'], 'rules' | 'resources' | 'jobs'>> = {
+const viewsByBacklogKind: Partial<Record<Backlog['kind'], 'rules' | 'resources' | 'jobs'>> = {
   Rule: 'rules',
   History: 'resources',
   Job: 'jobs',
@@ -114,7 +114,9 @@ export function Backlogs({ loaded }: { loaded: Loaded<readonly Backlog[]> }): VN
                     <Link
                       of={name}
                       href={
-                        stream === undefined ? linkTo(pages[kind] ?? 'bridges') : linkTo('streams', { name: stream })
+                        stream === undefined
+                          ? linkTo(viewsByBacklogKind[kind] ?? 'bridges')
+                          : linkTo('streams', { name: stream })
                       }
                     />
                   </WithNote>

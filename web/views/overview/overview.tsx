@@ -96,10 +96,10 @@ function useBacklogs(session: SessionInfo): Loaded<readonly Backlog[]> {
   const streams = useApi(hasStreams ? address('streams') : undefined, 5000);
   const reports = useApi(canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined, 5000);
   const lags = (reports.data ?? []).flatMap((report) => report.lags ?? []);
-  const [ofBridges, ofStreams] = [hasBridges ? bridges.data : [], hasStreams ? streams.data : []];
+  const [bridgeInfos, streamInfos] = [hasBridges ? bridges.data : [], hasStreams ? streams.data : []];
   const error = bridges.error ?? streams.error;
   return {
-    data: ofBridges && ofStreams && listBacklogs(ofBridges, ofStreams, lags),
+    data: bridgeInfos && streamInfos && listBacklogs(bridgeInfos, streamInfos, lags),
     ...(error !== undefined && { error }),
   };
 }
@@ -143,7 +143,7 @@ function workCards(
   { view }: SessionInfo,
   { alarms, backlogs, cluster }: OverviewData,
 ): readonly (FigureCard | false)[] {
-  const stuck = backlogs?.filter(({ state }) => state !== undefined).length ?? 0;
+  const unhealthyCount = backlogs?.filter(({ state }) => state !== undefined).length ?? 0;
   return [
     view.includes('alarms') && [
       'Active alarms',
@@ -154,7 +154,7 @@ function workCards(
     (view.includes('bridges') || view.includes('streams')) && [
       'Waiting messages',
       backlogs && sumOf(backlogs, ({ waiting }) => waiting),
-      ['in all queues', '1 queue needs a look'][stuck] ?? `${stuck} queues need a look`,
+      ['in all queues', '1 queue needs a look'][unhealthyCount] ?? `${unhealthyCount} queues need a look`,
     ],
     view.includes('cluster') && ['Nodes', cluster && countNodes(cluster), 'answer now', linkTo('nodes')],
   ];

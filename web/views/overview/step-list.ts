@@ -23,7 +23,7 @@ export function listSteps(session: SessionInfo, has: Progress, product?: string)
   const { manage, modules, tenant, hasAllDevices } = session;
   if (!manage.includes('devices') || (tenant === undefined && !hasAllDevices)) return [];
   // Rules are stored as resources, so creating one requires the module `resources`.
-  const offer = (area: 'resources' | 'devices' | 'rules', label: string, href: string): Step['action'] =>
+  const actionIfAllowed = (area: 'resources' | 'devices' | 'rules', label: string, href: string): Step['action'] =>
     manage.includes(area) && modules.includes(area === 'rules' ? 'resources' : area) ? { label, href } : undefined;
   const isOperator = tenant === undefined;
   const steps: readonly (Step | false)[] = [
@@ -37,32 +37,32 @@ export function listSteps(session: SessionInfo, has: Progress, product?: string)
       title: 'Describe a product',
       text: 'A product says which properties and commands its devices have.',
       isDone: has.product,
-      action: offer('resources', 'New product', '#/resources?new=product'),
+      action: actionIfAllowed('resources', 'New product', '#/resources?new=product'),
     },
     {
       title: 'Add a device',
       text: 'Add one, or import a list.',
       isDone: has.device,
-      action: offer('devices', 'Go to the devices', '#/devices'),
+      action: actionIfAllowed('devices', 'Go to the devices', '#/devices'),
     },
     {
       title: 'Connect it',
       text: 'The page of the device has the line that sends its first report.',
       isDone: has.report,
-      action: offer('devices', 'Choose a device', '#/devices'),
+      action: actionIfAllowed('devices', 'Choose a device', '#/devices'),
       command: isOperator ? `scalebus simulate ${product ?? 'PRODUCT'}` : undefined,
     },
     session.view.includes('rules') && {
       title: 'Add a rule',
       text: 'A rule raises an alarm, sends a command, or calls another system.',
       isDone: has.rule,
-      action: offer('rules', 'New rule', withQuery('#/rules', { new: 1, product })),
+      action: actionIfAllowed('rules', 'New rule', withQuery('#/rules', { new: 1, product })),
     },
     isOperator && {
       title: 'Keep the readings',
       text: 'A history stores the reports, and the page History draws them.',
       isDone: canRead(session, 'devices', 'history') && has.history,
-      action: offer('resources', 'New history', '#/resources?new=history'),
+      action: actionIfAllowed('resources', 'New history', '#/resources?new=history'),
     },
   ];
   return steps.filter((step) => step !== false);

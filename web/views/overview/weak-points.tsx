@@ -15,15 +15,15 @@ const subjectsMax = 3;
  */
 export function WeakPoints({ session }: { session: SessionInfo }): VNode | null {
   const reports = useApi(canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined, 30_000);
-  const all = (reports.data ?? []).flatMap(({ weakPoints = [] }) => weakPoints);
+  const reported = (reports.data ?? []).flatMap(({ weakPoints = [] }) => weakPoints);
   // Group by reason: several nodes report the same single point of failure, and many streams share one reason.
-  const reasons = new Map(all.map((one) => [keyOf(one), { ...one, subjects: new Set<string>() }]));
-  for (const one of all) reasons.get(keyOf(one))?.subjects.add(one.subject);
-  if (reasons.size === 0) return null;
+  const groupsByReason = new Map(reported.map((one) => [keyOf(one), { ...one, subjects: new Set<string>() }]));
+  for (const one of reported) groupsByReason.get(keyOf(one))?.subjects.add(one.subject);
+  if (groupsByReason.size === 0) return null;
   return (
     <Card title="What one failure can lose" note="This follows from the setup. It is not a fault.">
       <ul class="weak-points" aria-label="What one failure can lose">
-        {Array.from(reasons, ([key, { subjects, message, remedy }]) => (
+        {Array.from(groupsByReason, ([key, { subjects, message, remedy }]) => (
           <li key={key}>
             <b>
               <Text of={[...subjects].slice(0, subjectsMax).join(', ')} />

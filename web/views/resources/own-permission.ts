@@ -19,8 +19,8 @@ export function losesOwnPermission(
 function mayManage(account: string, documents: ReadonlyMap<string, string>): boolean {
   const read = (id: string, field: string): readonly unknown[] =>
     toItems(fieldOf(findValue(documents.get(id) ?? ''), field));
-  const own = `account/${account}`;
-  return [own, ...read(own, 'roles').map((role) => `role/${String(role)}`)].some((id) =>
+  const accountId = `account/${account}`;
+  return [accountId, ...read(accountId, 'roles').map((role) => `role/${String(role)}`)].some((id) =>
     read(id, 'manage').some((area) => area === '*' || area === 'resources'),
   );
 }

@@ -37,22 +37,22 @@ interface ResourceEditorProps {
  * product or an account. It shows a form, generated from the schema of the resource's kind, next to a YAML editor. The
  * YAML text is the only state, and both modify it.
  *
- * Three other versions of the text are tracked. `first` is what the editor shows before any edit. `origin` is what the
+ * Three other versions of the text are tracked. `initialText` is what the editor shows before any edit. `origin` is what the
  * cluster has now, and is empty if the resource does not exist. `began` is what `origin` was at the first edit, so a
  * difference between these two reveals a concurrent change.
  */
 export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }: ResourceEditorProps): VNode {
   const mayChange = session.manage.includes('resources');
   const origin = id === '' || isGone === true ? '' : stored;
-  const first = useMemo(() => withTenant(id, stored), [id, stored]);
-  const [text, setText, began] = useDraft(session.user, `resources ${id || stored}`, first, origin);
-  const read = useMemo(() => readYaml(text), [text]);
-  const value = 'value' in read ? read.value : undefined;
+  const initialText = useMemo(() => withTenant(id, stored), [id, stored]);
+  const [text, setText, began] = useDraft(session.user, `resources ${id || stored}`, initialText, origin);
+  const parsed = useMemo(() => readYaml(text), [text]);
+  const value = 'value' in parsed ? parsed.value : undefined;
   const typedKind = valueToText(fieldOf(value, 'kind')) || kind;
   const schema = useSchema(typedKind, value, session);
   // Do not validate a new resource until it has a name, so that an empty form does not open with errors.
-  const hasBegun = value === undefined || !isBlank(fieldOf(value, 'name'));
-  const check = useCheck(text !== first && hasBegun, text);
+  const isReadyToValidate = value === undefined || !isBlank(fieldOf(value, 'name'));
+  const check = useCheck(text !== initialText && isReadyToValidate, text);
   const finish = (applied?: string): void => {
     setText(undefined);
     if (applied !== undefined) onApplied(applied);
@@ -62,7 +62,7 @@ export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }:
       <ConcurrentChange before={began} after={origin} isGone={isGone === true} />
       <div class="form-and-text">
         <fieldset disabled={!mayChange} aria-label="Form">
-          <Form {...{ text, setText, read, schema }} faults={check.faults} />
+          <Form {...{ text, setText, read: parsed, schema }} faults={check.faults} />
         </fieldset>
         <TextPane {...{ text, schema, check }} onInput={mayChange ? setText : undefined} />
       </div>
@@ -82,9 +82,11 @@ export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }:
 
 async function warnOfOwnPermission({ user }: SessionInfo, changes: readonly ResourceDifference[]): Promise<string> {
   const { account } = readLoginName(user);
-  const own = `account/${account}`;
-  if (!changes.some(({ id }) => id === own || id.startsWith('role/'))) return '';
-  const pages = await Promise.all([own, 'role'].map((filter) => get(address('resources', { filter, limit: 1000 }))));
+  const accountId = `account/${account}`;
+  if (!changes.some(({ id }) => id === accountId || id.startsWith('role/'))) return '';
+  const pages = await Promise.all(
+    [accountId, 'role'].map((filter) => get(address('resources', { filter, limit: 1000 }))),
+  );
   const stored = new Map(pages.flatMap(({ rows }) => rows.map(({ id, text }) => [id, text] as const)));
   return losesOwnPermission(account, stored, changes)
     ? 'This removes the permission to manage resources from your own account. You cannot undo it yourself.'
@@ -139,17 +141,17 @@ function useCheck(isEnabled: boolean, text: string): Check {
   const [check, setCheck] = useState<Check>({ faults: [] });
   useEffect(() => {
     if (!isEnabled) return setCheck({ faults: [] });
-    let isNewest = true;
+    let isCurrent = true;
     const runCheck = async (): Promise<void> => {
-      const found = await post('resources/check', { text }).then(
+      const result = await post('resources/check', { text }).then(
         (errors): Check => ({ faults: errors }),
         (error: unknown): Check => ({ faults: [], error: `The text could not be checked: ${messageOf(error)}` }),
       );
-      if (isNewest) setCheck(found);
+      if (isCurrent) setCheck(result);
     };
     const timer = setTimeout(() => void runCheck(), checkPauseMs);
     return () => {
-      isNewest = false;
+      isCurrent = false;
       clearTimeout(timer);
     };
   }, [isEnabled, text]);
@@ -197,21 +199,21 @@ interface FormProps {
 
 function Form({ text, setText, read, schema, faults }: FormProps): VNode {
   const isLoading = useDeclaredKinds() === undefined;
-  const [refusal, setRefusal] = useState('');
-  const placed = useMemo(() => mapErrorsToFields(text, faults), [faults]);
+  const [editError, setEditError] = useState('');
+  const errorsByField = useMemo(() => mapErrorsToFields(text, faults), [faults]);
   // Two edits can happen before the next render, for example when a click also commits the input of a name.
-  const newest = useRef(text);
-  newest.current = text;
+  const latestText = useRef(text);
+  latestText.current = text;
   const edit = (change: (text: string) => string): void => {
     try {
-      setText((newest.current = change(newest.current)));
-      setRefusal('');
+      setText((latestText.current = change(latestText.current)));
+      setEditError('');
     } catch (error) {
-      setRefusal(messageOf(error));
+      setEditError(messageOf(error));
     }
   };
   // Keeps the spelling of numbers such as `2.10`, for fields that are strings.
-  const typed = useMemo(() => readTypedYaml(text), [text]);
+  const parsedAsWritten = useMemo(() => readTypedYaml(text), [text]);
   // `Show` without data renders the loading indicator.
   if (isLoading) return <Show of={{}}>{() => undefined}</Show>;
   if ('error' in read) {
@@ -223,18 +225,18 @@ function Form({ text, setText, read, schema, faults }: FormProps): VNode {
   const order = listFields(schema, read.value).map(([name]) => name);
   // A new top-level field is inserted before the fields that follow it in the form, so that the YAML keeps the form's
   // order.
-  const findLater = (path: Path): readonly string[] =>
+  const findFollowingFields = (path: Path): readonly string[] =>
     path.length === 1 ? order.slice(order.indexOf(String(path[0])) + 1) : [];
   return (
     <div class="stack">
-      <Notice text={refusal} />
+      <Notice text={editError} />
       <SchemaForm
         showsUnknown
         schema={schema}
-        value={withStringsAsWritten(schema, read.value, 'value' in typed ? typed.value : undefined)}
-        onChange={(path, next) => edit((old) => setInYaml(old, path, next, findLater(path)))}
+        value={withStringsAsWritten(schema, read.value, 'value' in parsedAsWritten ? parsedAsWritten.value : undefined)}
+        onChange={(path, next) => edit((old) => setInYaml(old, path, next, findFollowingFields(path)))}
         onRename={(path, name) => edit((old) => renameInYaml(old, path, name))}
-        findFault={(path) => placed.get(pathToKey(path))}
+        findFault={(path) => errorsByField.get(pathToKey(path))}
       />
     </div>
   );

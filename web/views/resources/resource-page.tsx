@@ -51,18 +51,32 @@ function NewResource({ session }: { session: SessionInfo }): VNode {
   if (declared === undefined) return <Show of={{}}>{() => undefined}</Show>;
   const kinds = sortKinds(session.tenant === undefined ? declared.kinds : declared.tenantKinds);
   if (kinds.includes(kind) || (kind === 'other' && session.tenant === undefined)) {
-    const owner = /^[\w-]+$/.test(tenant) ? `tenant: '${tenant}'\n` : '';
-    const stored = kind === 'other' ? 'kind: \nname: \n' : `kind: ${kind}\n${owner}${describeKind(kind).begin ?? ''}`;
-    const shown = kind === 'other' ? 'resource' : kind;
-    return <ResourceEditor key={stored} id="" kind={shown} stored={stored} session={session} onApplied={showApplied} />;
+    const tenantLine = /^[\w-]+$/.test(tenant) ? `tenant: '${tenant}'\n` : '';
+    const template =
+      kind === 'other' ? 'kind: \nname: \n' : `kind: ${kind}\n${tenantLine}${describeKind(kind).begin ?? ''}`;
+    const editorKind = kind === 'other' ? 'resource' : kind;
+    return (
+      <ResourceEditor
+        key={template}
+        id=""
+        kind={editorKind}
+        stored={template}
+        session={session}
+        onApplied={showApplied}
+      />
+    );
   }
-  const mayCompose = session.manage.includes('rules') && session.modules.includes('rules');
+  const mayUseRuleEditor = session.manage.includes('rules') && session.modules.includes('rules');
   return (
     <Card title="New resource" note="What do you want to add?">
       <ul class="kind-list">
         {kinds.map((one) => (
           <li key={one}>
-            <a href={one === 'rule' && mayCompose ? linkTo('rules', { new: 1 }) : linkTo('resources', { new: one })}>
+            <a
+              href={
+                one === 'rule' && mayUseRuleEditor ? linkTo('rules', { new: 1 }) : linkTo('resources', { new: one })
+              }
+            >
               {describeKind(one).title}
               <span class="muted">{describeKind(one).about}</span>
             </a>
@@ -93,12 +107,14 @@ function StoredResource({ id, session }: { id: string; session: SessionInfo }): 
       <Show of={loaded}>
         {({ rows }) => {
           const stored = rows.find((row) => row.id === id)?.text;
-          const last = (lastSeen.current = stored ?? lastSeen.current);
-          if (last === undefined) return <NextStep text="There is no such resource. Somebody may have deleted it." />;
+          const lastText = (lastSeen.current = stored ?? lastSeen.current);
+          if (lastText === undefined) {
+            return <NextStep text="There is no such resource. Somebody may have deleted it." />;
+          }
           return (
             <ResourceEditor
               {...{ id, kind, session }}
-              stored={last}
+              stored={lastText}
               isGone={stored === undefined}
               onApplied={showApplied}
             />

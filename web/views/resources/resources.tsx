@@ -29,7 +29,9 @@ export function Resources({ session }: ViewProps): VNode {
 function List({ mayChange, isTenant }: { mayChange: boolean; isTenant: boolean }): VNode {
   const [filter, after] = [parameter('kind'), parameter('after')];
   const loaded = useApi(address('resources', { filter, after }), 5000);
-  const first = mayChange ? { label: 'Add a product', href: linkTo('resources', { new: 'product' }) } : undefined;
+  const addProductAction = mayChange
+    ? { label: 'Add a product', href: linkTo('resources', { new: 'product' }) }
+    : undefined;
   return (
     <Card
       title="Resources"
@@ -45,7 +47,10 @@ function List({ mayChange, isTenant }: { mayChange: boolean; isTenant: boolean }
       <Show of={loaded}>
         {({ rows, hasMore }) =>
           rows.length + filter.length + after.length === 0 ? (
-            <NextStep text="There is no resource yet. A product says what your devices report." action={first} />
+            <NextStep
+              text="There is no resource yet. A product says what your devices report."
+              action={addProductAction}
+            />
           ) : (
             <>
               <Table

@@ -61,15 +61,17 @@ export function Files(props: FilesProps): VNode {
 
 /** Returns a warning that names the unfinished rollouts of a file. They stall if the file is replaced or removed. */
 function warnOfRollouts(rollouts: readonly RolloutStatus[], name: string): string {
-  const users = rollouts.filter(({ file, state }) => file === name && state !== 'done' && state !== 'cancelled');
-  return users.length === 0
+  const unfinishedRollouts = rollouts.filter(
+    ({ file, state }) => file === name && state !== 'done' && state !== 'cancelled',
+  );
+  return unfinishedRollouts.length === 0
     ? ''
-    : ` These rollouts need it, and will wait: ${users.map((one) => one.name).join(', ')}.`;
+    : ` These rollouts need it, and will wait: ${unfinishedRollouts.map((one) => one.name).join(', ')}.`;
 }
 
 function FileList({ files, rollouts, mayChange, mayStart }: FilesProps & { files: readonly FileInfo[] }): VNode {
-  const rest = files.filter(({ name }) => name > parameter('after') && name.includes(parameter('search')));
-  const rows = rest.slice(0, pageRows);
+  const remainingFiles = files.filter(({ name }) => name > parameter('after') && name.includes(parameter('search')));
+  const rows = remainingFiles.slice(0, pageRows);
   return (
     <>
       {(files.length > pageRows || parameter('search') !== '') && (
@@ -108,7 +110,7 @@ function FileList({ files, rollouts, mayChange, mayStart }: FilesProps & { files
           ],
         ]}
       />
-      <Pages next={rest.length > pageRows ? rows.at(-1)?.name : undefined} />
+      <Pages next={remainingFiles.length > pageRows ? rows.at(-1)?.name : undefined} />
     </>
   );
 }
@@ -121,17 +123,21 @@ interface UploadProps {
 
 function Upload({ files, rollouts, onClose }: UploadProps): VNode {
   const [file, setFile] = useState<File>();
-  const [typed, setTyped] = useState<string>();
+  const [typedName, setTypedName] = useState<string>();
   const [progress, onProgress] = useState<UploadProgress>();
-  const stop = useMemo(() => new AbortController(), []);
-  useEffect(() => () => stop.abort(), []);
-  const name = typed ?? toFileName(file?.name ?? '');
+  const abortController = useMemo(() => new AbortController(), []);
+  useEffect(() => () => abortController.abort(), []);
+  const name = typedName ?? toFileName(file?.name ?? '');
   const isBusy = progress !== undefined;
-  const send = async (expected: string): Promise<void> => {
+  const send = async (expectedSha256: string): Promise<void> => {
     if (file === undefined) return;
-    await uploadFile(calls, { name: name.trim(), file, expected, signal: stop.signal, onProgress }).finally(() =>
-      onProgress(undefined),
-    );
+    await uploadFile(calls, {
+      name: name.trim(),
+      file,
+      expected: expectedSha256,
+      signal: abortController.signal,
+      onProgress,
+    }).finally(() => onProgress(undefined));
   };
   return (
     <Dialog
@@ -156,7 +162,7 @@ function Upload({ files, rollouts, onClose }: UploadProps): VNode {
           required
           readOnly={isBusy}
           spellcheck={false}
-          onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+          onInput={({ currentTarget }) => setTypedName(currentTarget.value)}
         />
       </label>
       <label class="field">

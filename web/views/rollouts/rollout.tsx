@@ -145,13 +145,13 @@ function Waves({ status }: { status: RolloutStatus }): VNode {
           [
             'Orders',
             ({ number, size, ordered }) => {
-              const open = number === wave ? Math.min(ordered, countOpen(status)) : 0;
-              const text = `${numberToText(ordered - open)} of ${numberToText(size)} ended${open === 0 ? '' : `, ${numberToText(open)} open`}`;
+              const openOrders = number === wave ? Math.min(ordered, countOpen(status)) : 0;
+              const text = `${numberToText(ordered - openOrders)} of ${numberToText(size)} ended${openOrders === 0 ? '' : `, ${numberToText(openOrders)} open`}`;
               return (
                 <StackedBar
                   parts={[
-                    ['ended', ordered - open],
-                    ['info', open],
+                    ['ended', ordered - openOrders],
+                    ['info', openOrders],
                   ]}
                   total={size}
                   text={size === 0 ? 'no devices' : text}
@@ -168,13 +168,15 @@ function Waves({ status }: { status: RolloutStatus }): VNode {
 
 function Devices({ status, session }: RolloutProps): VNode {
   const { name } = status;
-  const shown = states.find((one) => one === parameter('state')) ?? '';
-  const loaded = useApi(address('rollouts/devices', { name, state: shown, after: parameter('after'), limit: 50 }));
+  const selectedState = states.find((one) => one === parameter('state')) ?? '';
+  const loaded = useApi(
+    address('rollouts/devices', { name, state: selectedState, after: parameter('after'), limit: 50 }),
+  );
   const choices = [['', status.total] as const, ...states.map((one) => [one, status.devices[one]] as const)];
   const links = choices
-    .filter(([state, count]) => count > 0 || state === '' || state === shown)
+    .filter(([state, count]) => count > 0 || state === '' || state === selectedState)
     .map(([state, count]) => (
-      <a key={state} class="button" aria-current={state === shown} href={linkWith({ state, after: '' })}>
+      <a key={state} class="button" aria-current={state === selectedState} href={linkWith({ state, after: '' })}>
         {state || 'all'} {numberToText(count)}
       </a>
     ));
@@ -188,7 +190,7 @@ function Devices({ status, session }: RolloutProps): VNode {
               name="Devices of the rollout"
               rows={devices}
               keyOf={({ device }) => device}
-              empty={shown === '' ? 'No device matches the rollout yet.' : 'No device is in this state.'}
+              empty={selectedState === '' ? 'No device matches the rollout yet.' : 'No device is in this state.'}
               columns={[
                 ['Device', ({ device }) => <Link of={device} href={linkTo('devices', { device })} />],
                 ['State', ({ state }) => <StateBadge of={state} />],

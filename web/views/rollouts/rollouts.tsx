@@ -21,8 +21,8 @@ const pageRows = 50;
  */
 export function Rollouts({ session }: ViewProps): VNode {
   const { view, manage, modules } = session;
-  const hasStore = modules.includes('files');
-  const mayStart = manage.includes('resources') && modules.includes('resources') && hasStore;
+  const hasFileStore = modules.includes('files');
+  const mayStart = manage.includes('resources') && modules.includes('resources') && hasFileStore;
   const isForm = mayStart && parameter('new') !== '';
   // A single rollout is also read from the list, because the endpoint for one rollout fails until the node that leads
   // the rollouts has picked up its document.
@@ -58,14 +58,14 @@ export function Rollouts({ session }: ViewProps): VNode {
         <Show of={loaded}>
           {(all) =>
             all.length === 0 ? (
-              <NoRollout hasAllDevices={session.hasAllDevices} hasStore={hasStore} mayStart={mayStart} />
+              <NoRollout hasAllDevices={session.hasAllDevices} hasStore={hasFileStore} mayStart={mayStart} />
             ) : (
               <List rollouts={all} />
             )
           }
         </Show>
       </Card>
-      {hasStore && view.includes('files') && (
+      {hasFileStore && view.includes('files') && (
         <Files rollouts={loaded.data ?? []} mayChange={manage.includes('files')} mayStart={mayStart} />
       )}
     </>

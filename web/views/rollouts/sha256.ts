@@ -5,7 +5,7 @@ const primes = Array.from({ length: 310 }, (_, index) => index + 2).filter((one,
 const toFraction = (root: number): number => Math.floor((root % 1) * 2 ** 32);
 const roundConstants = Int32Array.from(primes, (prime) => toFraction(Math.cbrt(prime)));
 
-function rotate(word: number, by: number): number {
+function rotateRight(word: number, by: number): number {
   return (word >>> by) | (word << (32 - by));
 }
 
@@ -18,26 +18,26 @@ export class Sha256 {
   /** Message schedule of the current block. */
   readonly #words = new Int32Array(64);
   /** Input that does not yet fill a 64-byte block. */
-  #rest = new Uint8Array(0);
+  #pendingBytes = new Uint8Array(0);
   #length = 0;
 
   add(bytes: Uint8Array): void {
     this.#length += bytes.length;
-    const all = new Uint8Array(this.#rest.length + bytes.length);
-    all.set(this.#rest);
-    all.set(bytes, this.#rest.length);
+    const all = new Uint8Array(this.#pendingBytes.length + bytes.length);
+    all.set(this.#pendingBytes);
+    all.set(bytes, this.#pendingBytes.length);
     const [view, end] = [new DataView(all.buffer), all.length - (all.length % 64)];
     for (let start = 0; start < end; start += 64) {
       this.#expandBlock(view, start);
       this.#compress();
     }
-    this.#rest = all.slice(end);
+    this.#pendingBytes = all.slice(end);
   }
 
   /** Returns the digest in hexadecimal. Call it only once. */
   finish(): string {
     // The padding is the byte 0x80, zeros, and the 8-byte bit length, and ends at a multiple of 64 bytes.
-    const padding = new Uint8Array(((119 - this.#rest.length) % 64) + 9);
+    const padding = new Uint8Array(((119 - this.#pendingBytes.length) % 64) + 9);
     padding[0] = 0x80;
     new DataView(padding.buffer).setBigUint64(padding.length - 8, BigInt(this.#length) * 8n);
     this.add(padding);
@@ -48,11 +48,12 @@ export class Sha256 {
     const words = this.#words;
     for (let at = 0; at < 16; at += 1) words[at] = view.getInt32(start + 4 * at);
     for (let at = 16; at < 64; at += 1) {
-      const far = words[at - 15] ?? 0;
-      const near = words[at - 2] ?? 0;
-      const spread =
-        (rotate(far, 7) ^ rotate(far, 18) ^ (far >>> 3)) + (rotate(near, 17) ^ rotate(near, 19) ^ (near >>> 10));
-      words[at] = (words[at - 16] ?? 0) + (words[at - 7] ?? 0) + spread;
+      const w15 = words[at - 15] ?? 0;
+      const w2 = words[at - 2] ?? 0;
+      const sigmaSum =
+        (rotateRight(w15, 7) ^ rotateRight(w15, 18) ^ (w15 >>> 3)) +
+        (rotateRight(w2, 17) ^ rotateRight(w2, 19) ^ (w2 >>> 10));
+      words[at] = (words[at - 16] ?? 0) + (words[at - 7] ?? 0) + sigmaSum;
     }
   }
 
@@ -62,22 +63,22 @@ export class Sha256 {
     // The variable names are those of FIPS 180-4.
     let [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0, g = 0, h = 0] = state;
     for (let at = 0; at < 64; at += 1) {
-      const first =
+      const t1 =
         (h +
-          (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) +
+          (rotateRight(e, 6) ^ rotateRight(e, 11) ^ rotateRight(e, 25)) +
           ((e & f) ^ (~e & g)) +
           (roundConstants[at] ?? 0) +
           (words[at] ?? 0)) |
         0;
-      const second = (rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)) + ((a & b) ^ (a & c) ^ (b & c));
+      const t2 = (rotateRight(a, 2) ^ rotateRight(a, 13) ^ rotateRight(a, 22)) + ((a & b) ^ (a & c) ^ (b & c));
       h = g;
       g = f;
       f = e;
-      e = (d + first) | 0;
+      e = (d + t1) | 0;
       d = c;
       c = b;
       b = a;
-      a = (first + second) | 0;
+      a = (t1 + t2) | 0;
     }
     for (const [at, word] of [a, b, c, d, e, f, g, h].entries()) state[at] = (state[at] ?? 0) + word;
   }

@@ -79,12 +79,12 @@ async function makePlan(form: RolloutForm, mayCount: boolean): Promise<Plan> {
   const [product = '', ids] = [form['product']?.trim(), readIds(form)];
   const label = readLabels(form['labels']).map((pair) => pair.join('='));
   const counts = mayCount && ids.length === 0 ? await get(address('devices/count', { product, label })) : undefined;
-  const known =
+  const countText =
     counts === undefined
       ? ''
       : ` Now ${numberToText(sumOf(Object.values(counts), (count) => count))} match, and ${numberToText(counts.online)} of them are online.`;
-  const which = `${ids.length === 0 ? 'all' : numberToText(ids.length)} devices of ${product}${label.length === 0 ? '' : ` with ${label.join(', ')}`}`;
-  const question = `The rollout ${name} brings version ${form['version']} to ${which}.${known}`;
+  const targetText = `${ids.length === 0 ? 'all' : numberToText(ids.length)} devices of ${product}${label.length === 0 ? '' : ` with ${label.join(', ')}`}`;
+  const question = `The rollout ${name} brings version ${form['version']} to ${targetText}.${countText}`;
   return { id: change.id, name, text, question };
 }
 
@@ -173,13 +173,13 @@ interface InputProps {
 function Input({ label, about, initial = '', offers = [], type, ...rest }: InputProps): VNode {
   const id = useId();
   const [value, setValue] = useState(initial);
-  const kind = type === undefined ? { list: offers.length === 0 ? undefined : `${id}-offers` } : { type };
+  const typeAttributes = type === undefined ? { list: offers.length === 0 ? undefined : `${id}-offers` } : { type };
   return (
     <div class="field">
       <label for={id}>{label}</label>
       <input
         {...rest}
-        {...kind}
+        {...typeAttributes}
         id={id}
         value={value}
         aria-describedby={`${id}-about`}

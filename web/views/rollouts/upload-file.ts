@@ -63,8 +63,8 @@ export async function uploadFile(
   if (expected !== '' && expected.toLowerCase() !== sha256) {
     throw new Error(`The file has the SHA-256 ${sha256}, and not the one that you expect. Nothing was sent.`);
   }
-  const { upload, offset: stored } = await calls.begin({ name, size, sha256, resume: true });
-  for (let offset = stored; offset < size && !signal.aborted; offset += chunkBytes) {
+  const { upload, offset: resumeOffset } = await calls.begin({ name, size, sha256, resume: true });
+  for (let offset = resumeOffset; offset < size && !signal.aborted; offset += chunkBytes) {
     onProgress({ step: 'Sending', bytes: offset });
     await calls.write({ name, upload, offset, base64: bytesToBase64(await read(offset)) });
   }

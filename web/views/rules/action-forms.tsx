@@ -52,7 +52,7 @@ export function CommandForm({ of }: ActionProps): VNode {
   const model = commands.find((one) => one.name === name.text)?.input;
   // Shows one input for each declared field, unless the rule already gives the input as a single expression.
   const fields = input.isMap || !input.isGiven ? model?.fields : undefined;
-  const choose = (one: string): void => {
+  const selectCommand = (one: string): void => {
     name.set(one);
     input.set(undefined);
   };
@@ -67,7 +67,7 @@ export function CommandForm({ of }: ActionProps): VNode {
           label="Command"
           value={name.text}
           choices={commands.map((one): Choice => [one.name, one.title])}
-          onInput={choose}
+          onInput={selectCommand}
         />
       )}
       {Object.entries(fields ?? {}).map(([field, one]) => (
@@ -109,15 +109,15 @@ export function CommandForm({ of }: ActionProps): VNode {
 function commandsOf(
   product: ProductModel | undefined,
 ): { name: string; title: string; input?: ValueModel | undefined }[] {
-  const own = Object.entries(product?.commands ?? {}).map(([name, { title = name, input }]) => ({
+  const declaredCommands = Object.entries(product?.commands ?? {}).map(([name, { title = name, input }]) => ({
     name,
     title,
     input,
   }));
   const writable = Object.entries(product?.properties ?? {}).filter(([, { write }]) => write === true);
-  if (writable.length === 0 || own.some(({ name }) => name === 'write')) return own;
+  if (writable.length === 0 || declaredCommands.some(({ name }) => name === 'write')) return declaredCommands;
   return [
-    ...own,
+    ...declaredCommands,
     { name: 'write', title: 'Set properties', input: { type: 'object', fields: Object.fromEntries(writable) } },
   ];
 }

@@ -47,7 +47,7 @@ const describeFields =
       .join(' · ');
 
 /** Whether the rule's topic patterns capture `{device}`, so that an action can refer to it. */
-const hasDevice = (rule: YamlCursor): boolean => capturesOf(eventPatternsOf(rule)).includes('device');
+const capturesDevice = (rule: YamlCursor): boolean => capturesOf(eventPatternsOf(rule)).includes('device');
 
 /** Actions that are also allowed at the top level of a rule, where they run in parallel. */
 export const topLevelKinds: readonly ActionKind[] = [
@@ -69,7 +69,7 @@ export const topLevelKinds: readonly ActionKind[] = [
       const source = findDeviceSource(eventPatternsOf(rule));
       return {
         product: source ? source.product || '{product}' : '',
-        device: hasDevice(rule) ? '{device}' : '',
+        device: capturesDevice(rule) ? '{device}' : '',
         name: '',
       };
     },
@@ -79,7 +79,7 @@ export const topLevelKinds: readonly ActionKind[] = [
     name: 'to',
     title: 'Publish',
     Form: PublishForm,
-    create: ({ rule }) => `/${rule.field('name').text || 'output'}${hasDevice(rule) ? '/{device}' : ''}`,
+    create: ({ rule }) => `/${rule.field('name').text || 'output'}${capturesDevice(rule) ? '/{device}' : ''}`,
   },
   {
     name: 'http',

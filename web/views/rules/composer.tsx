@@ -30,14 +30,14 @@ interface ComposerProps {
 }
 
 /** The fields of a rule that some card edits. All others are shown read-only. */
-const shownFields = [
+const fieldsWithCards = [
   ...sourceFields,
   ...stageKinds.flatMap(({ fields }) => fields),
   ...topLevelKinds.map(({ name }) => name),
   ...'kind name steps parallel escalate onFailure'.split(' '),
 ];
 
-const aboutSecrets =
+const secretsHint =
   'A step keeps its hidden secret if you change the step or its list, but not both at once. Apply in between, or type the secret again.';
 
 /**
@@ -49,18 +49,21 @@ const aboutSecrets =
  * to one field, and the cards are rendered from that text.
  */
 export function Composer({ text, onInput, running, isNew, faults, session }: ComposerProps): VNode {
-  const box = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const [open, setOpen] = useState(isNew ? 'source' : '');
   // The last announcement for screen readers, and the `data-focus` of the element to focus with it.
   const [notice, setNotice] = useState({ text: '', focus: '' });
   const { change, error } = useChange(text, onInput);
-  const read = useMemo(() => readTypedYaml(text), [text]);
-  const stored = useMemo(() => readTypedYaml(running?.text ?? ''), [running?.text]);
+  const parsed = useMemo(() => readTypedYaml(text), [text]);
+  const parsedRunning = useMemo(() => readTypedYaml(running?.text ?? ''), [running?.text]);
   const names = useNames(session);
-  useLayoutEffect(() => box.current?.querySelector<HTMLElement>(`[data-focus="${notice.focus}"]`)?.focus(), [notice]);
-  const rule = new YamlCursor('value' in read ? read.value : undefined, change);
+  useLayoutEffect(
+    () => container.current?.querySelector<HTMLElement>(`[data-focus="${notice.focus}"]`)?.focus(),
+    [notice],
+  );
+  const rule = new YamlCursor('value' in parsed ? parsed.value : undefined, change);
   if (!rule.isMap) {
-    const why = 'error' in read ? read.error : 'The text is not a map of fields.';
+    const why = 'error' in parsed ? parsed.error : 'The text is not a map of fields.';
     return <Notice tone="warn" text={`The steps show when the text is one rule. ${why}`} />;
   }
   // Returns the values that expressions can read at one position of the rule, for use as suggestions.
@@ -71,13 +74,13 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
     faults,
     open,
     setOpen,
-    running: running && 'value' in stored ? { value: stored.value, tally: running.tally } : undefined,
+    running: running && 'value' in parsedRunning ? { value: parsedRunning.value, tally: running.tally } : undefined,
     offers: { event: offersOf('event'), window: offersOf('window'), action: offersOf('action') },
     announce: (words, focus) => setNotice({ text: words, focus }),
   };
   return (
     <ComposerContext.Provider value={composer}>
-      <div ref={box} class="composer">
+      <div ref={container} class="composer">
         <Notice text={error || names.error} />
         {isNew && <TextField label="Name of the rule" of={rule.field('name')} hint="too-hot" isKept />}
         <ol aria-label="Stages">
@@ -89,11 +92,11 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
           ))}
         </ol>
         <Actions />
-        {rule.hasSecret && <p class="muted">{aboutSecrets}</p>}
-        {rule.namesBeside(shownFields).length > 0 && (
+        {rule.hasSecret && <p class="muted">{secretsHint}</p>}
+        {rule.namesBeside(fieldsWithCards).length > 0 && (
           <div class="step-list" role="group" aria-label="Other fields">
             <h3>Other fields</h3>
-            <OtherFields of={rule} known={shownFields} />
+            <OtherFields of={rule} known={fieldsWithCards} />
           </div>
         )}
         <p class="unseen" role="status">
@@ -111,14 +114,14 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
  */
 function useChange(text: string, onInput: (text: string) => void): { change: ChangeText; error: string } {
   const [failure, setFailure] = useState({ text, error: '' });
-  const newest = useRef(text);
-  newest.current = text;
+  const latestText = useRef(text);
+  latestText.current = text;
   const change: ChangeText = (edit) => {
     try {
-      newest.current = updateGuard(newest.current, edit(newest.current));
-      onInput(newest.current);
+      latestText.current = updateGuard(latestText.current, edit(latestText.current));
+      onInput(latestText.current);
     } catch (error) {
-      setFailure({ text: newest.current, error: messageOf(error) });
+      setFailure({ text: latestText.current, error: messageOf(error) });
     }
   };
   return { change, error: failure.text === text ? failure.error : '' };
@@ -185,15 +188,15 @@ function Actions(): VNode {
 function TopActions(): VNode | null {
   const composer = useComposer();
   const { rule, setOpen, announce } = composer;
-  const given = topLevelKinds.filter(({ name }) => rule.field(name).isGiven);
-  if (given.length === 0) return null;
+  const presentKinds = topLevelKinds.filter(({ name }) => rule.field(name).isGiven);
+  if (presentKinds.length === 0) return null;
   const steps = rule.field('steps');
   // The cluster matches a hidden secret to its stored value by position, so an action with a secret cannot be moved.
-  const canMove = !given.some(({ name }) => rule.field(name).hasSecret);
+  const canMove = !presentKinds.some(({ name }) => rule.field(name).hasSecret);
   const putInOrder = (): void => {
-    const added = given.map(({ name }) => ({ [name]: rule.field(name).value }));
+    const added = presentKinds.map(({ name }) => ({ [name]: rule.field(name).value }));
     steps.set([...steps.items.map(({ value }) => value), ...added]);
-    for (const { name } of given) rule.field(name).set(undefined);
+    for (const { name } of presentKinds) rule.field(name).set(undefined);
     setOpen('');
     announce('The actions now run in order.', `steps.${steps.items.length + 1}`);
   };
@@ -201,7 +204,7 @@ function TopActions(): VNode | null {
     <div class="step-list">
       <h3>Actions that start at once</h3>
       <ul aria-label="Actions that start at once" class="beside">
-        {given.map(({ name, title, Form, describe }) => {
+        {presentKinds.map(({ name, title, Form, describe }) => {
           const of = rule.field(name);
           const remove = (): void => {
             of.set(undefined);

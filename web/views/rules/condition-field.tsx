@@ -46,8 +46,9 @@ export function firstClause({ list, base, hasModel }: Offers): Clause {
   const [first] = list;
   // `base` is the prefix of the event's properties. Without a product model, a free-text value is no useful default, so
   // the user types a property name after `base` instead.
-  const isUseful = first !== undefined && (hasModel || first.model?.type !== 'text' || first.model.oneOf !== undefined);
-  return isUseful ? createClause(first.expression, first.model) : createClause(base, undefined);
+  const hasUsefulDefault =
+    first !== undefined && (hasModel || first.model?.type !== 'text' || first.model.oneOf !== undefined);
+  return hasUsefulDefault ? createClause(first.expression, first.model) : createClause(base, undefined);
 }
 
 /** Returns the initial expression of a new condition. With `hasChecks`, it includes presence checks. */
@@ -66,20 +67,20 @@ type PlainProps = ConditionProps & Required<Pick<ConditionProps, 'part' | 'isGua
 function PlainCondition({ label, phase, usual, part, isGuarded }: PlainProps): VNode {
   const offers = useComposer().offers[phase];
   const [prefersExpression, setPrefersExpression] = useState(false);
-  const simple = findCondition(part.text);
-  const condition = prefersExpression ? undefined : simple;
+  const parsedCondition = findCondition(part.text);
+  const condition = prefersExpression ? undefined : parsedCondition;
   const set = (text: string): void => part.set(text === '' && usual !== undefined ? undefined : text);
   const change = (parts: Partial<Condition>): void =>
     set(conditionToText({ join: '&&', clauses: [], ...condition, ...parts }, !isGuarded));
   const clauses = condition?.clauses ?? [];
-  const type = (text: string): void => {
+  const onExpressionInput = (text: string): void => {
     setPrefersExpression(true);
     set(text);
   };
   return (
     <fieldset>
       <legend>{label}</legend>
-      {condition === undefined && <ExpressionArea text={part.text} offers={offers} onInput={type} />}
+      {condition === undefined && <ExpressionArea text={part.text} offers={offers} onInput={onExpressionInput} />}
       {condition?.clauses.length === 0 && usual !== undefined && <p class="muted">{usual}</p>}
       {clauses.length > 1 && (
         <Select
@@ -113,7 +114,7 @@ function PlainCondition({ label, phase, usual, part, isGuarded }: PlainProps): V
         {condition !== undefined && (
           <button onClick={() => change({ clauses: [...clauses, firstClause(offers)] })}>Add comparison</button>
         )}
-        {simple !== undefined && (
+        {parsedCondition !== undefined && (
           <button class="quiet" onClick={() => setPrefersExpression(!prefersExpression)}>
             {prefersExpression ? 'Use comparisons' : 'Write an expression'}
           </button>
@@ -142,23 +143,23 @@ function ClauseInputs({
   const modelOf = (name: string) => list.find(({ expression }) => expression === name)?.model;
   const model = modelOf(field);
   // `has` accepts only a field in dot notation.
-  const fitting = new Set(comparisonsOf(model).filter((one) => one !== 'has' || /\.\w*$/.test(field)));
+  const allowedComparisons = new Set(comparisonsOf(model).filter((one) => one !== 'has' || /\.\w*$/.test(field)));
   // Keeps the comparison and its value if the new property has the same type, and otherwise resets them.
-  const choose = (name: string): void => {
+  const selectProperty = (name: string): void => {
     const [old, next] = [model, modelOf(name)].map((one) => JSON.stringify([one?.type, one?.oneOf]));
     onInput(old === next ? { ...clause, field: name } : createClause(name, modelOf(name)));
   };
-  const isTyped = !hasModel && field.startsWith(base) && !field.includes('[');
+  const isNameTypedByUser = !hasModel && field.startsWith(base) && !field.includes('[');
   const choices = list.map(({ expression, label }): Choice => [expression, label]);
   return (
     <>
       <Select
         label="Property"
-        value={isTyped ? base : field}
+        value={isNameTypedByUser ? base : field}
         choices={hasModel ? choices : [[base, 'By its name'], ...choices]}
-        onInput={choose}
+        onInput={selectProperty}
       />
-      {isTyped && (
+      {isNameTypedByUser && (
         <Input
           label="Name of the property"
           hint="temperature"
@@ -169,7 +170,7 @@ function ClauseInputs({
       <Select
         label="Comparison"
         value={comparison}
-        choices={Object.entries(comparisons).filter(([sign]) => sign === comparison || fitting.has(sign))}
+        choices={Object.entries(comparisons).filter(([sign]) => sign === comparison || allowedComparisons.has(sign))}
         onInput={(sign) => onInput({ ...clause, comparison: sign })}
       />
       {comparison !== 'has' && (

@@ -48,7 +48,7 @@ const field = String.raw`(?!(?:true|false|null)\b)[A-Za-z_](?:[\w.]|\[${quoted}\
  * The patterns of one row with the operator that follows it: a comparison, a string method, `has(field)`, and a bare or
  * negated field.
  */
-const forms = [
+const clausePatterns = [
   String.raw`(?<field>${field})\s*(?<comparison>[<>=!]=|[<>])\s*(?<literal>${literal}|)`,
   String.raw`(?<field>${field})\.(?<comparison>contains|startsWith)\((?<literal>${literal}|)\)`,
   String.raw`(?<comparison>has)\((?<field>${field})\)`,
@@ -56,9 +56,9 @@ const forms = [
 ].map((form) => new RegExp(String.raw`^\s*${form}\s*(?<join>&&|\|\||$)`, 'u'));
 
 /** Matches one presence check at the start of an expression. */
-const check = new RegExp(String.raw`^(?:has\(${field}\)|${quoted} in ${field}) && `, 'u');
+const presenceCheckPattern = new RegExp(String.raw`^(?:has\(${field}\)|${quoted} in ${field}) && `, 'u');
 /** Matches one level of a field's path, as `.name` or `["name"]`. */
-const step = new RegExp(String.raw`\.[A-Za-z_]\w*|\[${quoted}\]`, 'gu');
+const pathSegmentPattern = new RegExp(String.raw`\.[A-Za-z_]\w*|\[${quoted}\]`, 'gu');
 
 /**
  * Returns the presence checks that must pass before a field of the event can be read, one for each level of its path.
@@ -66,9 +66,9 @@ const step = new RegExp(String.raw`\.[A-Za-z_]\w*|\[${quoted}\]`, 'gu');
  */
 export function presenceChecksOf(expression: string): string[] {
   let parent = /^value(?:\.(?:properties|data)(?=[.[]))?/.exec(expression)?.[0] ?? '';
-  const steps = expression.slice(parent.length).match(step) ?? [];
-  if (parent === '' || parent + steps.join('') !== expression) return [];
-  return steps.map((one) => {
+  const segments = expression.slice(parent.length).match(pathSegmentPattern) ?? [];
+  if (parent === '' || parent + segments.join('') !== expression) return [];
+  return segments.map((one) => {
     const name = one.startsWith('.') ? `"${one.slice(1)}"` : one.slice(1, -1);
     const outer = parent;
     parent += one;
@@ -78,13 +78,13 @@ export function presenceChecksOf(expression: string): string[] {
 }
 
 function matchClause(text: string): RegExpExecArray | undefined {
-  return forms.map((form) => form.exec(text)).find((one) => one !== null);
+  return clausePatterns.map((form) => form.exec(text)).find((one) => one !== null);
 }
 
 /** Skips the presence checks in front of a comparison, which belong to its row. */
 function skipChecks(text: string): string {
   let rest = text;
-  for (let found = check.exec(rest); found !== null; found = check.exec(rest)) {
+  for (let found = presenceCheckPattern.exec(rest); found !== null; found = presenceCheckPattern.exec(rest)) {
     rest = rest.slice(found[0].length);
     const { field: name = '', comparison } = matchClause(rest)?.groups ?? {};
     // Only skip checks that are exactly those which would be generated for this comparison.
@@ -175,8 +175,8 @@ export function typedToLiteral(typed: string, model: ValueModel | undefined): st
     const number = typed.trim();
     return new RegExp(`^${numeric}$`).test(number) ? number : undefined;
   }
-  const isBare = model?.type !== 'text' && /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?|true|false|null)$/.test(typed);
-  return isBare ? typed : JSON.stringify(typed.replaceAll(/\p{Cc}/gu, ' '));
+  const needsNoQuotes = model?.type !== 'text' && /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?|true|false|null)$/.test(typed);
+  return needsNoQuotes ? typed : JSON.stringify(typed.replaceAll(/\p{Cc}/gu, ' '));
 }
 
 /** Converts a literal to the form in which a user types it, without quotes. */

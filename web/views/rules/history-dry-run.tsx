@@ -23,7 +23,7 @@ interface CompletedRun {
 
 /** Request timeout. It is longer than the time that a node allows for a run. */
 const requestTimeoutMs = 70_000;
-const shownMax = 300;
+const alarmRowsMax = 300;
 
 /**
  * The card of the rule editor that shows what an edited rule would have done in the past. A node replays the history
@@ -40,17 +40,17 @@ export function HistoryDryRun({ text, session }: { text: string; session: Sessio
   if (!canRead(session, 'devices')) return null;
   const runOverHistory = async ({ from = '', to = '', device = '' }: FormValues): Promise<void> => {
     setCompleted(undefined);
-    const only = device.trim() === '' ? {} : { devices: [device.trim()] };
+    const deviceFilter = device.trim() === '' ? {} : { devices: [device.trim()] };
     const { timeZone: zone } = new Intl.DateTimeFormat().resolvedOptions();
-    const input = { text, from: from.trim(), zone, ...only, ...(to.trim() !== '' && { to: to.trim() }) };
+    const input = { text, from: from.trim(), zone, ...deviceFilter, ...(to.trim() !== '' && { to: to.trim() }) };
     const result = await post(
       'rules/try-history',
       input,
       AbortSignal.any([signal, AbortSignal.timeout(requestTimeoutMs)]),
     );
-    setCompleted({ run: resultToRun(result), text, only });
+    setCompleted({ run: resultToRun(result), text, only: deviceFilter });
   };
-  const isOld = completed !== undefined && completed.text !== text;
+  const isOutdated = completed !== undefined && completed.text !== text;
   return (
     <>
       <Card title="What would it have done?" note="Runs the text above over the history. Nothing is sent.">
@@ -64,9 +64,9 @@ export function HistoryDryRun({ text, session }: { text: string; session: Sessio
         </form>
         <Notice text={error} />
         <Notice tone="info" text={isBusy ? 'A node reads the history. That can take a minute.' : ''} />
-        <Notice tone="warn" text={isOld ? 'The text has changed since this run.' : ''} />
+        <Notice tone="warn" text={isOutdated ? 'The text has changed since this run.' : ''} />
         {completed !== undefined && <Summary run={completed.run} />}
-        {completed !== undefined && !isOld && completed.run.points > 0 && session.manage.includes('devices') && (
+        {completed !== undefined && !isOutdated && completed.run.points > 0 && session.manage.includes('devices') && (
           <Backfill {...completed} />
         )}
       </Card>
@@ -86,7 +86,7 @@ function resultToRun({ run, faults }: PastResult): PastRun {
 }
 
 /** A node ends a run early if it exceeds its limits. `reachedMs` is how far in the history it got. */
-function describeCut({ reachedMs, toMs }: PastRun): string {
+function describeTruncation({ reachedMs, toMs }: PastRun): string {
   return reachedMs < toMs ? `The run was cut at ${timeToText(reachedMs)}, and has nothing after that.` : '';
 }
 
@@ -106,7 +106,7 @@ function Summary({ run }: { run: PastRun }): VNode {
   return (
     <>
       <Notice tone="info" text={summary.filter(Boolean).join(' ')} />
-      <Notice tone="warn" text={[describeCut(run), failure, edited.hint, ...notes].filter(Boolean).join('\n')} />
+      <Notice tone="warn" text={[describeTruncation(run), failure, edited.hint, ...notes].filter(Boolean).join('\n')} />
     </>
   );
 }
@@ -121,7 +121,11 @@ function Backfill({ run: { rule, fromMs, toMs }, text, only }: CompletedRun): VN
     const input = { text, rule, from: fromMs, to: toMs, ...only };
     setFilled(resultToRun(await post('rules/fill', input, AbortSignal.timeout(requestTimeoutMs))));
   };
-  const lines = filled && [`Stored readings: ${numberToText(filled.points)}.`, describeCut(filled), ...filled.notes];
+  const lines = filled && [
+    `Stored readings: ${numberToText(filled.points)}.`,
+    describeTruncation(filled),
+    ...filled.notes,
+  ];
   return (
     <footer class="stack">
       <div class="row">
@@ -132,7 +136,9 @@ function Backfill({ run: { rule, fromMs, toMs }, text, only }: CompletedRun): VN
           run={fill}
         />
       </div>
-      {filled && <Notice tone={describeCut(filled) ? 'warn' : 'good'} text={lines?.filter(Boolean).join('\n')} />}
+      {filled && (
+        <Notice tone={describeTruncation(filled) ? 'warn' : 'good'} text={lines?.filter(Boolean).join('\n')} />
+      )}
     </footer>
   );
 }
@@ -144,11 +150,11 @@ function spanToText({ raisedMs, clearedMs }: AlarmSpan): string {
 function Details({ run, text, session }: { run: PastRun; text: string; session: SessionInfo }): VNode {
   const findModel = useModels(session);
   // Use a model only if the rule names exactly one product. With several, a property name could have several units.
-  const [only, other] = new Set(text.match(/(?<=\/device\/)[^/\s]+\//g));
-  const product = findModel(other === undefined ? only : undefined);
+  const [firstProductPrefix, secondProductPrefix] = new Set(text.match(/(?<=\/device\/)[^/\s]+\//g));
+  const product = findModel(secondProductPrefix === undefined ? firstProductPrefix : undefined);
   const charts = useMemo(() => runToCharts(run, product), [run, product]);
   const { added, removed, changed, same } = run.counts;
-  const rows = run.alarms.filter(({ difference }) => difference !== 'same').slice(0, shownMax);
+  const rows = run.alarms.filter(({ difference }) => difference !== 'same').slice(0, alarmRowsMax);
   const count = added + removed + changed;
   return (
     <>

@@ -33,7 +33,7 @@ export function Input({ label, value, onInput, onLeave, hint, suggestions = [], 
   const id = useId();
   // A rejected character changes no state, so force a render to remove it from the input.
   const [, redraw] = useState({});
-  const take = (typed: string): void => {
+  const handleInput = (typed: string): void => {
     onInput(typed);
     redraw({});
   };
@@ -48,7 +48,7 @@ export function Input({ label, value, onInput, onLeave, hint, suggestions = [], 
         list={suggestions.length > 0 ? `${id}-list` : undefined}
         autocomplete="off"
         spellcheck={false}
-        onInput={(event) => take(event.currentTarget.value)}
+        onInput={(event) => handleInput(event.currentTarget.value)}
         onBlur={onLeave}
       />
       {suggestions.length > 0 && (
@@ -75,9 +75,9 @@ export function Select({
     <div class="field">
       <label for={id}>{toVisible(label)}</label>
       <select id={id} value={value} onChange={(event) => onInput(event.currentTarget.value)}>
-        {all.map(([one, words]) => (
+        {all.map(([one, text]) => (
           <option key={one} value={one}>
-            {toVisible(words)}
+            {toVisible(text)}
           </option>
         ))}
       </select>
@@ -169,7 +169,7 @@ export function LiteralInput({
   const choices = choicesOf(model)?.map((one): Choice => [one, literalToTyped(one)]);
   if (choices !== undefined) return <Select label={label} value={value} choices={choices} onInput={onInput} />;
   const range = model?.min !== undefined && model.max !== undefined ? `${model.min} to ${model.max}` : 'A number';
-  const take = (typed: string): void => {
+  const handleInput = (typed: string): void => {
     const literal = typedToLiteral(typed, model);
     if (literal !== undefined) onInput(literal);
   };
@@ -178,7 +178,7 @@ export function LiteralInput({
       label={model?.unit === undefined ? label : `${label} (${unitOf(model)})`}
       value={literalToTyped(value)}
       hint={isNumeric(model) ? range : undefined}
-      onInput={take}
+      onInput={handleInput}
     />
   );
 }
@@ -195,7 +195,7 @@ export function ValueField({
 }): VNode {
   const [prefersExpression, setPrefersExpression] = useState(false);
   const isExpression = prefersExpression || !of.isPlain || !isLiteral(of.text);
-  const change = (): void => {
+  const toggleExpressionMode = (): void => {
     if (!isLiteral(of.text)) of.set(undefined);
     setPrefersExpression(!isExpression);
   };
@@ -211,7 +211,11 @@ export function ValueField({
           onInput={(one) => of.set(one === '' ? undefined : toScalar(one))}
         />
       )}
-      <button aria-pressed={isExpression} aria-label={`Expression for ${toVisible(label)}`} onClick={change}>
+      <button
+        aria-pressed={isExpression}
+        aria-label={`Expression for ${toVisible(label)}`}
+        onClick={toggleExpressionMode}
+      >
         Expression
       </button>
     </div>
@@ -229,10 +233,11 @@ interface EntriesProps {
 }
 
 /** Edits a map whose keys the user chooses. */
-export function Entries({ label, noun, of, added: [stem, value], children }: EntriesProps): VNode {
+export function Entries({ label, noun, of, added: [baseName, value], children }: EntriesProps): VNode {
   const { names } = of;
   if (of.text !== '' && !of.isMap) return <ExpressionField label={label} of={of} phase="action" isWide />;
-  const free = [stem, ...names.map((_, index) => `${stem}${index + 2}`)].find((one) => !names.includes(one)) ?? stem;
+  const unusedName =
+    [baseName, ...names.map((_, index) => `${baseName}${index + 2}`)].find((one) => !names.includes(one)) ?? baseName;
   return (
     <fieldset>
       <legend>{label}</legend>
@@ -244,7 +249,9 @@ export function Entries({ label, noun, of, added: [stem, value], children }: Ent
         </div>
       ))}
       <div class="row">
-        <button onClick={() => (of.isMap ? of.entry(free).set(value) : of.set({ [free]: value }))}>Add {noun}</button>
+        <button onClick={() => (of.isMap ? of.entry(unusedName).set(value) : of.set({ [unusedName]: value }))}>
+          Add {noun}
+        </button>
       </div>
     </fieldset>
   );
@@ -254,11 +261,11 @@ export function Entries({ label, noun, of, added: [stem, value], children }: Ent
 function NameInput({ name, rename }: { name: string; rename: (to: string) => void }): VNode {
   const [typed, setTyped] = useState(name);
   useLayoutEffect(() => setTyped(name), [name]);
-  const leave = (): void => {
+  const commit = (): void => {
     setTyped(name);
     rename(typed.trim());
   };
-  return <Input label="Name" value={typed} onInput={setTyped} onLeave={leave} />;
+  return <Input label="Name" value={typed} onInput={setTyped} onLeave={commit} />;
 }
 
 /** Edits a field that is either one string or a list of strings. */

@@ -31,9 +31,9 @@ export function useLiveTally(name: string, version: string): LiveTally {
     if (!isOn) return undefined;
     const abort = new AbortController();
     // Activity is collected here and applied four times per second, to limit the number of renders.
-    const fresh: RuleActivity[] = [];
+    const pendingActivity: RuleActivity[] = [];
     const timer = setInterval(() => {
-      const added = fresh.splice(0);
+      const added = pendingActivity.splice(0);
       if (added.length === 0) return;
       const hasGap = added.some(({ kind }) => kind === 'omitted');
       setLive((old) => ({ ...old, tally: addToTally(old.tally, added), isPartial: old.isPartial === true || hasGap }));
@@ -45,7 +45,7 @@ export function useLiveTally(name: string, version: string): LiveTally {
     };
     follow(address('rules/live', { name, summary: true }), abort.signal, (event, json) => {
       if (event === 'open') setLive({ tally: new Map(), sinceMs: Date.now() });
-      if (event === 'activity') fresh.push(JSON.parse(json));
+      if (event === 'activity') pendingActivity.push(JSON.parse(json));
       if (event === 'left-out') setLive((old) => ({ ...old, isPartial: true }));
     }).then(
       () => retry('', 1000),

@@ -34,18 +34,18 @@ interface RuleEditorProps {
  * editor. Both edit the same text, which a node validates as it changes. Below them are the dry runs, which test the
  * text without side effects.
  *
- * `first` is the text before any edit, and `began` is what the cluster had stored at the first edit, so that a
+ * `initialText` is the text before any edit, and `began` is what the cluster had stored at the first edit, so that a
  * concurrent change can be detected.
  */
 export function RuleEditor({ rule, product = '', file, session }: RuleEditorProps): VNode {
   const { name, text: stored, from: storedFrom } = rule ?? { name: '', text: createText(product), from: [] };
-  const first = useMemo(() => withTenant(`rule/${name}`, stored), [name, stored]);
-  const [text, setText, began] = useDraft(session.user, `rules ${name} ${product}`, first, stored);
+  const initialText = useMemo(() => withTenant(`rule/${name}`, stored), [name, stored]);
+  const [text, setText, began] = useDraft(session.user, `rules ${name} ${product}`, initialText, stored);
   const schema = useKindSchema('rule');
   // Nodes do not offer live validation, or a dry run on given events, to the users of a tenant. Those users see the
   // errors when they review the change before applying it.
   const mayDryRun = session.tenant === undefined;
-  const { faults, placed, lines, error } = useCheck(mayDryRun && text !== first ? text : undefined);
+  const { faults, placed, lines, error } = useCheck(mayDryRun && text !== initialText ? text : undefined);
   const live = useLiveTally(name, stored);
   const from = useMemo(() => findPatterns(text), [text]);
   const finish = (id?: string): void => {
@@ -66,7 +66,10 @@ export function RuleEditor({ rule, product = '', file, session }: RuleEditorProp
             session={session}
           />
         </Card>
-        <Card title="Text" note={text === first ? 'The steps follow as you type.' : 'Changed, and not applied yet.'}>
+        <Card
+          title="Text"
+          note={text === initialText ? 'The steps follow as you type.' : 'Changed, and not applied yet.'}
+        >
           <Editor
             label="Text of the rule"
             text={text}
@@ -124,7 +127,7 @@ function errorToLines({ line, expected, found, example }: RuleCheck['faults'][nu
  * The result of a validation. `faults` are the errors in the rule, and `error` is not empty if the request itself
  * failed.
  */
-interface Checked {
+interface ValidationResult {
   readonly faults: RuleCheck['faults'];
   /** The first errors with the paths of their fields, so that the composer can show each on its card. */
   readonly placed: readonly PlacedError[];
@@ -133,42 +136,42 @@ interface Checked {
   readonly error: string;
 }
 
-const noErrors: Checked = { faults: [], placed: [], lines: [], error: '' };
+const noErrors: ValidationResult = { faults: [], placed: [], lines: [], error: '' };
 
-function placeErrors(text: string, errors: RuleCheck['faults']): Checked {
+function locateErrors(text: string, errors: RuleCheck['faults']): ValidationResult {
   const read = readYaml(text);
   if ('error' in read) return { ...noErrors, faults: errors, lines: errors.map(errorToLines) };
   const rule = new YamlCursor(read.value, () => undefined);
-  const first = errors.slice(0, 20).map(({ line, column, expected, found }) => {
+  const locatedErrors = errors.slice(0, 20).map(({ line, column, expected, found }) => {
     const path = pathInYaml(text, line, column);
     // For an incomplete condition, a prompt such as "Add a comparison." replaces the parser's message.
     const missing = findMissingPrompt(rule, path);
     return { path, missing, text: missing ?? `Expected ${expected}, found ${found}.` };
   });
   const lines = errors.map((error, index) => {
-    const missing = first[index]?.missing;
+    const missing = locatedErrors[index]?.missing;
     return missing === undefined ? errorToLines(error) : `Line ${error.line}: ${missing}`;
   });
-  return { faults: errors, placed: first, lines, error: '' };
+  return { faults: errors, placed: locatedErrors, lines, error: '' };
 }
 
 /** Has a node validate the text whenever the user pauses typing. */
-function useCheck(text: string | undefined): Checked {
+function useCheck(text: string | undefined): ValidationResult {
   const [checked, setChecked] = useState(noErrors);
   useEffect(() => {
     if (text === undefined) return setChecked(noErrors);
-    let isNewest = true;
-    const take = ({ faults }: RuleCheck): Checked => placeErrors(text, faults);
+    let isCurrent = true;
+    const toResult = ({ faults }: RuleCheck): ValidationResult => locateErrors(text, faults);
     const check = async (): Promise<void> => {
-      const found = await post('rules/check', { text }).then(take, (cause: unknown) => ({
+      const result = await post('rules/check', { text }).then(toResult, (cause: unknown) => ({
         ...noErrors,
         error: messageOf(cause),
       }));
-      if (isNewest) setChecked(found);
+      if (isCurrent) setChecked(result);
     };
     const timer = setTimeout(() => void check(), 400);
     return () => {
-      isNewest = false;
+      isCurrent = false;
       clearTimeout(timer);
     };
   }, [text]);

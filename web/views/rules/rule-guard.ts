@@ -13,17 +13,17 @@ import { YamlCursor } from './yaml-cursor.js';
 /** Returns the text `after` with its guard updated for the change from `before`. */
 export function updateGuard(before: string, after: string): string {
   let text = after;
-  const open = (one: string): YamlCursor => {
+  const createCursor = (one: string): YamlCursor => {
     const read = readTypedYaml(one);
     return new YamlCursor('value' in read ? read.value : undefined, (edit) => void (text = edit(text)));
   };
-  const [old, rule] = [open(before), open(after)];
+  const [old, rule] = [createCursor(before), createCursor(after)];
   const where = rule.field('where');
-  const isSame = JSON.stringify(inputsOf(old)) === JSON.stringify(inputsOf(rule));
+  const areInputsUnchanged = JSON.stringify(inputsOf(old)) === JSON.stringify(inputsOf(rule));
   // The fields that a free-form `raise` needs are unknown. The old guard then stays, as part of the user's condition.
-  if (isSame || !where.isPlain || findCondition(inputsOf(rule).raise) === undefined) return after;
+  if (areInputsUnchanged || !where.isPlain || findCondition(inputsOf(rule).raise) === undefined) return after;
   const [oldGuard, guard] = [guardOf(old), guardOf(rule)];
-  const own = findRest(where.text, oldGuard) ?? findRest(where.text, guard) ?? where.text;
+  const own = stripGuard(where.text, oldGuard) ?? stripGuard(where.text, guard) ?? where.text;
   where.set(joinGuard(guard, own) || undefined);
   return text;
 }
@@ -31,7 +31,7 @@ export function updateGuard(before: string, after: string): string {
 /** Returns the user's own part of `where`, without the guard. */
 export function ownCondition(rule: YamlCursor): string {
   const { text } = rule.field('where');
-  return findRest(text, guardOf(rule)) ?? text;
+  return stripGuard(text, guardOf(rule)) ?? text;
 }
 
 /** Whether `where` contains more than the guard. */
@@ -43,7 +43,7 @@ export function hasOwnCondition(rule: YamlCursor): boolean {
 /** Sets the user's part of `where`, and preserves the guard if there is one. */
 export function setOwnCondition(rule: YamlCursor, own: string | undefined): void {
   const [where, guard] = [rule.field('where'), guardOf(rule)];
-  where.set(findRest(where.text, guard) === undefined ? own : joinGuard(guard, own ?? ''));
+  where.set(stripGuard(where.text, guard) === undefined ? own : joinGuard(guard, own ?? ''));
 }
 
 /**
@@ -81,17 +81,18 @@ function inputsOf(rule: YamlCursor): { raise: string; aggregated: string[] } {
 function guardOf(rule: YamlCursor): string {
   const { raise, aggregated } = inputsOf(rule);
   const { join, clauses = [] } = findCondition(raise) ?? {};
-  const ofWindow = aggregated.flatMap(presenceChecksOf);
-  const ofAlarm = new Set(
+  const windowChecks = aggregated.flatMap(presenceChecksOf);
+  const alarmChecks = new Set(
     clauses.flatMap(({ field, comparison }) => (comparison === 'has' ? [] : presenceChecksOf(field))),
   );
   const complete = clauses.filter(isComplete);
-  const isEither = join === '||' && ofAlarm.size > 0 && new Set(complete.map(({ field }) => field)).size > 1;
+  const isOrOfSeveralFields =
+    join === '||' && alarmChecks.size > 0 && new Set(complete.map(({ field }) => field)).size > 1;
   // With `||`, one true comparison must raise the alarm even if the fields of the others are missing.
-  if (isEither && !rule.field('window').isGiven) {
-    return `(${[...ofAlarm].join(' && ')} || ${conditionToText({ join, clauses: complete }, true)})`;
+  if (isOrOfSeveralFields && !rule.field('window').isGiven) {
+    return `(${[...alarmChecks].join(' && ')} || ${conditionToText({ join, clauses: complete }, true)})`;
   }
-  return [...new Set([...ofWindow, ...ofAlarm])].join(' && ');
+  return [...new Set([...windowChecks, ...alarmChecks])].join(' && ');
 }
 
 function joinGuard(guard: string, own: string): string {
@@ -100,7 +101,7 @@ function joinGuard(guard: string, own: string): string {
 }
 
 /** Returns the part of `where` after the guard, or `undefined` if `where` does not begin with the guard. */
-function findRest(where: string, guard: string): string | undefined {
+function stripGuard(where: string, guard: string): string | undefined {
   if (guard === '') return undefined;
   if (where === guard) return '';
   if (!where.startsWith(`${guard} && `)) return undefined;

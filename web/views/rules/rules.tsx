@@ -109,7 +109,8 @@ function Rule({ name, session }: { name: string; session: SessionInfo }): VNode 
   // be stale.
   const mayRead =
     mayChange && session.view.includes('resources') && loaded.data !== undefined && isResource(loaded.data);
-  const applied = useApi(mayRead ? address('resources', { filter: `rule/${name}` }) : undefined, 2000).data?.rows[0];
+  const storedResource = useApi(mayRead ? address('resources', { filter: `rule/${name}` }) : undefined, 2000).data
+    ?.rows[0];
   return (
     <Show of={loaded}>
       {(rule) => {
@@ -155,7 +156,7 @@ function Rule({ name, session }: { name: string; session: SessionInfo }): VNode 
             </Card>
             {mayChange ? (
               <RuleEditor
-                rule={{ ...rule, text: applied?.text ?? rule.text }}
+                rule={{ ...rule, text: storedResource?.text ?? rule.text }}
                 file={isResource(rule) ? undefined : rule.file}
                 session={session}
               />

@@ -25,32 +25,32 @@ export function runToCharts(
   { timesMs, periodMs, reachedMs, edited, stored, counts, alarms, series }: PastRun,
   product?: ProductModel,
 ): RunChart[] {
-  const reached = timesMs.filter((ms) => ms < reachedMs);
-  const each = `In each period of ${durationToText(periodMs)}.`;
-  const toChart = (title: string, lines: readonly Line[], isFromZero = true, note = each): RunChart => ({
+  const reachedTimesMs = timesMs.filter((ms) => ms < reachedMs);
+  const periodNote = `In each period of ${durationToText(periodMs)}.`;
+  const toChart = (title: string, lines: readonly Line[], isFromZero = true, note = periodNote): RunChart => ({
     title,
     note,
     isFromZero,
     data: {
-      timesMs: reached,
-      lines: lines.map(({ name, values }) => ({ name, values: values.slice(0, reached.length) })),
+      timesMs: reachedTimesMs,
+      lines: lines.map(({ name, values }) => ({ name, values: values.slice(0, reachedTimesMs.length) })),
     },
   });
   const differences = (['added', 'removed', 'changed'] as const).map((name): Line => {
-    const own = alarms.filter(({ difference }) => difference === name);
+    const matchingAlarms = alarms.filter(({ difference }) => difference === name);
     const countFrom = (ms: number): number =>
-      own.filter(({ raisedMs }) => raisedMs >= ms && raisedMs < ms + periodMs).length;
-    return { name, values: reached.map(countFrom) };
+      matchingAlarms.filter(({ raisedMs }) => raisedMs >= ms && raisedMs < ms + periodMs).length;
+    return { name, values: reachedTimesMs.map(countFrom) };
   });
   const differing = counts.added + counts.removed + counts.changed;
-  const part = differing > alarms.length ? ` It counts only ${alarms.length} of ${differing}.` : '';
+  const truncationNote = differing > alarms.length ? ` It counts only ${alarms.length} of ${differing}.` : '';
   const versions = [
     { name: 'edited rule', values: edited.active },
     ...(stored === undefined ? [] : [{ name: 'stored rule', values: stored.active }]),
   ];
   return [
     ...(differing > 0
-      ? [{ ...toChart('Added and removed alarms', differences, true, each + part), showsSums: true }]
+      ? [{ ...toChart('Added and removed alarms', differences, true, periodNote + truncationNote), showsSums: true }]
       : []),
     ...(differing + counts.same > 0 ? [toChart('Alarms of each version', versions)] : []),
     ...series

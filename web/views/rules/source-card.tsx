@@ -23,14 +23,15 @@ export function SourceCard(): VNode {
   const { rule, running } = useComposer();
   const [from, at] = [rule.field('from'), rule.field('at')];
   const source = findDeviceSource(from.value);
-  const words = kinds.find(([kind]) => kind === source?.kind)?.[1];
-  const ofDevices = source && [words, source.product || 'all products', source.event].filter(Boolean).join(' · ');
+  const kindLabel = kinds.find(([kind]) => kind === source?.kind)?.[1];
+  const deviceSummary =
+    source && [kindLabel, source.product || 'all products', source.event].filter(Boolean).join(' · ');
   return (
     <StepCard
       id="source"
       title="Source"
       tone="info"
-      summary={at.isGiven ? `At ${at.text} ${rule.field('timeZone').text}` : (ofDevices ?? from.text)}
+      summary={at.isGiven ? `At ${at.text} ${rule.field('timeZone').text}` : (deviceSummary ?? from.text)}
       fields={sourceFields.map((name) => rule.field(name))}
       counts={running && countStage(running.tally, at.isGiven ? 'at' : 'from')}
     >
@@ -44,17 +45,23 @@ function SourceForm(): VNode {
   const [from, at, each] = [rule.field('from'), rule.field('at'), rule.field('each')];
   // A `total`, which aggregates the values of many devices, accepts only reports and defines its own key and time.
   const hasTotal = rule.field('total').isGiven;
-  const found = findDeviceSource(from.value);
-  const [prefersTopic, setPrefersTopic] = useState(found === undefined);
-  const source = prefersTopic ? undefined : found;
+  const deviceSource = findDeviceSource(from.value);
+  const [prefersTopic, setPrefersTopic] = useState(deviceSource === undefined);
+  const source = prefersTopic ? undefined : deviceSource;
   const setSource = (parts: Partial<DeviceSource>): void => {
-    const pattern = sourceToPattern({ kind: 'message/property/report', product: '', event: '', ...found, ...parts });
+    const pattern = sourceToPattern({
+      kind: 'message/property/report',
+      product: '',
+      event: '',
+      ...deviceSource,
+      ...parts,
+    });
     from.set(pattern);
     // If `each` was the default for the old pattern, it follows the new one. The cursors still return the values from
     // before this edit.
     if (each.isGiven && each.value === defaultKeyOf(from.value)) each.set(defaultKeyOf(pattern));
   };
-  const choose = (kind: string): void => {
+  const selectSourceKind = (kind: string): void => {
     setPrefersTopic(kind === 'topic');
     at.set(kind === 'at' ? '0 7 * * *' : undefined);
     if (kind === 'at') for (const name of ['from', 'each', 'time', 'late']) rule.field(name).set(undefined);
@@ -69,7 +76,7 @@ function SourceForm(): VNode {
         label="Starts with"
         value={at.isGiven ? 'at' : (source?.kind ?? 'topic')}
         choices={hasTotal ? kinds.filter(([kind]) => kind === 'message/property/report' || kind === 'topic') : kinds}
-        onInput={choose}
+        onInput={selectSourceKind}
       />
       {at.isGiven && <TextField label="Times (cron)" of={at} suggestions={schedules} isKept isCode />}
       {(at.isGiven || rule.field('timeZone').isGiven) && (

@@ -31,18 +31,19 @@ export interface DeviceSource {
 export function findDeviceSource(from: unknown): DeviceSource | undefined {
   // Matches `/device/PRODUCT/{device}/KIND`. The groups are a literal product name, the kind `message/event` with a
   // literal event name, and any other kind.
-  const form =
+  const devicePattern =
     /^\/device\/(?:\{product\}|([^/*{,+#]+))\/\{device\}\/(?:(message\/event)\/(?:\{event\}|([^/*{,+#]+))|(.+))$/;
-  const [, product = '', ofEvent, event = '', other] = (typeof from === 'string' && form.exec(from)) || [];
-  const kind = ofEvent ?? other ?? '';
-  if (!Object.hasOwn(deviceSources, kind) || other === 'message/event') return undefined;
+  const [, product = '', eventKind, event = '', otherKind] =
+    (typeof from === 'string' && devicePattern.exec(from)) || [];
+  const kind = eventKind ?? otherKind ?? '';
+  if (!Object.hasOwn(deviceSources, kind) || otherKind === 'message/event') return undefined;
   return { kind, product: segmentToName(product), event: segmentToName(event) };
 }
 
 /** The inverse of `findDeviceSource`. */
 export function sourceToPattern({ kind, product, event }: DeviceSource): string {
-  const end = kind === 'message/event' ? `${kind}/${nameToSegment(event) || '{event}'}` : kind;
-  return `/device/${nameToSegment(product) || '{product}'}/{device}/${end}`;
+  const suffix = kind === 'message/event' ? `${kind}/${nameToSegment(event) || '{event}'}` : kind;
+  return `/device/${nameToSegment(product) || '{product}'}/{device}/${suffix}`;
 }
 
 function nameToSegment(name: string): string {
@@ -99,14 +100,14 @@ export interface Offers {
 export type Phase = 'event' | 'window' | 'action';
 
 const offersMax = 500;
-const text = { type: 'text' } as const;
+const textModel = { type: 'text' } as const;
 
 /** Returns the values that a rule can read in a phase, the most useful first. */
 export function findOffers(rule: YamlCursor, products: readonly ProductModel[], phase: Phase): Offers {
   const total = rule.field('total');
   const { base, own } = total.isGiven ? findTotalFields(total) : findEventFields(rule.field('from'), products);
   const captures = capturesOf(eventPatternsOf(rule)).map((name) =>
-    toOffer(name, name === 'device' ? 'Device id' : name, text),
+    toOffer(name, name === 'device' ? 'Device id' : name, textModel),
   );
   const list = [
     ...(phase === 'event' ? [] : aggregatesOf(rule)),
@@ -128,13 +129,13 @@ function findTotalFields(total: YamlCursor): { base: string; own: Offer[] } {
  */
 function findEventFields(from: YamlCursor, products: readonly ProductModel[]): { base: string; own: Offer[] } {
   const [first = '', ...others] = from.items.map((item) => item.text);
-  const [, product = '', end = ''] = /^\/device\/([^/]+)\/[^/]+\/message\/(.*)/.exec(first) ?? [];
-  if (end === '') return { base: 'value', own: [] };
+  const [, product = '', suffix = ''] = /^\/device\/([^/]+)\/[^/]+\/message\/(.*)/.exec(first) ?? [];
+  if (suffix === '') return { base: 'value', own: [] };
   const model = others.length === 0 ? products.find(({ name }) => name === segmentToName(product)) : undefined;
-  if (!end.startsWith('event/')) {
+  if (!suffix.startsWith('event/')) {
     return { base: 'value.properties', own: fieldsToOffers('value.properties', '', model?.properties) };
   }
-  const data = model?.events?.[segmentToName(end.slice('event/'.length))]?.data;
+  const data = model?.events?.[segmentToName(suffix.slice('event/'.length))]?.data;
   return { base: 'value.data', own: data === undefined ? [] : modelToOffers('value.data', '', data) };
 }
 
@@ -156,12 +157,12 @@ function aggregatesOf(rule: YamlCursor): Offer[] {
   });
 }
 
-function fieldsToOffers(base: string, lead: string, fields: ValueModel['fields'] = {}): Offer[] {
+function fieldsToOffers(base: string, labelPrefix: string, fields: ValueModel['fields'] = {}): Offer[] {
   return Object.entries(fields).flatMap(([name, model]) => {
-    const isWord = /^[A-Za-z_]\w*$/.test(name) && !/^(?:in|true|false|null)$/.test(name);
+    const isIdentifier = /^[A-Za-z_]\w*$/.test(name) && !/^(?:in|true|false|null)$/.test(name);
     return modelToOffers(
-      isWord ? `${base}.${name}` : `${base}[${JSON.stringify(name)}]`,
-      lead + (model.title ?? name),
+      isIdentifier ? `${base}.${name}` : `${base}[${JSON.stringify(name)}]`,
+      labelPrefix + (model.title ?? name),
       model,
     );
   });

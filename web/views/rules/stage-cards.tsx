@@ -131,7 +131,7 @@ function joinWords(parts: readonly string[]): string {
   return parts.filter(Boolean).join(' · ');
 }
 
-const aboutLastEvent =
+const lastEventWarning =
   'This alarm reads only the last event of each window. To judge the whole window, compare one of its results.';
 
 /** The card of a stage or, if the rule does not have the stage, the button that adds it. */
@@ -172,7 +172,7 @@ export function StageItem({ kind }: { kind: StageKind }): VNode | null {
         summary={kind.describe(composer)}
         counts={findCounts(kind, composer)}
         tools={<RemoveButton what={noun} run={remove} />}
-        below={id === 'alarm' && readsLastEvent(rule) && <p class="step-fault">{aboutLastEvent}</p>}
+        below={id === 'alarm' && readsLastEvent(rule) && <p class="step-fault">{lastEventWarning}</p>}
       >
         <Form />
       </StepCard>
@@ -180,7 +180,7 @@ export function StageItem({ kind }: { kind: StageKind }): VNode | null {
   );
 }
 
-function toChange(sample: Sample): Sample {
+function toAlarmChangeSample(sample: Sample): Sample {
   return { ...sample, outcome: valueToLine(valueAt(sample.value, ['change'])) || sample.outcome };
 }
 
@@ -193,6 +193,8 @@ function findCounts({ id, fields }: StageKind, { running }: ComposerState): Step
   const counts = countStage(tally, id === 'window' && rule.field('alarm').isGiven ? 'windowOfAlarm' : id);
   // A rule without an explicit `to` action still reports a step `to`, which publishes each change of the alarm. The
   // samples of that step therefore show the changes.
-  const isAlarm = id === 'alarm' && valueAt(value, ['to']) === undefined;
-  return isAlarm ? { ...counts, samples: countAction(tally, 'to').samples.map(toChange) } : counts;
+  const usesImplicitToSamples = id === 'alarm' && valueAt(value, ['to']) === undefined;
+  return usesImplicitToSamples
+    ? { ...counts, samples: countAction(tally, 'to').samples.map(toAlarmChangeSample) }
+    : counts;
 }

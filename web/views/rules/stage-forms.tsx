@@ -17,19 +17,19 @@ import { hasOwnCondition } from './rule-guard.js';
 import type { Offers } from './sources.js';
 import type { YamlCursor } from './yaml-cursor.js';
 
-const times = ['30s', '1m', '5m', '15m', '1h', '1d'];
+const durationSuggestions = ['30s', '1m', '5m', '15m', '1h', '1d'];
 
 const windowKinds: readonly Choice[] = [
   ['size', 'At round times'],
   ['count', 'After a number of events'],
   ['idle', 'After a pause'],
 ];
-const firstWindows: Readonly<Record<string, unknown>> = { size: '5m', count: { count: 20 }, idle: { idle: '30s' } };
+const initialWindows: Readonly<Record<string, unknown>> = { size: '5m', count: { count: 20 }, idle: { idle: '30s' } };
 
 /** Returns the name and definition of the initial aggregate of a new window. */
 export function firstAggregate({ list }: Offers): readonly [string, unknown] {
-  const number = list.find(({ model }) => isNumeric(model));
-  return number === undefined ? ['count', 'count'] : ['average', { avg: number.expression }];
+  const numericOffer = list.find(({ model }) => isNumeric(model));
+  return numericOffer === undefined ? ['count', 'count'] : ['average', { avg: numericOffer.expression }];
 }
 
 /** Form of the `total` stage: what it computes, and over which devices. */
@@ -38,8 +38,13 @@ export function TotalForm(): VNode {
   return (
     <>
       <TextField label="One total for each value of the label" of={total.field('byLabel')} hint="One for all devices" />
-      <TextField label="Leave out values older than" of={total.field('maxAge')} suggestions={times} hint="No limit" />
-      <TextField label="A total every" of={total.field('every')} suggestions={times} hint="10s" />
+      <TextField
+        label="Leave out values older than"
+        of={total.field('maxAge')}
+        suggestions={durationSuggestions}
+        hint="No limit"
+      />
+      <TextField label="A total every" of={total.field('every')} suggestions={durationSuggestions} hint="10s" />
       <Entries label="It computes" noun="result" of={total.field('properties')} added={['sum', { sum: '' }]}>
         {(entry) => <TotalInputs of={entry} />}
       </Entries>
@@ -83,19 +88,24 @@ export function WindowForm(): VNode {
         label="The window ends"
         value={kind}
         choices={windowKinds}
-        onInput={(one) => window.set(firstWindows[one])}
+        onInput={(one) => window.set(initialWindows[one])}
       />
       {kind === 'size' ? (
         <>
-          <TextField label="Length" of={window.isMap ? window.field('size') : window} suggestions={times} isKept />
+          <TextField
+            label="Length"
+            of={window.isMap ? window.field('size') : window}
+            suggestions={durationSuggestions}
+            isKept
+          />
           {besideSize('A result every', 'every', 'Its length')}
           {besideSize('Time zone', 'timeZone', rule.field('timeZone').text || 'UTC')}
         </>
       ) : (
         <>
           {kind === 'count' && <TextField label="Events" of={window.field('count')} isNumber isKept />}
-          <TextField label="Pause" of={window.field('idle')} suggestions={times} hint="1h" />
-          <TextField label="At the latest after" of={window.field('max')} suggestions={times} />
+          <TextField label="Pause" of={window.field('idle')} suggestions={durationSuggestions} hint="1h" />
+          <TextField label="At the latest after" of={window.field('max')} suggestions={durationSuggestions} />
         </>
       )}
       <OtherFields of={window} known={kind === 'size' ? ['size', 'every', 'timeZone'] : ['count', 'idle', 'max']} />
@@ -107,7 +117,7 @@ export function WindowForm(): VNode {
   );
 }
 
-const functions: readonly Choice[] = Object.entries({
+const aggregateFunctions: readonly Choice[] = Object.entries({
   events: 'Number of events',
   avg: 'Average',
   min: 'Minimum',
@@ -129,11 +139,11 @@ function AggregateInputs({ of }: { of: YamlCursor }): VNode {
   const { list, hasModel } = useComposer().offers.event;
   const kind = of.names[0] ?? 'events';
   const input = of.entry(kind);
-  const choose = (one: string): void =>
+  const selectFunction = (one: string): void =>
     of.set(one === 'events' ? 'count' : { [one]: input.value ?? (hasModel ? list[0]?.expression : '') });
   return (
     <>
-      <Select label="Function" value={kind} choices={functions} onInput={choose} />
+      <Select label="Function" value={kind} choices={aggregateFunctions} onInput={selectFunction} />
       {kind !== 'events' &&
         (hasModel && list.some(({ expression }) => expression === input.value) ? (
           <Select
@@ -160,7 +170,7 @@ export function AlarmForm(): VNode {
   const { rule, offers } = useComposer();
   const alarm = rule.field('alarm');
   const kind = ['silent', 'times'].find((name) => alarm.field(name).isGiven) ?? 'raise';
-  const choose = (one: string): void => {
+  const selectAlarmKind = (one: string): void => {
     const fields = {
       raise: one === 'silent' ? undefined : (alarm.field('raise').value ?? firstCondition(offers.window)),
       silent: one === 'silent' ? '10m' : undefined,
@@ -171,26 +181,26 @@ export function AlarmForm(): VNode {
     for (const [name, value] of Object.entries(fields)) alarm.field(name).set(value);
   };
   // A duration without a `hint` is required, and so stays in the YAML when it is empty.
-  const time = (label: string, name: string, hint?: string): VNode => (
+  const durationField = (label: string, name: string, hint?: string): VNode => (
     <TextField
       key={name}
       label={label}
       of={alarm.field(name)}
       hint={hint}
-      suggestions={times}
+      suggestions={durationSuggestions}
       isKept={hint === undefined}
     />
   );
   return (
     <>
-      <Select label="Raised if" value={kind} choices={alarmKinds} onInput={choose} />
+      <Select label="Raised if" value={kind} choices={alarmKinds} onInput={selectAlarmKind} />
       <SeverityInputs of={alarm.field('severity')} />
       {kind !== 'silent' && <ConditionField label="Raise when" of={alarm.field('raise')} phase="window" isGuarded />}
-      {kind === 'raise' && time('It must hold for', 'for', 'No time')}
-      {kind === 'silent' && time('Time without an event', 'silent')}
+      {kind === 'raise' && durationField('It must hold for', 'for', 'No time')}
+      {kind === 'silent' && durationField('Time without an event', 'silent')}
       {kind === 'times' && <TextField label="How often" of={alarm.field('times')} isNumber isKept />}
-      {kind === 'times' && time('Within', 'within')}
-      {time('Remind every', 'repeat', 'Never')}
+      {kind === 'times' && durationField('Within', 'within')}
+      {durationField('Remind every', 'repeat', 'Never')}
       <ConditionField
         label="Clear when"
         of={alarm.field('clear')}
@@ -250,7 +260,7 @@ export function OutputForm(): VNode {
     <>
       <ValuesField label="The value that actions send" of={rule.field('select')} />
       {(every.isGiven || !(rule.field('alarm').isGiven || rule.field('total').isGiven)) && (
-        <TextField label="At most once in" of={every} suggestions={times} hint="No limit" />
+        <TextField label="At most once in" of={every} suggestions={durationSuggestions} hint="No limit" />
       )}
     </>
   );

@@ -45,7 +45,7 @@ export function StepCard({
   const { open, setOpen, faults } = useComposer();
   const isOpen = open === id;
   // An error belongs to this card if its path is inside one of `fields`, but not inside a nested step.
-  const own = faults.filter(({ path }) =>
+  const cardErrors = faults.filter(({ path }) =>
     fields.some(
       (field) =>
         field.path.every((name, index) => path[index] === name) &&
@@ -68,7 +68,7 @@ export function StepCard({
           {children}
         </div>
       )}
-      {own.slice(0, 3).map(({ text }) => (
+      {cardErrors.slice(0, 3).map(({ text }) => (
         <p key={text} class="step-fault">
           <Text of={text} max={400} />
         </p>

@@ -47,12 +47,12 @@ export function addToTally(tally: Tally, entries: readonly RuleActivity[]): Tall
   for (const entry of entries) {
     if (entry.kind !== 'event' && entry.kind !== 'step') continue;
     const { atMs, outcome, why } = entry;
-    const [step, shown] =
+    const [step, sampleFields] =
       entry.kind === 'step' ? [entry.step, { value: entry.result }] : ['', { topic: entry.topic, value: entry.value }];
     const { count = 0, samples = [] } = next.get(`${step} ${outcome}`) ?? {};
     next.set(`${step} ${outcome}`, {
       count: count + (entry.count ?? 1),
-      samples: [{ atMs, outcome, why, ...shown }, ...samples].slice(0, samplesMax),
+      samples: [{ atMs, outcome, why, ...sampleFields }, ...samples].slice(0, samplesMax),
     });
   }
   return next;
@@ -60,17 +60,17 @@ export function addToTally(tally: Tally, entries: readonly RuleActivity[]): Tall
 
 type OutcomesByLabel = Readonly<Record<string, readonly string[]>>;
 
-const passed = ['out', 'held', 'late', 'throttled'];
-const outputs = ['out', 'fired'];
+const passedOutcomes = ['out', 'held', 'late', 'throttled'];
+const outputOutcomes = ['out', 'fired'];
 /** For each stage, the labels of its counts, and the event outcomes that each count includes. */
 const stageOutcomes = {
-  from: { received: [...passed, 'filtered', 'failed'], failed: ['failed'] },
-  at: { fired: outputs },
-  where: { passed, stopped: ['filtered'] },
-  window: { collected: ['held', 'out'], ended: outputs, late: ['late'] },
+  from: { received: [...passedOutcomes, 'filtered', 'failed'], failed: ['failed'] },
+  at: { fired: outputOutcomes },
+  where: { passed: passedOutcomes, stopped: ['filtered'] },
+  window: { collected: ['held', 'out'], ended: outputOutcomes, late: ['late'] },
   windowOfAlarm: { collected: ['held', 'out'], late: ['late'] },
-  alarm: { announced: outputs },
-  output: { passed: outputs, 'held back': ['throttled'] },
+  alarm: { announced: outputOutcomes },
+  output: { passed: outputOutcomes, 'held back': ['throttled'] },
 } satisfies Record<string, OutcomesByLabel>;
 
 /**

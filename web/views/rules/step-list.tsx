@@ -31,7 +31,7 @@ interface StepListProps {
 export function StepList({ id, of, label, add, isOffered = true }: StepListProps): VNode | null {
   const composer = useComposer();
   const { open, setOpen, announce } = composer;
-  const dragged = useRef<number | undefined>(undefined);
+  const draggedIndex = useRef<number | undefined>(undefined);
   const { items } = of;
   if (items.length === 0 && !isOffered) return null;
   const idOf = (index: number): string => `${id}.${index + 1}`;
@@ -65,11 +65,16 @@ export function StepList({ id, of, label, add, isOffered = true }: StepListProps
           {items.map((item, index) => (
             <li
               key={index}
-              onDragOver={(event) => dragged.current !== undefined && event.preventDefault()}
-              onDrop={() => dragged.current !== undefined && move(dragged.current, index, '')}
-              onDragEnd={() => (dragged.current = undefined)}
+              onDragOver={(event) => draggedIndex.current !== undefined && event.preventDefault()}
+              onDrop={() => draggedIndex.current !== undefined && move(draggedIndex.current, index, '')}
+              onDragEnd={() => (draggedIndex.current = undefined)}
             >
-              <ListedStep id={idOf(index)} of={item} number={index + 1} onDragStart={() => (dragged.current = index)}>
+              <ListedStep
+                id={idOf(index)}
+                of={item}
+                number={index + 1}
+                onDragStart={() => (draggedIndex.current = index)}
+              >
                 {items.length > 1 && <MoveButtons id={idOf(index)} index={index} count={items.length} move={move} />}
                 <RemoveButton what={`step ${index + 1}`} run={() => remove(index)} />
               </ListedStep>
@@ -223,12 +228,14 @@ function describeStep(step: YamlCursor, { name, describe }: ActionKind, composer
 }
 
 function StepOptions({ of }: { of: YamlCursor }): VNode {
-  const [isUsed] = useState(['name', 'forEach', 'select', 'retry', 'optional'].some((name) => of.field(name).isGiven));
+  const [hasOptions] = useState(
+    ['name', 'forEach', 'select', 'retry', 'optional'].some((name) => of.field(name).isGiven),
+  );
   const retry = of.field('retry');
   return (
     <>
       <ConditionField label="Run this step only if" of={of.field('if')} phase="action" usual="It always runs." />
-      <details class="whole" open={isUsed}>
+      <details class="whole" open={hasOptions}>
         <summary>Retries, result and value</summary>
         <div class="step-fields">
           {retry.isMap ? (

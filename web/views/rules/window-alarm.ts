@@ -12,14 +12,14 @@ import type { YamlCursor } from './yaml-cursor.js';
  */
 export function addWindow(rule: YamlCursor, defaultAggregate: readonly [string, unknown]): void {
   // Finds a comparison of an event's property with a limit. `presenceChecksOf` is empty for any other field.
-  const limited = findCondition(rule.field('alarm').field('raise').text)?.clauses.find(
+  const limitClause = findCondition(rule.field('alarm').field('raise').text)?.clauses.find(
     ({ field, comparison }) => /^[<>]/.test(comparison) && presenceChecksOf(field).length > 0,
   );
   rule.field('window').set('5m');
   rule
     .field('aggregate')
-    .set(limited === undefined ? Object.fromEntries([defaultAggregate]) : { average: { avg: limited.field } });
-  if (limited !== undefined) replaceFields(rule, (field) => (field === limited.field ? 'average' : undefined));
+    .set(limitClause === undefined ? Object.fromEntries([defaultAggregate]) : { average: { avg: limitClause.field } });
+  if (limitClause !== undefined) replaceFields(rule, (field) => (field === limitClause.field ? 'average' : undefined));
 }
 
 /**

@@ -67,7 +67,7 @@ export class YamlCursor {
 
   /** Returns a field that the rule language defines, in any spelling that a node accepts. */
   field(name: string): YamlCursor {
-    return this.entry(this.names.find((given) => toFieldName(given) === toFieldName(name)) ?? name);
+    return this.entry(this.names.find((key) => toFieldName(key) === toFieldName(name)) ?? name);
   }
 
   /** Returns a list item, or a field with a user-chosen name, which must match exactly. */
@@ -77,8 +77,8 @@ export class YamlCursor {
 
   /** Returns the field names that are not in `known`, ignoring differences in spelling. */
   namesBeside(known: readonly string[]): string[] {
-    const simple = new Set(known.map(toFieldName));
-    return this.names.filter((name) => !simple.has(toFieldName(name)));
+    const knownNames = new Set(known.map(toFieldName));
+    return this.names.filter((name) => !knownNames.has(toFieldName(name)));
   }
 
   /** Writes the value to the text. `undefined` removes the field. */

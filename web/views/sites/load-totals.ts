@@ -60,7 +60,7 @@ interface Source {
 }
 
 const productsMax = 8;
-const spread = ['mean', 'min', 'max'] as const;
+const spreadAggregates = ['mean', 'min', 'max'] as const;
 const lineNames = { mean: 'Mean', min: 'Minimum', max: 'Maximum', sumOfLast: 'Sum', increase: 'Increase' } as const;
 
 /**
@@ -133,44 +133,50 @@ async function readSource(
   products: readonly ProductModel[],
   notes: Set<string>,
 ): Promise<readonly Total[]> {
-  const query = async (aggregate: readonly HistoryAggregate[], more: object): Promise<readonly Series[]> => {
-    const result = await get(address('readings/query', { ...devices, from, to, by: 'all', aggregate, ...more }));
+  const query = async (aggregate: readonly HistoryAggregate[], extraQuery: object): Promise<readonly Series[]> => {
+    const result = await get(address('readings/query', { ...devices, from, to, by: 'all', aggregate, ...extraQuery }));
     for (const note of result.notes ?? []) notes.add(note);
     return aggregate.flatMap((one) => resultToSeries(result, one));
   };
-  const whole = [...(await query(spread, {}))];
-  const paths = [...new Set(whole.map(({ property }) => property))];
+  const wholeRangeSeries = [...(await query(spreadAggregates, {}))];
+  const paths = [...new Set(wholeRangeSeries.map(({ property }) => property))];
   if (paths.length > chartsMax) notes.add(`${title}: only ${chartsMax} of ${paths.length} properties are shown.`);
-  const known = paths.slice(0, chartsMax).map((property) => {
-    const { title: own, unit } = describeProperty(products, { device, property });
+  const properties = paths.slice(0, chartsMax).map((property) => {
+    const { title: propertyTitle, unit } = describeProperty(products, { device, property });
     const kind = requestedKind ?? toChartKind(unit);
-    return { title: own, unit, property, kind, sums: [...listSums(unit), kind] };
+    return { title: propertyTitle, unit, property, kind, sums: [...listSums(unit), kind] };
   });
-  const parts: Series[] = [];
+  const chartSeries: Series[] = [];
   for (const kind of ['mean', 'sumOfLast', 'increase'] as const) {
-    const summed = known.filter(({ sums }) => sums.includes(kind)).map(({ property }) => property);
-    const drawn = known.filter((one) => one.kind === kind).map(({ property }) => property);
-    if (kind !== 'mean' && summed.length > 0) whole.push(...(await query([kind], { property: summed })));
+    const summedProperties = properties.filter(({ sums }) => sums.includes(kind)).map(({ property }) => property);
+    const chartedProperties = properties.filter((one) => one.kind === kind).map(({ property }) => property);
+    if (kind !== 'mean' && summedProperties.length > 0) {
+      wholeRangeSeries.push(...(await query([kind], { property: summedProperties })));
+    }
     // For a single device, draw only the mean, without minimum and maximum.
-    const lines = kind === 'mean' && 'product' in devices ? spread : [kind];
+    const lines = kind === 'mean' && 'product' in devices ? spreadAggregates : [kind];
     const every = periods[kind];
     // Only calendar periods such as `day` depend on the time zone.
     const zone = /^\d/.test(every) ? '' : Intl.DateTimeFormat().resolvedOptions().timeZone;
-    if (drawn.length > 0) parts.push(...(await query(lines, { property: drawn, every, zone })));
+    if (chartedProperties.length > 0) {
+      chartSeries.push(...(await query(lines, { property: chartedProperties, every, zone })));
+    }
   }
-  return known.map(({ property, unit, kind, title: own }) => {
-    const isOwn = (one: Series): boolean => one.property === property;
+  return properties.map(({ property, unit, kind, title: propertyTitle }) => {
+    const isOfProperty = (one: Series): boolean => one.property === property;
     const values = Object.fromEntries(
-      whole.filter(isOwn).map(({ aggregate, points }) => [aggregate, points[0] && round(points[0][1])]),
+      wholeRangeSeries
+        .filter(isOfProperty)
+        .map(({ aggregate, points }) => [aggregate, points[0] && round(points[0][1])]),
     );
     const lines = Object.entries(lineNames).flatMap(([aggregate, name]) =>
-      parts
-        .filter((one) => isOwn(one) && one.aggregate === aggregate)
+      chartSeries
+        .filter((one) => isOfProperty(one) && one.aggregate === aggregate)
         .map(({ points }) => ({ name, points: points.map(([ms, value]) => [ms, round(value)] as const) })),
     );
     return {
       key: `${device} ${property}`,
-      title: `${title} · ${own}`,
+      title: `${title} · ${propertyTitle}`,
       unit,
       values,
       kind,

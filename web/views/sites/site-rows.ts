@@ -28,8 +28,8 @@ export function listLabelNames(devices: readonly SiteDevice[]): readonly string[
   const counts = new Map<string, { readonly name: string; count: number }>();
   for (const [name] of devices.flatMap(({ labels }) => listOtherLabels(labels))) {
     // `site` starts with a count that no other label can exceed, so that it sorts first.
-    const known = counts.get(name.toLowerCase()) ?? { name, count: /^site$/i.test(name) ? devices.length : 0 };
-    counts.set(name.toLowerCase(), { ...known, count: known.count + 1 });
+    const entry = counts.get(name.toLowerCase()) ?? { name, count: /^site$/i.test(name) ? devices.length : 0 };
+    counts.set(name.toLowerCase(), { ...entry, count: entry.count + 1 });
   }
   return [...counts.values()].toSorted((left, right) => right.count - left.count).map(({ name }) => name);
 }

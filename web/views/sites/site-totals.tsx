@@ -22,7 +22,7 @@ const kinds = [
   ['increase', 'Increase'],
 ] as const;
 /** The caption of each kind of chart. The period is appended, as in `The readings of each 15m`. */
-const notes = {
+const captionPrefixes = {
   mean: 'The readings of each',
   sumOfLast: 'Sum of all devices at the end of each',
   increase: 'Increase of all devices in each',
@@ -82,12 +82,12 @@ export function SiteTotals({
               <LinesChart
                 key={key}
                 title={unit === undefined ? title : `${title} (${unit})`}
-                note={`${notes[kind]} ${every}`}
+                note={`${captionPrefixes[kind]} ${every}`}
                 unit={unit}
                 data={data}
                 span={span}
                 gaps={splitNotes(loaded.data?.notes).gaps}
-                onZoom={(marked) => goToRange(spanToRange(marked))}
+                onZoom={(selectedSpan) => goToRange(spanToRange(selectedSpan))}
               />
             ))}
           </div>

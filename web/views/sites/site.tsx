@@ -26,7 +26,7 @@ interface SiteProps {
 }
 
 const noProducts: readonly ProductModel[] = [];
-const cutText = `Alarms and products are those of the first ${numberToText(siteDevicesMax)} devices.`;
+const truncationNotice = `Alarms and products are those of the first ${numberToText(siteDevicesMax)} devices.`;
 
 /**
  * The console page of one site, which is the set of devices whose label `by` has the value `site`, such as
@@ -38,7 +38,7 @@ const cutText = `Alarms and products are those of the first ${numberToText(siteD
  */
 export function Site({ by, site, session }: SiteProps): VNode {
   const label = `${by}=${toOwnName(site)}`;
-  const isOwn = ({ device }: SiteDevice): boolean => findTenant(device) === findTenant(site);
+  const isOfSiteTenant = ({ device }: SiteDevice): boolean => findTenant(device) === findTenant(site);
   const loaded = useDevices(label);
   const products = useApi(address('products'), 60_000).data ?? noProducts;
   const counts = useApi(address('devices/count', { label }), 10_000).data;
@@ -58,7 +58,7 @@ export function Site({ by, site, session }: SiteProps): VNode {
       </h2>
       <Show of={loaded}>
         {({ devices: labelled, isCut }) => {
-          const devices = labelled.filter(isOwn);
+          const devices = labelled.filter(isOfSiteTenant);
           if (devices.length === 0) return <NextStep text="No device that you may see has this label." />;
           const names = new Set(devices.map(({ device }) => device));
           // The device name under which a rule may publish this site's totals.
@@ -66,7 +66,7 @@ export function Site({ by, site, session }: SiteProps): VNode {
           return (
             <>
               <StateFigures of={devices.length === labelled.length ? counts : toSiteRows(devices, by)[0]?.counts} />
-              <Notice tone="warn" text={isCut ? cutText : ''} />
+              <Notice tone="warn" text={isCut ? truncationNotice : ''} />
               {canRead(session, 'alarms') && (
                 <Alarms by={by} site={site} session={session} devices={names} loaded={alarms} />
               )}
@@ -82,9 +82,9 @@ export function Site({ by, site, session }: SiteProps): VNode {
                     <>
                       <Table
                         name="Devices"
-                        rows={rows.filter(isOwn)}
+                        rows={rows.filter(isOfSiteTenant)}
                         keyOf={({ device }) => device}
-                        columns={listColumns(rows.filter(isOwn), products, alarms)}
+                        columns={listColumns(rows.filter(isOfSiteTenant), products, alarms)}
                       />
                       <Pages next={next} />
                     </>

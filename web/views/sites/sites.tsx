@@ -58,7 +58,7 @@ function List({
     );
   }
   const choices = [...new Set([...names, by])].map((name) => [name, name] as const);
-  const limit = isCut
+  const truncationNote = isCut
     ? `The list counts only the first ${numberToText(siteDevicesMax)} devices.`
     : rows.length > rowsMax
       ? `The list has the first ${rowsMax} of ${numberToText(rows.length)} values.`
@@ -73,8 +73,8 @@ function List({
           take={(name) => void (location.hash = linkTo('sites', { by: name }))}
         />
       </div>
-      <Notice tone="info" text={limit && `${limit} Open any site by its name.`} />
-      {limit !== '' && (
+      <Notice tone="info" text={truncationNote && `${truncationNote} Open any site by its name.`} />
+      {truncationNote !== '' && (
         <Filter
           button="Show"
           fields={[
@@ -91,14 +91,14 @@ function List({
 function Rows({ rows, by, session }: { rows: readonly SiteRow[]; by: string; session: SessionInfo }): VNode {
   const { data, error } = useActiveAlarms(session);
   const urgentFirst = data?.alarms.toSorted(compareUrgency).map((one) => [one, findDevice(one)] as const) ?? [];
-  const hasAll = error === undefined && data?.next === undefined && data?.partial !== true;
+  const hasAllAlarms = error === undefined && data?.next === undefined && data?.partial !== true;
   const toAlarms = (row: SiteRow): VNode | string => {
-    const own = urgentFirst.filter(([one, device]) => isOfSite(one, device, by, row));
-    if (own[0] === undefined) return hasAll ? '' : 'not known';
+    const siteAlarms = urgentFirst.filter(([one, device]) => isOfSite(one, device, by, row));
+    if (siteAlarms[0] === undefined) return hasAllAlarms ? '' : 'not known';
     return (
       <>
-        <Badge of={own[0][0].severity} /> {hasAll ? '' : 'at least '}
-        {numberToText(own.length)} active
+        <Badge of={siteAlarms[0][0].severity} /> {hasAllAlarms ? '' : 'at least '}
+        {numberToText(siteAlarms.length)} active
       </>
     );
   };

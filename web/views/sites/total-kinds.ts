@@ -9,18 +9,18 @@
  */
 export type ChartKind = 'mean' | 'sumOfLast' | 'increase';
 
-const energy = /^[kMG]?(?:Wh|varh|VAh|J)$/;
+const energyUnits = /^[kMG]?(?:Wh|varh|VAh|J)$/;
 /** Units of volume and mass, which may be either a meter reading or the level of a tank. */
-const amount = /^(?:m³|[lL]|kg|t)$/;
-const rate = /^(?:[kMG]?(?:W|var|VA)|A|(?:m³|[lL]|kg|t)\/(?:s|min|h))$/;
+const amountUnits = /^(?:m³|[lL]|kg|t)$/;
+const rateUnits = /^(?:[kMG]?(?:W|var|VA)|A|(?:m³|[lL]|kg|t)\/(?:s|min|h))$/;
 
 /** Returns the sums that make sense for a unit, given in its display form. Temperatures and pressures have none. */
 export function listSums(unit = ''): readonly ChartKind[] {
-  if (energy.test(unit) || amount.test(unit)) return ['sumOfLast', 'increase'];
-  return rate.test(unit) ? ['sumOfLast'] : [];
+  if (energyUnits.test(unit) || amountUnits.test(unit)) return ['sumOfLast', 'increase'];
+  return rateUnits.test(unit) ? ['sumOfLast'] : [];
 }
 
 /** Returns the default kind of chart for a unit. */
 export function toChartKind(unit = ''): ChartKind {
-  return energy.test(unit) ? 'increase' : (listSums(unit)[0] ?? 'mean');
+  return energyUnits.test(unit) ? 'increase' : (listSums(unit)[0] ?? 'mean');
 }

@@ -39,7 +39,7 @@ export const quotaNames = {
 } as const satisfies Record<string, keyof Quotas>;
 
 /** A kind of resource that an owner can hold. */
-export type HeldKind = keyof typeof quotaNames;
+export type ResourceKind = keyof typeof quotaNames;
 
 /** Estimated heap bytes per object. Payloads live outside the heap, and so does most of a device's record. */
 export const heapCosts = {

@@ -9,7 +9,7 @@ import type { Subscriber } from '../subscriber.js';
 import type { ClusterOutlet } from './cluster-outlet.js';
 
 /** Time by which a peer's last events can trail its response, because it sends events at the end of its turn. */
-const stragglersMs = 10;
+const lateEventsMs = 10;
 
 /**
  * The bus's part in a *drain*, in which a node moves its work to the others before it stops. `withdraw` stops other
@@ -28,7 +28,7 @@ export class BusDrain {
    * For each part that was busy at the withdrawal, the value that `countEnded` reaches when the work it had then is
    * done.
    */
-  #goals: readonly { readonly part: Subscriber | Responder; readonly count: number }[] = [];
+  #completionTargets: readonly { readonly part: Subscriber | Responder; readonly count: number }[] = [];
 
   /** `onProgress` is called whenever an application handler finishes. */
   constructor(core: BusCore, outlet: ClusterOutlet, clock: Clock, onProgress: () => void) {
@@ -43,17 +43,17 @@ export class BusDrain {
    * accepted.
    */
   async withdraw(timeoutMs: number): Promise<void> {
-    this.#subscribers = this.#core.subscribers().filter((part) => belongsToApplication(part) && isWithdrawn(part));
+    this.#subscribers = this.#core.subscribers().filter((part) => belongsToApplication(part) && shouldWithdraw(part));
     this.#responders = this.#core.requests.responders().filter(belongsToApplication);
     const parts = [...this.#subscribers, ...this.#responders];
     for (const part of this.#subscribers) this.#outlet.withdrawPart(part, 'events');
     for (const part of this.#responders) this.#outlet.withdrawPart(part, 'requests');
     for (const part of parts) part.leave();
-    const isAlone = parts.length === 0 || this.#outlet.peers().length === 0;
+    const needsNoPeerWait = parts.length === 0 || this.#outlet.peers().length === 0;
     // A peer that has not learned of the withdrawal still relies on the subscriptions, so they then stay open until the
     // bus stops.
-    if (isAlone || (await this.#awaitPeers(timeoutMs))) this.#closeToPeers();
-    this.#goals = this.#listBusy().map((part) => ({ part, count: countEnded(part) + countRunning(part) }));
+    if (needsNoPeerWait || (await this.#awaitPeers(timeoutMs))) this.#closeToPeers();
+    this.#completionTargets = this.#listBusy().map((part) => ({ part, count: countEnded(part) + countRunning(part) }));
   }
 
   /**
@@ -62,10 +62,10 @@ export class BusDrain {
    */
   async #awaitPeers(timeoutMs: number): Promise<boolean> {
     const deadline = after(this.#clock.now(), timeoutMs);
-    const isKnown = await waitFor(this.#clock, timeoutMs, (done) => this.#outlet.whenKnown(done));
-    await sleep(this.#clock, Math.min(stragglersMs, timeoutMs));
+    const havePeersConfirmed = await waitFor(this.#clock, timeoutMs, (done) => this.#outlet.whenKnown(done));
+    await sleep(this.#clock, Math.min(lateEventsMs, timeoutMs));
     await deliverArrived(this.#outlet, this.#clock, deadline);
-    return isKnown;
+    return havePeersConfirmed;
   }
 
   /**
@@ -82,7 +82,7 @@ export class BusDrain {
 
   /** True while a subscription or responder is still working on the events that it had at the withdrawal. */
   get hasEarlierWork(): boolean {
-    return this.#goals.some(({ part, count }) => countEnded(part) < count && countRunning(part) > 0);
+    return this.#completionTargets.some(({ part, count }) => countEnded(part) < count && countRunning(part) > 0);
   }
 
   /** True if any application handler is running. */
@@ -95,14 +95,14 @@ export class BusDrain {
    * so they do not count as running handlers.
    */
   listStreams(): readonly OpenStream[] {
-    return this.#listOwn().flatMap((part) => (part instanceof Responder ? Array.from(part.streams) : []));
+    return this.#listApplicationParts().flatMap((part) => (part instanceof Responder ? Array.from(part.streams) : []));
   }
 
   #listBusy(): readonly (Subscriber | Responder)[] {
-    return this.#listOwn().filter((part) => countRunning(part) > 0);
+    return this.#listApplicationParts().filter((part) => countRunning(part) > 0);
   }
 
-  #listOwn(): readonly (Subscriber | Responder)[] {
+  #listApplicationParts(): readonly (Subscriber | Responder)[] {
     const all = [...this.#core.subscribers(), ...this.#core.requests.responders()];
     // A subscription that was stopped meanwhile may still run a handler.
     return [...new Set([...this.#subscribers, ...this.#responders, ...all.filter(belongsToApplication)])];
@@ -114,10 +114,10 @@ export class BusDrain {
  * delivered. A peer's response can overtake them. At the deadline, delivers the rest immediately.
  */
 export async function deliverArrived(outlet: ClusterOutlet, clock: Clock, deadline: MonotonicMs): Promise<void> {
-  const listHolding = (): readonly InLane[] =>
+  const listLanesWithDeferred = (): readonly InLane[] =>
     outlet.peers().flatMap(({ inLanes }) => [...inLanes.values()].filter(({ hasDeferred }) => hasDeferred));
-  while (listHolding().length > 0 && clock.now() < deadline) await sleep(clock, stragglersMs);
-  for (const lane of listHolding()) lane.deliverDeferred();
+  while (listLanesWithDeferred().length > 0 && clock.now() < deadline) await sleep(clock, lateEventsMs);
+  for (const lane of listLanesWithDeferred()) lane.deliverDeferred();
 }
 
 function belongsToApplication({ options }: Subscriber | Responder): boolean {
@@ -128,7 +128,7 @@ function belongsToApplication({ options }: Subscriber | Responder): boolean {
  * Ungrouped Observables (only Observables have `onEnd`) are not withdrawn. They have no handler to wait for, and a
  * running handler may be waiting for their next event.
  */
-function isWithdrawn({ options, onEnd }: Subscriber): boolean {
+function shouldWithdraw({ options, onEnd }: Subscriber): boolean {
   return onEnd === undefined || options.group !== undefined;
 }
 

@@ -72,8 +72,8 @@ export class ClusterOutlet implements Outlet {
   readonly #interest: InterestWriter;
   readonly #peers: PeerDirectory;
   readonly #acceptor: LaneAcceptor;
-  readonly #events: EventEncoder;
-  readonly #meter: BusMetrics;
+  readonly #encoder: EventEncoder;
+  readonly #metrics: BusMetrics;
   readonly #errorLog: WarningLog;
   /** One-time callbacks of `whenCapacity`. */
   readonly #capacityWaiters = new Set<() => void>();
@@ -88,25 +88,25 @@ export class ClusterOutlet implements Outlet {
     this.#deps = deps;
     this.#table = deps.tables.open('interest');
     this.#interest = new InterestWriter(this.#table, clock, options.exactRowsMax);
-    this.#events = new EventEncoder(codec);
+    this.#encoder = new EventEncoder(codec);
     this.#errorLog = new WarningLog(clock, logger);
-    this.#meter = new BusMetrics(deps.metrics);
+    this.#metrics = new BusMetrics(deps.metrics);
     const onMalformed = (peer: Peer | undefined): void => this.#onMalformed(peer);
-    const deliverer = new Deliverer(core, clock, this.#meter);
-    this.#acceptor = new LaneAcceptor({ clock, logger, core, meter: this.#meter, deliverer, onMalformed });
+    const deliverer = new Deliverer(core, clock, this.#metrics);
+    this.#acceptor = new LaneAcceptor({ clock, logger, core, meter: this.#metrics, deliverer, onMalformed });
     this.#peers = new PeerDirectory({
       membership,
       codec,
       options,
       lanes: {
         clock,
-        onUnknown: (lane, range) => this.#onUnknown(lane, range),
+        onUnknown: (lane, range) => this.#onDeliveryUnknown(lane, range),
         onUnsent: (lane, count) => this.#onUnsent(lane, count),
-        onRefused: (lane) => this.#onRefused(lane),
+        onRefused: (lane) => this.#onNoGroupMember(lane),
         onMalformed: (lane) => onMalformed(this.#peers.find(lane.node)),
         onCapacity: () => this.#notifyCapacity(),
       },
-      onEnded: (peer) => this.#acceptor.ended(peer),
+      onEnded: (peer) => this.#acceptor.onPeerEnded(peer),
       onMalformedRow: (peer, key) => this.#onMalformedRow(peer, key),
       onGroups: (peer, groups) => this.#checkStrategies(peer, groups),
       onCapacity: () => this.#notifyCapacity(),
@@ -191,12 +191,12 @@ export class ClusterOutlet implements Outlet {
   send(message: Outgoing): SendResult {
     const { route, bypassed } = message;
     // Without a route, the event goes only to `message.winners`, the nodes that were chosen for groups.
-    const { peers, lanes } = route === undefined ? winnersOnly : withoutBypassed(this.#asRoute(route), bypassed);
+    const { peers, lanes } = route === undefined ? emptyRoute : withoutBypassed(this.#asRoute(route), bypassed);
     if (peers.length === 0 && lanes.length === 0 && message.winners === undefined) return nothingSent;
     let event: OutEvent | undefined;
     try {
       // A *basic* peer runs a release that needs a simpler encoding, which is then produced too.
-      event = this.#events.encode(message, this.#peers.hasBasicPeers);
+      event = this.#encoder.encode(message, this.#peers.hasBasicPeers);
     } catch (error) {
       this.#onUnsendable(message.topic, error);
     }
@@ -210,23 +210,23 @@ export class ClusterOutlet implements Outlet {
    * accepted the event.
    */
   sendPlain(route: Route, topic: string, value: unknown, extras?: PlainExtras): number {
-    const own = this.#asRoute(route);
+    const peerRoute = this.#asRoute(route);
     let event: OutEvent;
     try {
       const { hasBasicPeers } = this.#peers;
       event =
         extras === undefined
-          ? this.#events.encodePlain(topic, own, value, hasBasicPeers)
-          : this.#events.encode(toOutgoing(topic, value, extras), hasBasicPeers);
+          ? this.#encoder.encodePlain(topic, peerRoute, value, hasBasicPeers)
+          : this.#encoder.encode(toOutgoing(topic, value, extras), hasBasicPeers);
     } catch (error) {
       this.#onUnsendable(topic, error);
       return 0;
     }
     let nodes = 0;
-    for (const peer of own.peers) if (this.#offer(peer, peer.shared, event)) nodes += 1;
+    for (const peer of peerRoute.peers) if (this.#offer(peer, peer.shared, event)) nodes += 1;
     releaseEncoded(event);
-    this.#meter.sent.add(nodes);
-    if (nodes < own.peers.length) this.#meter.refused.add(own.peers.length - nodes);
+    this.#metrics.sent.add(nodes);
+    if (nodes < peerRoute.peers.length) this.#metrics.refused.add(peerRoute.peers.length - nodes);
     return nodes;
   }
 
@@ -251,11 +251,11 @@ export class ClusterOutlet implements Outlet {
     for (const { node, lane, group } of message.winners?.byLane ?? []) {
       const peer = this.#peers.find(node);
       if (peer === undefined) continue;
-      const won = [group];
-      tally.count(copyOf(peer, won), this.#offer(peer, peer.ownLanes.get(lane), event, won));
+      const chosenGroups = [group];
+      tally.count(copyOf(peer, chosenGroups), this.#offer(peer, peer.ownLanes.get(lane), event, chosenGroups));
     }
-    this.#meter.sent.add(tally.sent);
-    this.#meter.refused.add(tally.refusals);
+    this.#metrics.sent.add(tally.sent);
+    this.#metrics.refused.add(tally.refusals);
     return tally.result();
   }
 
@@ -302,13 +302,13 @@ export class ClusterOutlet implements Outlet {
   /** Calls `done` once every peer has this node's current interest rows. Returns a function that cancels the wait. */
   whenKnown(done: () => void): () => void {
     const revision = this.#interest.flush();
-    let end: Unlisten | undefined;
-    const endWait = whenLinked(this.#deps, () => {
-      end = this.#table.whenHeld(revision, done);
+    let cancelTableWait: Unlisten | undefined;
+    const cancelLinkWait = whenLinked(this.#deps, () => {
+      cancelTableWait = this.#table.whenHeld(revision, done);
     });
     return () => {
-      endWait();
-      end?.();
+      cancelLinkWait();
+      cancelTableWait?.();
     };
   }
 
@@ -343,8 +343,8 @@ export class ClusterOutlet implements Outlet {
   }
 
   #offerShared(peer: Peer, event: OutEvent | undefined, message: Outgoing, tally: SendTally): void {
-    const won = message.winners?.byNode.get(peer.id.name);
-    tally.count(copyOf(peer, won), this.#offer(peer, peer.shared, event, won));
+    const chosenGroups = message.winners?.byNode.get(peer.id.name);
+    tally.count(copyOf(peer, chosenGroups), this.#offer(peer, peer.shared, event, chosenGroups));
   }
 
   /**
@@ -354,8 +354,8 @@ export class ClusterOutlet implements Outlet {
   #offer(peer: Peer, lane: OutLane | undefined, event: OutEvent | undefined, won?: readonly string[]): boolean {
     // A peer that has never had a link has no connection to resume, so nothing is queued for it.
     if (!peer.wasLinked || lane === undefined || event === undefined) return false;
-    const own = encodingFor(peer, event);
-    return lane.accept(won === undefined ? own : { ...own, won });
+    const encoded = encodingFor(peer, event);
+    return lane.accept(won === undefined ? encoded : { ...encoded, won });
   }
 
   #accept(incoming: IncomingStream): StreamSink {
@@ -379,7 +379,7 @@ export class ClusterOutlet implements Outlet {
     if (this.#core.isAllowed({ action: 'request', topic, node: source })) {
       return this.#core.requests.serveRemote(request, source, sink);
     }
-    this.#meter.forbidden.add();
+    this.#metrics.forbidden.add();
     sink.onEnd(new ClusterError('unauthorized', `${source} may not request ${topic}`));
     return noResponses;
   };
@@ -389,7 +389,7 @@ export class ClusterOutlet implements Outlet {
    * result does not depend on who else is listening.
    */
   #onUnsendable(topic: string, thrown: unknown): void {
-    this.#meter.unsendable.add();
+    this.#metrics.unsendable.add();
     const error = ClusterError.from(thrown, 'invalid-value');
     this.#core.reportFault({ kind: 'unsendable', subscription: undefined, topic, error });
   }
@@ -400,38 +400,38 @@ export class ClusterOutlet implements Outlet {
    */
   #checkStrategies(peer: Peer, groups: readonly GroupInterest[]): void {
     for (const { name, strategy } of groups) {
-      const here = this.#core.findGroupStrategy(name);
-      if (here === undefined || here === strategy) continue;
-      const fields = { group: name, node: peer.id.name, strategy, here };
+      const localStrategy = this.#core.findGroupStrategy(name);
+      if (localStrategy === undefined || localStrategy === strategy) continue;
+      const fields = { group: name, node: peer.id.name, strategy, here: localStrategy };
       this.#errorLog.warn('nodes use different strategies for one group: use the same on all nodes', name, fields);
     }
   }
 
-  #onUnknown(lane: OutLane, range: { readonly from: number; readonly to: number }): void {
+  #onDeliveryUnknown(lane: OutLane, range: { readonly from: number; readonly to: number }): void {
     const { node, epoch } = lane;
     const { from, to } = range;
     const count = to - from + 1;
-    this.#meter.deliveryUnknown.add(count);
+    this.#metrics.deliveryUnknown.add(count);
     this.#deps.logger.info('events were sent and not acknowledged: some may be lost', { node, epoch, from, to });
     this.#core.reportUndelivered({ kind: 'unknown', node, epoch, count, from, to });
   }
 
   #onUnsent(lane: OutLane, count: number): void {
-    this.#meter.unsent.add(count);
+    this.#metrics.unsent.add(count);
     const { node, epoch } = lane;
     this.#deps.logger.info('events were never sent, because their node is gone', { node, epoch, count });
     this.#core.reportUndelivered({ kind: 'unsent', node, epoch, count });
   }
 
-  #onRefused(lane: OutLane): void {
-    this.#meter.groupless.add();
+  #onNoGroupMember(lane: OutLane): void {
+    this.#metrics.groupless.add();
     const { node, epoch } = lane;
     this.#deps.logger.debug('an event arrived at a node without a member of its group', { node, epoch });
     this.#core.reportUndelivered({ kind: 'refused', node, epoch, count: 1 });
   }
 
   #onMalformed(peer: Peer | undefined): void {
-    this.#meter.malformed.add();
+    this.#metrics.malformed.add();
     const node = peer?.id.name ?? 'unknown';
     const message = 'a node sent events that this one cannot read: check that both run compatible versions';
     this.#errorLog.warn(message, node, { node });
@@ -440,7 +440,7 @@ export class ClusterOutlet implements Outlet {
 
   /** Keeps the link open, because a new link would deliver the same row. */
   #onMalformedRow({ id: { name: node } }: Peer, row: string): void {
-    this.#meter.malformed.add();
+    this.#metrics.malformed.add();
     const message =
       'a subscription of a node cannot be read, and gets no events from this one: check that both run compatible versions';
     this.#errorLog.warn(message, node, { node, row });
@@ -471,7 +471,7 @@ function toOutgoing(topic: string, value: unknown, { headers, confirm }: PlainEx
   };
 }
 
-const winnersOnly: Pick<PeerRoute, 'peers' | 'lanes'> = { peers: [], lanes: [] };
+const emptyRoute: Pick<PeerRoute, 'peers' | 'lanes'> = { peers: [], lanes: [] };
 
 const nothingSent: SendResult = { nodes: 0, dropped: 0, accepted: [], refused: [] };
 

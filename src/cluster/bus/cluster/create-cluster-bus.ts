@@ -71,8 +71,14 @@ export function createClusterBus(deps: ClusterBusDeps, options: EventBusOptions 
     return outlet;
   });
   assert(outlet !== undefined, 'the bus makes its outlet synchronously');
-  const isHooked = (options.hooks?.onPublish ?? options.hooks?.allow) !== undefined;
-  const forwarding = new Forwarding({ clock: deps.clock, self: deps.self.name, core, outlet, isHooked });
+  const hasPublishHooks = (options.hooks?.onPublish ?? options.hooks?.allow) !== undefined;
+  const forwarding = new Forwarding({
+    clock: deps.clock,
+    self: deps.self.name,
+    core,
+    outlet,
+    isHooked: hasPublishHooks,
+  });
   return Object.assign(toClusterBus(core, outlet, deps), { forwarding });
 }
 
@@ -105,19 +111,19 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps
       outlet.leaveGroups();
       await waitFor(clock, timeoutMs, (done) => outlet.whenKnown(done));
       // A peer sends events at the end of its turn, so they can arrive after its response.
-      await sleep(clock, settleCheckMs);
+      await sleep(clock, pollIntervalMs);
       await deliverArrived(outlet, clock, deadline);
-      while (members.some(({ queued }) => queued > 0) && clock.now() < deadline) await sleep(clock, settleCheckMs);
+      while (members.some(({ queued }) => queued > 0) && clock.now() < deadline) await sleep(clock, pollIntervalMs);
     },
     async finish(drainMs: number): Promise<void> {
       const deadline = after(clock.now(), drainMs);
       await waitFor(clock, drainMs, (done) => whenIdle(core, done));
-      while (!outlet.isSettled && clock.now() < deadline) await sleep(clock, settleCheckMs);
+      while (!outlet.isSettled && clock.now() < deadline) await sleep(clock, pollIntervalMs);
     },
     async sayFinal(timeoutMs: number): Promise<void> {
       const deadline = after(clock.now(), timeoutMs);
       outlet.sayFinal();
-      while (!outlet.isSettled && clock.now() < deadline) await sleep(clock, settleCheckMs);
+      while (!outlet.isSettled && clock.now() < deadline) await sleep(clock, pollIntervalMs);
     },
     stop(reason?: string): Promise<void> {
       gauges.stop();
@@ -128,7 +134,7 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps
 }
 
 /** How often to check whether peers have acknowledged everything; they do so within 100 ms. */
-const settleCheckMs = 10;
+const pollIntervalMs = 10;
 
 /**
  * Calls `done` once every subscription and responder has become idle. The barrier is a countdown latch that starts at

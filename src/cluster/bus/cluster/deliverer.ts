@@ -46,8 +46,8 @@ export class Deliverer {
     const chosen =
       lossless === undefined ? this.#chooseMembers(recipients, arrived) : selectIfAccepting(lossless, arrived);
     // `receipt.local` is the number of matching subscriptions outside groups.
-    const isUnwanted = (recipients === undefined || recipients.receipt.local === 0) && chosen.length === 0;
-    if (isUnwanted) return this.#countUnwanted(arrived);
+    const hasNoRecipient = (recipients === undefined || recipients.receipt.local === 0) && chosen.length === 0;
+    if (hasNoRecipient) return this.#reportNoRecipient(arrived);
     const event = this.#decode(peer, arrived, lossless !== undefined);
     if (event === undefined) return handledCode.failed;
     const done = arrived.head.confirm === 2 ? new Barrier() : undefined;
@@ -84,7 +84,7 @@ export class Deliverer {
     }
   }
 
-  #countUnwanted({ won }: ReceivedEvent): number {
+  #reportNoRecipient({ won }: ReceivedEvent): number {
     this.#meter.unwanted.add();
     // If the event was meant for a group, its last member here has left. Refuse, so that the sender chooses another
     // one.
@@ -129,7 +129,7 @@ export class Deliverer {
 
   /** Chooses one local member of each group in `won`. */
   #chooseMembers(recipients: Recipients | undefined, { won, head, topic }: ReceivedEvent): readonly Subscriber[] {
-    if (recipients === undefined || won.length === 0) return nobody;
+    if (recipients === undefined || won.length === 0) return noSubscribers;
     const chosen: Subscriber[] = [];
     const names = won.length === 1 ? undefined : new Set(won);
     for (const group of recipients.groups) {
@@ -141,19 +141,19 @@ export class Deliverer {
   }
 
   /**
-   * Returns `undefined`, and reports the error, if the value cannot be decoded. `isPromised` means that a lossless
+   * Returns `undefined`, and reports the error, if the value cannot be decoded. `hasReservedSpace` means that a lossless
    * subscription has reserved queue space for the event.
    */
-  #decode(peer: Peer, arrived: ReceivedEvent, isPromised: boolean): SharedEvent | undefined {
+  #decode(peer: Peer, arrived: ReceivedEvent, hasReservedSpace: boolean): SharedEvent | undefined {
     const { topic, head, bytes, valueStart, valueEnd, decoded } = arrived;
     try {
       if (decoded !== undefined && 'error' in decoded) throw decoded.error;
       const value = decoded === undefined ? peer.vocabulary.decoder.decode(bytes, valueStart, valueEnd) : decoded.value;
       const packed = decoded && findKnownBytes(value);
-      if (head.ttlMs === undefined && head.headers === undefined && !isPromised && packed === undefined) {
+      if (head.ttlMs === undefined && head.headers === undefined && !hasReservedSpace && packed === undefined) {
         return new SharedEvent(topic, value, peer.plainMetadata);
       }
-      return new SharedEvent(topic, value, this.#toMetadata(peer.id.name, head, isPromised, packed));
+      return new SharedEvent(topic, value, this.#toMetadata(peer.id.name, head, hasReservedSpace, packed));
     } catch (error) {
       this.#reportUnreadable(topic, error);
       return undefined;
@@ -164,12 +164,19 @@ export class Deliverer {
    * Builds the event's metadata. The internal `bypassHeader` lists subscriptions that must skip the event, and moves to
    * `mark` so that handlers do not see it. `packed` is the encoded value, if it was cached.
    */
-  #toMetadata(source: string, head: EventHead, isPromised: boolean, packed: Uint8Array | undefined): EventMetadata {
+  #toMetadata(
+    source: string,
+    head: EventHead,
+    hasReservedSpace: boolean,
+    packed: Uint8Array | undefined,
+  ): EventMetadata {
     const expiresAt = head.ttlMs === undefined ? undefined : after(this.#clock.now(), head.ttlMs);
     const { headers = noHeaders } = head;
-    if (headers[bypassHeader] === undefined) return { headers, source, expiresAt, isPromised, packed };
+    if (headers[bypassHeader] === undefined) {
+      return { headers, source, expiresAt, isPromised: hasReservedSpace, packed };
+    }
     const { [bypassHeader]: mark, ...others } = headers;
-    return { headers: others, source, expiresAt, isPromised, mark, packed };
+    return { headers: others, source, expiresAt, isPromised: hasReservedSpace, mark, packed };
   }
 
   #reportUnreadable(topic: string, thrown: unknown): void {
@@ -179,7 +186,7 @@ export class Deliverer {
   }
 }
 
-const nobody: readonly Subscriber[] = [];
+const noSubscribers: readonly Subscriber[] = [];
 
 const noRecipients: Recipients = {
   plain: [],
@@ -195,6 +202,6 @@ const noRecipients: Recipients = {
  */
 function selectIfAccepting(subscriber: Subscriber, { topic, head }: ReceivedEvent): readonly Subscriber[] {
   // A stopped member must refuse, so that the sender chooses another one.
-  if (subscriber.stopped) return nobody;
-  return head.broadcast || subscriber.filter.accepts(topic) ? [subscriber] : nobody;
+  if (subscriber.stopped) return noSubscribers;
+  return head.broadcast || subscriber.filter.accepts(topic) ? [subscriber] : noSubscribers;
 }

@@ -61,39 +61,39 @@ export class Forwarding implements BusForwarding {
    */
   publish(rawTopic: string, value: Uint8Array, options: PublishOptions, isConfirmed: boolean): Forwarded | undefined {
     const { core, outlet, self } = this.#deps;
-    if (!this.#isSimple(options)) return undefined;
+    if (!this.#canUseFastPath(options)) return undefined;
     const { topic, match } = core.delivery.find(rawTopic);
     const route = outlet.find(topic);
     // The general path handles subscriptions with `overflow: 'block'`, which have dedicated channels (`lanes`), and
     // groups, for which a member must be chosen. `match.own` has the local recipients of an event from this node.
     if (route.lanes.length > 0 || isElecting(match.own.groups, route, options)) return undefined;
     const headers = options.headers ?? noHeaders;
-    const copies = route.peers.length;
-    const confirm = isConfirmed && copies > 0 ? this.#findConfirmation(route) : undefined;
+    const peerCount = route.peers.length;
+    const confirm = isConfirmed && peerCount > 0 ? this.#findConfirmation(route) : undefined;
     // To other nodes first: events that local handlers publish in response must not overtake this one.
-    const nodes = copies === 0 ? 0 : outlet.sendPlain(route, topic, value, toExtras(headers, confirm));
-    confirm?.count(copies, nodes);
+    const nodes = peerCount === 0 ? 0 : outlet.sendPlain(route, topic, value, toExtras(headers, confirm));
+    confirm?.count(peerCount, nodes);
     const local =
       match.own.receipt.local === 0
         ? 0
         : core.delivery.deliver(
             match.own,
-            nobody,
+            noSubscribers,
             new SharedEvent(topic, value, { headers, source: self, expiresAt: undefined }),
           );
     core.onPublished?.(topic);
     return { reached: local + nodes, missing: confirm?.missing };
   }
 
-  #isSimple({ key, ttlMs }: PublishOptions): boolean {
+  #canUseFastPath({ key, ttlMs }: PublishOptions): boolean {
     const { core, outlet, isHooked } = this.#deps;
     return !isHooked && outlet.isRunning && core.tracing === undefined && key === undefined && ttlMs === undefined;
   }
 
   #findConfirmation({ peers }: PeerRoute): SharedConfirmation {
     const key = (peers.length === 1 ? peers[0] : undefined) ?? peers.map(({ id }) => id.name).join(' ');
-    const open = this.#confirmations.get(key);
-    if (open?.hasCapacity === true) return open;
+    const current = this.#confirmations.get(key);
+    if (current?.hasCapacity === true) return current;
     const { clock } = this.#deps;
     if (this.#confirmations.size === 0) clock.afterTurn(() => this.#confirmations.clear());
     const confirmation = new SharedConfirmation(clock);
@@ -106,4 +106,4 @@ function toExtras(headers: PlainExtras['headers'], confirm: PlainExtras['confirm
   return headers === noHeaders && confirm === undefined ? undefined : { headers, confirm };
 }
 
-const nobody: readonly Subscriber[] = [];
+const noSubscribers: readonly Subscriber[] = [];

@@ -46,29 +46,29 @@ export class InterestWriter {
   readonly #clock: Clock;
   readonly #exactRowsMax: number;
   /** The encoded value of a row with only plain subscriptions. Most rows have it, and share this array. */
-  readonly #onePlain = writePatternInterest({ plain: 1, groups: [] });
+  readonly #plainRowValue = writePatternInterest({ plain: 1, groups: [] });
   /**
    * The current claims of subscriptions for which they cannot be derived from the filter: those with `only`, whose set
    * the caller may mutate, and narrowed or withdrawn ones.
    */
   readonly #storedClaims = new Map<InterestOwner, readonly Claim[]>();
   /** Number of subscriptions outside groups, by pattern row. */
-  readonly #plain = new Map<string, number>();
+  readonly #plainCounts = new Map<string, number>();
   /** Number of responders outside groups that serve only some topics of the pattern, by pattern row. */
-  readonly #partial = new Map<string, number>();
+  readonly #partialResponderCounts = new Map<string, number>();
   /**
    * Ids of the subscriptions that a publisher may skip because it delivers to them directly, such as those of streams,
    * by pattern row. An id appears once per claim.
    */
-  readonly #ids = new Map<string, readonly string[]>();
+  readonly #bypassableIds = new Map<string, readonly string[]>();
   /** The groups and their members, by pattern row. */
   readonly #groups = new Map<string, Map<string, GroupClaims>>();
   /**
    * Reference count of each hash, by row. Hashes are stored as signed 32-bit integers, which need no heap allocation.
    */
-  readonly #sets = new Map<string, Map<number, number>>();
+  readonly #hashCounts = new Map<string, Map<number, number>>();
   /** Number of subscriptions, by topic without wildcards. Empty once `#isHashed` is true. */
-  readonly #exact = new Map<string, number>();
+  readonly #exactTopicCounts = new Map<string, number>();
   /** The lossless subscriptions, by lane key. */
   readonly #lanes = new Map<string, InterestOwner>();
   /** The pattern summary of each subscription that was passed to `narrow`. */
@@ -76,8 +76,8 @@ export class InterestWriter {
   /** The parts that were passed to `withdrawPart`, and are never announced again. */
   readonly #withdrawn = new Set<InterestOwner>();
   /** Keys of the rows that are in the table now. */
-  readonly #written = new Set<string>();
-  readonly #dirty = new Set<string>();
+  readonly #writtenKeys = new Set<string>();
+  readonly #dirtyKeys = new Set<string>();
   /** True once topics without wildcards are announced as hashes. */
   #isHashed = false;
   #isWithdrawn = false;
@@ -91,10 +91,11 @@ export class InterestWriter {
     this.#exactRowsMax = exactRowsMax;
   }
 
-  /** Adds a subscription or responder, or replaces its filter `before`. */
-  put(part: InterestOwner, kind: InterestKind, before?: SubscriptionFilter): void {
+  /** Adds a subscription or responder, or replaces its filter `previousFilter`. */
+  put(part: InterestOwner, kind: InterestKind, previousFilter?: SubscriptionFilter): void {
     if (this.#withdrawn.has(part)) return;
-    const old = this.#storedClaims.get(part) ?? (before === undefined ? noClaims : claimsOf(part, kind, before));
+    const old =
+      this.#storedClaims.get(part) ?? (previousFilter === undefined ? noClaims : claimsOf(part, kind, previousFilter));
     const summary = this.#summaries.get(part);
     // A complete summary covers all requested patterns, so the subscription's own patterns need no claims.
     const claims = summary?.isComplete === true ? noClaims : claimsOf(part, kind, part.filter);
@@ -159,23 +160,23 @@ export class InterestWriter {
   /** Withdraws all group memberships, so that peers no longer choose this node for the events of any group. */
   leaveGroups(): void {
     this.#hasLeftGroups = true;
-    for (const key of this.#groups.keys()) this.#dirty.add(key);
+    for (const key of this.#groups.keys()) this.#dirtyKeys.add(key);
     this.#flushLater();
   }
 
   /** Removes all rows permanently, because this node is about to stop. */
   withdraw(): void {
     this.#isWithdrawn = true;
-    for (const key of this.#written) this.#table.remove(key);
-    this.#written.clear();
+    for (const key of this.#writtenKeys) this.#table.remove(key);
+    this.#writtenKeys.clear();
   }
 
   /** Writes all changes now; returns the revision that contains them. */
   flush(): number {
     if (!this.#isWithdrawn) {
-      for (const key of this.#dirty) this.#write(key);
+      for (const key of this.#dirtyKeys) this.#write(key);
     }
-    this.#dirty.clear();
+    this.#dirtyKeys.clear();
     return this.#table.revision;
   }
 
@@ -201,7 +202,7 @@ export class InterestWriter {
   #changeLane(lane: string, part: InterestOwner, by: 1 | -1): void {
     if (by > 0) this.#lanes.set(lane, part);
     else this.#lanes.delete(lane);
-    this.#dirty.add(interestKeyToString({ kind: part.options.group === undefined ? 'lane' : 'member', lane }));
+    this.#dirtyKeys.add(interestKeyToString({ kind: part.options.group === undefined ? 'lane' : 'member', lane }));
   }
 
   #changeExact(topic: string, by: 1 | -1): void {
@@ -209,20 +210,20 @@ export class InterestWriter {
       this.#hashExact(topic, by);
       return;
     }
-    const count = (this.#exact.get(topic) ?? 0) + by;
-    if (count > 0) this.#exact.set(topic, count);
-    else this.#exact.delete(topic);
-    this.#dirty.add(interestKeyToString({ kind: 'events', pattern: topic }));
-    if (this.#exact.size > this.#exactRowsMax) this.#beginHashing();
+    const count = (this.#exactTopicCounts.get(topic) ?? 0) + by;
+    if (count > 0) this.#exactTopicCounts.set(topic, count);
+    else this.#exactTopicCounts.delete(topic);
+    this.#dirtyKeys.add(interestKeyToString({ kind: 'events', pattern: topic }));
+    if (this.#exactTopicCounts.size > this.#exactRowsMax) this.#beginHashing();
   }
 
   #beginHashing(): void {
     this.#isHashed = true;
-    for (const [topic, count] of this.#exact) {
+    for (const [topic, count] of this.#exactTopicCounts) {
       this.#hashExact(topic, count);
-      this.#dirty.add(interestKeyToString({ kind: 'events', pattern: topic }));
+      this.#dirtyKeys.add(interestKeyToString({ kind: 'events', pattern: topic }));
     }
-    this.#exact.clear();
+    this.#exactTopicCounts.clear();
   }
 
   #hashExact(topic: string, by: number): void {
@@ -232,7 +233,7 @@ export class InterestWriter {
 
   #changeHash(row: InterestKey, hash: number, by: number): void {
     const key = interestKeyToString(row);
-    const set = this.#sets.get(key) ?? new Map<number, number>();
+    const set = this.#hashCounts.get(key) ?? new Map<number, number>();
     // `| 0` converts the hash to a signed 32-bit integer; `#valueOf` converts it back.
     const before = set.get(hash | 0) ?? 0;
     const count = before + by;
@@ -240,18 +241,18 @@ export class InterestWriter {
     else set.delete(hash | 0);
     // The row lists only the hashes, so a change of a positive count leaves it the same.
     if (before > 0 && count > 0) return;
-    if (set.size > 0) this.#sets.set(key, set);
-    else this.#sets.delete(key);
-    this.#dirty.add(key);
+    if (set.size > 0) this.#hashCounts.set(key, set);
+    else this.#hashCounts.delete(key);
+    this.#dirtyKeys.add(key);
   }
 
   #changePattern(key: string, part: InterestOwner, by: 1 | -1): void {
     const { group } = part.options;
     if (group === undefined) {
-      changeCount(this.#plain, key, by);
+      changeCount(this.#plainCounts, key, by);
       // A responder with `has` serves only some topics of its pattern. A subscription with `awaited` and an id is one
       // to which publishers may deliver directly.
-      if (part.options.has !== undefined) changeCount(this.#partial, key, by);
+      if (part.options.has !== undefined) changeCount(this.#partialResponderCounts, key, by);
       if (part.options.awaited !== undefined && part.options.id !== undefined) this.#changeId(key, part.options.id, by);
     } else {
       const groups = this.#groups.get(key) ?? new Map<string, GroupClaims>();
@@ -259,14 +260,14 @@ export class InterestWriter {
       if (groups.size > 0) this.#groups.set(key, groups);
       else this.#groups.delete(key);
     }
-    this.#dirty.add(key);
+    this.#dirtyKeys.add(key);
   }
 
   #changeId(key: string, id: string, by: 1 | -1): void {
-    const before = this.#ids.get(key) ?? [];
+    const before = this.#bypassableIds.get(key) ?? [];
     const ids = by > 0 ? [...before, id] : before.toSpliced(before.indexOf(id), 1);
-    if (ids.length > 0) this.#ids.set(key, ids);
-    else this.#ids.delete(key);
+    if (ids.length > 0) this.#bypassableIds.set(key, ids);
+    else this.#bypassableIds.delete(key);
   }
 
   #flushLater(): void {
@@ -281,16 +282,16 @@ export class InterestWriter {
   #write(key: string): void {
     const value = this.#valueOf(key);
     if (value === undefined) {
-      if (this.#written.delete(key)) this.#table.remove(key);
+      if (this.#writtenKeys.delete(key)) this.#table.remove(key);
       return;
     }
-    this.#written.add(key);
+    this.#writtenKeys.add(key);
     this.#table.set(key, value);
   }
 
   /** Encodes the current value of a row. Returns `undefined` if the row has no claims and must be removed. */
   #valueOf(key: string): Uint8Array | undefined {
-    const set = this.#sets.get(key);
+    const set = this.#hashCounts.get(key);
     if (set !== undefined) return writeHashes(Array.from(set.keys(), (hash) => hash >>> 0));
     const row = findInterestKey(key);
     if (row?.kind === 'lane' || row?.kind === 'member') return this.#laneValueOf(row.lane);
@@ -299,16 +300,16 @@ export class InterestWriter {
 
   #patternValueOf(key: string, row: InterestKey | undefined): Uint8Array | undefined {
     const groups = this.#findGroups(key, row);
-    const isExact = row?.kind === 'events' && !this.#isHashed && this.#exact.has(row.pattern);
-    const isPlain = isExact || this.#plain.has(key);
+    const isExact = row?.kind === 'events' && !this.#isHashed && this.#exactTopicCounts.has(row.pattern);
+    const isPlain = isExact || this.#plainCounts.has(key);
     // If all plain responders serve only some topics, a peer must probe this node to learn whether it serves a topic.
-    const isUnsure = isPlain && this.#partial.get(key) === (this.#plain.get(key) ?? 0);
+    const isUnsure = isPlain && this.#partialResponderCounts.get(key) === (this.#plainCounts.get(key) ?? 0);
     const ids = isExact ? undefined : this.#findIds(key);
     if (groups !== undefined || isUnsure || ids !== undefined) {
-      const own = Array.from(groups ?? [], toGroupInterest);
-      return writePatternInterest({ plain: isPlain ? 1 : 0, isUnsure, ids, groups: own });
+      const groupInterests = Array.from(groups ?? [], toGroupInterest);
+      return writePatternInterest({ plain: isPlain ? 1 : 0, isUnsure, ids, groups: groupInterests });
     }
-    return isPlain ? this.#onePlain : undefined;
+    return isPlain ? this.#plainRowValue : undefined;
   }
 
   /**
@@ -316,8 +317,8 @@ export class InterestWriter {
    * all listed ids.
    */
   #findIds(key: string): readonly string[] | undefined {
-    const ids = this.#ids.get(key);
-    return ids !== undefined && ids.length === this.#plain.get(key) && ids.length <= rowIdsMax ? ids : undefined;
+    const ids = this.#bypassableIds.get(key);
+    return ids !== undefined && ids.length === this.#plainCounts.get(key) && ids.length <= rowIdsMax ? ids : undefined;
   }
 
   #findGroups(key: string, row: InterestKey | undefined): ReadonlyMap<string, GroupClaims> | undefined {

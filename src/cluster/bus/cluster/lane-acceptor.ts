@@ -91,20 +91,20 @@ export class LaneAcceptor {
     peer.inLanes.set(key, lane);
     if (lossless === undefined) {
       lane.begin(known, sharedCredit);
-      return lane.sink(refill(lane));
+      return lane.sink(createCreditRefill(lane));
     }
     // A lossless lane starts without credit. Its `LaneFeed` grants credit as the subscription's queue has space.
     lane.begin(known, 0);
     const feed = this.#feedOf(lossless);
     feed.add(lane);
-    return lane.sink(() => feed.taken(lane));
+    return lane.sink(() => feed.onFrameReceived(lane));
   }
 
   /**
    * Reports gaps for a peer that is gone or has restarted. Its events in transit are lost, unless it sent its final
    * number.
    */
-  ended(peer: Peer): void {
+  onPeerEnded(peer: Peer): void {
     for (const [key, window] of peer.windows) {
       if (!window.finished) this.#reportGap(peer, key, { from: window.last + 1, to: undefined });
     }
@@ -115,9 +115,9 @@ export class LaneAcceptor {
   }
 
   #feedOf(lossless: Subscriber): LaneFeed {
-    const held = this.#feeds.get(lossless) ?? new LaneFeed(lossless);
-    this.#feeds.set(lossless, held);
-    return held;
+    const feed = this.#feeds.get(lossless) ?? new LaneFeed(lossless);
+    this.#feeds.set(lossless, feed);
+    return feed;
   }
 
   #reportGap(peer: Peer, key: string, range: LostRange): void {
@@ -150,12 +150,12 @@ interface LostRange {
 const sharedCredit = 256;
 
 /** Returns a callback for each received frame, which returns credit whenever half of it is used. */
-function refill(lane: InLane): () => void {
-  let taken = 0;
+function createCreditRefill(lane: InLane): () => void {
+  let usedCredit = 0;
   return () => {
-    taken += 1;
-    if (taken < sharedCredit / 2) return;
-    lane.request(taken);
-    taken = 0;
+    usedCredit += 1;
+    if (usedCredit < sharedCredit / 2) return;
+    lane.request(usedCredit);
+    usedCredit = 0;
   };
 }

@@ -18,7 +18,7 @@ export class LaneFeed {
   /** The part of the shared space that lanes may reserve. */
   readonly #reservedMax: number;
   /** The unused credit of each lane, in frames. The map's order is the round-robin order. */
-  readonly #granted = new Map<FedLane, number>();
+  readonly #creditByLane = new Map<FedLane, number>();
   #isGranting = false;
 
   constructor(subscriber: Subscriber) {
@@ -30,17 +30,17 @@ export class LaneFeed {
   }
 
   add(lane: FedLane): void {
-    this.#granted.set(lane, 0);
+    this.#creditByLane.set(lane, 0);
     this.#subscriber.state.laneCapacity += this.#batchMax;
     this.#subscriber.state.laneCapacityWithheld += this.#batchMax;
     this.#grant();
   }
 
   /** Called when a frame has arrived, and its events are queued or already handled. */
-  taken(lane: FedLane): void {
-    const granted = this.#granted.get(lane);
+  onFrameReceived(lane: FedLane): void {
+    const granted = this.#creditByLane.get(lane);
     if (granted !== undefined && granted > 0) {
-      this.#granted.set(lane, granted - 1);
+      this.#creditByLane.set(lane, granted - 1);
       this.#subscriber.state.reserved -= this.#batchMax;
       if (granted === 1) this.#subscriber.state.laneCapacityWithheld += this.#batchMax;
     }
@@ -51,18 +51,18 @@ export class LaneFeed {
   #grant(): void {
     if (this.#isGranting) return;
     this.#isGranting = true;
-    this.#sweep();
-    for (let isOver = this.#granted.size === 0; !isOver;) {
-      isOver = true;
-      for (const [lane, granted] of this.#granted) {
-        if (granted >= grantedMax || !this.#canGrant(granted)) continue;
+    this.#removeClosedLanes();
+    for (let isDone = this.#creditByLane.size === 0; !isDone;) {
+      isDone = true;
+      for (const [lane, granted] of this.#creditByLane) {
+        if (granted >= laneCreditMax || !this.#canGrant(granted)) continue;
         this.#subscriber.state.reserved += this.#batchMax;
         if (granted === 0) this.#subscriber.state.laneCapacityWithheld -= this.#batchMax;
         // Moves the lane to the end, so that others come first next time.
-        this.#granted.delete(lane);
-        this.#granted.set(lane, granted + 1);
+        this.#creditByLane.delete(lane);
+        this.#creditByLane.set(lane, granted + 1);
         lane.request(1);
-        isOver = false;
+        isDone = false;
         break;
       }
     }
@@ -70,10 +70,10 @@ export class LaneFeed {
   }
 
   /** Takes back the credit of lanes whose connection has ended. */
-  #sweep(): void {
-    for (const [lane, granted] of this.#granted) {
+  #removeClosedLanes(): void {
+    for (const [lane, granted] of this.#creditByLane) {
       if (lane.isOpen) continue;
-      this.#granted.delete(lane);
+      this.#creditByLane.delete(lane);
       this.#subscriber.state.reserved -= granted * this.#batchMax;
       this.#subscriber.state.laneCapacity -= this.#batchMax;
       if (granted === 0) this.#subscriber.state.laneCapacityWithheld -= this.#batchMax;
@@ -88,8 +88,8 @@ export class LaneFeed {
     const { capacity, state } = this.#subscriber;
     const { reserved, laneCapacity, laneCapacityWithheld } = state;
     if (granted === 0) return capacity >= this.#batchMax;
-    const isCommon = reserved + laneCapacityWithheld + this.#batchMax <= this.#reservedMax + laneCapacity;
-    return isCommon && capacity - laneCapacityWithheld >= this.#batchMax;
+    const fitsSharedLimit = reserved + laneCapacityWithheld + this.#batchMax <= this.#reservedMax + laneCapacity;
+    return fitsSharedLimit && capacity - laneCapacityWithheld >= this.#batchMax;
   }
 }
 
@@ -101,4 +101,4 @@ export interface FedLane {
 }
 
 /** Maximum number of frames for which one lane may have credit. */
-const grantedMax = 4;
+const laneCreditMax = 4;

@@ -13,7 +13,7 @@ export class LinkGauges {
   readonly #metrics: Metrics;
   readonly #clock: Clock;
   readonly #read: () => readonly BusLinkInfo[];
-  #shown: Map<string, PeerGauges> = new Map();
+  #gaugesByNode: Map<string, PeerGauges> = new Map();
   #cancelTimer: CancelTimer | undefined;
 
   constructor(metrics: Metrics, clock: Clock, read: () => readonly BusLinkInfo[]) {
@@ -24,30 +24,30 @@ export class LinkGauges {
 
   start(): void {
     const deps = { metrics: this.#metrics, clock: this.#clock };
-    this.#cancelTimer ??= keepUpdated(deps, linkGaugesPeriodMs, () => this.#show(this.#read()));
+    this.#cancelTimer ??= keepUpdated(deps, linkGaugesPeriodMs, () => this.#update(this.#read()));
   }
 
   /** Removes all series. A second call does nothing. */
   stop(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
-    this.#show([]);
+    this.#update([]);
   }
 
-  #show(infos: readonly BusLinkInfo[]): void {
-    const before = this.#shown;
-    this.#shown = new Map();
+  #update(infos: readonly BusLinkInfo[]): void {
+    const before = this.#gaugesByNode;
+    this.#gaugesByNode = new Map();
     for (const { node, inFlight, heldBytes } of infos) {
-      const gauges = before.get(node) ?? this.#open(node);
+      const gauges = before.get(node) ?? this.#createGauges(node);
       before.delete(node);
-      this.#shown.set(node, gauges);
+      this.#gaugesByNode.set(node, gauges);
       gauges.unacknowledged.set(inFlight);
       gauges.heldBytes.set(heldBytes);
     }
-    for (const [node, gauges] of before) this.#close(node, gauges);
+    for (const [node, gauges] of before) this.#removeGauges(node, gauges);
   }
 
-  #open(node: string): PeerGauges {
+  #createGauges(node: string): PeerGauges {
     const labels = { node };
     return {
       unacknowledged: busMetrics.unacknowledged.in(this.#metrics, labels),
@@ -55,7 +55,7 @@ export class LinkGauges {
     };
   }
 
-  #close(node: string, gauges: PeerGauges): void {
+  #removeGauges(node: string, gauges: PeerGauges): void {
     // Some metrics backends cannot remove a series, and 0 is then the correct value.
     gauges.unacknowledged.set(0);
     gauges.heldBytes.set(0);

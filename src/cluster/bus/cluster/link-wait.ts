@@ -22,7 +22,7 @@ export function whenLinked({ clock, links, membership }: LinkWaitDeps, done: () 
   }
   const cleanups: Unlisten[] = [];
   const end = (): void => {
-    for (const one of cleanups.splice(0)) one();
+    for (const cleanup of cleanups.splice(0)) cleanup();
   };
   const finish = (): void => {
     if (cleanups.length === 0) return;

@@ -44,7 +44,7 @@ export class PeerDirectory {
   readonly routes: Routes = new Routes();
   readonly #deps: PeerDirectoryDeps;
   readonly #peers = new Map<string, Peer>();
-  #windowIds = 1;
+  #nextWindowId = 1;
   /** Number of peers whose release does not have all capabilities of the codec. */
   #basicPeers = 0;
 
@@ -69,10 +69,10 @@ export class PeerDirectory {
    * Returns the peer for a node, creating it if necessary. Returns `undefined` if a newer epoch of the node is known.
    */
   get(id: NodeId): Peer | undefined {
-    const held = this.#peers.get(id.name);
-    if (held !== undefined && held.id.epoch === id.epoch) return held;
-    if (held !== undefined && held.id.epoch > id.epoch) return undefined;
-    if (held !== undefined) this.#end(held);
+    const existing = this.#peers.get(id.name);
+    if (existing !== undefined && existing.id.epoch === id.epoch) return existing;
+    if (existing !== undefined && existing.id.epoch > id.epoch) return undefined;
+    if (existing !== undefined) this.#end(existing);
     const { codec, membership } = this.#deps;
     // The state for decoding the peer's events: codec definitions, and topics by id.
     const vocabulary = { decoder: codec.createDecoder(), topics: new Map<number, string>(), isBroken: false };
@@ -122,8 +122,8 @@ export class PeerDirectory {
   /** Applies a change of a peer's interest rows. The kind `gone` means that all its rows are removed. */
   interestChanged(change: TableChange): void {
     if (change.kind === 'gone') {
-      const known = this.#peers.get(change.node.name);
-      if (known?.isSameEpoch(change.node) === true) this.#dropInterest(known);
+      const existing = this.#peers.get(change.node.name);
+      if (existing?.isSameEpoch(change.node) === true) this.#dropInterest(existing);
       return;
     }
     const peer = this.get(change.node);
@@ -174,7 +174,7 @@ export class PeerDirectory {
       key,
       window: { eventsMax: key === '' ? windowEventsMax : ownLaneEventsMax, bytesMax: windowBytesMax },
       batchMax,
-      windowId: () => this.#windowIds++,
+      windowId: () => this.#nextWindowId++,
     });
   }
 

@@ -64,15 +64,15 @@ export class Peer {
    * returned as `old`.
    */
   openWindow({ key, windowId, hasSent }: LaneHello): OpenedWindow {
-    const held = this.windows.get(key);
-    const isSame = held?.windowId === windowId;
-    const window = isSame ? held : new ReceiveWindow(windowId, hasSent);
+    const existing = this.windows.get(key);
+    const isSame = existing?.windowId === windowId;
+    const window = isSame ? existing : new ReceiveWindow(windowId, hasSent);
     // A window cannot be resumed if the peer sent events in it that this node no longer remembers (`isForgotten`).
     const known = isSame && !window.isForgotten;
     const reports = (known ? this.reports.get(key) : undefined) ?? new HandledReports();
     this.windows.set(key, window);
     this.reports.set(key, reports);
-    return { window, reports, known, old: isSame ? undefined : held };
+    return { window, reports, known, old: isSame ? undefined : existing };
   }
 
   /** Discards the receive window of a local subscription that has ended. */

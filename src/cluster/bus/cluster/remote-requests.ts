@@ -16,7 +16,7 @@ import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../../base/e
 import { ClusterError, type ErrorCode, withoutCode } from '../../../base/errors.js';
 import {
   eventBytesMax,
-  groupsWonMax,
+  receivingGroupsMax,
   headersBytesMax,
   headersMax,
   topicLengthMax,
@@ -52,7 +52,7 @@ export function sendRemoteRequest(
   }
   /** Created at the first large response. All later responses go through it, to keep their order. */
   let queue: LongValueQueue | undefined;
-  const take = (value: unknown): void => sink.onResponse(value, noHeaders);
+  const onValue = (value: unknown): void => sink.onResponse(value, noHeaders);
   const fail = (error: unknown): void => {
     sink.onEnd(ClusterError.from(error, 'protocol'));
     cancel();
@@ -69,9 +69,9 @@ export function sendRemoteRequest(
     },
     {
       onNext: (payload) => {
-        if (isLongValue(payload)) queue ??= new LongValueQueue(clock, toQueueDecoder(codec), { take, fail });
+        if (isLongValue(payload)) queue ??= new LongValueQueue(clock, toQueueDecoder(codec), { onValue, fail });
         try {
-          if (queue === undefined) take(codec.decode(payload.data()));
+          if (queue === undefined) onValue(codec.decode(payload.data()));
           else queue.add(payload);
         } catch (error) {
           fail(error);
@@ -122,7 +122,7 @@ export function serveRequestStream(host: ResponderHost, incoming: IncomingStream
   if (head === undefined) return refuse();
   const begin = (value: unknown): StreamSink =>
     new ResponseStream(host, incoming, { request: { ...head, value }, source });
-  if (isLongInput(payload, head.headers)) return beginLater(host, payload, begin, refuse);
+  if (isLongInput(payload, head.headers)) return beginAfterDecoding(host, payload, begin, refuse);
   let value: unknown;
   try {
     value = host.codec.decode(payload.data());
@@ -134,7 +134,7 @@ export function serveRequestStream(host: ResponderHost, incoming: IncomingStream
 }
 
 /** Decodes a large request in slices, and then forwards the stream's signals to the sink that `begin` creates. */
-function beginLater(
+function beginAfterDecoding(
   host: CodecHost,
   payload: PayloadView,
   begin: (value: unknown) => StreamSink,
@@ -142,7 +142,7 @@ function beginLater(
 ): StreamSink {
   let sink = ignoringSink;
   const queue = new LongValueQueue(host.clock, toQueueDecoder(host.codec), {
-    take: (value) => (sink = begin(value)),
+    onValue: (value) => (sink = begin(value)),
     fail,
   });
   queue.add(payload);
@@ -169,12 +169,12 @@ class ResponseStream implements StreamSink {
   readonly #stream: IncomingStream['stream'];
   readonly #source: ResponseSource;
   /** Encoded responses that are waiting for credit. */
-  readonly #waiting: Uint8Array[] = [];
+  readonly #pendingResponses: Uint8Array[] = [];
   readonly #cancelTimer: () => void;
   /** True once the RSocket stream has ended or was cancelled. */
-  #isOver = false;
-  /** The outcome of the responders. It is sent after the responses in `#waiting`. */
-  #ended: { readonly error: ClusterError | undefined } | undefined;
+  #isClosed = false;
+  /** The outcome of the responders. It is sent after the responses in `#pendingResponses`. */
+  #outcome: { readonly error: ClusterError | undefined } | undefined;
 
   constructor(host: ResponderHost, incoming: IncomingStream, received: { request: BusRequest; source: string }) {
     this.#host = host;
@@ -207,7 +207,7 @@ class ResponseStream implements StreamSink {
 
   #dispatch(request: BusRequest, source: string): ResponseSource {
     const end = (error: ClusterError | undefined): void => {
-      this.#ended ??= { error };
+      this.#outcome ??= { error };
       this.#pump();
     };
     try {
@@ -219,12 +219,12 @@ class ResponseStream implements StreamSink {
   }
 
   #queueResponse(value: unknown): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     try {
       // Reuse the encoded form if the responder has already produced it.
       const data = takePackedPart(value) ?? this.#host.codec.encode(value);
       assertFits(this.#stream.link, 'the answer', data.length);
-      this.#waiting.push(data);
+      this.#pendingResponses.push(data);
     } catch (error) {
       this.#fail(ClusterError.from(error, 'invalid-value'));
     }
@@ -233,36 +233,36 @@ class ResponseStream implements StreamSink {
 
   /** Fails the request because a response cannot be sent. The error has the reason, and says that the responder ran. */
   #fail({ code, message, details }: ClusterError): void {
-    this.#ended ??= { error: new ClusterError(code, withoutCode(message), { details, ran: true }) };
+    this.#outcome ??= { error: new ClusterError(code, withoutCode(message), { details, ran: true }) };
     this.#source.cancel();
   }
 
   #pump(): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     while (this.#stream.credit > 0) {
-      const bytes = this.#waiting.shift();
+      const bytes = this.#pendingResponses.shift();
       if (bytes === undefined) break;
       this.#stream.next(emptyBytes, bytes);
       this.#source.request(1);
     }
-    if (this.#ended === undefined || this.#waiting.length > 0) return;
-    this.#isOver = true;
+    if (this.#outcome === undefined || this.#pendingResponses.length > 0) return;
+    this.#isClosed = true;
     this.#cancelTimer();
-    const { error } = this.#ended;
+    const { error } = this.#outcome;
     if (error === undefined) this.#stream.complete();
     else this.#stream.fail(errorCodeOf(error), writeErrorBody(error, this.#host.origin));
   }
 
   #timeOut(): void {
-    if (this.#isOver) return;
-    const late = new ClusterError('deadline-exceeded', 'the deadline passed');
-    this.#stream.fail(streamErrorCodes.canceled, writeErrorBody(late, this.#host.origin));
+    if (this.#isClosed) return;
+    const error = new ClusterError('deadline-exceeded', 'the deadline passed');
+    this.#stream.fail(streamErrorCodes.canceled, writeErrorBody(error, this.#host.origin));
     this.#stop();
   }
 
   #stop(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#cancelTimer();
     this.#source.cancel();
   }
@@ -314,7 +314,7 @@ function readRequest(metadata: Uint8Array): Omit<BusRequest, 'value'> | undefine
   const timeoutMs = Math.min(reader.varint(), timeoutMaxMs);
   const groupCount = reader.varint();
   const groups: string[] = [];
-  for (let index = 0; index < Math.min(groupCount, groupsWonMax) && reader.ok; index += 1) {
+  for (let index = 0; index < Math.min(groupCount, receivingGroupsMax) && reader.ok; index += 1) {
     groups.push(reader.text(512));
   }
   const key = reader.text(headersBytesMax);
@@ -333,11 +333,11 @@ function readRequest(metadata: Uint8Array): Omit<BusRequest, 'value'> | undefine
 const timeoutMaxMs = 24 * 60 * 60 * 1000;
 
 /** Error codes of requests that no handler has seen. */
-const refusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['overloaded', 'no-responders', 'unauthorized']);
+const notExecutedCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['overloaded', 'no-responders', 'unauthorized']);
 
 function errorCodeOf(error: ClusterError): number {
   if (error.ran === true) return streamErrorCodes.applicationError;
-  return refusals.has(error.code) ? streamErrorCodes.rejected : streamErrorCodes.applicationError;
+  return notExecutedCodes.has(error.code) ? streamErrorCodes.rejected : streamErrorCodes.applicationError;
 }
 
 function toError(failure: StreamFault, node: string): ClusterError {

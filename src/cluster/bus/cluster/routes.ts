@@ -82,8 +82,8 @@ export class Routes {
   readonly #events = new TopicTrie<PeerInterest, PeerRoute>(buildRoute);
   readonly #requests = new TopicTrie<PeerInterest, readonly PeerInterest[]>((rows) => rows);
   /** The value of the last pattern row that was read, and its decoded form. */
-  #readValue: Uint8Array | undefined;
-  #readInterest: PatternInterest | undefined;
+  #lastValue: Uint8Array | undefined;
+  #lastInterest: PatternInterest | undefined;
 
   find(topic: string): PeerRoute {
     return this.#events.size === 0 ? emptyRoute : this.#events.find(topic).match;
@@ -103,13 +103,17 @@ export class Routes {
     const responders = new Map<Peer, { plain: number; isUnsure: boolean; groups: RouteGroup[] }>();
     for (const row of this.#requests.find(topic).match) {
       if (row.kind !== 'pattern' || row.peer.link === undefined) continue;
-      const held = responders.get(row.peer) ?? { plain: 0, isUnsure: true, groups: [] };
-      responders.set(row.peer, held);
-      held.plain += row.interest.plain;
-      if (row.interest.plain > 0 && row.interest.isUnsure !== true) held.isUnsure = false;
-      for (const group of row.interest.groups) addResponderGroup(held.groups, row.peer, group);
+      const responder = responders.get(row.peer) ?? { plain: 0, isUnsure: true, groups: [] };
+      responders.set(row.peer, responder);
+      responder.plain += row.interest.plain;
+      if (row.interest.plain > 0 && row.interest.isUnsure !== true) responder.isUnsure = false;
+      for (const group of row.interest.groups) addResponderGroup(responder.groups, row.peer, group);
     }
-    return Array.from(responders, ([peer, held]) => ({ node: peer.id.name, isSuspect: peer.isSuspect, ...held }));
+    return Array.from(responders, ([peer, responder]) => ({
+      node: peer.id.name,
+      isSuspect: peer.isSuspect,
+      ...responder,
+    }));
   }
 
   /** Adds or replaces a row of a peer. Returns false if it is malformed; the earlier row is then removed. */
@@ -171,9 +175,9 @@ export class Routes {
         : { kind: 'lane', peer, key: key.lane, interest };
     }
     // Equal rows share their value, so it is decoded only once.
-    if (value !== this.#readValue) this.#readInterest = readPatternInterest(value);
-    this.#readValue = value;
-    const interest = this.#readInterest;
+    if (value !== this.#lastValue) this.#lastInterest = readPatternInterest(value);
+    this.#lastValue = value;
+    const interest = this.#lastInterest;
     return interest === undefined ? undefined : { kind: 'pattern', peer, text: key.pattern, interest };
   }
 
@@ -334,11 +338,11 @@ function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): P
       strategy,
       hasOldName: [...members.values()].some(({ hasOldName }) => hasOldName === true),
       nodes: Array.from(members, ([peer, interest]) => {
-        const own = memberLanes.filter((other) => other.peer === peer && other.group === name);
+        const peerLanes = memberLanes.filter((other) => other.peer === peer && other.group === name);
         return new PeerMember(
           peer,
           interest,
-          own.map(({ lane }) => lane),
+          peerLanes.map(({ lane }) => lane),
         );
       }),
     })),
@@ -367,13 +371,13 @@ function addMember(
   peer: Peer,
   group: GroupInterest,
 ): void {
-  const held = groups.get(group.name) ?? { strategy: group.strategy, members: new Map<Peer, GroupInterest>() };
-  groups.set(group.name, held);
-  const other = held.members.get(peer);
+  const entry = groups.get(group.name) ?? { strategy: group.strategy, members: new Map<Peer, GroupInterest>() };
+  groups.set(group.name, entry);
+  const other = entry.members.get(peer);
   // A node may have several patterns for one group: use the larger count and the older member.
   const order = Math.min(group.order, other?.order ?? group.order);
   const members = Math.max(group.members, other?.members ?? 0);
-  held.members.set(peer, { ...group, order, members });
+  entry.members.set(peer, { ...group, order, members });
 }
 
 function addResponderGroup(groups: RouteGroup[], peer: Peer, group: GroupInterest): void {

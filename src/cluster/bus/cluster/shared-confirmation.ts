@@ -15,9 +15,9 @@ export class SharedConfirmation implements ConfirmListener {
   readonly #releases: (() => void)[] = [];
   /** `undefined` once `missing` has resolved. */
   #resolve: ((missing: number) => void) | undefined;
-  #copies = 0;
-  #settled = 0;
-  #confirmed = 0;
+  #copyCount = 0;
+  #settledCount = 0;
+  #confirmedCount = 0;
   #isClosed = false;
 
   constructor(clock: Clock) {
@@ -32,7 +32,7 @@ export class SharedConfirmation implements ConfirmListener {
   }
 
   get hasCapacity(): boolean {
-    return !this.#isClosed && this.#copies < copiesMax;
+    return !this.#isClosed && this.#copyCount < copiesMax;
   }
 
   /**
@@ -40,13 +40,13 @@ export class SharedConfirmation implements ConfirmListener {
    * other copies count as missing.
    */
   count(copies: number, accepted: number): void {
-    this.#copies += copies;
-    this.#settled += copies - accepted;
+    this.#copyCount += copies;
+    this.#settledCount += copies - accepted;
   }
 
   settle(_copy: EventCopy, outcome: ConfirmOutcome): void {
-    this.#settled += 1;
-    if (outcome === 'confirmed') this.#confirmed += 1;
+    this.#settledCount += 1;
+    if (outcome === 'confirmed') this.#confirmedCount += 1;
     this.#endIfSettled();
   }
 
@@ -64,14 +64,14 @@ export class SharedConfirmation implements ConfirmListener {
   }
 
   #endIfSettled(): void {
-    if (this.#isClosed && this.#settled === this.#copies) this.#end();
+    if (this.#isClosed && this.#settledCount === this.#copyCount) this.#end();
   }
 
   #end(): void {
     this.#cancelDeadline();
-    this.#resolve?.(this.#copies - this.#confirmed);
+    this.#resolve?.(this.#copyCount - this.#confirmedCount);
     this.#resolve = undefined;
-    if (this.#settled < this.#copies) for (const release of this.#releases) release();
+    if (this.#settledCount < this.#copyCount) for (const release of this.#releases) release();
     this.#releases.length = 0;
   }
 }

@@ -19,7 +19,7 @@ export class BodySlab {
   #expectedBytes = capacityMinBytes;
 
   /** Lends a chunk, to which the caller appends. A nested call gets a different chunk. */
-  take(): OpenChunk {
+  borrow(): OpenChunk {
     const spare = this.#current;
     this.#current = undefined;
     return spare ?? this.#open();
@@ -29,16 +29,16 @@ export class BodySlab {
    * Takes a chunk back after an event of `eventBytes` was written. Returns the chunk that contains the event, with a
    * hold for the caller. A chunk that is not returned because of an exception is simply replaced.
    */
-  give(open: OpenChunk, eventBytes: number): BodyChunk {
+  giveBack(open: OpenChunk, eventBytes: number): BodyChunk {
     const { writer } = open;
-    if (writer.buffer !== open.chunk.bytes) this.#move(open);
+    if (writer.buffer !== open.chunk.bytes) this.#rewrapGrownBuffer(open);
     const { chunk } = open;
     chunk.hold();
     // A buffer above `retainedBytesMax` holds one very large event. Do not adapt to it: each following event, however
     // short, would get a chunk of this size, and a lane has space for only one. Do not release the slab's hold either:
     // the link sends such a chunk by reference, so it must never be reused.
     if (writer.buffer.length > retainedBytesMax) return chunk;
-    if (eventBytes + headBytes > this.#expectedBytes) this.#fit(eventBytes + headBytes);
+    if (eventBytes + headBytes > this.#expectedBytes) this.#setExpectedSize(eventBytes + headBytes);
     if (writer.buffer.length - writer.length >= this.#expectedBytes) this.#current = open;
     else this.#close(chunk, eventBytes);
     return chunk;
@@ -52,7 +52,7 @@ export class BodySlab {
   /**
    * Wraps the writer's grown buffer in a new chunk. Otherwise earlier events would retain memory that no lane counts.
    */
-  #move(open: OpenChunk): void {
+  #rewrapGrownBuffer(open: OpenChunk): void {
     open.chunk.release();
     open.chunk = new BodyChunk(this.#free, open.writer.buffer);
     open.chunk.hold();
@@ -64,10 +64,10 @@ export class BodySlab {
     if (this.#expectedBytes <= capacityMinBytes) return;
     // Above `chunkMaxBytes` a chunk closes after a few short events, so a slow decrease would waste many long chunks.
     const earlierBytes = this.#expectedBytes > chunkMaxBytes ? 0 : this.#expectedBytes * decayFactor;
-    this.#fit(Math.max(capacityMinBytes, eventBytes + headBytes, earlierBytes));
+    this.#setExpectedSize(Math.max(capacityMinBytes, eventBytes + headBytes, earlierBytes));
   }
 
-  #fit(expectedBytes: number): void {
+  #setExpectedSize(expectedBytes: number): void {
     // Cap the size: `give` skips all adaptation for chunks above `retainedBytesMax`, so a larger size would never
     // decrease again.
     const capacityBytes = Math.min(expectedBytes, retainedBytesMax);
@@ -122,9 +122,9 @@ class FreeChunks {
   /** Returns a chunk with a hold for the caller. It may still contain the bytes of earlier events. */
   take(capacityBytes: number): BodyChunk {
     const lists = this.#lists?.deref();
-    const used = lists?.bySize.get(capacityBytes)?.pop();
-    if (lists !== undefined && used !== undefined) lists.bytes -= capacityBytes;
-    const chunk = used ?? new BodyChunk(this, new Uint8Array(capacityBytes));
+    const pooled = lists?.bySize.get(capacityBytes)?.pop();
+    if (lists !== undefined && pooled !== undefined) lists.bytes -= capacityBytes;
+    const chunk = pooled ?? new BodyChunk(this, new Uint8Array(capacityBytes));
     chunk.hold();
     return chunk;
   }

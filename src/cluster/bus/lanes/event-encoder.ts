@@ -29,36 +29,36 @@ export interface NumberedTopic {
  * run an older release.
  */
 export class EventEncoder {
-  readonly #values: LaneEncoder;
-  readonly #basicValues: LaneEncoder;
-  readonly #numbers = new TopicNumbers();
+  readonly #valueEncoder: LaneEncoder;
+  readonly #basicValueEncoder: LaneEncoder;
+  readonly #topicIds = new TopicNumbers();
   readonly #slab = new BodySlab();
 
   constructor(codec: LaneCodec) {
-    this.#values = codec.createEncoder(new Set(codec.capabilities));
-    this.#basicValues = codec.createEncoder(new Set());
+    this.#valueEncoder = codec.createEncoder(new Set(codec.capabilities));
+    this.#basicValueEncoder = codec.createEncoder(new Set());
   }
 
   /** Encodes an event without options. Throws `invalid-value` and `too-large`. */
   encodePlain(topic: string, numbered: NumberedTopic, value: unknown, withBasic: boolean): OutEvent {
-    if (numbered.number === 0) numbered.number = this.#numbers.number(topic);
-    const event = this.#encodePlainBy(this.#values, topic, numbered.number, value);
+    if (numbered.number === 0) numbered.number = this.#topicIds.number(topic);
+    const event = this.#encodePlainWith(this.#valueEncoder, topic, numbered.number, value);
     return withBasic
-      ? { ...event, basic: this.#encodePlainBy(this.#basicValues, topic, numbered.number, value) }
+      ? { ...event, basic: this.#encodePlainWith(this.#basicValueEncoder, topic, numbered.number, value) }
       : event;
   }
 
   /** Encodes any event. Throws `invalid-value` and `too-large`. */
   encode(message: Outgoing, withBasic: boolean): OutEvent {
-    const event = this.#encodeBy(this.#values, message);
-    return withBasic ? { ...event, basic: this.#encodeBy(this.#basicValues, message) } : event;
+    const event = this.#encodeWith(this.#valueEncoder, message);
+    return withBasic ? { ...event, basic: this.#encodeWith(this.#basicValueEncoder, message) } : event;
   }
 
-  #encodePlainBy(values: LaneEncoder, topic: string, topicId: number, value: unknown): OutEvent {
-    const open = this.#slab.take();
+  #encodePlainWith(values: LaneEncoder, topic: string, topicId: number, value: unknown): OutEvent {
+    const open = this.#slab.borrow();
     const event = beginEvent(open, values, topic, topicId);
     writePlainHead(open.writer, topicId, topic);
-    event.rest = write(values, value, undefined, open.writer);
+    event.rest = writeValue(values, value, undefined, open.writer);
     return this.#finish(open, event);
   }
 
@@ -66,15 +66,15 @@ export class EventEncoder {
    * Encodes an event with its options. On the wire, the confirmation level is 0 for none or `written`, 1 for
    * `delivered` and 2 for `handled`. The topic id 0 means that the topic is sent as a string.
    */
-  #encodeBy(values: LaneEncoder, message: Outgoing): OutEvent {
+  #encodeWith(values: LaneEncoder, message: Outgoing): OutEvent {
     const { topic, broadcast, key, ttlMs, confirm } = message;
-    const topicId = broadcast ? 0 : this.#numbers.number(topic);
+    const topicId = broadcast ? 0 : this.#topicIds.number(topic);
     const headers = message.headers === noHeaders ? undefined : message.headers;
     const level = confirm === undefined || confirm.level === 'written' ? 0 : confirm.level === 'delivered' ? 1 : 2;
-    const open = this.#slab.take();
+    const open = this.#slab.borrow();
     const event = beginEvent(open, values, topic, topicId);
     writeEventHead(open.writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
-    event.rest = write(values, message.value, message.packed, open.writer);
+    event.rest = writeValue(values, message.value, message.packed, open.writer);
     event.confirm = confirm;
     // `later` lets the publisher postpone the flush of the lane, to batch events.
     event.later = message.later;
@@ -85,22 +85,22 @@ export class EventEncoder {
    * Checks the size, writes the length prefix, and records where the event lies in its chunk. `rest` is a large encoded
    * value that stays outside the chunk.
    */
-  #finish(open: OpenChunk, event: BegunEvent): OutEvent {
+  #finish(open: OpenChunk, event: MutableOutEvent): OutEvent {
     const { writer } = open;
     const { rest } = event;
     const length = writer.length - event.bodyStart;
-    const all = length + (rest?.length ?? 0);
-    if (all > eventBytesMax) refuseSize(all);
+    const totalBytes = length + (rest?.length ?? 0);
+    if (totalBytes > eventBytesMax) throwTooLarge(totalBytes);
     if (rest === undefined) writer.endBlock(event.bodyStart);
-    else endBeforeRest(writer, event, all);
+    else endBeforeRest(writer, event, totalBytes);
     const end = writer.length;
     // The writer may have reallocated its buffer, and may have shifted a long body.
-    event.chunk = this.#slab.give(open, end - event.start);
+    event.chunk = this.#slab.giveBack(open, end - event.start);
     event.bytes = writer.buffer;
     event.bodyStart = end - length;
     event.end = end;
     // The number of codec definitions, such as object shapes, that a peer needs to decode the value.
-    event.definitions = event.encoder.needed;
+    event.definitions = event.encoder.definitionsNeeded;
     return event;
   }
 }
@@ -111,10 +111,15 @@ export function releaseEncoded(event: OutEvent): void {
   event.basic?.chunk.release();
 }
 
-type BegunEvent = { -readonly [Name in keyof OutEvent]: OutEvent[Name] };
+type MutableOutEvent = { -readonly [Name in keyof OutEvent]: OutEvent[Name] };
 
 /** Begins the record of an event. The encoder completes this object, so that an event needs only one. */
-function beginEvent({ chunk, writer }: OpenChunk, encoder: LaneEncoder, topic: string, topicId: number): BegunEvent {
+function beginEvent(
+  { chunk, writer }: OpenChunk,
+  encoder: LaneEncoder,
+  topic: string,
+  topicId: number,
+): MutableOutEvent {
   const start = writer.length;
   writer.u8(recordKind.event);
   const bodyStart = writer.beginBlock();
@@ -136,19 +141,19 @@ function beginEvent({ chunk, writer }: OpenChunk, encoder: LaneEncoder, topic: s
   };
 }
 
-function refuseSize(byteCount: number): never {
+function throwTooLarge(byteCount: number): never {
   throw new ClusterError('too-large', `the event takes ${byteCount} bytes; at most ${eventBytesMax} are allowed`);
 }
 
 /** Writes a value. If it is already encoded and too large to copy cheaply, returns its bytes instead. */
-function write(
+function writeValue(
   values: LaneEncoder,
   value: unknown,
-  given: Uint8Array | undefined,
+  preEncoded: Uint8Array | undefined,
   writer: ByteWriter,
 ): Uint8Array | undefined {
   // Reuse an existing encoding if the codec allows it: the caller's, or one that was cached when the value was decoded.
-  const packed = values.takesPacked === true ? (given ?? (findKnownBytes(value) && packKnown(value))) : undefined;
+  const packed = values.takesPacked === true ? (preEncoded ?? (findKnownBytes(value) && packKnown(value))) : undefined;
   if (packed !== undefined && packed.length > retainedBytesMax) return packed;
   if (packed !== undefined) writePacked(packed, writer);
   else if (values.encodeInto === undefined) writer.bytes(values.encode(value));

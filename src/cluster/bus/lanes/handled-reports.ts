@@ -7,13 +7,13 @@
  */
 export class HandledReports {
   /** Number of confirmed events whose handlers are still running. */
-  #open = 0;
+  #runningCount = 0;
   /** Event numbers of the latest results. Together with `#codes`, a ring buffer of `resultsMax` entries. */
   readonly #numbers: number[] = [];
   readonly #codes: number[] = [];
-  #next = 0;
+  #nextIndex = 0;
   #send: ReportSender | undefined;
-  #waiting: (() => void)[] = [];
+  #idleCallbacks: (() => void)[] = [];
 
   /**
    * Sets the lane that sends results. Returns the results that it should send again, oldest first, each as
@@ -22,7 +22,7 @@ export class HandledReports {
   attach(send: ReportSender): readonly (readonly [number, number])[] {
     this.#send = send;
     return this.#numbers.map((_, index) => {
-      const at = (this.#next + index) % this.#numbers.length;
+      const at = (this.#nextIndex + index) % this.#numbers.length;
       return [this.#numbers[at] ?? 0, this.#codes[at] ?? 0];
     });
   }
@@ -34,26 +34,26 @@ export class HandledReports {
 
   /** Counts an event whose sender waits for its handlers. */
   begin(): void {
-    this.#open += 1;
+    this.#runningCount += 1;
   }
 
   /** Records and sends the result of an event whose handlers are done. */
   settle(number: number, code: number): void {
-    this.#open -= 1;
-    this.#numbers[this.#next] = number;
-    this.#codes[this.#next] = code;
-    this.#next = (this.#next + 1) % resultsMax;
+    this.#runningCount -= 1;
+    this.#numbers[this.#nextIndex] = number;
+    this.#codes[this.#nextIndex] = code;
+    this.#nextIndex = (this.#nextIndex + 1) % resultsMax;
     this.#send?.(number, code);
-    if (this.#open > 0) return;
-    const waiting = this.#waiting;
-    this.#waiting = [];
+    if (this.#runningCount > 0) return;
+    const waiting = this.#idleCallbacks;
+    this.#idleCallbacks = [];
     for (const run of waiting) run();
   }
 
   /** Calls `run` once when no sender waits for a handler. */
   whenIdle(run: () => void): void {
-    if (this.#open === 0) run();
-    else this.#waiting.push(run);
+    if (this.#runningCount === 0) run();
+    else this.#idleCallbacks.push(run);
   }
 }
 

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import { groupsWonMax, topicLengthMax } from '../../../base/limits.js';
+import { receivingGroupsMax, topicLengthMax } from '../../../base/limits.js';
 import { findBusTenant } from '../../../base/tenant-names.js';
 import { OrderedTaskQueue } from '../../../base/time/ordered-task-queue.js';
 import type { Sliced, SliceQueue } from '../../../base/time/slices.js';
@@ -110,7 +110,7 @@ export class InLane {
   readonly #stream: Stream;
   readonly #dictionary: PeerDictionary;
   readonly #reports: HandledReports;
-  readonly #records: RecordEffects;
+  readonly #recordHandlers: RecordEffects;
   /** Deferred frames, in order of arrival. */
   readonly #deferred: OrderedTaskQueue;
   #cancelAck: CancelTimer | undefined;
@@ -120,9 +120,9 @@ export class InLane {
   /** Frame bytes received since the last attempt to acknowledge. */
   #unackedBytes = 0;
   /** Budget of group deliveries in the current turn of the event loop. */
-  readonly #deliveries: TurnBudget;
+  readonly #deliveryBudget: TurnBudget;
   /**
-   * Offset of the record body at which `#records` stopped because the turn's budget was spent. Only set within
+   * Offset of the record body at which `#recordHandlers` stopped because the turn's budget was spent. Only set within
    * `onNext`.
    */
   #pausedAt: number | undefined;
@@ -140,14 +140,14 @@ export class InLane {
 
   constructor(host: InLaneHost, setup: InLaneSetup) {
     this.#host = host;
-    this.#deliveries = new TurnBudget(host.clock, laneTurnDeliveriesMax);
+    this.#deliveryBudget = new TurnBudget(host.clock, laneTurnDeliveriesMax);
     this.#deferred = new OrderedTaskQueue(host.slices);
     this.key = setup.key;
     this.window = setup.window;
     this.#stream = setup.stream;
     this.#dictionary = setup.vocabulary;
     this.#reports = setup.reports;
-    this.#records = {
+    this.#recordHandlers = {
       wireVersion: setup.stream.link.peer.wireVersion,
       record: (kind, bytes, start, end) => {
         if (!this.#mustPause(kind)) return this.#handleRecord(kind, bytes, start, end);
@@ -180,14 +180,14 @@ export class InLane {
    * @param credit - Number of frames that the sender may send at first.
    */
   begin(known: boolean, credit: number): void {
-    writer.reset();
-    writer.u8(known ? 1 : 0);
-    writer.varint(this.window.last);
-    const body = writer.take();
+    scratchWriter.reset();
+    scratchWriter.u8(known ? 1 : 0);
+    scratchWriter.varint(this.window.last);
+    const body = scratchWriter.take();
     this.#respond((frame) => writeRecord(frame, recordKind.resume, body));
     // The `resume` record acknowledges everything received so far.
     this.window.takeAck();
-    const resultsToResend = this.#reports.attach(this.#report);
+    const resultsToResend = this.#reports.attach(this.#bufferResult);
     if (known && resultsToResend.length > 0) this.#respond((frame) => writeReports(frame, resultsToResend));
     if (credit > 0) this.#stream.request(credit);
   }
@@ -204,7 +204,7 @@ export class InLane {
         this.#unackedBytes += payload.dataLength;
         let from = 0;
         if (payload.dataLength < largeValueBytes && this.#deferred.isEmpty) {
-          const isWellFormed = readFrame(payload.bytes, payload.dataStart, payload.dataEnd, this.#records);
+          const isWellFormed = readFrame(payload.bytes, payload.dataStart, payload.dataEnd, this.#recordHandlers);
           if (this.#pausedAt === undefined) {
             this.#endFrame(isWellFormed);
             onFrame();
@@ -231,7 +231,7 @@ export class InLane {
         });
       },
       onFail: close,
-      onCredit: () => this.#drain(),
+      onCredit: () => this.#sendPendingResponses(),
       onCancel: close,
     };
   }
@@ -245,7 +245,7 @@ export class InLane {
   close(): void {
     this.#deferred.finish();
     this.#isOpen = false;
-    this.#reports.detach(this.#report);
+    this.#reports.detach(this.#bufferResult);
     this.#cancelAck?.();
     this.#cancelAck = undefined;
     this.#ackDueAt = undefined;
@@ -268,7 +268,7 @@ export class InLane {
   *#readRecords(bytes: Uint8Array, from: number): Sliced<boolean> {
     const records: (readonly [kind: number, start: number, end: number])[] = [];
     const record: RecordEffects['record'] = (kind, _bytes, start, end) => records.push([kind, start, end]) > 0;
-    const isWellFormed = readFrame(bytes, 0, bytes.length, { ...this.#records, record });
+    const isWellFormed = readFrame(bytes, 0, bytes.length, { ...this.#recordHandlers, record });
     for (const [kind, start, end] of records) {
       if (start < from) continue;
       if (this.#mustPause(kind)) yield;
@@ -283,16 +283,16 @@ export class InLane {
 
   /** True if the record is an event for groups (kind `won`) and this turn's budget of group deliveries is spent. */
   #mustPause(kind: number): boolean {
-    return kind === recordKind.won && this.#deliveries.left <= 0;
+    return kind === recordKind.won && this.#deliveryBudget.left <= 0;
   }
 
   /** Charges an event that goes to several groups to the delivery budget of this turn. */
-  #countGroups({ topic, won }: ReceivedEvent): void {
+  #chargeGroupDeliveries({ topic, won }: ReceivedEvent): void {
     const hasTenant = findBusTenant(topic) !== undefined;
     // The tenant's publishers are throttled until this event is acknowledged.
     if (hasTenant) this.#ackNow = true;
     else if (won.length < countedGroupsMin) return;
-    this.#deliveries.spend(won.length * (hasTenant ? laneDeliveryWeight : 1));
+    this.#deliveryBudget.spend(won.length * (hasTenant ? laneDeliveryWeight : 1));
   }
 
   #endFrame(isWellFormed: boolean): void {
@@ -323,9 +323,9 @@ export class InLane {
     }
     if (kind === recordKind.definition) return this.#addDefinition(number, reader);
     if (!reader.ok) return false;
-    if (kind === recordKind.base && number > 0) this.#reportMissing(this.window.base(number));
+    if (kind === recordKind.base && number > 0) this.#reportMissing(this.window.handleBase(number));
     else if (kind === recordKind.final) {
-      this.#reportMissing(this.window.final(number));
+      this.#reportMissing(this.window.handleFinal(number));
       this.#ackNow = true;
     }
     return true;
@@ -371,7 +371,7 @@ export class InLane {
 
   #readAnyEvent(kind: number, bytes: Uint8Array, start: number, end: number): ReceivedEvent | undefined {
     const reader = new ByteReader(bytes, start, end);
-    const won = kind === recordKind.won ? readWon(reader) : noGroups;
+    const won = kind === recordKind.won ? readChosenGroups(reader) : noGroups;
     const head = readEventHead(reader);
     const topic = head === undefined ? undefined : this.#topicOf(head);
     if (head === undefined || topic === undefined) return undefined;
@@ -391,7 +391,7 @@ export class InLane {
       this.#skip(number);
       return;
     }
-    if (event.won.length > 1) this.#countGroups(event);
+    if (event.won.length > 1) this.#chargeGroupDeliveries(event);
     const { confirm } = event.head;
     if (confirm > 0) this.#ackNow = true;
     // Run in an empty async context: the connection carries the stores of the request that opened it, and `enterWith`
@@ -437,8 +437,8 @@ export class InLane {
     // Another lane may replace this one before the barrier opens.
     const reports = this.#reports;
     done.whenOpen(() => {
-      const thrown = done.isFinal ? handledCode.invalid : handledCode.failed;
-      const failure = done.hasDropped ? handledCode.dropped : thrown;
+      const errorCode = done.isFinal ? handledCode.invalid : handledCode.failed;
+      const failure = done.hasDropped ? handledCode.dropped : errorCode;
       reports.settle(number, done.failed > 0 ? failure : handledCode.done);
     });
   }
@@ -447,7 +447,7 @@ export class InLane {
    * Buffers a handler result until the end of the turn. Most handlers finish within the turn, so their results share a
    * frame with the acknowledgement.
    */
-  readonly #report = (number: number, code: number): void => {
+  readonly #bufferResult = (number: number, code: number): void => {
     writeReport(this.#results, number, code);
     if (this.#results.length >= resultsBytes) this.#sendResults();
     if (this.#isFlushScheduled) return;
@@ -503,10 +503,10 @@ export class InLane {
     beginFrame(frame, this.#stream.link.peer.wireVersion);
     write(frame);
     this.#pendingResponses.push(frame.take());
-    this.#drain();
+    this.#sendPendingResponses();
   }
 
-  #drain(): void {
+  #sendPendingResponses(): void {
     while (this.#isOpen && this.#stream.credit > 0) {
       const frame = this.#pendingResponses.shift();
       if (frame === undefined) break;
@@ -557,7 +557,7 @@ const resultsBytes = 1024;
 
 const noGroups: readonly string[] = [];
 
-const writer = new ByteWriter(64);
+const scratchWriter = new ByteWriter(64);
 
 /**
  * True if the event carries its topic as a string that must be validated. A topic with an id was validated when it was
@@ -567,9 +567,9 @@ function hasInlineTopic(head: EventHead): boolean {
   return head.topicId === 0 && !head.broadcast;
 }
 
-function readWon(reader: ByteReader): readonly string[] {
+function readChosenGroups(reader: ByteReader): readonly string[] {
   const count = reader.varint();
-  if (count > groupsWonMax) reader.fail();
+  if (count > receivingGroupsMax) reader.fail();
   const groups: string[] = [];
   for (let index = 0; index < count && reader.ok; index += 1) groups.push(reader.text(512));
   return groups;
@@ -580,8 +580,8 @@ function writeReports(frame: ByteWriter, results: readonly (readonly [number, nu
 }
 
 function writeReport(frame: ByteWriter, number: number, code: number): void {
-  writer.reset();
-  writer.varint(number);
-  writer.u8(code);
-  writeRecord(frame, recordKind.handled, writer.view());
+  scratchWriter.reset();
+  scratchWriter.varint(number);
+  scratchWriter.u8(code);
+  writeRecord(frame, recordKind.handled, scratchWriter.view());
 }

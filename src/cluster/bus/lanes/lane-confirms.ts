@@ -12,13 +12,13 @@ import { PendingConfirms } from './pending-confirms.js';
  */
 export class LaneConfirms {
   readonly #node: string;
-  readonly #written = new PendingConfirms();
-  readonly #delivered = new PendingConfirms();
-  readonly #handled = new PendingConfirms();
+  readonly #awaitingWritten = new PendingConfirms();
+  readonly #awaitingDelivered = new PendingConfirms();
+  readonly #awaitingHandled = new PendingConfirms();
   /** The recipient shared by all events that are not addressed to a group. */
   readonly #plainRecipient: EventCopy;
   /** Highest sequence number already reported as refused. Prevents duplicate reports after a reconnect. */
-  #refusedTo = 0;
+  #lastRefusedNumber = 0;
 
   constructor(node: string) {
     this.#node = node;
@@ -26,7 +26,7 @@ export class LaneConfirms {
   }
 
   get size(): number {
-    return this.#written.size + this.#delivered.size + this.#handled.size;
+    return this.#awaitingWritten.size + this.#awaitingDelivered.size + this.#awaitingHandled.size;
   }
 
   /** True when no more events with a confirmation can be accepted. */
@@ -38,33 +38,33 @@ export class LaneConfirms {
    * Registers the confirmation of an event that was accepted with sequence number `number`. `won` lists the groups for
    * which the peer was chosen.
    */
-  add(number: number, confirming: ConfirmListener, won: readonly string[] | undefined): void {
-    const pending = this.#levelOf(confirming);
-    const entry = { number, copy: this.#recipientOf(won), confirming };
+  add(number: number, listener: ConfirmListener, won: readonly string[] | undefined): void {
+    const pending = this.#levelOf(listener);
+    const entry = { number, copy: this.#recipientOf(won), confirming: listener };
     pending.push(entry);
     // Remove the entry when the publisher stops waiting.
-    confirming.whenOver(() => void pending.end(entry));
+    listener.whenOver(() => void pending.end(entry));
   }
 
   /** Settles as `unsent` the confirmation of an event that a new window did not accept. */
-  refuse(confirming: ConfirmListener, won: readonly string[] | undefined): void {
-    confirming.settle(this.#recipientOf(won), 'unsent');
+  refuse(listener: ConfirmListener, won: readonly string[] | undefined): void {
+    listener.settle(this.#recipientOf(won), 'unsent');
   }
 
   /** Handles the peer's acknowledgement of all events up to `number`. */
   delivered(number: number): void {
-    settle(this.#written, number, 'confirmed');
-    settle(this.#delivered, number, 'confirmed');
+    settleUpTo(this.#awaitingWritten, number, 'confirmed');
+    settleUpTo(this.#awaitingDelivered, number, 'confirmed');
   }
 
   /** Confirms the level `written` for all events up to `number`, which the operating system has accepted. */
   written(number: number): void {
-    settle(this.#written, number, 'confirmed');
+    settleUpTo(this.#awaitingWritten, number, 'confirmed');
   }
 
   /** True if a confirmation of level `written` is pending for an event up to `number`. */
   awaitsWritten(number: number): boolean {
-    const first = this.#written.first();
+    const first = this.#awaitingWritten.first();
     return first !== undefined && first.number <= number;
   }
 
@@ -75,7 +75,8 @@ export class LaneConfirms {
   handled(number: number, code: number): boolean {
     // `refused` means that the chosen group has no member on the peer any more. It fails a confirmation of any level,
     // and arrives before the acknowledgement that would confirm it.
-    const pending = code === handledCode.refused ? this.#levels().find((level) => level.find(number)) : this.#handled;
+    const pending =
+      code === handledCode.refused ? this.#levels().find((level) => level.find(number)) : this.#awaitingHandled;
     const entry = pending?.find(number);
     if (entry !== undefined) {
       pending?.end(entry)?.settle(entry.copy, handledOutcome(code));
@@ -84,14 +85,14 @@ export class LaneConfirms {
     // `partial` means that other subscriptions got the event, but one of its groups did not.
     if (code !== handledCode.refused && code !== handledCode.partial) return false;
     // Refusals arrive in sequence order, and are repeated after a reconnect.
-    const isNew = number > this.#refusedTo;
-    if (isNew) this.#refusedTo = number;
+    const isNew = number > this.#lastRefusedNumber;
+    if (isNew) this.#lastRefusedNumber = number;
     return isNew;
   }
 
   /** Settles all confirmations up to `number` as `link-lost`. */
   lost(number: number): void {
-    for (const pending of this.#levels()) settle(pending, number, 'link-lost');
+    for (const pending of this.#levels()) settleUpTo(pending, number, 'link-lost');
   }
 
   /**
@@ -100,20 +101,20 @@ export class LaneConfirms {
    */
   end(neverSent: ReadonlySet<ConfirmListener | undefined>, retainsUnsent: boolean): void {
     const all = this.#levels().flatMap((pending) => pending.takeAll());
-    this.#refusedTo = 0;
-    for (const [confirming, recipient] of all) {
-      const isUnsent = neverSent.has(confirming);
-      if (!isUnsent || !retainsUnsent) confirming.settle(recipient, isUnsent ? 'unsent' : 'link-lost');
+    this.#lastRefusedNumber = 0;
+    for (const [listener, recipient] of all) {
+      const isUnsent = neverSent.has(listener);
+      if (!isUnsent || !retainsUnsent) listener.settle(recipient, isUnsent ? 'unsent' : 'link-lost');
     }
   }
 
   #levels(): readonly PendingConfirms[] {
-    return [this.#written, this.#delivered, this.#handled];
+    return [this.#awaitingWritten, this.#awaitingDelivered, this.#awaitingHandled];
   }
 
   #levelOf({ level }: ConfirmListener): PendingConfirms {
-    if (level === 'handled') return this.#handled;
-    return level === 'written' ? this.#written : this.#delivered;
+    if (level === 'handled') return this.#awaitingHandled;
+    return level === 'written' ? this.#awaitingWritten : this.#awaitingDelivered;
   }
 
   #recipientOf(won: readonly string[] | undefined): EventCopy {
@@ -125,7 +126,7 @@ export class LaneConfirms {
 const confirmsMax = 65_536;
 
 /** Settles all confirmations up to `number`. Any that listeners add meanwhile have larger numbers. */
-function settle(pending: PendingConfirms, number: number, outcome: ConfirmOutcome): void {
+function settleUpTo(pending: PendingConfirms, number: number, outcome: ConfirmOutcome): void {
   for (let entry = pending.first(); entry !== undefined && entry.number <= number; entry = pending.first()) {
     pending.end(entry)?.settle(entry.copy, outcome);
   }

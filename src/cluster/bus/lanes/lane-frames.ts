@@ -40,13 +40,13 @@ export class LaneFrames {
 
   /** Sends one frame of unsent events. Returns false if there is nothing to send. */
   writeEvents(stream: Stream): boolean {
-    if (!this.#fill()) return false;
-    if (frameRun.length > retainedBytesMax && stream.nextJoined !== undefined) {
+    if (!this.#buildFrame()) return false;
+    if (pendingRecords.length > retainedBytesMax && stream.nextJoined !== undefined) {
       // Send a large event by reference: copying it for each peer would block the event loop.
-      stream.nextJoined(frameWriter.take(), frameRun.take());
+      stream.nextJoined(frameWriter.take(), pendingRecords.take());
       return true;
     }
-    frameRun.write();
+    pendingRecords.write();
     // The last events were dropped. Send a `base` record, or the receiver would not notice the gap before the next
     // event.
     if (this.#window.peek() === undefined && this.lastAnnounced < this.#window.last) {
@@ -65,10 +65,10 @@ export class LaneFrames {
   }
 
   /**
-   * Builds the next frame, leaving its last records in `frameRun` for the caller. Returns false if there is nothing to
+   * Builds the next frame, leaving its last records in `pendingRecords` for the caller. Returns false if there is nothing to
    * send.
    */
-  #fill(): boolean {
+  #buildFrame(): boolean {
     const window = this.#window;
     let event = window.peek();
     if (event === undefined && this.lastAnnounced >= window.last) return false;
@@ -90,23 +90,23 @@ export class LaneFrames {
       this.#writeDictionaryEntries(event);
     }
     if (isFirst || number !== this.lastAnnounced + 1) {
-      frameRun.write();
+      pendingRecords.write();
       writeNumberRecord(frameWriter, recordKind.base, number);
     }
     if (number <= this.#window.sent) this.#onResent(event);
     // `won` lists the groups for which the peer was chosen. They differ by peer, so such an event gets its own header
     // before the shared body.
     if (event.won === undefined) {
-      frameRun.add(event.bytes, event.start, event.end);
+      pendingRecords.add(event.bytes, event.start, event.end);
     } else {
-      frameRun.write();
+      pendingRecords.write();
       writeWonHead(frameWriter, event, event.won);
-      frameRun.add(event.bytes, event.bodyStart, event.end);
-      // Flush now, so that no other record comes between the header and the body. A large event may stay in `frameRun`,
+      pendingRecords.add(event.bytes, event.bodyStart, event.end);
+      // Flush now, so that no other record comes between the header and the body. A large event may stay in `pendingRecords`,
       // because it ends its frame.
-      if (frameRun.length <= retainedBytesMax) frameRun.write();
+      if (pendingRecords.length <= retainedBytesMax) pendingRecords.write();
     }
-    if (event.rest !== undefined) frameRun.add(event.rest, 0, event.rest.length);
+    if (event.rest !== undefined) pendingRecords.add(event.rest, 0, event.rest.length);
     this.lastAnnounced = number;
   }
 
@@ -117,7 +117,7 @@ export class LaneFrames {
 
   /**
    * Writes the definitions and the topic that the event needs and this connection has not sent yet. They may overtake
-   * earlier events that are still in `frameRun`, which is harmless.
+   * earlier events that are still in `pendingRecords`, which is harmless.
    */
   #writeDictionaryEntries(event: OutEvent): void {
     while (this.#definitionsSent < event.definitions) {
@@ -142,7 +142,7 @@ export class LaneFrames {
 /**
  * Coalesces records that are adjacent in memory, as those of one turn are, so that they are written with a single copy.
  */
-class RecordRun {
+class AdjacentRecords {
   readonly #target: ByteWriter;
   #bytes: Uint8Array = emptyBytes;
   #start = 0;
@@ -205,5 +205,5 @@ const writerBytes = 65_536;
  * Scratch writers shared by all lanes. This is safe because each frame is built and then sent or copied synchronously.
  */
 const frameWriter = new ByteWriter(writerBytes);
-const frameRun = new RecordRun(frameWriter);
+const pendingRecords = new AdjacentRecords(frameWriter);
 const bodyWriter = new ByteWriter(256);

@@ -17,7 +17,7 @@ export const groupAcksCapability = 'group-acks-1';
  */
 export const laneDeliveryWeight = 4;
 
-interface LoadedEvent {
+interface ChargedEvent {
   readonly number: number;
   /** Releases the charge. */
   readonly end: () => void;
@@ -34,7 +34,7 @@ interface LoadedEvent {
 export class LaneLoad {
   readonly #clock: Clock;
   /** Charged events in sequence order. In practice, the lane's limit on unacknowledged events bounds this queue. */
-  readonly #events = new BoundedQueue<LoadedEvent>(2 ** 30);
+  readonly #events = new BoundedQueue<ChargedEvent>(2 ** 30);
 
   constructor(clock: Clock) {
     this.#clock = clock;

@@ -79,9 +79,9 @@ export class OutLane implements LaneStreamOwner {
   /** Charges unacknowledged events to their tenants, for fair scheduling. */
   readonly #load: LaneLoad;
   /** Confirms events once the operating system has accepted them. */
-  readonly #written: WrittenWatch;
+  readonly #writtenWatch: WrittenWatch;
   /** Detects that the peer keeps aborting the channel at the same event. */
-  readonly #stuck = new StuckWatch();
+  readonly #stuckWatch = new StuckWatch();
   #phase: LanePhase = 'open';
   /** Identifies the window to the peer. Changes whenever sequence numbers restart. */
   #windowId: number;
@@ -95,7 +95,7 @@ export class OutLane implements LaneStreamOwner {
   /** True if `hasCapacity` returned false and `onCapacity` has not been called since. */
   #wasFull = false;
   /** The shared memory chunk that was last charged to the window. */
-  #chunk: Uint8Array | undefined;
+  #lastChargedChunk: Uint8Array | undefined;
   /** Bytes accepted since frames were last written. */
   #unsentBytes = 0;
   /** Event counters for `bus.links()`. */
@@ -113,7 +113,7 @@ export class OutLane implements LaneStreamOwner {
     this.#frames = new LaneFrames(this.#window, options.batchMax, (event) => this.#countResent(event));
     this.#confirms = new LaneConfirms(options.node);
     this.#load = new LaneLoad(host.clock);
-    this.#written = new WrittenWatch(host.clock, this.#confirms);
+    this.#writtenWatch = new WrittenWatch(host.clock, this.#confirms);
     this.#windowId = options.windowId();
   }
 
@@ -180,8 +180,8 @@ export class OutLane implements LaneStreamOwner {
    */
   #bytesOf({ bytes, rest }: OutEvent): number {
     if (rest !== undefined) return entryBytes + bytes.length + rest.length;
-    if (bytes === this.#chunk) return entryBytes;
-    if (bytes.length <= retainedBytesMax) this.#chunk = bytes;
+    if (bytes === this.#lastChargedChunk) return entryBytes;
+    if (bytes.length <= retainedBytesMax) this.#lastChargedChunk = bytes;
     return entryBytes + bytes.length;
   }
 
@@ -197,7 +197,7 @@ export class OutLane implements LaneStreamOwner {
   detach(): void {
     this.#link = undefined;
     this.#releaseStream();
-    this.#written.end();
+    this.#writtenWatch.end();
   }
 
   /** Stops accepting events, and sends the `final` record after the queued ones. */
@@ -209,7 +209,7 @@ export class OutLane implements LaneStreamOwner {
   /** Ends the window because the peer is gone or has restarted, and reports the unacknowledged events. */
   end(): void {
     this.detach();
-    this.#abandon();
+    this.#resetWindow();
   }
 
   /** Completes the channel gracefully, and reports the unacknowledged events. */
@@ -240,9 +240,9 @@ export class OutLane implements LaneStreamOwner {
    */
   onRecord(kind: number, reader: ByteReader): boolean {
     if (kind === recordKind.resume) {
-      const known = reader.u8() === 1;
+      const isWindowKnown = reader.u8() === 1;
       const received = reader.varint();
-      if (reader.ok) this.#resume(known, received);
+      if (reader.ok) this.#resume(isWindowKnown, received);
     } else if (kind === recordKind.ack) {
       const number = reader.varint();
       if (reader.ok && this.#window.acknowledge(number)) {
@@ -273,7 +273,7 @@ export class OutLane implements LaneStreamOwner {
   onLost(failure?: StreamFault): void {
     const wasReady = this.#stream?.isReady === true;
     if (failure !== undefined && wasReady && this.#frames.lastAnnounced > this.#window.acked) {
-      this.#stuck.ended(failure);
+      this.#stuckWatch.recordFailure(failure);
     }
     if (this.#phase === 'retired') {
       this.end();
@@ -305,21 +305,21 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /**
-   * Handles the peer's `resume` record. `known` says whether the peer still has this window, and `received` is its last
+   * Handles the peer's `resume` record. `isWindowKnown` says whether the peer still has this window, and `received` is its last
    * sequence number.
    */
-  #resume(known: boolean, received: number): void {
+  #resume(isWindowKnown: boolean, received: number): void {
     const stream = this.#stream;
     if (stream === undefined || stream.isReady || this.#phase === 'retired') return;
     this.#frames.resetDictionary();
     // Release the tenants' charges for all sent events now. Some may have been evicted, and those are acknowledged only
     // with a later event.
     this.#load.settle(this.#window.sent);
-    if (known) {
-      const unknown = this.#window.resume(received);
+    if (isWindowKnown) {
+      const uncertainRange = this.#window.resume(received);
       this.#confirms.delivered(this.#window.acked);
-      if (unknown !== undefined) this.#host.onUnknown(this, unknown);
-      if (this.#stuck.isStuckAt(received)) this.#discardSent();
+      if (uncertainRange !== undefined) this.#host.onUnknown(this, uncertainRange);
+      if (this.#stuckWatch.isStuckAt(received)) this.#discardSent();
       this.#frames.lastAnnounced = received;
     } else if (this.#window.sent > 0) {
       // The peer no longer knows this window. Start a new one, so that events it may have received are not delivered
@@ -349,7 +349,7 @@ export class OutLane implements LaneStreamOwner {
     const link = this.#link;
     this.#stream?.channel?.complete();
     let refused = 0;
-    for (const event of this.#abandon(true)) {
+    for (const event of this.#resetWindow(true)) {
       if (this.accept(event)) continue;
       refused += 1;
       if (event.confirm !== undefined) this.#confirms.refuse(event.confirm, event.won);
@@ -364,7 +364,7 @@ export class OutLane implements LaneStreamOwner {
    * Resets the window and reports the unacknowledged events. Returns the never-sent ones. With `retainsUnsent`, they are neither
    * reported nor settled, so that the next window can take them.
    */
-  #abandon(retainsUnsent = false): readonly OutEvent[] {
+  #resetWindow(retainsUnsent = false): readonly OutEvent[] {
     const { unknown, unsent } = this.#window.abandon();
     // Release the tenants' charges for all events.
     this.#load.settle(Infinity);
@@ -421,7 +421,9 @@ export class OutLane implements LaneStreamOwner {
       this.#wasFull = false;
       this.#host.onCapacity(this);
     }
-    if (this.#confirms.size > 0 && this.#link !== undefined) this.#written.handedOver(this.#link, this.#window.sent);
+    if (this.#confirms.size > 0 && this.#link !== undefined) {
+      this.#writtenWatch.recordSent(this.#link, this.#window.sent);
+    }
   }
 }
 

@@ -76,14 +76,14 @@ export class PendingConfirms {
 
   /** Closes all confirmations. Returns their listeners and recipients. */
   takeAll(): readonly (readonly [ConfirmListener, EventCopy])[] {
-    const taken: (readonly [ConfirmListener, EventCopy])[] = [];
+    const closed: (readonly [ConfirmListener, EventCopy])[] = [];
     for (const entry of this.#items) {
       const confirming = this.end(entry);
-      if (confirming !== undefined) taken.push([confirming, entry.copy]);
+      if (confirming !== undefined) closed.push([confirming, entry.copy]);
     }
     this.#items.length = 0;
     this.#head = 0;
-    return taken;
+    return closed;
   }
 
   /** Removes closed entries in place, so that no old array is left behind. */

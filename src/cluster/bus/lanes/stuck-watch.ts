@@ -8,15 +8,15 @@ import type { StreamFault } from '../../link/api.js';
  */
 export class StuckWatch {
   /** Channels that the peer has aborted without progress in between. */
-  #refusals = 0;
+  #abortCount = 0;
   /** Sequence number at which the previous channel resumed. */
   #lastReceived = 0;
 
   /**
    * Records that a channel failed with unacknowledged events. Only errors from the peer and protocol violations count.
    */
-  ended(failure: StreamFault): void {
-    if (failure.kind === 'remote' || failure.reason === 'protocol') this.#refusals += 1;
+  recordFailure(failure: StreamFault): void {
+    if (failure.kind === 'remote' || failure.reason === 'protocol') this.#abortCount += 1;
   }
 
   /**
@@ -25,13 +25,13 @@ export class StuckWatch {
    */
   isStuckAt(received: number): boolean {
     // The lane has made progress, so only the latest abort can have happened at this position.
-    if (received !== this.#lastReceived) this.#refusals = Math.min(this.#refusals, 1);
+    if (received !== this.#lastReceived) this.#abortCount = Math.min(this.#abortCount, 1);
     this.#lastReceived = received;
-    if (this.#refusals < refusalsMax) return false;
-    this.#refusals = 0;
+    if (this.#abortCount < abortsMax) return false;
+    this.#abortCount = 0;
     return true;
   }
 }
 
 /** Aborted channels after which a lane counts as stuck. A single one may be a coincidence. */
-const refusalsMax = 2;
+const abortsMax = 2;

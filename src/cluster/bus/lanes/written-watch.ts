@@ -26,7 +26,7 @@ export class WrittenWatch {
    * Records that all events up to `sent` have been passed to the link, and schedules a check if a confirmation waits
    * for one.
    */
-  handedOver(link: Link, sent: number): void {
+  recordSent(link: Link, sent: number): void {
     this.#link = link;
     this.#sent = sent;
     if (this.#isCheckScheduled || !this.#confirms.awaitsWritten(sent)) return;

@@ -83,11 +83,11 @@ export function writeRecord(writer: ByteWriter, kind: number, body: Uint8Array):
 /**
  * Reads a frame record by record. Returns false at the first malformed record. Unknown kinds are skipped and counted.
  */
-export function readFrame(bytes: Uint8Array, start: number, end: number, out: RecordEffects): boolean {
+export function readFrame(bytes: Uint8Array, start: number, end: number, handlers: RecordEffects): boolean {
   const frameEnd = Math.min(end, bytes.length);
   const version = new ByteReader(bytes, start, end).u8();
   // The link's handshake negotiated the version, so a higher one is an error.
-  if (version < wireVersionMin || version > out.wireVersion) return false;
+  if (version < wireVersionMin || version > handlers.wireVersion) return false;
   for (let at = start + 1; at < frameEnd;) {
     const kind = bytes[at] ?? 0;
     const low = bytes[at + 1] ?? 0;
@@ -103,8 +103,8 @@ export function readFrame(bytes: Uint8Array, start: number, end: number, out: Re
     }
     at = bodyStart + length;
     if (at > frameEnd) return false;
-    if (kind === 0 || kind > recordKind.handled) out.unknown(kind);
-    else if (!out.record(kind, bytes, bodyStart, at)) return false;
+    if (kind === 0 || kind > recordKind.handled) handlers.unknown(kind);
+    else if (!handlers.record(kind, bytes, bodyStart, at)) return false;
   }
   return true;
 }
@@ -227,6 +227,6 @@ const confirmShift = 4;
 
 function varintBytes(value: number): number {
   let bytes = 1;
-  for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes += 1;
+  for (let remaining = value; remaining >= 0x80; remaining = Math.floor(remaining / 0x80)) bytes += 1;
   return bytes;
 }

@@ -62,9 +62,10 @@ function findEligible(
   candidates: readonly Candidate[],
 ): (candidate: Candidate) => boolean {
   const someHaveCapacity = candidates.some(({ isFull }) => !isFull);
-  const isFit = ({ isFull }: Candidate): boolean => !isFull || !someHaveCapacity;
-  const localOnly = strategy === 'local-first' && candidates.some((candidate) => candidate.local && isFit(candidate));
-  return (candidate) => isFit(candidate) && (candidate.local || !localOnly);
+  const isAvailable = ({ isFull }: Candidate): boolean => !isFull || !someHaveCapacity;
+  const localOnly =
+    strategy === 'local-first' && candidates.some((candidate) => candidate.local && isAvailable(candidate));
+  return (candidate) => isAvailable(candidate) && (candidate.local || !localOnly);
 }
 
 function pickWeighted(
@@ -74,12 +75,12 @@ function pickWeighted(
 ): number {
   let total = 0;
   for (const candidate of candidates) if (isEligible(candidate)) total += candidate.members;
-  let left = random.below(Math.max(1, total));
+  let remainingWeight = random.below(Math.max(1, total));
   for (let index = 0; index < candidates.length; index += 1) {
     const candidate = candidates[index];
     if (candidate === undefined || !isEligible(candidate)) continue;
-    left -= candidate.members;
-    if (left < 0) return index;
+    remainingWeight -= candidate.members;
+    if (remainingWeight < 0) return index;
   }
   return candidates.length - 1;
 }

@@ -33,15 +33,15 @@ export type InterestKey =
 
 /** Parses a row key. Returns `undefined` for an unknown kind, which may come from a newer release. */
 export function findInterestKey(key: string): InterestKey | undefined {
-  const rest = key.slice(2);
+  const suffix = key.slice(2);
   if (key[1] !== ' ') return undefined;
   const kind = key[0];
-  if (kind === 'e') return { kind: 'events', pattern: rest };
-  if (kind === 'r') return { kind: 'requests', pattern: rest };
-  if (kind === 'b') return { kind: 'lane', lane: rest };
-  if (kind === 'm') return { kind: 'member', lane: rest };
-  if (kind === 'h') return { kind: 'hashed', bucket: Number(rest) };
-  const match = kind === 'x' ? /^(\d{1,4}) (\d{1,2}) (\/.*)$/s.exec(rest) : null;
+  if (kind === 'e') return { kind: 'events', pattern: suffix };
+  if (kind === 'r') return { kind: 'requests', pattern: suffix };
+  if (kind === 'b') return { kind: 'lane', lane: suffix };
+  if (kind === 'm') return { kind: 'member', lane: suffix };
+  if (kind === 'h') return { kind: 'hashed', bucket: Number(suffix) };
+  const match = kind === 'x' ? /^(\d{1,4}) (\d{1,2}) (\/.*)$/s.exec(suffix) : null;
   if (match === null) return undefined;
   return { kind: 'indexed', bucket: Number(match[1]), index: Number(match[2]), pattern: match[3] ?? '' };
 }
@@ -125,20 +125,20 @@ export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefi
   if (reader.u8() < rowVersion) return undefined;
   const plain = reader.varint();
   const count = reader.varint();
-  const read: (GroupInterest | undefined)[] = [];
+  const parsedGroups: (GroupInterest | undefined)[] = [];
   for (let index = 0; index < count && reader.ok; index += 1) {
     const name = reader.text(nameBytesMax);
     const strategy = groupStrategies[reader.u8()];
     const order = reader.varint();
     const members = reader.varint();
     // Past the end the reader returns 0, and the check after the loop rejects the row.
-    read.push(strategy && { name, strategy, order, members: Math.max(1, members) });
+    parsedGroups.push(strategy && { name, strategy, order, members: Math.max(1, members) });
   }
   if (!reader.ok) return undefined;
   const readFlag = (): boolean => reader.remaining > 0 && (reader.u8() & 1) === 1;
   const isUnsure = readFlag();
   const groups: GroupInterest[] = [];
-  for (const group of read) {
+  for (const group of parsedGroups) {
     const hasOldName = readFlag();
     if (group !== undefined) groups.push(hasOldName ? { ...group, hasOldName } : group);
   }

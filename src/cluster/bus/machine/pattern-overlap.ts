@@ -7,22 +7,22 @@
  * segments, so there are at most 33 x 33 cells.
  */
 export function patternsOverlap(left: readonly string[], right: readonly string[]): boolean {
-  let below = new Uint8Array(right.length + 1);
+  let nextRow = new Uint8Array(right.length + 1);
   let row = new Uint8Array(right.length + 1);
   for (let leftAt = left.length; leftAt >= 0; leftAt -= 1) {
     const leftSegment = left[leftAt];
     for (let rightAt = right.length; rightAt >= 0; rightAt -= 1) {
       const rightSegment = right[rightAt];
-      const skipsLeft = leftSegment !== undefined && below[rightAt] === 1;
+      const skipsLeft = leftSegment !== undefined && nextRow[rightAt] === 1;
       const skipsRight = rightSegment !== undefined && row[rightAt + 1] === 1;
-      const takesBoth = segmentsOverlap(leftSegment, rightSegment) && below[rightAt + 1] === 1;
+      const takesBoth = segmentsOverlap(leftSegment, rightSegment) && nextRow[rightAt + 1] === 1;
       const atEnd = leftSegment === undefined && rightSegment === undefined;
-      const anyDouble = leftSegment === '**' || rightSegment === '**';
-      row[rightAt] = atEnd || (anyDouble ? skipsLeft || skipsRight : takesBoth) ? 1 : 0;
+      const hasDoubleStar = leftSegment === '**' || rightSegment === '**';
+      row[rightAt] = atEnd || (hasDoubleStar ? skipsLeft || skipsRight : takesBoth) ? 1 : 0;
     }
-    [below, row] = [row, below];
+    [nextRow, row] = [row, nextRow];
   }
-  return below[0] === 1;
+  return nextRow[0] === 1;
 }
 
 function segmentsOverlap(left: string | undefined, right: string | undefined): boolean {

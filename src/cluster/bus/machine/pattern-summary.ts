@@ -26,8 +26,8 @@ export class PatternSummary {
   readonly #templates = new Map<string, number>();
   /** The templates that have hash rows, with the number of those rows. */
   readonly #usedTemplates = new Map<string, number>();
-  #topicRows = 0;
-  #wildcardRows = 0;
+  #topicRowCount = 0;
+  #wildcardRowCount = 0;
   /** Number of patterns that are in no row because a limit was reached. */
   #omittedCount = 0;
 
@@ -42,9 +42,9 @@ export class PatternSummary {
 
   /** Adds a reference to a pattern. Returns true if the pattern is new. */
   add(pattern: string): boolean {
-    const known = this.#entries.get(pattern);
-    if (known !== undefined) {
-      known.count += 1;
+    const existing = this.#entries.get(pattern);
+    if (existing !== undefined) {
+      existing.count += 1;
       return false;
     }
     const position = this.#findPosition(pattern);
@@ -87,7 +87,9 @@ export class PatternSummary {
     const segments = topicToSegments(pattern);
     const fitsAsString = pattern.length <= patternLengthMax && segments.length <= topicSegmentsMax;
     if (pattern.includes('*')) return fitsAsString ? this.#findWildcardPosition(pattern, segments) : undefined;
-    if (fitsAsString && this.#topicRows < topicRowsMax) return { key: { kind: 'events', pattern }, hash: undefined };
+    if (fitsAsString && this.#topicRowCount < topicRowsMax) {
+      return { key: { kind: 'events', pattern }, hash: undefined };
+    }
     const hash = hashText(pattern);
     return { key: { kind: 'hashed', bucket: bucketOf(hash) }, hash };
   }
@@ -99,13 +101,16 @@ export class PatternSummary {
   #findWildcardPosition(pattern: string, segments: readonly string[]): RowPosition | undefined {
     // Older nodes ignore a hash row whose pattern contains a Unicode line separator.
     const templates = /[\u2028\u2029]/.test(pattern) ? [] : toTemplates(pattern, segments);
-    let found = templates.find(({ text }) => this.#usedTemplates.has(text));
-    if (found === undefined && this.#wildcardRows + this.#usedTemplates.size >= wildcardsMax) return undefined;
-    found ??= templates.find(({ text }) => this.#templates.has(text));
-    if (found === undefined) return { key: { kind: 'events', pattern }, hash: undefined };
-    const { index } = found;
+    let template = templates.find(({ text }) => this.#usedTemplates.has(text));
+    if (template === undefined && this.#wildcardRowCount + this.#usedTemplates.size >= wildcardsMax) return undefined;
+    template ??= templates.find(({ text }) => this.#templates.has(text));
+    if (template === undefined) return { key: { kind: 'events', pattern }, hash: undefined };
+    const { index } = template;
     const hash = hashText(segments[index] ?? '');
-    return { key: { kind: 'indexed', bucket: bucketOf(hash), index, pattern: replace(segments, index, '*') }, hash };
+    return {
+      key: { kind: 'indexed', bucket: bucketOf(hash), index, pattern: replaceSegment(segments, index, '*') },
+      hash,
+    };
   }
 
   #addToRow({ key }: RowPosition): Row | undefined {
@@ -123,12 +128,16 @@ export class PatternSummary {
   }
 
   #countRow(key: InterestKey, by: 1 | -1): void {
-    if (key.kind === 'indexed') count(this.#usedTemplates, replace(topicToSegments(key.pattern), key.index, '{}'), by);
+    if (key.kind === 'indexed') {
+      adjustCount(this.#usedTemplates, replaceSegment(topicToSegments(key.pattern), key.index, '{}'), by);
+    }
     if (key.kind !== 'events') return;
     if (key.pattern.includes('*')) {
-      this.#wildcardRows += by;
-      for (const { text } of toTemplates(key.pattern, topicToSegments(key.pattern))) count(this.#templates, text, by);
-    } else this.#topicRows += by;
+      this.#wildcardRowCount += by;
+      for (const { text } of toTemplates(key.pattern, topicToSegments(key.pattern))) {
+        adjustCount(this.#templates, text, by);
+      }
+    } else this.#topicRowCount += by;
   }
 }
 
@@ -179,11 +188,11 @@ function toTemplates(
   return templates;
 }
 
-function replace(segments: readonly string[], index: number, text: string): string {
+function replaceSegment(segments: readonly string[], index: number, text: string): string {
   return `/${segments.with(index, text).join('/')}`;
 }
 
-function count(counts: Map<string, number>, key: string, by: number): void {
+function adjustCount(counts: Map<string, number>, key: string, by: number): void {
   const total = (counts.get(key) ?? 0) + by;
   if (total > 0) counts.set(key, total);
   else counts.delete(key);

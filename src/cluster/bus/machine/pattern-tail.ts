@@ -19,22 +19,22 @@ export interface PatternTail {
 export class PatternTails {
   readonly #tails = new Map<string, PatternTail>();
 
-  /** The tail of a pattern after `depth` segments; `undefined` at its end. Call `release` for each `hold`. */
-  hold(segments: readonly string[], depth: number): PatternTail | undefined {
+  /** The tail of a pattern after `depth` segments; `undefined` at its end. Call `release` for each `acquire`. */
+  acquire(segments: readonly string[], depth: number): PatternTail | undefined {
     if (depth >= segments.length) return undefined;
-    const own = segments.slice(depth);
-    const text = own.join('/');
+    const tailSegments = segments.slice(depth);
+    const text = tailSegments.join('/');
     const existing = this.#tails.get(text);
     if (existing !== undefined) {
       existing.uses += 1;
       return existing;
     }
-    const tail = { text, segments: own, uses: 1 };
+    const tail = { text, segments: tailSegments, uses: 1 };
     this.#tails.set(text, tail);
     return tail;
   }
 
-  /** Releases what `hold` returned. */
+  /** Releases what `acquire` returned. */
   release(tail: PatternTail | undefined): void {
     if (tail === undefined) return;
     tail.uses -= 1;

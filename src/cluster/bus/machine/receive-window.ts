@@ -38,7 +38,7 @@ export class ReceiveWindow {
     return this.#duplicates;
   }
 
-  /** True once the sender's `final` record has arrived. */
+  /** True once the sender's `handleFinal` record has arrived. */
   get finished(): boolean {
     return this.#finished;
   }
@@ -48,10 +48,10 @@ export class ReceiveWindow {
   }
 
   /**
-   * Handles a `base` record: the following events start at `number`. Returns the gap before it, which then counts as
+   * Handles a `handleBase` record: the following events start at `number`. Returns the gap before it, which then counts as
    * received.
    */
-  base(number: number): MissingRange | undefined {
+  handleBase(number: number): MissingRange | undefined {
     this.#cursor = number - 1;
     return this.#skipTo(number - 1);
   }
@@ -67,8 +67,8 @@ export class ReceiveWindow {
     return this.#last;
   }
 
-  /** Handles a `final` record: the sender sends nothing after `number`. Returns the gap up to it. */
-  final(number: number): MissingRange | undefined {
+  /** Handles a `handleFinal` record: the sender sends nothing after `number`. Returns the gap up to it. */
+  handleFinal(number: number): MissingRange | undefined {
     this.#finished = true;
     return this.#skipTo(number);
   }

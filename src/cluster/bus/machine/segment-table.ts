@@ -17,7 +17,7 @@ export class SegmentTable<V> {
   #bytes: Uint8Array;
   #values: (V | undefined)[];
   /** Number of slots that hold an entry or a tombstone. */
-  #used = 0;
+  #usedSlots = 0;
   #size = 0;
 
   constructor(capacity: number = capacityMin) {
@@ -45,7 +45,7 @@ export class SegmentTable<V> {
     }
     if (this.#overflow.has(segment) || !this.#insert(segment, value)) this.#overflow.set(segment, value);
     // Grow above a load factor of 0.75.
-    if (this.#used * 4 > this.#values.length * 3) this.#grow();
+    if (this.#usedSlots * 4 > this.#values.length * 3) this.#grow();
   }
 
   delete(segment: string): void {
@@ -54,7 +54,7 @@ export class SegmentTable<V> {
       this.#overflow.delete(segment);
       return;
     }
-    this.#words[slot * slotWords] = removed;
+    this.#words[slot * slotWords] = tombstoneHash;
     this.#values[slot] = undefined;
     this.#size -= 1;
   }
@@ -76,7 +76,7 @@ export class SegmentTable<V> {
     let slot = firstSlotOf(hash, capacity);
     for (let probe = 0; probe < probesMax; probe += 1) {
       const storedHash = words[slot * slotWords];
-      if (storedHash === free) return -1;
+      if (storedHash === emptyHash) return -1;
       if (storedHash === hash && this.#keyEquals(slot, text, start, length)) return slot;
       slot = slot + 1 === capacity ? 0 : slot + 1;
     }
@@ -103,9 +103,9 @@ export class SegmentTable<V> {
     let slot = firstSlotOf(hash, capacity);
     for (let probe = 0; probe < probesMax; probe += 1) {
       const storedHash = this.#words[slot * slotWords];
-      if (storedHash === free || storedHash === removed) {
-        if (storedHash === free) this.#used += 1;
-        this.#fill(slot, hash, segment);
+      if (storedHash === emptyHash || storedHash === tombstoneHash) {
+        if (storedHash === emptyHash) this.#usedSlots += 1;
+        this.#writeSlot(slot, hash, segment);
         this.#values[slot] = value;
         this.#size += 1;
         return true;
@@ -115,7 +115,7 @@ export class SegmentTable<V> {
     return false;
   }
 
-  #fill(slot: number, hash: number, segment: string): void {
+  #writeSlot(slot: number, hash: number, segment: string): void {
     this.#words[slot * slotWords] = hash;
     const at = slot * slotBytes + headBytes;
     this.#bytes[at - 1] = segment.length;
@@ -129,7 +129,7 @@ export class SegmentTable<V> {
     this.#words = grown.#words;
     this.#bytes = grown.#bytes;
     this.#values = grown.#values;
-    this.#used = grown.#used;
+    this.#usedSlots = grown.#usedSlots;
     this.#size = grown.#size;
     this.#overflow.clear();
     for (const [segment, value] of grown.#overflow) this.#overflow.set(segment, value);
@@ -157,11 +157,11 @@ function firstSlotOf(hash: number, capacity: number): number {
   return Math.floor(((hash >>> 0) / 0x1_0000_0000) * capacity);
 }
 
-/** Reserved hash values for an empty slot and a tombstone (`removed`). `hashOf` never returns them. */
-const free = 0;
-const removed = 1;
+/** Reserved hash values for an empty slot and a tombstone (`tombstoneHash`). `hashOf` never returns them. */
+const emptyHash = 0;
+const tombstoneHash = 1;
 
 function hashOf(text: string, start: number, end: number): number {
   const hash = hashPart(text, start, end) | 0;
-  return hash === free || hash === removed ? 2 : hash;
+  return hash === emptyHash || hash === tombstoneHash ? 2 : hash;
 }

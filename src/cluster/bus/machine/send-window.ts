@@ -27,9 +27,9 @@ export class SendWindow<T> {
   #sent = 0;
   #acked = 0;
   /** Highest sequence number that was evicted without an acknowledgement. */
-  #evictedTo = 0;
+  #lastEvicted = 0;
   /** Highest sequence number already reported as unknown. */
-  #reportedTo = 0;
+  #lastReported = 0;
 
   /** `onRemoved` is called once for each event that is acknowledged or evicted. `abandon` does not call it. */
   constructor(limits: SendWindowLimits, onRemoved?: (item: T) => void) {
@@ -117,15 +117,15 @@ export class SendWindow<T> {
    * the evicted events that cannot be resent and were not reported before.
    */
   resume(received: number): NumberRange | undefined {
-    this.acknowledge(Math.min(received, this.#reportableTo));
+    this.acknowledge(Math.min(received, this.#maxReportableNumber));
     this.#next = this.#head;
-    return this.#takeUnknown(this.#evictedTo);
+    return this.#takeUnknownRange(this.#lastEvicted);
   }
 
   /** Evicts all sent but unacknowledged events, so the receiver will see a gap. Returns those not reported before. */
   discardSent(): NumberRange | undefined {
     while (this.#head < this.#tail && this.#numberAt(this.#head) <= this.#sent) this.#evictOldest();
-    return this.#takeUnknown(this.#sent);
+    return this.#takeUnknownRange(this.#sent);
   }
 
   /** Ends the window. Returns events that may have arrived, and events that were never sent, in order. */
@@ -135,7 +135,7 @@ export class SendWindow<T> {
       const item = this.#items[index & this.#mask];
       if (item !== undefined && this.#numberAt(index) > this.#sent) unsent.push(item);
     }
-    const unknown = this.#takeUnknown(this.#sent);
+    const unknown = this.#takeUnknownRange(this.#sent);
     this.#items = [];
     this.#numbers = [];
     this.#sizes = [];
@@ -147,8 +147,8 @@ export class SendWindow<T> {
     this.#last = 0;
     this.#sent = 0;
     this.#acked = 0;
-    this.#evictedTo = 0;
-    this.#reportedTo = 0;
+    this.#lastEvicted = 0;
+    this.#lastReported = 0;
     return { unknown, unsent };
   }
 
@@ -156,7 +156,7 @@ export class SendWindow<T> {
    * The highest number that the peer can legitimately report: the one before the first queued event that was never
    * sent. It may exceed `sent`, because the peer may have learned of dropped events.
    */
-  get #reportableTo(): number {
+  get #maxReportableNumber(): number {
     for (let index = this.#next; index < this.#tail; index += 1) {
       const number = this.#numberAt(index);
       if (number > this.#sent) return number - 1;
@@ -165,21 +165,21 @@ export class SendWindow<T> {
   }
 
   /** Returns the unacknowledged events up to `to` that were not reported before, and marks them as reported. */
-  #takeUnknown(to: number): NumberRange | undefined {
-    const from = Math.max(this.#acked, this.#reportedTo) + 1;
+  #takeUnknownRange(to: number): NumberRange | undefined {
+    const from = Math.max(this.#acked, this.#lastReported) + 1;
     if (to < from) return undefined;
-    this.#reportedTo = to;
+    this.#lastReported = to;
     return { from, to };
   }
 
   #isFull(moreBytes: number): boolean {
-    const held = this.#tail - this.#head;
+    const eventCount = this.#tail - this.#head;
     // One event is always accepted, whatever its size; the size of a value is limited elsewhere.
-    return held >= this.#limits.eventsMax || (held > 0 && this.#bytes + moreBytes > this.#limits.bytesMax);
+    return eventCount >= this.#limits.eventsMax || (eventCount > 0 && this.#bytes + moreBytes > this.#limits.bytesMax);
   }
 
   #evictOldest(): void {
-    this.#evictedTo = this.#numberAt(this.#head);
+    this.#lastEvicted = this.#numberAt(this.#head);
     this.#dropHead();
   }
 

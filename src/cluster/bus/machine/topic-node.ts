@@ -66,7 +66,7 @@ export function walkTopic<T extends object>(
     if (matchesTail(node.tail.segments, 0, topic, at)) found.push(node);
     return;
   }
-  if (at === topic.count && !isVacant(node)) found.push(node);
+  if (at === topic.count && !hasNoValues(node)) found.push(node);
   const { below } = node;
   if (below === undefined) return;
   if (below.doubleStar !== undefined) walkAfterDoubleStar(below.doubleStar, topic, at, found);
@@ -81,7 +81,7 @@ function walkAfterDoubleStar<T extends object>(
   found: TrieMatches<T>,
 ): void {
   const { tail, below } = node;
-  if (tail === undefined && !isVacant(node)) found.push(node);
+  if (tail === undefined && !hasNoValues(node)) found.push(node);
   // A final `**` matches everything, so there is nothing more to check.
   if (tail === undefined && below === undefined) return;
   for (let skip = at; skip < topic.count; skip += 1) {
@@ -121,7 +121,7 @@ export function visitValueSets<T extends object>(
   path: string[],
   visit: (values: ValueSet<T>, segments: readonly string[]) => void,
 ): void {
-  if (!isVacant(node)) visit(node, node.tail === undefined ? path : [...path, ...node.tail.segments]);
+  if (!hasNoValues(node)) visit(node, node.tail === undefined ? path : [...path, ...node.tail.segments]);
   if (node.below === undefined) return;
   const { segment, child, literals, leafTail: leafRest, star, doubleStar } = node.below;
   const enter = (key: string, below: TrieNode<T> | T): void => {
@@ -221,7 +221,7 @@ export function prune<T extends object>(path: readonly TrieNode<T>[], segments: 
     const parent = path[depth - 1];
     const segment = segments[depth - 1];
     if (node === undefined || parent === undefined || segment === undefined) return;
-    if (!isVacant(node) || node.below !== undefined) return;
+    if (!hasNoValues(node) || node.below !== undefined) return;
     dropChild(parent, segment);
   }
 }
@@ -272,7 +272,7 @@ export function removeFrom<T>(values: ValueSet<T>, value: T): boolean {
 }
 
 /** True when there is no value. */
-export function isVacant<T>(values: ValueSet<T>): boolean {
+export function hasNoValues<T>(values: ValueSet<T>): boolean {
   return values.one === undefined && values.many === undefined;
 }
 

@@ -8,7 +8,7 @@ export class TopicNumbers {
   readonly #max: number;
   readonly #numbers = new Map<string, number>();
   /** Direct-mapped table of the hashes of topics that were used once. */
-  readonly #seen = new Uint32Array(4096);
+  readonly #seenOnce = new Uint32Array(4096);
 
   constructor(max: number = topicNumbersMax) {
     this.#max = max;
@@ -16,13 +16,13 @@ export class TopicNumbers {
 
   /** The id of a topic, from 1, or 0 if the topic must be sent as a string. */
   number(topic: string): number {
-    const known = this.#numbers.get(topic);
-    if (known !== undefined) return known;
+    const existingId = this.#numbers.get(topic);
+    if (existingId !== undefined) return existingId;
     if (this.#numbers.size >= this.#max) return 0;
     const hash = hashText(topic);
-    const at = hash % this.#seen.length;
-    if (this.#seen[at] !== hash) {
-      this.#seen[at] = hash;
+    const at = hash % this.#seenOnce.length;
+    if (this.#seenOnce[at] !== hash) {
+      this.#seenOnce[at] = hash;
       return 0;
     }
     const number = this.#numbers.size + 1;

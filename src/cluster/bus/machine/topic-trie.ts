@@ -7,7 +7,7 @@ import {
   collect,
   findChild,
   type TrieMatches,
-  isVacant,
+  hasNoValues,
   type ValueSet,
   prune,
   removeFrom,
@@ -37,7 +37,7 @@ export class TopicTrie<T extends object, M> {
   readonly #buildOne: (value: T) => M | undefined;
   readonly #cacheMax: number;
   /** The result for topics without matches. */
-  readonly #none: M;
+  readonly #emptyResult: M;
   /** Exact values and cached results, by topic in normal form. */
   readonly #slots = new Map<string, Slot<T, M>>();
   /**
@@ -53,7 +53,7 @@ export class TopicTrie<T extends object, M> {
   /** Slots by topic as callers write it, which may differ from the normal form. Cleared when there are too many. */
   readonly #spellings = new Map<string, Slot<T, M>>();
   /** Admission filter of the cache: hashes of recently seen topics. */
-  readonly #seen = new Uint32Array(doorkeeperSize);
+  readonly #seen = new Uint32Array(admissionFilterSize);
   readonly #scan = new TopicScan();
   /** Scratch array for the matches of the current topic. */
   readonly #found: TrieMatches<T> = [];
@@ -62,8 +62,8 @@ export class TopicTrie<T extends object, M> {
   #evictAt = 0;
   /** State of the pseudo-random generator that `#isRepeated` uses. */
   #randomState = 0;
-  #wildcards = 0;
-  #exacts = 0;
+  #wildcardCount = 0;
+  #exactCount = 0;
   #generation = 1;
 
   /**
@@ -72,14 +72,14 @@ export class TopicTrie<T extends object, M> {
    */
   constructor(build: (values: readonly T[], topic: string | undefined) => M, options: TopicTrieOptions<T, M> = {}) {
     this.#build = build;
-    this.#buildOne = options.buildOne ?? nothing;
+    this.#buildOne = options.buildOne ?? returnUndefined;
     this.#cacheMax = options.cacheMax ?? 65_536;
-    this.#none = build([], undefined);
+    this.#emptyResult = build([], undefined);
   }
 
   /** Number of pairs of pattern and value. */
   get size(): number {
-    return this.#wildcards + this.#exacts;
+    return this.#wildcardCount + this.#exactCount;
   }
 
   /** Invalidates all cached results. Call it when something that `build` depends on has changed. */
@@ -91,7 +91,7 @@ export class TopicTrie<T extends object, M> {
   add(pattern: TopicPattern, value: T): boolean {
     if (pattern.exact) return this.#addExact(pattern.text, value);
     if (!this.#addWildcard(pattern.segments, value)) return false;
-    this.#wildcards += 1;
+    this.#wildcardCount += 1;
     this.#generation += 1;
     return true;
   }
@@ -105,7 +105,7 @@ export class TopicTrie<T extends object, M> {
       if (segment === undefined) return addTo(node, value);
       const child = findChild(node, segment);
       if (child === undefined) {
-        addLeaf(node, segment, this.#tails.hold(segments, depth + 1), value);
+        addLeaf(node, segment, this.#tails.acquire(segments, depth + 1), value);
         return true;
       }
       node = child;
@@ -120,7 +120,7 @@ export class TopicTrie<T extends object, M> {
     const { tail } = node;
     const segment = tail?.segments[0];
     if (tail === undefined || segment === undefined) return;
-    const child = new TrieNode(this.#tails.hold(tail.segments, 1), node.one);
+    const child = new TrieNode(this.#tails.acquire(tail.segments, 1), node.one);
     child.many = node.many;
     node.one = undefined;
     node.many = undefined;
@@ -136,12 +136,12 @@ export class TopicTrie<T extends object, M> {
     const path = this.#pathOf(segments);
     const node = path.at(-1);
     if (node === undefined || !removeFrom(node, value)) return false;
-    if (isVacant(node)) {
+    if (hasNoValues(node)) {
       this.#tails.release(node.tail);
       node.tail = undefined;
       prune(path, segments);
     }
-    this.#wildcards -= 1;
+    this.#wildcardCount -= 1;
     this.#generation += 1;
     return true;
   }
@@ -168,7 +168,7 @@ export class TopicTrie<T extends object, M> {
     const last = this.#last;
     if (last !== undefined && last.topic === topic && last.generation === this.#generation) return last;
     const slot = this.#spellings.get(topic) ?? this.#slots.get(topic);
-    if (slot === undefined || slot.generation !== this.#generation) return this.#findCold(topic);
+    if (slot === undefined || slot.generation !== this.#generation) return this.#findUncached(topic);
     this.#last = slot;
     return slot;
   }
@@ -182,8 +182,8 @@ export class TopicTrie<T extends object, M> {
     for (const pattern of patterns) {
       // Read `segments` once, because a pattern may split its string on each access.
       const patternSegments = pattern.segments;
-      visitValueSets(this.#root, [], (place, segments) => {
-        if (patternsOverlap(patternSegments, segments)) collect(place, found);
+      visitValueSets(this.#root, [], (values, segments) => {
+        if (patternsOverlap(patternSegments, segments)) collect(values, found);
       });
       if (pattern.exact) {
         const slot = this.#slots.get(pattern.text) ?? this.#promoteToSlot(pattern.text);
@@ -204,7 +204,7 @@ export class TopicTrie<T extends object, M> {
       if (patternsOverlap(segments, topicToSegments(topic))) found.add(value);
     }
     for (const slot of this.#slots.values()) {
-      if (isVacant(slot) || !slot.topic.startsWith(prefix)) continue;
+      if (hasNoValues(slot) || !slot.topic.startsWith(prefix)) continue;
       if (patternsOverlap(segments, topicToSegments(slot.topic))) collect(slot, found);
     }
   }
@@ -214,29 +214,29 @@ export class TopicTrie<T extends object, M> {
     const single = this.#singles.get(topic);
     if (slot === undefined && single === undefined) {
       this.#singles.set(topic, value);
-      this.#exacts += 1;
+      this.#exactCount += 1;
       return true;
     }
-    const place = slot ?? this.#promoteToSlot(topic);
-    if (place === undefined || !addTo(place, value)) return false;
+    const targetSlot = slot ?? this.#promoteToSlot(topic);
+    if (targetSlot === undefined || !addTo(targetSlot, value)) return false;
     // Generation 0 is never current, so this invalidates the cached result.
-    place.generation = 0;
-    this.#exacts += 1;
+    targetSlot.generation = 0;
+    this.#exactCount += 1;
     return true;
   }
 
   #removeExact(topic: string, value: T): boolean {
     if (this.#singles.get(topic) === value) {
       this.#singles.delete(topic);
-      this.#exacts -= 1;
+      this.#exactCount -= 1;
       return true;
     }
     const slot = this.#slots.get(topic);
     if (slot === undefined || !removeFrom(slot, value)) return false;
     slot.generation = 0;
     // A cached slot is removed later, by the cache.
-    if (isVacant(slot) && !slot.cached) this.#drop(slot);
-    this.#exacts -= 1;
+    if (hasNoValues(slot) && !slot.cached) this.#drop(slot);
+    this.#exactCount -= 1;
     return true;
   }
 
@@ -245,19 +245,20 @@ export class TopicTrie<T extends object, M> {
     const single = this.#singles.size === 0 ? undefined : this.#singles.get(topic);
     if (single === undefined) return undefined;
     this.#singles.delete(topic);
-    const slot = createSlot<T, M>(topic, this.#none);
+    const slot = createSlot<T, M>(topic, this.#emptyResult);
     slot.one = single;
     this.#slots.set(topic, slot);
     return slot;
   }
 
-  #findCold(spelling: string): TopicMatch<M> {
+  #findUncached(spelling: string): TopicMatch<M> {
     const scan = this.#scan;
     // `normalizeTopic` throws with the reason.
     const topic = scan.read(spelling) ? scan.normal : normalizeTopic(spelling);
     const isRepeated = this.#cacheMax > 0 && this.#isRepeated(scan.hash);
     // Without exact topics, a one-off topic cannot have a slot, so skip the map lookup and its string hashing.
-    const slot = isRepeated || this.#exacts > 0 ? (this.#slots.get(topic) ?? this.#promoteToSlot(topic)) : undefined;
+    const slot =
+      isRepeated || this.#exactCount > 0 ? (this.#slots.get(topic) ?? this.#promoteToSlot(topic)) : undefined;
     if (slot !== undefined) {
       if (this.#spellings.size >= this.#cacheMax) this.#spellings.clear();
       if (this.#cacheMax > 0) this.#spellings.set(spelling, slot);
@@ -265,10 +266,10 @@ export class TopicTrie<T extends object, M> {
     }
     const match = this.#match(topic, undefined);
     if (!isRepeated) return { topic, match };
-    const fresh = createSlot<T, M>(topic, match);
-    fresh.generation = this.#generation;
-    this.#admit(fresh);
-    return fresh;
+    const newSlot = createSlot<T, M>(topic, match);
+    newSlot.generation = this.#generation;
+    this.#addToCache(newSlot);
+    return newSlot;
   }
 
   /** Removes a slot. Generation 0 is never current, so stale references in `#spellings` and `#last` do not use it. */
@@ -288,12 +289,12 @@ export class TopicTrie<T extends object, M> {
     const found = this.#found;
     // Clear the matches of the previous topic.
     while (found.length > 0) found.pop();
-    if (this.#wildcards > 0) walkTopic(this.#root, this.#scan, 0, found);
+    if (this.#wildcardCount > 0) walkTopic(this.#root, this.#scan, 0, found);
     const first = found[0];
-    const isAlone = found.length === 1 && (slot === undefined || isVacant(slot));
+    const isOnlyMatch = found.length === 1 && (slot === undefined || hasNoValues(slot));
     // Fast path for exactly one matching value. `one` is a node's value if it has just one.
     const one = first instanceof TrieNode ? first.one : first;
-    if (!isAlone || one === undefined) return this.#matchAll(slot, topic);
+    if (!isOnlyMatch || one === undefined) return this.#matchAll(slot, topic);
     return this.#buildOne(one) ?? this.#matchAll(slot, topic);
   }
 
@@ -306,7 +307,7 @@ export class TopicTrie<T extends object, M> {
       if (found instanceof TrieNode) collect(found, values);
       else values.add(found);
     }
-    return values.size === 0 ? this.#none : this.#build([...values], topic);
+    return values.size === 0 ? this.#emptyResult : this.#build([...values], topic);
   }
 
   /**
@@ -314,7 +315,7 @@ export class TopicTrie<T extends object, M> {
    * the time: devices report in rotation, so two that share an entry would otherwise displace each other forever.
    */
   #isRepeated(hash: number): boolean {
-    const at = hash & (doorkeeperSize - 1);
+    const at = hash & (admissionFilterSize - 1);
     const seen = this.#seen[at];
     if (seen === hash) return true;
     // A linear congruential generator.
@@ -323,7 +324,7 @@ export class TopicTrie<T extends object, M> {
     return false;
   }
 
-  #admit(slot: Slot<T, M>): void {
+  #addToCache(slot: Slot<T, M>): void {
     slot.cached = true;
     this.#slots.set(slot.topic, slot);
     if (this.#cached.length < this.#cacheMax) {
@@ -335,7 +336,7 @@ export class TopicTrie<T extends object, M> {
     this.#evictAt = (this.#evictAt + 1) % this.#cacheMax;
     if (old === undefined) return;
     old.cached = false;
-    if (isVacant(old)) this.#drop(old);
+    if (hasNoValues(old)) this.#drop(old);
   }
 }
 
@@ -350,7 +351,7 @@ export interface TopicTrieOptions<T, M> {
   readonly buildOne?: (value: T) => M | undefined;
 }
 
-function nothing(): undefined {
+function returnUndefined(): undefined {
   return undefined;
 }
 
@@ -371,7 +372,7 @@ interface Slot<T, M> extends ValueSet<T> {
 }
 
 /** Entries in the admission filter. Its 64 KiB detect a topic that repeats within about ten thousand others. */
-const doorkeeperSize = 16_384;
+const admissionFilterSize = 16_384;
 const randomMask = 0x3fff_ffff;
 
 function createSlot<T, M>(topic: string, match: M): Slot<T, M> {

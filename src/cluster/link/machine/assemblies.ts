@@ -51,19 +51,19 @@ export class Assemblies {
   /** Adds a fragment. `'too-large'` and `'malformed'` change nothing; the caller then ends the stream. */
   add(stream: AssemblyHolder, flags: number, fragment: PayloadView): 'added' | 'too-large' | 'malformed' {
     const byteCount = fragment.dataEnd - fragment.metadataStart;
-    const before = stream.assembly?.heldBytes ?? 0;
+    const heldBefore = stream.assembly?.heldBytes ?? 0;
     const length = (stream.assembly?.length ?? 0) + byteCount;
     const metadataBytes = (stream.assembly?.metadataBytes ?? 0) + fragment.metadataLength;
     if (metadataBytes > this.#options.metadataMaxBytes) return 'too-large';
-    const more = Math.max(0, length - before);
-    if (length > this.#options.payloadMaxBytes || this.#bytes + more > this.#options.assemblyMaxBytes) {
+    const extraBytes = Math.max(0, length - heldBefore);
+    if (length > this.#options.payloadMaxBytes || this.#bytes + extraBytes > this.#options.assemblyMaxBytes) {
       return 'too-large';
     }
     const assembly = (stream.assembly ??= new Assembly(this.#pool, 0));
     if (assembly.announced > 0 && this.#mayAllocate(assembly)) assembly.allocateAnnounced();
     const isAdded = assembly.add(fragment);
     // The announced length stays allocated even if this fragment is rejected; `take` subtracts all of it.
-    this.#bytes += assembly.heldBytes - before;
+    this.#bytes += assembly.heldBytes - heldBefore;
     if (!isAdded) return 'malformed';
     assembly.flags |= flags;
     return 'added';

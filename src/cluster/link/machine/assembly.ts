@@ -15,9 +15,9 @@ export class Assembly {
   readonly #pool: SlabPool;
   #chunks: Uint8Array[] = [];
   /** The final buffer, once it was allocated for the announced length. `#chunks` is then empty. */
-  #whole: Uint8Array | undefined;
+  #finalBuffer: Uint8Array | undefined;
   /** Bytes used in the last chunk. */
-  #used = 0;
+  #lastChunkUsed = 0;
   #metadataBytes = 0;
   #length = 0;
   /** Flags of all fragments so far. */
@@ -42,15 +42,15 @@ export class Assembly {
 
   /** Bytes that count as allocated. */
   get heldBytes(): number {
-    return this.#whole?.length ?? this.#length;
+    return this.#finalBuffer?.length ?? this.#length;
   }
 
   /** Allocates the announced length. The caller has checked the limits. */
   allocateAnnounced(): void {
-    if (this.#whole !== undefined || this.announced < this.#length) return;
+    if (this.#finalBuffer !== undefined || this.announced < this.#length) return;
     const whole = new Uint8Array(this.announced);
-    this.#join(whole);
-    this.#whole = whole;
+    this.#copyChunksInto(whole);
+    this.#finalBuffer = whole;
   }
 
   /**
@@ -59,7 +59,7 @@ export class Assembly {
   add(fragment: PayloadView): boolean {
     if (fragment.metadataLength > 0 && this.#length > this.#metadataBytes) return false;
     const end = this.#length + fragment.dataEnd - fragment.metadataStart;
-    if (this.#whole !== undefined && end > this.#whole.length) return false;
+    if (this.#finalBuffer !== undefined && end > this.#finalBuffer.length) return false;
     this.#append(fragment.bytes, fragment.metadataStart, fragment.metadataEnd);
     this.#metadataBytes += fragment.metadataLength;
     this.#append(fragment.bytes, fragment.dataStart, fragment.dataEnd);
@@ -68,8 +68,8 @@ export class Assembly {
 
   /** Points the view at the whole payload. The receiver may keep its bytes. Called once, at the end. */
   toView(view: PayloadView): PayloadView {
-    let whole = this.#whole;
-    if (whole === undefined) this.#join((whole = new Uint8Array(this.#length)));
+    let whole = this.#finalBuffer;
+    if (whole === undefined) this.#copyChunksInto((whole = new Uint8Array(this.#length)));
     // Fewer bytes arrived than were announced, so trim the buffer.
     else if (this.#length < whole.length) whole = whole.slice(0, this.#length);
     view.set(whole, 0, this.#metadataBytes, this.#length);
@@ -81,35 +81,35 @@ export class Assembly {
   drop(): void {
     for (const chunk of this.#chunks) if (chunk.length === this.#pool.slabBytes) this.#pool.give(chunk);
     this.#chunks = [];
-    this.#used = 0;
+    this.#lastChunkUsed = 0;
   }
 
-  #join(whole: Uint8Array): void {
+  #copyChunksInto(whole: Uint8Array): void {
     let at = 0;
     for (const chunk of this.#chunks) {
-      const rest = this.#length - at;
-      whole.set(rest < chunk.length ? chunk.subarray(0, rest) : chunk, at);
+      const remaining = this.#length - at;
+      whole.set(remaining < chunk.length ? chunk.subarray(0, remaining) : chunk, at);
       at += chunk.length;
     }
     this.drop();
   }
 
   #append(source: Uint8Array, start: number, end: number): void {
-    if (this.#whole !== undefined) {
-      if (end > start) this.#whole.set(source.subarray(start, end), this.#length);
+    if (this.#finalBuffer !== undefined) {
+      if (end > start) this.#finalBuffer.set(source.subarray(start, end), this.#length);
       this.#length += end - start;
       return;
     }
     for (let at = start; at < end;) {
       let chunk = this.#chunks.at(-1);
-      if (chunk === undefined || this.#used === chunk.length) {
+      if (chunk === undefined || this.#lastChunkUsed === chunk.length) {
         chunk = this.#takeChunk(end - at);
         this.#chunks.push(chunk);
-        this.#used = 0;
+        this.#lastChunkUsed = 0;
       }
-      const part = Math.min(end - at, chunk.length - this.#used);
-      chunk.set(source.subarray(at, at + part), this.#used);
-      this.#used += part;
+      const part = Math.min(end - at, chunk.length - this.#lastChunkUsed);
+      chunk.set(source.subarray(at, at + part), this.#lastChunkUsed);
+      this.#lastChunkUsed += part;
       this.#length += part;
       at += part;
     }

@@ -16,7 +16,7 @@ export class FlowWindow {
   isOn = false;
   readonly #sharedWindowBytes: number;
   /**
-   * Ring of the values of `#written` at each probe. `#sentAt` and `#ackedAtProbe` are parallel to it, and hold the time
+   * Ring of the values of `#writtenBytes` at each probe. `#sentAt` and `#ackedAtProbe` are parallel to it, and hold the time
    * and `#ackedBytes` at that probe.
    */
   readonly #writtenAtProbe = new Float64Array(probesMax);
@@ -25,15 +25,15 @@ export class FlowWindow {
   /** Twice the estimated bandwidth-delay product. */
   #estimatedWindowBytes = 0;
   /** Total bytes of large payloads written. */
-  #written = 0;
-  /** The connection counts as shared with small frames until `#written` reaches this. */
+  #writtenBytes = 0;
+  /** The connection counts as shared with small frames until `#writtenBytes` reaches this. */
   #sharedUntil = 0;
-  /** Value of `#written` at the last echoed probe. The peer has read this many bytes. */
+  /** Value of `#writtenBytes` at the last echoed probe. The peer has read this many bytes. */
   #ackedBytes = 0;
-  /** Value of `#written` at the last probe sent. */
+  /** Value of `#writtenBytes` at the last probe sent. */
   #probedBytes = 0;
-  #lastSent = 0;
-  #lastEchoed = 0;
+  #lastSentProbe = 0;
+  #lastEchoedProbe = 0;
   /** Shortest round trip seen. */
   #roundTripMs = Infinity;
 
@@ -56,34 +56,36 @@ export class FlowWindow {
   }
 
   get #windowMinBytes(): number {
-    return this.#written < this.#sharedUntil ? this.#sharedWindowBytes : this.#sharedWindowBytes * unsharedFactor;
+    return this.#writtenBytes < this.#sharedUntil ? this.#sharedWindowBytes : this.#sharedWindowBytes * unsharedFactor;
   }
 
   /** Records that a small frame was written. */
   onShortFrame(): void {
-    this.#sharedUntil = this.#written + sharedBytes;
+    this.#sharedUntil = this.#writtenBytes + sharedBytes;
   }
 
   /** Records written bytes of large payloads. Returns the number of the probe to send now, or 0 for none. */
   onWritten(now: MonotonicMs, byteCount: number): number {
     if (!this.isOn) return 0;
-    this.#written += byteCount;
-    if (this.#written - this.#probedBytes < this.#windowMinBytes / probesPerWindow) return 0;
-    this.#probedBytes = this.#written;
-    this.#lastSent += 1;
-    const slot = this.#lastSent % probesMax;
-    this.#writtenAtProbe[slot] = this.#written;
+    this.#writtenBytes += byteCount;
+    if (this.#writtenBytes - this.#probedBytes < this.#windowMinBytes / probesPerWindow) return 0;
+    this.#probedBytes = this.#writtenBytes;
+    this.#lastSentProbe += 1;
+    const slot = this.#lastSentProbe % probesMax;
+    this.#writtenAtProbe[slot] = this.#writtenBytes;
     this.#sentAt[slot] = now;
     this.#ackedAtProbe[slot] = this.#ackedBytes;
-    return this.#lastSent;
+    return this.#lastSentProbe;
   }
 
   /** Handles the echo of a probe. Unknown and repeated echoes are ignored. */
   onEcho(now: MonotonicMs, probe: number): void {
     // The last condition rejects a probe so old that its slot in the ring was reused.
-    if (probe <= this.#lastEchoed || probe > this.#lastSent || probe + probesMax <= this.#lastSent) return;
+    if (probe <= this.#lastEchoedProbe || probe > this.#lastSentProbe || probe + probesMax <= this.#lastSentProbe) {
+      return;
+    }
     const slot = probe % probesMax;
-    this.#lastEchoed = probe;
+    this.#lastEchoedProbe = probe;
     this.#ackedBytes = this.#writtenAtProbe[slot] ?? 0;
     const tookMs = now - (this.#sentAt[slot] ?? 0);
     if (tookMs <= 0) return;

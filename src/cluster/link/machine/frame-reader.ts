@@ -15,7 +15,7 @@ export class FrameReader {
   #partial: Uint8Array = emptyBytes;
   /** Received bytes of the incomplete frame, including its length field. */
   #partialBytes = 0;
-  #held: Uint8Array[] = [];
+  #heldChunks: Uint8Array[] = [];
   #heldBytes = 0;
   #state: 'reading' | 'held' | 'stopped' = 'reading';
 
@@ -40,8 +40,8 @@ export class FrameReader {
   release(out: FrameTarget): void {
     if (this.#state !== 'held') return;
     this.#state = 'reading';
-    const held = this.#held;
-    this.#held = [];
+    const held = this.#heldChunks;
+    this.#heldChunks = [];
     this.#heldBytes = 0;
     for (const chunk of held) this.read(chunk, out);
   }
@@ -49,7 +49,7 @@ export class FrameReader {
   /** Ignores all further bytes. */
   stop(): void {
     this.#state = 'stopped';
-    this.#held = [];
+    this.#heldChunks = [];
     this.#partial = emptyBytes;
     this.#scratch = emptyBytes;
   }
@@ -63,7 +63,7 @@ export class FrameReader {
       const next = at + 3 + length;
       if (next > end) break;
       if (length > this.frameMaxBytes) {
-        this.#refuse(length, out);
+        this.#stopOversized(length, out);
         break;
       }
       at = next;
@@ -101,7 +101,7 @@ export class FrameReader {
       return;
     }
     if (this.#state === 'stopped') return;
-    this.#usePartial(scratchBytes);
+    this.#useScratchAsPartial(scratchBytes);
     if (rest.length >= 3 && !this.#ensureCapacity(readU24(rest, 0), out)) return;
     this.#partial.set(rest, 0);
     this.#partialBytes = rest.length;
@@ -110,19 +110,19 @@ export class FrameReader {
   /** Grows `#partial` for a frame of `length`. Returns false, and stops the reader, if the frame is too large. */
   #ensureCapacity(length: number, out: FrameTarget): boolean {
     if (length > this.frameMaxBytes) {
-      this.#refuse(length, out);
+      this.#stopOversized(length, out);
       return false;
     }
     if (this.#partial.length >= length + 3) return true;
     const needed = length + 3;
-    const longer = new Uint8Array(needed > scratchMaxBytes ? needed : Math.min(scratchMaxBytes, needed * 2));
-    longer.set(this.#partial.subarray(0, this.#partialBytes));
-    this.#partial = longer;
-    if (needed <= scratchMaxBytes) this.#scratch = longer;
+    const grown = new Uint8Array(needed > scratchMaxBytes ? needed : Math.min(scratchMaxBytes, needed * 2));
+    grown.set(this.#partial.subarray(0, this.#partialBytes));
+    this.#partial = grown;
+    if (needed <= scratchMaxBytes) this.#scratch = grown;
     return true;
   }
 
-  #usePartial(byteCount: number): void {
+  #useScratchAsPartial(byteCount: number): void {
     if (this.#scratch.length === 0) this.#scratch = new Uint8Array(byteCount);
     this.#partial = this.#scratch;
   }
@@ -130,13 +130,13 @@ export class FrameReader {
   #hold(chunk: Uint8Array, out: FrameTarget): void {
     this.#heldBytes += chunk.length;
     if (this.#heldBytes > this.frameMaxBytes) {
-      this.#refuse(this.#heldBytes, out);
+      this.#stopOversized(this.#heldBytes, out);
       return;
     }
-    this.#held.push(chunk.slice());
+    this.#heldChunks.push(chunk.slice());
   }
 
-  #refuse(length: number, out: FrameTarget): void {
+  #stopOversized(length: number, out: FrameTarget): void {
     this.stop();
     out.onOversize(length);
   }

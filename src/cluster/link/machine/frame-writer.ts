@@ -37,16 +37,16 @@ export class FrameWriter {
     const metadataBytes = metadata.length;
     const lengthBytes = metadataBytes > 0 ? frame.metadataLengthBytes : 0;
     const frameBytes = frame.headerBytes + lengthBytes + metadataBytes + data.length;
-    const mark = metadataBytes > 0 ? flags | frame.flagMetadata : flags;
+    const allFlags = metadataBytes > 0 ? flags | frame.flagMetadata : flags;
     let at = this.#buffer.reserve(3 + frameBytes);
     const slab = this.#buffer.slab;
-    at = frame.writePrefix(slab, at, frameBytes, id, (frame.typePayload << 10) | mark);
+    at = frame.writePrefix(slab, at, frameBytes, id, (frame.typePayload << 10) | allFlags);
     if (metadataBytes > 0) at = frame.writeBytes(slab, frame.writeU24(slab, at, metadataBytes), metadata);
     frame.writeBytes(slab, at, data);
   }
 
   requestN(id: number, count: number): void {
-    this.#fixed(id, frame.typeRequestN << 10, count);
+    this.#writeU32Frame(id, frame.typeRequestN << 10, count);
   }
 
   cancel(id: number): void {
@@ -77,8 +77,8 @@ export class FrameWriter {
   announceLength(id: number, byteCount: number): void {
     const at = this.#buffer.reserve(frame.prefixBytes + 8);
     const slab = this.#buffer.slab;
-    const mark = (frame.typeExt << 10) | frame.flagIgnore;
-    const end = frame.writePrefix(slab, at, frame.headerBytes + 8, id, mark);
+    const typeAndFlags = (frame.typeExt << 10) | frame.flagIgnore;
+    const end = frame.writePrefix(slab, at, frame.headerBytes + 8, id, typeAndFlags);
     frame.writeU32(slab, frame.writeU32(slab, end, frame.extendedTypeLength), byteCount);
   }
 
@@ -88,7 +88,7 @@ export class FrameWriter {
     this.#buffer.slab.set(bytes, at);
   }
 
-  #fixed(id: number, typeAndFlags: number, value: number): void {
+  #writeU32Frame(id: number, typeAndFlags: number, value: number): void {
     const at = this.#buffer.reserve(frame.prefixBytes + 4);
     const slab = this.#buffer.slab;
     frame.writeU32(slab, frame.writePrefix(slab, at, frame.headerBytes + 4, id, typeAndFlags), value);

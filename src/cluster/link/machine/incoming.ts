@@ -139,8 +139,8 @@ export class Incoming {
 
   #onPayload(id: number, flags: number, view: PayloadView | undefined): void {
     const pending = this.#streams.findPending(id);
-    if (pending !== undefined && view !== undefined && this.#isWhole(flags, view)) {
-      this.#settle(pending, view);
+    if (pending !== undefined && view !== undefined && this.#isSingleFrameResponse(flags, view)) {
+      this.#completePending(pending, view);
       return;
     }
     const stream = this.#findOrCountLate(id);
@@ -151,21 +151,21 @@ export class Incoming {
     }
     // F (more fragments follow) does not count together with C (complete): "A PAYLOAD with both F and C flags set
     // implicitly ignores the F flag" (Handling the Unexpected, 8).
-    const follows = (flags & frame.flagFollows) !== 0 && (flags & frame.flagComplete) === 0;
-    if (stream.assembly === undefined && !follows) {
+    const hasMoreFragments = (flags & frame.flagFollows) !== 0 && (flags & frame.flagComplete) === 0;
+    if (stream.assembly === undefined && !hasMoreFragments) {
       if (view.metadataLength > this.#metadataMaxBytes) this.#refuse(stream, 'too-large');
       else stream.onPayload(flags, view);
     } else if (stream.assembly === undefined && !stream.isReceiving) this.#host.counters.late += 1;
-    else this.#onFragment(stream, flags, follows, view);
+    else this.#onFragment(stream, flags, hasMoreFragments, view);
   }
 
   /** True if a payload is a complete response in one frame, as nearly all are. */
-  #isWhole(flags: number, view: PayloadView): boolean {
+  #isSingleFrameResponse(flags: number, view: PayloadView): boolean {
     if (view.metadataLength > this.#metadataMaxBytes || (flags & frame.flagNext) === 0) return false;
     return (flags & (frame.flagFollows | frame.flagComplete)) !== frame.flagFollows;
   }
 
-  #settle(pending: PendingRequest, view: PayloadView): void {
+  #completePending(pending: PendingRequest, view: PayloadView): void {
     // Remove the request first, so that the sink sees a finished stream.
     this.#streams.removePending(pending);
     try {
@@ -176,18 +176,18 @@ export class Incoming {
     }
   }
 
-  #onFragment(stream: RsocketStream, flags: number, follows: boolean, fragment: PayloadView): void {
+  #onFragment(stream: RsocketStream, flags: number, hasMoreFragments: boolean, fragment: PayloadView): void {
     const result = this.#assemblies.add(stream, flags, fragment);
     if (result !== 'added') {
       this.#refuse(stream, result);
       return;
     }
-    if (follows) return;
+    if (hasMoreFragments) return;
     const assembly = this.#assemblies.take(stream);
     if (assembly === undefined) return;
     const view = assembly.toView(this.#host.view);
     if (assembly.type === frame.typePayload) stream.onPayload(assembly.flags, view);
-    else this.#begin(stream, assembly.flags);
+    else this.#dispatchToAcceptor(stream, assembly.flags);
   }
 
   #refuse(stream: RsocketStream, why: 'too-large' | 'malformed'): void {
@@ -218,12 +218,12 @@ export class Incoming {
     stream.isSending = type !== frame.typeRequestFnf;
     stream.isReceiving = type === frame.typeRequestChannel;
     stream.sendCredit = credit;
-    const follows = (typeAndFlags & frame.flagFollows) !== 0;
+    const hasMoreFragments = (typeAndFlags & frame.flagFollows) !== 0;
     // Only a stream that will get further frames needs a table entry. Its tag, the kind of stream, is 0 until its
     // acceptor is known.
-    if (follows || stream.isSending) this.#streams.add(stream, 0);
-    if (!follows) {
-      this.#begin(stream, typeAndFlags);
+    if (hasMoreFragments || stream.isSending) this.#streams.add(stream, 0);
+    if (!hasMoreFragments) {
+      this.#dispatchToAcceptor(stream, typeAndFlags);
       return;
     }
     // A channel's requester may set C in the first fragment of its request: it then counts for the whole payload.
@@ -231,7 +231,7 @@ export class Incoming {
     if (stream.assembly !== undefined) stream.assembly.type = type;
   }
 
-  #begin(stream: RsocketStream, flags: number): void {
+  #dispatchToAcceptor(stream: RsocketStream, flags: number): void {
     try {
       stream.sink = this.#host.accept(stream);
     } catch (error) {

@@ -12,7 +12,7 @@ export interface RefusedPayload {
   readonly type: number;
 }
 
-interface Unfinished {
+interface UnfinishedPayload {
   /** The fragments received so far. */
   assembly: Assembly | undefined;
   /** The first frame, up to where its payload begins. */
@@ -32,8 +32,8 @@ const droppedMax = 1024;
 export class JoinedFrames {
   readonly #assemblies: Assemblies;
   readonly #options: EngineOptions;
-  readonly #unfinished = new Map<number, Unfinished>();
-  readonly #dropped = new BoundedMap<number, true>(droppedMax);
+  readonly #unfinished = new Map<number, UnfinishedPayload>();
+  readonly #droppedIds = new BoundedMap<number, true>(droppedMax);
   readonly #view = new PayloadView();
 
   constructor(options: EngineOptions, pool: SlabPool) {
@@ -58,21 +58,21 @@ export class JoinedFrames {
     // and `flagComplete` counts as the last fragment.
     const flags = (((bytes[4] ?? 0) << 8) | (bytes[5] ?? 0)) & 0x3ff;
     const follows = (flags & (frame.flagFollows | frame.flagComplete)) === frame.flagFollows;
-    if (this.#dropped.get(id) === true) {
-      if (!follows) this.#dropped.delete(id);
+    if (this.#droppedIds.get(id) === true) {
+      if (!follows) this.#droppedIds.delete(id);
       return undefined;
     }
-    const taken = this.#add(id, bytes, { headBytes, flags, follows });
-    if (typeof taken !== 'string') return taken;
-    const first = this.#unfinished.get(id)?.head ?? bytes;
-    this.#forget(id);
-    if (follows) this.#dropped.set(id, true);
-    return { why: taken, type: typeOf(first) };
+    const result = this.#add(id, bytes, { headBytes, flags, follows });
+    if (typeof result !== 'string') return result;
+    const firstFrame = this.#unfinished.get(id)?.head ?? bytes;
+    this.#discardUnfinished(id);
+    if (follows) this.#droppedIds.set(id, true);
+    return { why: result, type: typeOf(firstFrame) };
   }
 
   /** Drops the unfinished payload of a stream that has ended, and its remaining fragments. */
   drop(id: number): void {
-    if (this.#forget(id)) this.#dropped.set(id, true);
+    if (this.#discardUnfinished(id)) this.#droppedIds.set(id, true);
   }
 
   #add(
@@ -100,7 +100,7 @@ export class JoinedFrames {
     return assembly && toFrame(unfinished.head, assembly);
   }
 
-  #forget(id: number): boolean {
+  #discardUnfinished(id: number): boolean {
     const unfinished = this.#unfinished.get(id);
     if (unfinished !== undefined) this.#assemblies.take(unfinished)?.drop();
     return this.#unfinished.delete(id);
@@ -124,11 +124,11 @@ function toFrame(head: Uint8Array, assembly: Assembly): Uint8Array {
   const { bytes, metadataLength } = assembly.toView(new PayloadView());
   const flags = assembly.flags & ~frame.flagFollows;
   const lengthBytes = (flags & frame.flagMetadata) === 0 ? 0 : frame.metadataLengthBytes;
-  const whole = new Uint8Array(head.length + lengthBytes + bytes.length);
-  whole.set(head);
+  const frameBytes = new Uint8Array(head.length + lengthBytes + bytes.length);
+  frameBytes.set(head);
   // Overwrite type and flags with the combined flags of all fragments.
-  whole.set([(typeOf(head) << 2) | (flags >>> 8), flags], 4);
-  if (lengthBytes > 0) frame.writeU24(whole, head.length, metadataLength);
-  whole.set(bytes, head.length + lengthBytes);
-  return whole;
+  frameBytes.set([(typeOf(head) << 2) | (flags >>> 8), flags], 4);
+  if (lengthBytes > 0) frame.writeU24(frameBytes, head.length, metadataLength);
+  frameBytes.set(bytes, head.length + lengthBytes);
+  return frameBytes;
 }

@@ -52,8 +52,8 @@ export class LongPayloads<T extends LongSender> {
   readonly #fragmentMaxBytes: number;
   /** True if the peer supports the frame that announces a payload's length after its first fragment. */
   isAnnouncing = false;
-  #ring: T[] = [];
-  #next = 0;
+  #activeStreams: T[] = [];
+  #nextIndex = 0;
   #waitingBytes = 0;
 
   constructor(buffer: SendBuffer, writer: FrameWriter, fragmentMaxBytes: number) {
@@ -63,7 +63,7 @@ export class LongPayloads<T extends LongSender> {
   }
 
   get isEmpty(): boolean {
-    return this.#ring.length === 0;
+    return this.#activeStreams.length === 0;
   }
 
   /** Payload bytes that are not yet encoded. */
@@ -79,7 +79,7 @@ export class LongPayloads<T extends LongSender> {
       return;
     }
     stream.longPayloads = [payload];
-    this.#ring.push(stream);
+    this.#activeStreams.push(stream);
   }
 
   /** Drops the payloads of a stream. */
@@ -87,36 +87,36 @@ export class LongPayloads<T extends LongSender> {
     if (stream.longPayloads === undefined) return;
     for (const payload of stream.longPayloads) this.#waitingBytes -= unsentBytes(payload);
     stream.longPayloads = undefined;
-    const index = this.#ring.indexOf(stream);
+    const index = this.#activeStreams.indexOf(stream);
     if (index < 0) return;
-    this.#ring.splice(index, 1);
-    if (index < this.#next) this.#next -= 1;
+    this.#activeStreams.splice(index, 1);
+    if (index < this.#nextIndex) this.#nextIndex -= 1;
   }
 
   /** Writes one fragment of the next stream. Returns that stream if its queue is now empty, otherwise `undefined`. */
   writeOne(): T | undefined {
-    if (this.#next >= this.#ring.length) this.#next = 0;
-    const stream = this.#ring[this.#next];
+    if (this.#nextIndex >= this.#activeStreams.length) this.#nextIndex = 0;
+    const stream = this.#activeStreams[this.#nextIndex];
     const payload = stream?.longPayloads?.[0];
     if (stream === undefined || payload === undefined) return undefined;
     if (!this.#writeFragment(stream, payload)) {
-      this.#next += 1;
+      this.#nextIndex += 1;
       return undefined;
     }
     if (stream.requestEnd === Infinity) stream.requestEnd = this.#buffer.encodedBytes;
     stream.longPayloads?.shift();
     if (stream.longPayloads?.length !== 0) {
-      this.#next += 1;
+      this.#nextIndex += 1;
       return undefined;
     }
     stream.longPayloads = undefined;
-    this.#ring.splice(this.#next, 1);
+    this.#activeStreams.splice(this.#nextIndex, 1);
     return stream;
   }
 
   clear(): void {
-    for (const stream of this.#ring) stream.longPayloads = undefined;
-    this.#ring = [];
+    for (const stream of this.#activeStreams) stream.longPayloads = undefined;
+    this.#activeStreams = [];
     this.#waitingBytes = 0;
   }
 
@@ -124,31 +124,31 @@ export class LongPayloads<T extends LongSender> {
   #writeFragment(stream: T, payload: LongPayload): boolean {
     const { metadata, data, rest } = payload;
     const dataLength = data.length + rest.length;
-    const metadataPart = Math.min(metadata.length - payload.metadataSent, this.#fragmentMaxBytes);
-    const dataPart = Math.min(dataLength - payload.dataSent, this.#fragmentMaxBytes - metadataPart);
+    const metadataPartBytes = Math.min(metadata.length - payload.metadataSent, this.#fragmentMaxBytes);
+    const dataPartBytes = Math.min(dataLength - payload.dataSent, this.#fragmentMaxBytes - metadataPartBytes);
     const isLast =
-      payload.metadataSent + metadataPart === metadata.length && payload.dataSent + dataPart === dataLength;
+      payload.metadataSent + metadataPartBytes === metadata.length && payload.dataSent + dataPartBytes === dataLength;
     let flags = payload.flags & (isLast ? flagNext | flagComplete : flagNext);
     if (!isLast) flags |= flagFollows;
-    if (metadataPart > 0) flags |= flagMetadata;
+    if (metadataPartBytes > 0) flags |= flagMetadata;
     const creditBytes = payload.credit > 0 ? 4 : 0;
-    const lengthBytes = metadataPart > 0 ? metadataLengthBytes : 0;
-    const frameBytes = headerBytes + creditBytes + lengthBytes + metadataPart + dataPart;
+    const lengthBytes = metadataPartBytes > 0 ? metadataLengthBytes : 0;
+    const frameBytes = headerBytes + creditBytes + lengthBytes + metadataPartBytes + dataPartBytes;
     // Reserve only the 3-byte length and the header. The payload bytes are written after it.
-    const at = this.#buffer.reserve(frameBytes - metadataPart - dataPart + 3);
+    const at = this.#buffer.reserve(frameBytes - metadataPartBytes - dataPartBytes + 3);
     const slab = this.#buffer.slab;
     let end = writePrefix(slab, at, frameBytes, stream.id, (payload.type << 10) | flags);
     if (creditBytes > 0) end = writeU32(slab, end, payload.credit);
-    if (lengthBytes > 0) writeU24(slab, end, metadataPart);
-    this.#passPart(metadata, payload.metadataSent, metadataPart);
-    const headPart = Math.max(0, Math.min(dataPart, data.length - payload.dataSent));
-    this.#passPart(data, payload.dataSent, headPart);
-    this.#passPart(rest, payload.dataSent + headPart - data.length, dataPart - headPart);
+    if (lengthBytes > 0) writeU24(slab, end, metadataPartBytes);
+    this.#writePart(metadata, payload.metadataSent, metadataPartBytes);
+    const bytesFromData = Math.max(0, Math.min(dataPartBytes, data.length - payload.dataSent));
+    this.#writePart(data, payload.dataSent, bytesFromData);
+    this.#writePart(rest, payload.dataSent + bytesFromData - data.length, dataPartBytes - bytesFromData);
     const isFirst = payload.metadataSent + payload.dataSent === 0;
-    payload.metadataSent += metadataPart;
-    payload.dataSent += dataPart;
+    payload.metadataSent += metadataPartBytes;
+    payload.dataSent += dataPartBytes;
     if (isFirst && !isLast && this.isAnnouncing) this.#writer.announceLength(stream.id, metadata.length + dataLength);
-    this.#waitingBytes -= metadataPart + dataPart;
+    this.#waitingBytes -= metadataPartBytes + dataPartBytes;
     // Only the first fragment of a request has the request's type and request-n; all others are PAYLOAD frames.
     if (payload.type !== typePayload) {
       payload.type = typePayload;
@@ -159,7 +159,7 @@ export class LongPayloads<T extends LongSender> {
   }
 
   /** Writes a part of a payload: a large one by reference, a small one by copying it into the slab. */
-  #passPart(source: Uint8Array, start: number, length: number): void {
+  #writePart(source: Uint8Array, start: number, length: number): void {
     if (length === 0) return;
     const end = start + length;
     if (length > copyMaxBytes) {

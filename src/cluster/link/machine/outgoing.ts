@@ -27,19 +27,19 @@ export class Outgoing {
   readonly #flushSoon: (isLone: boolean) => void;
   readonly #buffer: SendBuffer;
   readonly #writer: FrameWriter;
-  readonly #long: LongPayloads<RsocketStream>;
+  readonly #longPayloads: LongPayloads<RsocketStream>;
   readonly #flowWindow: FlowWindow;
   /** Streams to notify when backpressure ends. */
-  #waiting: RsocketStream[] = [];
+  #waitingStreams: RsocketStream[] = [];
   #isChoked = false;
   #isFlushDue = false;
   /**
-   * Frames written since the last read. `#framesBefore` is the count of the previous such interval that had any. If
+   * Frames written since the last read. `#framesInPreviousInterval` is the count of the previous such interval that had any. If
    * both are 1, single writes alternate with reads, as in one call after another, so a flush need not wait for more
    * frames.
    */
-  #frames = 0;
-  #framesBefore = 0;
+  #framesSinceRead = 0;
+  #framesInPreviousInterval = 0;
 
   /**
    * `flushSoon` MUST cause one call of `flush`, never synchronously. Its `isLone` is true if no second frame is
@@ -51,7 +51,7 @@ export class Outgoing {
     this.#flushSoon = flushSoon;
     this.#buffer = new SendBuffer(target, pool);
     this.#writer = new FrameWriter(this.#buffer);
-    this.#long = new LongPayloads(this.#buffer, this.#writer, options.fragmentMaxBytes);
+    this.#longPayloads = new LongPayloads(this.#buffer, this.#writer, options.fragmentMaxBytes);
     this.#flowWindow = new FlowWindow(options.longWindowBytes);
   }
 
@@ -59,21 +59,21 @@ export class Outgoing {
    * Enables the extensions for large payloads: length announcements and flow-control probes. The peer must support
    * them.
    */
-  trust(): void {
-    this.#long.isAnnouncing = true;
+  enableExtensions(): void {
+    this.#longPayloads.isAnnouncing = true;
     this.#flowWindow.isOn = true;
   }
 
   /** Records that bytes from the peer have arrived. */
   onRead(): void {
-    if (this.#frames > 0) this.#framesBefore = this.#frames;
-    this.#frames = 0;
+    if (this.#framesSinceRead > 0) this.#framesInPreviousInterval = this.#framesSinceRead;
+    this.#framesSinceRead = 0;
   }
 
   /** Handles the echo of a flow-control probe, a numbered KEEPALIVE that shows how far the peer has read. */
   onProbe(now: MonotonicMs, probe: number): void {
     this.#flowWindow.onEcho(now, probe);
-    if (!this.#long.isEmpty && this.#mayPump()) this.#requestFlush();
+    if (!this.#longPayloads.isEmpty && this.#canWriteFragments()) this.#requestFlush();
   }
 
   /** True while the connection's buffer is above the high-water mark. */
@@ -83,7 +83,7 @@ export class Outgoing {
 
   /** Bytes that the operating system has not taken, including long payloads that are not yet encoded. */
   get bufferedBytes(): number {
-    return this.#buffer.waitingBytes + this.#long.waitingBytes;
+    return this.#buffer.waitingBytes + this.#longPayloads.waitingBytes;
   }
 
   /** True while so many bytes are buffered that no stream may be opened. */
@@ -93,7 +93,7 @@ export class Outgoing {
 
   /** True if every byte has been written to the connection. */
   get isFlushed(): boolean {
-    return this.#buffer.isEmpty && this.#long.isEmpty;
+    return this.#buffer.isEmpty && this.#longPayloads.isEmpty;
   }
 
   /**
@@ -124,7 +124,7 @@ export class Outgoing {
     } else {
       stream.requestEnd = Infinity;
       const joined = prefix < 0 ? metadata : withPrefix(prefix, metadata);
-      this.#long.add(stream, longPayload({ type, flags: 0, credit, metadata: joined, data }));
+      this.#longPayloads.add(stream, longPayload({ type, flags: 0, credit, metadata: joined, data }));
     }
     this.#onFrameWritten();
   }
@@ -147,7 +147,7 @@ export class Outgoing {
 
   payload(stream: RsocketStream, flags: number, metadata: Uint8Array, data: Uint8Array): void {
     if (stream.longPayloads !== undefined || metadata.length + data.length > this.#options.longPayloadBytes) {
-      this.#long.add(stream, longPayload({ type: typePayload, flags, credit: 0, metadata, data }));
+      this.#longPayloads.add(stream, longPayload({ type: typePayload, flags, credit: 0, metadata, data }));
     } else {
       this.#writer.payload(stream.id, flags, metadata, data);
       this.#flowWindow.onShortFrame();
@@ -157,7 +157,7 @@ export class Outgoing {
 
   /** Queues an item whose data is in two parts. */
   joined(stream: RsocketStream, data: Uint8Array, rest: Uint8Array): void {
-    this.#long.add(
+    this.#longPayloads.add(
       stream,
       longPayload({ type: typePayload, flags: flagNext, credit: 0, metadata: emptyBytes, data }, rest),
     );
@@ -203,60 +203,62 @@ export class Outgoing {
     if (first === undefined) return;
     // The first queued payload keeps its request type until its first fragment is written.
     if (first.type !== typePayload) stream.requestEnd = neverWritten;
-    this.#long.drop(stream);
+    this.#longPayloads.drop(stream);
   }
 
   /** Registers a stream whose `credit` was 0 only because of backpressure, to notify it later. */
   wait(stream: RsocketStream): void {
     if (stream.isWaiting) return;
     stream.isWaiting = true;
-    this.#waiting.push(stream);
+    this.#waitingStreams.push(stream);
   }
 
   /** Sends what is encoded, and the next part of long payloads. `whenSent` is called with each stream whose payloads are all sent. */
   flush(now: MonotonicMs, whenSent: (stream: RsocketStream) => void): void {
     this.#isFlushDue = false;
-    if (!this.#long.isEmpty) this.#pump(now, whenSent);
+    if (!this.#longPayloads.isEmpty) this.#writeFragments(now, whenSent);
     this.#buffer.flush();
     this.#isChoked = this.#target.bufferedBytes > this.#options.highWaterBytes;
-    if (!this.#long.isEmpty && this.#target.bufferedBytes === 0 && this.#flowWindow.isOpen) this.#requestFlush();
-    if (!this.#isChoked && this.#waiting.length > 0) this.#wakeWaiting();
+    if (!this.#longPayloads.isEmpty && this.#target.bufferedBytes === 0 && this.#flowWindow.isOpen) {
+      this.#requestFlush();
+    }
+    if (!this.#isChoked && this.#waitingStreams.length > 0) this.#wakeWaiting();
   }
 
   /** Releases backpressure after the operating system has taken all bytes. */
   drained(): void {
     this.#buffer.drained();
     this.#isChoked = false;
-    if (!this.#long.isEmpty) this.#requestFlush();
+    if (!this.#longPayloads.isEmpty) this.#requestFlush();
     this.#wakeWaiting();
   }
 
   /** Drops everything that is not yet sent. */
   close(): void {
-    this.#long.clear();
+    this.#longPayloads.clear();
     this.#buffer.clear();
-    this.#waiting = [];
+    this.#waitingStreams = [];
   }
 
   /** Writes fragments of long payloads, as far as the limit per turn and the flow window allow. */
-  #pump(now: MonotonicMs, whenSent: (stream: RsocketStream) => void): void {
+  #writeFragments(now: MonotonicMs, whenSent: (stream: RsocketStream) => void): void {
     const endBytes = this.#buffer.encodedBytes + this.#options.turnMaxBytes;
-    while (!this.#long.isEmpty && this.#buffer.encodedBytes < endBytes && this.#mayPump()) {
+    while (!this.#longPayloads.isEmpty && this.#buffer.encodedBytes < endBytes && this.#canWriteFragments()) {
       const before = this.#buffer.encodedBytes;
-      const sent = this.#long.writeOne();
+      const finishedStream = this.#longPayloads.writeOne();
       const probe = this.#flowWindow.onWritten(now, this.#buffer.encodedBytes - before);
       if (probe > 0) this.#writer.keepAlive(flagRespond, probeBytes(probe));
-      if (sent !== undefined) whenSent(sent);
+      if (finishedStream !== undefined) whenSent(finishedStream);
     }
   }
 
-  #mayPump(): boolean {
+  #canWriteFragments(): boolean {
     return this.#flowWindow.isOpen && this.#target.bufferedBytes < this.#options.turnMaxBytes;
   }
 
   #wakeWaiting(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
+    const waiting = this.#waitingStreams;
+    this.#waitingStreams = [];
     for (const stream of waiting) {
       if (!stream.isWaiting) continue;
       stream.isWaiting = false;
@@ -267,8 +269,12 @@ export class Outgoing {
 
   #onFrameWritten(): void {
     if (this.#target.bufferedBytes > this.#options.highWaterBytes) this.#isChoked = true;
-    this.#frames += 1;
-    if (!this.#isFlushDue) this.#requestFlush(this.#frames === 1 && this.#framesBefore === 1 && this.#long.isEmpty);
+    this.#framesSinceRead += 1;
+    if (!this.#isFlushDue) {
+      this.#requestFlush(
+        this.#framesSinceRead === 1 && this.#framesInPreviousInterval === 1 && this.#longPayloads.isEmpty,
+      );
+    }
   }
 
   #requestFlush(isLone = false): void {

@@ -64,7 +64,7 @@ export class PendingRequest implements Stream {
     const stream = new RsocketStream(this.#host, this.id, 'response', true);
     stream.sink = this.sink;
     // The peer may send one item, the response.
-    stream.granted = 1;
+    stream.receiveCredit = 1;
     stream.isReceiving = true;
     stream.requestEnd = this.requestEnd;
     return stream;

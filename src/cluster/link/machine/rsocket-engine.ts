@@ -81,11 +81,11 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   readonly #effects: RsocketEffects;
   readonly #options: EngineOptions;
   readonly #reader: FrameReader;
-  readonly #out: Outgoing;
+  readonly #outgoing: Outgoing;
 
   readonly #streams: Streams;
   readonly #incoming: Incoming;
-  readonly #connection: ConnectionFrames;
+  readonly #connectionFrames: ConnectionFrames;
   /** An already ended stream, returned for every small fire-and-forget request to avoid an allocation. */
   readonly #endedStream: RsocketStream;
   #now: MonotonicMs;
@@ -97,10 +97,10 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.#options = options;
     this.#now = deps.now;
     this.#reader = new FrameReader(options.untrustedFrameMaxBytes);
-    this.#out = new Outgoing(deps.target, deps.pool, options, (isLone) => deps.effects.flushSoon(isLone));
+    this.#outgoing = new Outgoing(deps.target, deps.pool, options, (isLone) => deps.effects.flushSoon(isLone));
     this.#streams = new Streams(deps.isClient, options.firstStreamId);
     this.#incoming = new Incoming({ host: this, streams: this.#streams, pool: deps.pool }, options);
-    this.#connection = new ConnectionFrames(this, { effects: deps.effects, isClient: deps.isClient });
+    this.#connectionFrames = new ConnectionFrames(this, { effects: deps.effects, isClient: deps.isClient });
     this.#endedStream = new RsocketStream(this, 0, 'fire-and-forget', true);
   }
 
@@ -109,17 +109,17 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
    * otherwise never stop.
    */
   get isChoked(): boolean {
-    return this.#out.isChoked || this.#state === 'closed';
+    return this.#outgoing.isChoked || this.#state === 'closed';
   }
 
   /** Bytes that the operating system has not taken. */
   get bufferedBytes(): number {
-    return this.#out.bufferedBytes;
+    return this.#outgoing.bufferedBytes;
   }
 
   /** True if every byte has been written to the connection. */
   get isFlushed(): boolean {
-    return this.#out.isFlushed;
+    return this.#outgoing.isFlushed;
   }
 
   /** Number of open streams, opened by either side. */
@@ -140,7 +140,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   /** Opens the connection of a client. */
   start(setup: Setup): void {
     this.#state = 'open';
-    this.#out.raw(encodeSetup(setup));
+    this.#outgoing.raw(encodeSetup(setup));
   }
 
   /** Accepts the SETUP for which `onSetup` returned `'wait'`, and continues with the frames after it. */
@@ -162,13 +162,13 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   trust(capabilities: ReadonlySet<string> = noCapabilities, payloadMaxBytes?: number): void {
     if (payloadMaxBytes !== undefined) this.#incoming.limit(payloadMaxBytes);
     this.#reader.frameMaxBytes = this.#options.frameMaxBytes;
-    if (capabilities.has(longCapability)) this.#out.trust();
+    if (capabilities.has(longCapability)) this.#outgoing.enableExtensions();
   }
 
   /** Reads received bytes; they are valid only during the call. */
   receive(now: MonotonicMs, bytes: Uint8Array): void {
     this.#now = now;
-    this.#out.onRead();
+    this.#outgoing.onRead();
     // Lets readers of the view recognise payloads that come from the same received chunk.
     this.view.chunk = bytes;
     this.view.chunkNumber += 1;
@@ -183,32 +183,32 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
    */
   open(tag: number, request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full' {
     if (this.#state !== 'open') return 'down';
-    if (this.#streams.localCount >= this.#options.streamsMax || this.#out.isFull) return 'full';
+    if (this.#streams.localCount >= this.#options.streamsMax || this.#outgoing.isFull) return 'full';
 
     const { interaction, metadata, data } = request;
     const isOneWay = interaction === 'fire-and-forget';
     const isResponse = interaction === 'response';
-    if ((isResponse || isOneWay) && !this.#out.isLong(metadata, data)) {
+    if ((isResponse || isOneWay) && !this.#outgoing.isLong(metadata, data)) {
       if (isResponse) return this.#openPendingRequest(tag, metadata, data, sink);
-      this.#out.shortRequest(this.#streams.takeId(), frame.typeRequestFnf, tag, metadata, data);
+      this.#outgoing.shortRequest(this.#streams.takeId(), frame.typeRequestFnf, tag, metadata, data);
       return this.#endedStream;
     }
     const stream = new RsocketStream(this, this.#streams.takeId(), interaction, true);
     stream.sink = sink;
     const credit = isResponse ? 1 : toCredit(request.credit);
-    // `granted` is the number of items that the peer may send.
-    stream.granted = credit;
+    // `receiveCredit` is the number of items that the peer may send.
+    stream.receiveCredit = credit;
     stream.isReceiving = !isOneWay;
     stream.isSending = interaction === 'channel';
     this.#streams.add(stream, tag < 0 ? 0 : tag);
-    this.#out.request(stream, requestTypes[interaction], isOneWay || isResponse ? 0 : credit, tag, metadata, data);
+    this.#outgoing.request(stream, requestTypes[interaction], isOneWay || isResponse ? 0 : credit, tag, metadata, data);
     return stream;
   }
 
   #openPendingRequest(tag: number, metadata: Uint8Array, data: Uint8Array, sink: StreamSink): Stream {
     const pending = new PendingRequest(this, this.#streams.takeId(), tag < 0 ? 0 : tag, sink);
     this.#streams.addPending(pending);
-    pending.requestEnd = this.#out.shortRequest(pending.id, frame.typeRequestResponse, tag, metadata, data);
+    pending.requestEnd = this.#outgoing.shortRequest(pending.id, frame.typeRequestResponse, tag, metadata, data);
     return pending;
   }
 
@@ -224,23 +224,23 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
 
   /** Sets the tag of a stream that the peer opened. */
   mark(stream: RsocketStream, tag: number): void {
-    this.#streams.mark(stream, tag);
+    this.#streams.setTag(stream, tag);
   }
 
   /** Sends what is encoded. The owner calls it once after each `flushSoon`. */
   flush(now: MonotonicMs): void {
     this.#now = now;
-    if (this.#state !== 'closed') this.#out.flush(now, this.#whenSent);
+    if (this.#state !== 'closed') this.#outgoing.flush(now, this.#onStreamSent);
   }
 
   /** Called when the connection's `bufferedBytes` is 0 again. */
   drained(): void {
-    if (this.#state !== 'closed') this.#out.drained();
+    if (this.#state !== 'closed') this.#outgoing.drained();
   }
 
   /** Sends a KEEPALIVE that requests a response. */
   keepAlive(): void {
-    if (this.#state === 'open') this.#out.keepAlive(true, emptyBytes);
+    if (this.#state === 'open') this.#outgoing.keepAlive(true, emptyBytes);
   }
 
   /** Sends an ERROR and ends the connection. Calls `onEnd`. */
@@ -264,10 +264,10 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.freeze();
     for (const stream of this.#streams.all()) {
       // A listener may already have ended a later stream, which is then no longer in the table (`isListed`).
-      if (stream.isListed) stream.onLinkEnd(reason, !stream.isRequester || this.#out.wasWritten(stream));
+      if (stream.isListed) stream.onLinkEnd(reason, !stream.isRequester || this.#outgoing.wasWritten(stream));
       yield;
     }
-    this.#out.close();
+    this.#outgoing.close();
   }
 
   // Implementation of `FrameTarget`.
@@ -279,9 +279,9 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
       return;
     }
     const typeAndFlags = ((bytes[start + 4] ?? 0) << 8) | (bytes[start + 5] ?? 0);
-    if (this.#state === 'setup') this.#connection.onFirstFrame(id, typeAndFlags, bytes.subarray(start, end));
-    else if (id === 0) this.#connection.onFrame(typeAndFlags, bytes, start, end);
-    else if (!this.#incoming.onFrame(id, bytes, start, end)) this.#connection.onUnexpectedFrame(typeAndFlags);
+    if (this.#state === 'setup') this.#connectionFrames.onFirstFrame(id, typeAndFlags, bytes.subarray(start, end));
+    else if (id === 0) this.#connectionFrames.onFrame(typeAndFlags, bytes, start, end);
+    else if (!this.#incoming.onFrame(id, bytes, start, end)) this.#connectionFrames.onUnexpectedFrame(typeAndFlags);
     this.hasReceivedFrame = true;
   }
 
@@ -292,18 +292,18 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
 
   // Implementation of `ConnectionHost`.
 
-  beginOpen(waits: boolean): void {
-    this.#state = waits ? 'held' : 'open';
-    if (waits) this.#reader.hold();
+  beginOpen(isAwaitingOwner: boolean): void {
+    this.#state = isAwaitingOwner ? 'held' : 'open';
+    if (isAwaitingOwner) this.#reader.hold();
   }
 
   onProbe(probe: number): void {
-    this.#out.onProbe(this.#now, probe);
+    this.#outgoing.onProbe(this.#now, probe);
   }
 
   echoKeepAlive(data: Uint8Array): void {
     if (this.#state !== 'open') return;
-    this.#out.keepAlive(false, data);
+    this.#outgoing.keepAlive(false, data);
     this.#checkUnreadResponses();
   }
 
@@ -314,20 +314,20 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   // Implementation of `StreamHost`.
 
   waitForCredit(stream: RsocketStream): void {
-    this.#out.wait(stream);
+    this.#outgoing.wait(stream);
   }
 
   sendPayload(stream: RsocketStream, flags: number, metadata: Uint8Array, data: Uint8Array): void {
-    if (this.#state === 'open') this.#out.payload(stream, flags, metadata, data);
+    if (this.#state === 'open') this.#outgoing.payload(stream, flags, metadata, data);
   }
 
   sendJoined(stream: RsocketStream, head: Uint8Array, rest: Uint8Array): void {
-    if (this.#state === 'open') this.#out.joined(stream, head, rest);
+    if (this.#state === 'open') this.#outgoing.joined(stream, head, rest);
   }
 
   /** True if sending this data would retain a reference to it instead of copying it. */
   keeps(stream: RsocketStream, data: Uint8Array): boolean {
-    return stream.longPayloads !== undefined || this.#out.isLong(emptyBytes, data);
+    return stream.longPayloads !== undefined || this.#outgoing.isLong(emptyBytes, data);
   }
 
   sendError(stream: RsocketStream, code: number, data: Uint8Array): void {
@@ -335,11 +335,11 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   }
 
   sendRequestN(stream: RsocketStream, count: number): void {
-    if (this.#state === 'open') this.#out.requestN(stream, count);
+    if (this.#state === 'open') this.#outgoing.requestN(stream, count);
   }
 
   sendCancel(stream: RsocketStream): void {
-    if (this.#state === 'open') this.#out.cancel(stream);
+    if (this.#state === 'open') this.#outgoing.cancel(stream);
   }
 
   /** Cancels a pending request. The comparison of sinks guards against an id that was reused. */
@@ -353,7 +353,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   }
 
   dropPayloads(stream: RsocketStream): void {
-    this.#out.drop(stream);
+    this.#outgoing.drop(stream);
   }
 
   release(stream: RsocketStream): void {
@@ -361,7 +361,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.#streams.remove(stream);
     stream.isWaiting = false;
     if (stream.assembly !== undefined) this.#incoming.dropAssembly(stream);
-    if (stream.longPayloads !== undefined) this.#out.drop(stream);
+    if (stream.longPayloads !== undefined) this.#outgoing.drop(stream);
   }
 
   releaseIfDone(stream: RsocketStream): void {
@@ -388,7 +388,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
 
   sendErrorFrame(id: number, code: number, data: Uint8Array): void {
     if (this.#state !== 'open') return;
-    this.#out.error(id, code, data);
+    this.#outgoing.error(id, code, data);
     this.#checkUnreadResponses();
   }
 
@@ -397,12 +397,12 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
    * process.
    */
   #checkUnreadResponses(): void {
-    if (this.#out.isChoked && this.#out.isFull) {
+    if (this.#outgoing.isChoked && this.#outgoing.isFull) {
       this.shut(frame.connectionErrorCodes.connectionError, 'answers are not read');
     }
   }
 
-  readonly #whenSent = (stream: RsocketStream): void => {
+  readonly #onStreamSent = (stream: RsocketStream): void => {
     this.releaseIfDone(stream);
     if (!stream.isWaiting) return;
     stream.isWaiting = false;
@@ -411,8 +411,8 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
 
   #end(end: EngineEnd): void {
     if (this.#state === 'closed') return;
-    if (end.by === 'self') this.#out.error(0, end.code, textToBytes(end.text));
-    this.#out.flush(this.#now, this.#whenSent);
+    if (end.by === 'self') this.#outgoing.error(0, end.code, textToBytes(end.text));
+    this.#outgoing.flush(this.#now, this.#onStreamSent);
     this.#state = 'closed';
     this.#reader.stop();
     this.#effects.onEnd(end);

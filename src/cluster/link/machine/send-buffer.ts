@@ -7,17 +7,17 @@ import { emptyBytes } from '../../../base/bytes.js';
  * parts of a slab.
  *
  * The connection may use the written bytes until its `bufferedBytes` is 0 again. So a slab returns to the pool
- * immediately only if the operating system took everything; otherwise it waits in `#lent`. An idle connection holds no
+ * immediately only if the operating system took everything; otherwise it waits in `#slabsInUse`. An idle connection holds no
  * slab, because a node may have hundreds of connections.
  */
 export class SendBuffer {
   readonly #target: ByteTarget;
   readonly #pool: SlabPool;
-  #lent: Uint8Array[] = [];
+  #slabsInUse: Uint8Array[] = [];
   #writtenBytes = 0;
-  /** Start of the unwritten bytes in `slab`. They end at `#at`. */
+  /** Start of the unwritten bytes in `slab`. They end at `#end`. */
   #start = 0;
-  #at = 0;
+  #end = 0;
   /** The current slab; empty while nothing waits. `reserve` changes it, so read it after that call. */
   slab: Uint8Array = emptyBytes;
 
@@ -33,7 +33,7 @@ export class SendBuffer {
 
   /** Count of all bytes encoded so far, written or not. */
   get encodedBytes(): number {
-    return this.#writtenBytes + this.#at - this.#start;
+    return this.#writtenBytes + this.#end - this.#start;
   }
 
   /** Count of all bytes written to the connection so far. */
@@ -43,11 +43,11 @@ export class SendBuffer {
 
   /** Bytes that the operating system has not taken. */
   get waitingBytes(): number {
-    return this.#target.bufferedBytes + this.#at - this.#start;
+    return this.#target.bufferedBytes + this.#end - this.#start;
   }
 
   get isEmpty(): boolean {
-    return this.#at === this.#start;
+    return this.#end === this.#start;
   }
 
   /**
@@ -55,11 +55,11 @@ export class SendBuffer {
    * `byteCount` above the slab size gets a buffer of its own rather than an exception.
    */
   reserve(byteCount: number): number {
-    if (this.#at - this.#start >= flushBytes && this.#shouldFlushBefore(byteCount)) this.flush();
-    if (this.#at + byteCount > this.slab.length) this.#makeSpace(byteCount);
-    const at = this.#at;
+    if (this.#end - this.#start >= flushBytes && this.#shouldFlushBefore(byteCount)) this.flush();
+    if (this.#end + byteCount > this.slab.length) this.#makeSpace(byteCount);
+    const at = this.#end;
     if (at === this.#start) this.#pool.buffersWaiting += 1;
-    this.#at = at + byteCount;
+    this.#end = at + byteCount;
     return at;
   }
 
@@ -72,10 +72,10 @@ export class SendBuffer {
 
   /** Writes what is encoded to the connection. */
   flush(): void {
-    if (this.#at === this.#start) return;
-    const bytes = this.slab.subarray(this.#start, this.#at);
+    if (this.#end === this.#start) return;
+    const bytes = this.slab.subarray(this.#start, this.#end);
     this.#writtenBytes += bytes.length;
-    this.#start = this.#at;
+    this.#start = this.#end;
     this.#pool.buffersWaiting -= 1;
     this.#target.write(bytes);
     if (this.#target.bufferedBytes === 0) this.drained();
@@ -83,20 +83,20 @@ export class SendBuffer {
 
   /** Returns slabs to the pool, after the connection's `bufferedBytes` has reached 0. */
   drained(): void {
-    for (const slab of this.#lent) this.#pool.give(slab);
-    if (this.#lent.length > 0) this.#lent = [];
-    if (this.#at !== this.#start) return;
+    for (const slab of this.#slabsInUse) this.#pool.give(slab);
+    if (this.#slabsInUse.length > 0) this.#slabsInUse = [];
+    if (this.#end !== this.#start) return;
     this.#pool.give(this.slab);
     this.slab = emptyBytes;
     this.#start = 0;
-    this.#at = 0;
+    this.#end = 0;
   }
 
   /** Drops what is not written. The connection may still use the slabs, so none goes back to the pool. */
   clear(): void {
-    this.#lent = [];
-    if (this.#at !== this.#start) this.#pool.buffersWaiting -= 1;
-    this.#at = this.#start;
+    this.#slabsInUse = [];
+    if (this.#end !== this.#start) this.#pool.buffersWaiting -= 1;
+    this.#end = this.#start;
   }
 
   /**
@@ -104,17 +104,17 @@ export class SendBuffer {
    * added.
    */
   #shouldFlushBefore(byteCount: number): boolean {
-    if (this.#pool.buffersWaiting > fewBuffers) return false;
-    return byteCount < shortFrameBytes ? this.#at - this.#start >= shortFlushBytes : byteCount < largeFrameBytes;
+    if (this.#pool.buffersWaiting > eagerBuffersMax) return false;
+    return byteCount < shortFrameBytes ? this.#end - this.#start >= shortFlushBytes : byteCount < largeFrameBytes;
   }
 
   #makeSpace(byteCount: number): void {
     this.flush();
     if (this.#start === 0 && byteCount <= this.slab.length) return;
-    if (this.slab.length > 0) this.#lent.push(this.slab);
+    if (this.slab.length > 0) this.#slabsInUse.push(this.slab);
     this.slab = byteCount <= this.#pool.slabBytes ? this.#pool.take() : new Uint8Array(byteCount);
     this.#start = 0;
-    this.#at = 0;
+    this.#end = 0;
   }
 }
 
@@ -136,7 +136,7 @@ const shortFrameBytes = 4096;
  * Number of buffers with unwritten bytes above which each fills its whole slab before writing. Their peers are already
  * busy, and each additional write would wake one of them again.
  */
-const fewBuffers = 4;
+const eagerBuffersMax = 4;
 
 /**
  * Frames of at least this length fill a slab before it is written, because one write per frame would dominate the cost.
@@ -158,7 +158,7 @@ export class SlabPool {
   /** Number of send buffers with unwritten bytes. */
   buffersWaiting = 0;
   readonly #spareMax: number;
-  readonly #spare: Uint8Array[] = [];
+  readonly #freeSlabs: Uint8Array[] = [];
 
   constructor(slabBytes = 65_536, spareMax = 64) {
     this.slabBytes = slabBytes;
@@ -166,11 +166,11 @@ export class SlabPool {
   }
 
   take(): Uint8Array {
-    return this.#spare.pop() ?? new Uint8Array(this.slabBytes);
+    return this.#freeSlabs.pop() ?? new Uint8Array(this.slabBytes);
   }
 
   /** Returns a slab to the pool. Ignores a buffer of another length. */
   give(slab: Uint8Array): void {
-    if (slab.length === this.slabBytes && this.#spare.length < this.#spareMax) this.#spare.push(slab);
+    if (slab.length === this.slabBytes && this.#freeSlabs.length < this.#spareMax) this.#freeSlabs.push(slab);
   }
 }

@@ -25,7 +25,7 @@ export class StreamTable<T extends { readonly id: number }> {
   /** Adds an item. Its id MUST NOT be in the table. */
   add(item: T): void {
     if (this.#size * 2 >= this.#slots.length && this.#slots.length < slotsMax) this.#grow();
-    this.#place(item);
+    this.#insert(item);
     this.#size += 1;
   }
 
@@ -47,7 +47,7 @@ export class StreamTable<T extends { readonly id: number }> {
     return items.toSorted((left, right) => left.id - right.id);
   }
 
-  #place(item: T): void {
+  #insert(item: T): void {
     const slot = (item.id >>> 1) & this.#mask;
     if (this.#slots[slot] === undefined) this.#slots[slot] = item;
     else this.#overflow.set(item.id, item);
@@ -59,7 +59,7 @@ export class StreamTable<T extends { readonly id: number }> {
     this.#slots = emptySlots(length);
     this.#mask = length - 1;
     this.#overflow.clear();
-    for (const item of items) this.#place(item);
+    for (const item of items) this.#insert(item);
   }
 }
 

@@ -50,7 +50,7 @@ export class RsocketStream implements Stream, IncomingStream {
   /** Items that this side may still send. */
   sendCredit = 0;
   /** Items that the peer may still send. */
-  granted = 0;
+  receiveCredit = 0;
   isSending = false;
   isReceiving = false;
   /** The payload that is being reassembled from fragments. */
@@ -140,10 +140,10 @@ export class RsocketStream implements Stream, IncomingStream {
 
   request(count: number): void {
     if (!this.isReceiving || count < 1 || this.interaction === 'response') return;
-    const more = Math.min(Math.floor(count), int31Max - this.granted);
-    if (more < 1) return;
-    this.granted += more;
-    this.#host.sendRequestN(this, more);
+    const addedCredit = Math.min(Math.floor(count), int31Max - this.receiveCredit);
+    if (addedCredit < 1) return;
+    this.receiveCredit += addedCredit;
+    this.#host.sendRequestN(this, addedCredit);
   }
 
   cancel(): void {
@@ -172,11 +172,11 @@ export class RsocketStream implements Stream, IncomingStream {
       else this.#host.counters.ignored += 1;
       return;
     }
-    if (this.granted === 0) {
+    if (this.receiveCredit === 0) {
       this.#onCreditExceeded();
       return;
     }
-    this.granted -= 1;
+    this.receiveCredit -= 1;
     if (isLast) {
       // Released before the sink is called, so that the sink can open the next stream in its place.
       this.isReceiving = false;
@@ -186,7 +186,7 @@ export class RsocketStream implements Stream, IncomingStream {
       this.sink.onNext(payload);
       if (isLast) this.sink.onComplete();
     } catch (error) {
-      this.#caught(error);
+      this.#onSinkError(error);
     }
   }
 
@@ -197,7 +197,7 @@ export class RsocketStream implements Stream, IncomingStream {
     try {
       this.sink.onComplete();
     } catch (error) {
-      this.#caught(error);
+      this.#onSinkError(error);
     }
   }
 
@@ -223,7 +223,7 @@ export class RsocketStream implements Stream, IncomingStream {
     try {
       this.sink.onCancel();
     } catch (error) {
-      this.#caught(error);
+      this.#onSinkError(error);
     }
   }
 
@@ -241,7 +241,7 @@ export class RsocketStream implements Stream, IncomingStream {
     try {
       this.sink.onCredit();
     } catch (error) {
-      this.#caught(error);
+      this.#onSinkError(error);
     }
   }
 
@@ -263,8 +263,8 @@ export class RsocketStream implements Stream, IncomingStream {
    * that nothing ran, so it is only used for a request that no handler has seen.
    */
   refuse(why: 'too-large' | 'protocol', text: string): void {
-    const isBegun = this.sink !== ignoringSink;
-    const code = isBegun ? streamErrorCodes.applicationError : streamErrorCodes.invalid;
+    const hasHandler = this.sink !== ignoringSink;
+    const code = hasHandler ? streamErrorCodes.applicationError : streamErrorCodes.invalid;
     const data = plainErrorBody(why, text);
     this.end();
     if (this.isRequester) this.#host.sendCancel(this);
@@ -294,12 +294,12 @@ export class RsocketStream implements Stream, IncomingStream {
     try {
       this.sink.onFail(failure);
     } catch (error) {
-      this.#caught(error);
+      this.#onSinkError(error);
     }
   }
 
   /** A callback of the sink threw: ends only this stream. */
-  #caught(error: unknown): void {
+  #onSinkError(error: unknown): void {
     this.#host.caught(error);
     if (this.isOpen) this.fail(streamErrorCodes.applicationError, callbackFailed);
   }

@@ -61,24 +61,24 @@ export class Streams {
     stream.isListed = true;
     stream.tag = tag;
     (stream.isRequester ? this.#local : this.#remote).add(stream);
-    this.#count(tag, 1);
+    this.#adjustTagCount(tag, 1);
   }
 
   addPending(pending: PendingRequest): void {
     this.#pending.add(pending);
-    this.#count(pending.tag, 1);
+    this.#adjustTagCount(pending.tag, 1);
   }
 
   removePending(pending: PendingRequest): void {
     this.#pending.remove(pending.id);
-    this.#count(pending.tag, -1);
+    this.#adjustTagCount(pending.tag, -1);
   }
 
   /** Changes the tag of a stream. */
-  mark(stream: RsocketStream, tag: number): void {
+  setTag(stream: RsocketStream, tag: number): void {
     if (stream.isListed) {
-      this.#count(stream.tag, -1);
-      this.#count(tag, 1);
+      this.#adjustTagCount(stream.tag, -1);
+      this.#adjustTagCount(tag, 1);
     }
     stream.tag = tag;
   }
@@ -86,7 +86,7 @@ export class Streams {
   remove(stream: RsocketStream): void {
     stream.isListed = false;
     (stream.isRequester ? this.#local : this.#remote).remove(stream.id);
-    this.#count(stream.tag, -1);
+    this.#adjustTagCount(stream.tag, -1);
   }
 
   /** Returns a copy of all streams, for the end of the connection. */
@@ -106,7 +106,7 @@ export class Streams {
     return id + 2 > int31Max ? (this.#isClient ? 1 : 2) : id + 2;
   }
 
-  #count(tag: number, change: number): void {
+  #adjustTagCount(tag: number, change: number): void {
     this.countByTag[tag] = (this.countByTag[tag] ?? 0) + change;
   }
 }

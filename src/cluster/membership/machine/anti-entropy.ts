@@ -41,29 +41,29 @@ export class AntiEntropy {
   readonly #parts: SwimParts;
   readonly #memberStates: MemberStates;
   readonly #outbox: Outbox;
-  readonly #picked: number[] = [];
+  readonly #pickedSlots: number[] = [];
   /** Earliest time at which a differing digest triggers a request. */
   #nextPullAt: MonotonicMs;
   /** Current interval between requests. It grows while completed requests change nothing. */
   #waitMs: number;
   /** Time of the next *eager* request, one that is sent without a differing digest, or infinity if none is planned. */
-  #eagerAt = Number.POSITIVE_INFINITY;
+  #nextEagerPullAt = Number.POSITIVE_INFINITY;
   /** End of the period after joining in which this node pulls without waiting for a differing digest. */
   #eagerUntil: MonotonicMs;
   /** The peer of the last request, until its `sync-end` arrives. */
   #pendingPeer: SyncPeer | undefined;
   /** Nodes that responded to this node's join and have not sent their members yet. */
-  readonly #welcomers = new Map<string, SyncPeer>();
-  #firstTries = 0;
+  readonly #joinResponders = new Map<string, SyncPeer>();
+  #eagerAttempts = 0;
   /** The largest number of live members in the responses to a new node. 0 before the first response. */
   #expectedCount = 0;
   #caughtUp = false;
   /** Hash of the table when the last request was sent. */
-  #hashBefore = 0;
+  #hashAtRequest = 0;
   #requestedAt: MonotonicMs;
   /** True once the response to the last request has ended. Until then, an unchanged table may only mean packet loss. */
   #hasResponse = false;
-  readonly #rate: RateLimit;
+  readonly #responseRateLimit: RateLimit;
 
   constructor(parts: SwimParts, memberStates: MemberStates, outbox: Outbox, now: MonotonicMs) {
     this.#parts = parts;
@@ -72,18 +72,18 @@ export class AntiEntropy {
     this.#nextPullAt = now;
     this.#requestedAt = now;
     this.#waitMs = parts.options.syncPeriodMs;
-    this.#rate = new RateLimit(parts.options.syncPacketsPerSecond);
+    this.#responseRateLimit = new RateLimit(parts.options.syncPacketsPerSecond);
     this.#eagerUntil = now;
   }
 
   /** When `tick` has work to do. */
   get nextAt(): number {
-    return this.#eagerAt;
+    return this.#nextEagerPullAt;
   }
 
   /** True once this node knows as many members as the nodes that responded to its join. Stays false if none did. */
   get hasCaughtUp(): boolean {
-    const hasAllResponses = this.#expectedCount > 0 && this.#welcomers.size === 0;
+    const hasAllResponses = this.#expectedCount > 0 && this.#joinResponders.size === 0;
     this.#caughtUp ||= hasAllResponses && this.#parts.table.liveCount >= this.#expectedCount;
     return this.#caughtUp;
   }
@@ -94,8 +94,8 @@ export class AntiEntropy {
    */
   pullFirst(now: MonotonicMs, peer: SyncPeer, out: SwimEffects): void {
     if (!this.hasCaughtUp) {
-      if (this.#welcomers.size < welcomersMax) this.#welcomers.set(peer.address, peer);
-      this.#eagerAt = Math.min(this.#eagerAt, after(now, this.#firstWaitMs()));
+      if (this.#joinResponders.size < joinRespondersMax) this.#joinResponders.set(peer.address, peer);
+      this.#nextEagerPullAt = Math.min(this.#nextEagerPullAt, after(now, this.#initialRetryMs()));
     }
     this.#sendRequest(now, { peer, introduces: true }, out);
   }
@@ -107,24 +107,25 @@ export class AntiEntropy {
   beginEagerly(now: MonotonicMs): void {
     if (!this.#parts.options.digestSync) return;
     this.#eagerUntil = after(now, eagerMs);
-    this.#eagerAt = after(now, this.#eagerWaitMs());
+    this.#nextEagerPullAt = after(now, this.#eagerWaitMs());
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
-    if (now < this.#eagerAt) return;
-    const isFirst = this.#welcomers.size > 0;
-    const waitMs = isFirst ? this.#firstWaitMs() : this.#eagerWaitMs();
-    this.#eagerAt = now < this.#eagerUntil ? after(now, waitMs) : Number.POSITIVE_INFINITY;
+    if (now < this.#nextEagerPullAt) return;
+    const isInitialSync = this.#joinResponders.size > 0;
+    const waitMs = isInitialSync ? this.#initialRetryMs() : this.#eagerWaitMs();
+    this.#nextEagerPullAt = now < this.#eagerUntil ? after(now, waitMs) : Number.POSITIVE_INFINITY;
     const { table, random, self } = this.#parts;
     const isOther = (slot: number): boolean => table.isAlive(slot) && table.nameOf(slot) !== self.life.name;
-    pickSlots(random, { capacity: table.capacity, count: 1 }, isOther, this.#picked);
-    const slot = this.#picked[0];
+    pickSlots(random, { capacity: table.capacity, count: 1 }, isOther, this.#pickedSlots);
+    const slot = this.#pickedSlots[0];
     const other = slot === undefined ? undefined : { address: table.generationOf(slot).address, slot };
-    this.#firstTries += 1;
+    this.#eagerAttempts += 1;
     // A node that responded to the join may be overloaded or not up yet, so alternate with other members that are known
     // by now.
-    const peer = isFirst && (other === undefined || this.#firstTries % 2 === 1) ? this.#nextWelcomer() : other;
-    if (peer !== undefined) this.#sendRequest(now, { peer, introduces: isFirst }, out);
+    const peer =
+      isInitialSync && (other === undefined || this.#eagerAttempts % 2 === 1) ? this.#nextJoinResponder() : other;
+    if (peer !== undefined) this.#sendRequest(now, { peer, introduces: isInitialSync }, out);
   }
 
   /** Compares a member's digest with the local one, and pulls if they differ and a request is due. */
@@ -132,10 +133,10 @@ export class AntiEntropy {
     const { options, table } = this.#parts;
     if (!options.digestSync) return;
     if (this.#isEqual(digest)) {
-      this.#tablesAgree(now);
+      this.#resetBackoff(now);
       return;
     }
-    if (now < this.#mayPullAt(digest)) return;
+    if (now < this.#earliestPullAt(digest)) return;
     // Updates that are spreading will arrive by themselves. A large difference will not.
     const isSettled = now - this.#memberStates.changedAt > options.gossipPeriodMs * settledRounds;
     if (!isSettled && Math.abs(digest.count - table.liveCount) <= smallDifference) return;
@@ -156,27 +157,27 @@ export class AntiEntropy {
     const { table, counts, options, self } = this.#parts;
     const { peer, introduces } = request;
     counts['sync-asked'] += 1;
-    if (table.hash !== this.#hashBefore) this.#waitMs = options.syncPeriodMs;
+    if (table.hash !== this.#hashAtRequest) this.#waitMs = options.syncPeriodMs;
     else if (this.#hasResponse) this.#waitMs = retryDelayMs({ backoffMs: this.#waitMs, backoffMaxMs: waitMsMax }, 1);
     this.#nextPullAt = after(now, this.#waitMs);
     this.#requestedAt = now;
     this.#pendingPeer = peer;
     this.#hasResponse = false;
-    this.#hashBefore = table.hash;
+    this.#hashAtRequest = table.hash;
     // Use `2 ** bits` leaves, with about four members each. All leaves and the header must fit into one datagram, so a
     // small datagram size or an introduction allows fewer.
-    const fits = (options.datagramMaxBytes >= 1300 ? leafBitsMax : leafBitsMax - 2) - (introduces ? 1 : 0);
-    const bits = Math.max(0, Math.min(fits, Math.ceil(Math.log2(Math.max(1, table.liveCount / 4)))));
+    const bitsMax = (options.datagramMaxBytes >= 1300 ? leafBitsMax : leafBitsMax - 2) - (introduces ? 1 : 0);
+    const bits = Math.max(0, Math.min(bitsMax, Math.ceil(Math.log2(Math.max(1, table.liveCount / 4)))));
     const leaves: number[] = [];
     for (let index = 0; index < 1 << bits; index += 1) leaves.push(table.leafHash(index, bits));
     // Everything goes in one datagram. Only members get responses, so a new node puts its introduction first. Later the
     // leaves come first, because they must fit; a peer that has forgotten this node then rejects this request and
     // responds to the next.
-    const own = { kind: 'alive', life: self.life, incarnation: self.incarnation } as const;
+    const selfAlive = { kind: 'alive', life: self.life, incarnation: self.incarnation } as const;
     const sync = { kind: 'sync', bits, leaves } as const;
     // `share: 1` pads the request to a full datagram, because the size of the response is limited by that of the
     // request.
-    this.#outbox.sendRequest({ ...peer, share: 1 }, introduces ? [own, sync] : [sync, own], out);
+    this.#outbox.sendRequest({ ...peer, share: 1 }, introduces ? [selfAlive, sync] : [sync, selfAlive], out);
   }
 
   /**
@@ -185,7 +186,7 @@ export class AntiEntropy {
    */
   respond(now: MonotonicMs, peer: SyncPeer & { readonly head: PacketHead }, sync: SyncMessage, out: SwimEffects): void {
     const { counts, options, table } = this.#parts;
-    const freePackets = Math.floor(this.#rate.available(now));
+    const freePackets = Math.floor(this.#responseRateLimit.available(now));
     if (peer.slot < 0) this.#sendLaterGeneration(peer, out);
     // Reserve one datagram for `sync-end`, so that the response never exceeds what the length of the request allows.
     const allowedPackets = Math.floor((peer.answerBytesMax ?? Number.POSITIVE_INFINITY) / options.datagramMaxBytes) - 1;
@@ -197,7 +198,7 @@ export class AntiEntropy {
     const packetsMax = Math.max(1, Math.min(options.syncPacketsMax, freePackets, allowedPackets));
     const slots = this.#slotsThatDiffer(sync);
     const { sent, packets } = this.#outbox.stream({ ...peer, packetsMax }, this.#records(slots), out);
-    this.#rate.spend(packets, now);
+    this.#responseRateLimit.spend(packets, now);
     const { liveCount: count, hash } = table;
     const selected = slots.length + slots.filter((slot) => this.#findSuspicion(slot) !== undefined).length;
     this.#outbox.toAddress(
@@ -209,7 +210,7 @@ export class AntiEntropy {
   }
 
   /** Handles a `sync-end`: the end of a response, or a hint that the tables differ. */
-  ended(now: MonotonicMs, peer: SyncPeer, end: SyncEndMessage, out: SwimEffects): void {
+  onSyncEnd(now: MonotonicMs, peer: SyncPeer, end: SyncEndMessage, out: SwimEffects): void {
     const { table } = this.#parts;
     // A member that was addressed by its host name responds from an IP address.
     const isResponse =
@@ -217,11 +218,12 @@ export class AntiEntropy {
     if (isResponse) this.#pendingPeer = undefined;
     // A response from an address that is not listed means that the listed ones cannot be matched, so stop waiting for
     // them.
-    if (isResponse && this.#welcomers.size > 0 && !this.#welcomers.delete(peer.address)) this.#welcomers.clear();
-    else this.#welcomers.delete(peer.address);
+    if (isResponse && this.#joinResponders.size > 0 && !this.#joinResponders.delete(peer.address)) {
+      this.#joinResponders.clear();
+    } else this.#joinResponders.delete(peer.address);
     if (!this.#caughtUp) this.#expectedCount = Math.max(this.#expectedCount, end.count);
     if (this.#isEqual(end)) {
-      this.#tablesAgree(now);
+      this.#resetBackoff(now);
       return;
     }
     if (!isResponse) {
@@ -231,8 +233,8 @@ export class AntiEntropy {
     this.#hasResponse = true;
     if (end.truncated) {
       // There is more, but a request before the first part has arrived would fetch the same part again.
-      if (table.hash !== this.#hashBefore) this.pull(now, peer, out);
-      else this.#eagerAt = Math.min(this.#eagerAt, after(now, this.#waitMs / 4));
+      if (table.hash !== this.#hashAtRequest) this.pull(now, peer, out);
+      else this.#nextEagerPullAt = Math.min(this.#nextEagerPullAt, after(now, this.#waitMs / 4));
       return;
     }
     const { liveCount: count, hash } = table;
@@ -240,7 +242,7 @@ export class AntiEntropy {
   }
 
   /** Resets the backoff, because another node has the same table. */
-  #tablesAgree(now: MonotonicMs): void {
+  #resetBackoff(now: MonotonicMs): void {
     this.#waitMs = this.#parts.options.syncPeriodMs;
     if (this.#nextPullAt - now > this.#waitMs) this.#nextPullAt = after(now, this.#waitMs);
   }
@@ -249,7 +251,7 @@ export class AntiEntropy {
    * Earliest time for a request to a node with this digest. A node that knows far fewer members caps its backoff,
    * because the nodes it tried before may have known just as few.
    */
-  #mayPullAt(digest: Digest): number {
+  #earliestPullAt(digest: Digest): number {
     const { table, options } = this.#parts;
     const isFull = table.liveCount + table.goneCount >= options.membersMax;
     const isBehind = digest.count - table.liveCount > smallDifference && !isFull;
@@ -257,16 +259,16 @@ export class AntiEntropy {
   }
 
   /** The next of the nodes that responded to the join, round-robin. */
-  #nextWelcomer(): SyncPeer | undefined {
-    for (const [address, peer] of this.#welcomers) {
-      this.#welcomers.delete(address);
-      this.#welcomers.set(address, peer);
+  #nextJoinResponder(): SyncPeer | undefined {
+    for (const [address, peer] of this.#joinResponders) {
+      this.#joinResponders.delete(address);
+      this.#joinResponders.set(address, peer);
       return peer;
     }
     return undefined;
   }
 
-  #firstWaitMs(): number {
+  #initialRetryMs(): number {
     return this.#parts.options.syncPeriodMs / 2;
   }
 
@@ -333,8 +335,8 @@ export class AntiEntropy {
   }
 }
 
-/** Maximum entries of `#welcomers`. One join attempt contacts at most this many nodes. */
-const welcomersMax = 64;
+/** Maximum entries of `#joinResponders`. One join attempt contacts at most this many nodes. */
+const joinRespondersMax = 64;
 /** How long a new node keeps pulling. After that, the digests in acknowledgements show when a request is needed. */
 const eagerMs = 3000;
 /** Gossip rounds without a change after which all updates are assumed to have arrived. */

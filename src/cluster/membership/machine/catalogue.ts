@@ -33,13 +33,13 @@ export class MemberCatalogue {
   readonly #slots = new Map<string, number>();
   readonly #names: string[] = [];
   readonly #hashes: number[] = [];
-  readonly #slotUses: number[] = [];
+  readonly #slotRefCounts: number[] = [];
   /** The most recently created generation number of each slot, or 0. */
-  readonly #latest: number[] = [];
+  readonly #latestGenerations: number[] = [];
   readonly #freeSlots: number[] = [];
   /** By generation number. The number 0 is reserved for "none". */
   readonly #generations: (MemberGeneration | undefined)[] = [undefined];
-  readonly #generationUses: number[] = [0];
+  readonly #generationRefCounts: number[] = [0];
   readonly #freeGenerations: number[] = [];
 
   /** One more than the largest slot in use. */
@@ -63,23 +63,23 @@ export class MemberCatalogue {
 
   /** Adds a reference to the slot of a name, creating the slot if needed. */
   retainSlot(name: string): number {
-    const known = this.#slots.get(name);
-    if (known !== undefined) {
-      this.#slotUses[known] = (this.#slotUses[known] ?? 0) + 1;
-      return known;
+    const existingSlot = this.#slots.get(name);
+    if (existingSlot !== undefined) {
+      this.#slotRefCounts[existingSlot] = (this.#slotRefCounts[existingSlot] ?? 0) + 1;
+      return existingSlot;
     }
     const slot = this.#freeSlots.pop() ?? this.#names.length;
     this.#slots.set(name, slot);
     this.#names[slot] = name;
     this.#hashes[slot] = hashText(name);
-    this.#slotUses[slot] = 1;
-    this.#latest[slot] = 0;
+    this.#slotRefCounts[slot] = 1;
+    this.#latestGenerations[slot] = 0;
     return slot;
   }
 
   releaseSlot(slot: number): void {
-    const uses = (this.#slotUses[slot] ?? 0) - 1;
-    this.#slotUses[slot] = uses;
+    const uses = (this.#slotRefCounts[slot] ?? 0) - 1;
+    this.#slotRefCounts[slot] = uses;
     if (uses > 0) return;
     this.#slots.delete(this.nameOf(slot));
     this.#names[slot] = '';
@@ -95,28 +95,28 @@ export class MemberCatalogue {
    * number.
    */
   retainGeneration(slot: number, generation: MemberGeneration): number {
-    const latest = this.#latest[slot] ?? 0;
-    const known = this.#generations[latest];
-    if (known !== undefined && isSameGeneration(known, generation)) {
-      this.#generationUses[latest] = (this.#generationUses[latest] ?? 0) + 1;
+    const latest = this.#latestGenerations[slot] ?? 0;
+    const latestGeneration = this.#generations[latest];
+    if (latestGeneration !== undefined && isSameGeneration(latestGeneration, generation)) {
+      this.#generationRefCounts[latest] = (this.#generationRefCounts[latest] ?? 0) + 1;
       return latest;
     }
     const number = this.#freeGenerations.pop() ?? this.#generations.length;
     this.#generations[number] = generation;
-    this.#generationUses[number] = 1;
-    this.#latest[slot] = number;
+    this.#generationRefCounts[number] = 1;
+    this.#latestGenerations[slot] = number;
     return number;
   }
 
   /** Adds a reference to a slot and a generation that another table already holds. Used when a table is cloned. */
   retainBoth(slot: number, generation: number): void {
-    this.#slotUses[slot] = (this.#slotUses[slot] ?? 0) + 1;
-    this.#generationUses[generation] = (this.#generationUses[generation] ?? 0) + 1;
+    this.#slotRefCounts[slot] = (this.#slotRefCounts[slot] ?? 0) + 1;
+    this.#generationRefCounts[generation] = (this.#generationRefCounts[generation] ?? 0) + 1;
   }
 
   releaseGeneration(generation: number): void {
-    const uses = (this.#generationUses[generation] ?? 0) - 1;
-    this.#generationUses[generation] = uses;
+    const uses = (this.#generationRefCounts[generation] ?? 0) - 1;
+    this.#generationRefCounts[generation] = uses;
     if (uses > 0) return;
     this.#generations[generation] = undefined;
     this.#freeGenerations.push(generation);

@@ -36,10 +36,10 @@ export class DatagramSeal {
   /** The hint of each key of the ring, in the same order. */
   #hints: readonly number[] = [];
   /** The session with which this node currently encrypts. */
-  #own: { readonly id: number; readonly key: Uint8Array; readonly hint: number } | undefined;
+  #sendSession: { readonly id: number; readonly key: Uint8Array; readonly hint: number } | undefined;
   /** Datagrams encrypted in the current session, which is also the number of the next one. */
-  #sealed = 0;
-  readonly #tries = new RateLimit(triesPerSecond);
+  #sealedCount = 0;
+  readonly #newSessionLimit = new RateLimit(newSessionsPerSecond);
 
   constructor(deps: DatagramSealDeps, options: DatagramSealOptions) {
     this.#deps = deps;
@@ -58,16 +58,19 @@ export class DatagramSeal {
   /** Encrypts a datagram. */
   seal(plain: Uint8Array): Uint8Array {
     this.#syncWithRing();
-    const own = this.#sealed >= this.#options.sealsMax || this.#own === undefined ? this.#beginSession() : this.#own;
+    const session =
+      this.#sealedCount >= this.#options.sealsMax || this.#sendSession === undefined
+        ? this.#beginSession()
+        : this.#sendSession;
     const head = this.#head;
     head.reset();
     head.u8(sealedMark);
     head.u32(this.#labelHash);
-    head.u8(own.hint);
-    writeSession(head, own.id);
-    head.u32(this.#sealed);
-    this.#sealed += 1;
-    const sealed = this.#deps.cipher.seal(own.key, plain, this.#associated(head.view()));
+    head.u8(session.hint);
+    writeSession(head, session.id);
+    head.u32(this.#sealedCount);
+    this.#sealedCount += 1;
+    const sealed = this.#deps.cipher.seal(session.key, plain, this.#buildAssociatedData(head.view()));
     head.bytes(sealed);
     return head.view();
   }
@@ -83,16 +86,16 @@ export class DatagramSeal {
     const hint = reader.u8();
     const id = readSession(reader);
     const number = reader.u32();
-    const known = this.#sessions.get(id);
-    if (known !== undefined) return this.#openWith(known, number, bytes) ?? 'unauthentic';
-    return this.#openFirst(now, { id, hint, number }, bytes);
+    const session = this.#sessions.get(id);
+    if (session !== undefined) return this.#openWith(session, number, bytes) ?? 'unauthentic';
+    return this.#openNewSession(now, { id, hint, number }, bytes);
   }
 
-  #openFirst(now: MonotonicMs, head: SealedHead, bytes: Uint8Array): Uint8Array | DatagramDropReason {
+  #openNewSession(now: MonotonicMs, head: SealedHead, bytes: Uint8Array): Uint8Array | DatagramDropReason {
     const { ring } = this.#deps;
     const keys = ring.keys.filter((_, index) => this.#hints[index] === head.hint);
     if (keys.length === 0) return 'unauthentic';
-    if (!this.#tries.take(now)) return 'busy';
+    if (!this.#newSessionLimit.take(now)) return 'busy';
     for (const key of keys) {
       const session = { ringKey: key, key: this.#sessionKey(key, head.id), window: new ReplayWindow() };
       const plain = this.#openWith(session, head.number, bytes);
@@ -106,7 +109,7 @@ export class DatagramSeal {
   /** Decrypts a datagram of a session. Returns `undefined` if it is not authentic. */
   #openWith(session: Session, number: number, bytes: Uint8Array): Uint8Array | 'replay' | undefined {
     if (!session.window.isFresh(number)) return 'replay';
-    const associated = this.#associated(bytes.subarray(0, headBytes));
+    const associated = this.#buildAssociatedData(bytes.subarray(0, headBytes));
     const plain = this.#deps.cipher.open(session.key, bytes.subarray(headBytes), associated);
     if (plain !== undefined) session.window.accept(number);
     return plain;
@@ -121,7 +124,7 @@ export class DatagramSeal {
     if (ring.version === this.#ringVersion) return;
     this.#ringVersion = ring.version;
     this.#hints = ring.keys.map((key) => this.#hintOf(key));
-    this.#own = undefined;
+    this.#sendSession = undefined;
     for (const [id, session] of this.#sessions) {
       if (!ring.keys.includes(session.ringKey)) this.#sessions.delete(id);
     }
@@ -130,9 +133,9 @@ export class DatagramSeal {
   #beginSession(): { readonly id: number; readonly key: Uint8Array; readonly hint: number } {
     const { secrets, ring } = this.#deps;
     const id = readSession(new ByteReader(secrets.randomBytes(sessionBytes)));
-    this.#sealed = 0;
-    this.#own = { id, key: this.#sessionKey(ring.first, id), hint: this.#hintOf(ring.first) };
-    return this.#own;
+    this.#sealedCount = 0;
+    this.#sendSession = { id, key: this.#sessionKey(ring.first, id), hint: this.#hintOf(ring.first) };
+    return this.#sendSession;
   }
 
   #sessionKey(key: Uint8Array, id: number): Uint8Array {
@@ -148,7 +151,7 @@ export class DatagramSeal {
     return this.#deps.secrets.hmac(key, textToBytes('scalebus gossip hint'))[0] ?? 0;
   }
 
-  #associated(head: Uint8Array): Uint8Array {
+  #buildAssociatedData(head: Uint8Array): Uint8Array {
     this.#associatedData.reset();
     this.#associatedData.bytes(head);
     this.#associatedData.bytes(this.#labelBytes);
@@ -194,7 +197,7 @@ interface SealedHead {
 const sessionBytes = 7;
 const headBytes = 1 + 4 + 1 + sessionBytes + 4;
 /** New sessions that are tried per second: far more than any mass start needs, at 1 % of a CPU core. */
-const triesPerSecond = 1000;
+const newSessionsPerSecond = 1000;
 
 /** Reads a session id, truncated to 53 bits so that it fits a JavaScript number. */
 function readSession(reader: ByteReader): number {

@@ -40,7 +40,7 @@ export class Dissemination {
   readonly #queues: Update[][] = [];
   readonly #bySubject = new Map<number, Update>();
   #dropped = 0;
-  #fresh = 0;
+  #freshCount = 0;
 
   constructor(factor: number, max: number, freshness: Freshness) {
     this.#factor = factor;
@@ -55,7 +55,7 @@ export class Dissemination {
 
   /** True if any update is fresh. */
   get hasFresh(): boolean {
-    return this.#fresh > 0;
+    return this.#freshCount > 0;
   }
 
   /** Number of updates that were dropped because the queue was full. */
@@ -76,17 +76,17 @@ export class Dissemination {
    * an update is fresh only while the replaced update would still be.
    */
   add(subject: number, bytes: Uint8Array, alreadySent = 0): void {
-    const old = this.#bySubject.get(subject);
-    const wasFresh = old?.isFresh ?? false;
-    if (old !== undefined) this.#retire(old);
+    const replaced = this.#bySubject.get(subject);
+    const wasFresh = replaced?.isFresh ?? false;
+    if (replaced !== undefined) this.#retire(replaced);
     else if (this.#bySubject.size >= this.#max) this.#dropMostSent();
-    const counted = Math.max(0, Math.min(old?.counted ?? alreadySent, alreadySent));
-    const isNew = alreadySent === 0 || old === undefined;
+    const counted = Math.max(0, Math.min(replaced?.counted ?? alreadySent, alreadySent));
+    const isNew = alreadySent === 0 || replaced === undefined;
     const isFresh = alreadySent === 0 || wasFresh;
-    const update = { subject, bytes, counted, sent: isNew ? 0 : old.sent, isCurrent: true, isFresh };
-    if (isFresh) this.#fresh += 1;
+    const update = { subject, bytes, counted, sent: isNew ? 0 : replaced.sent, isCurrent: true, isFresh };
+    if (isFresh) this.#freshCount += 1;
     this.#bySubject.set(subject, update);
-    this.#queue(counted).push(update);
+    this.#queueFor(counted).push(update);
   }
 
   has(subject: number): boolean {
@@ -107,7 +107,7 @@ export class Dissemination {
     let packed = 0;
     // Collect first and count afterwards, so that no update is packed twice.
     const packedUpdates: Update[] = [];
-    for (let count = 0; count < this.#queues.length && target.space > smallestUpdate; count += 1) {
+    for (let count = 0; count < this.#queues.length && target.space > updateBytesMin; count += 1) {
       packed += this.#packQueue(count, target, packedUpdates);
     }
     const { share, least } = this.#freshness;
@@ -115,27 +115,27 @@ export class Dissemination {
     for (const update of packedUpdates) {
       update.counted += 1;
       update.sent += 1;
-      if (update.sent >= freshTransmissions) this.#age(update);
+      if (update.sent >= freshTransmissions) this.#markNotFresh(update);
       if (update.counted >= limit) this.forget(update.subject);
-      else this.#queue(update.counted).push(update);
+      else this.#queueFor(update.counted).push(update);
     }
     return packed;
   }
 
-  #age(update: Update): void {
-    if (update.isFresh) this.#fresh -= 1;
+  #markNotFresh(update: Update): void {
+    if (update.isFresh) this.#freshCount -= 1;
     update.isFresh = false;
   }
 
   #retire(update: Update): void {
     update.isCurrent = false;
-    this.#age(update);
+    this.#markNotFresh(update);
   }
 
   #packQueue(count: number, target: UpdateTarget, packedUpdates: Update[]): number {
     const queue = this.#queues[count] ?? [];
     let packed = 0;
-    let misfits = 0;
+    let skippedCount = 0;
     for (let index = queue.length - 1; index >= 0; index -= 1) {
       const update = queue[index];
       if (update === undefined) continue;
@@ -146,8 +146,8 @@ export class Dissemination {
         packedUpdates.push(update);
         packed += 1;
       } else {
-        misfits += 1;
-        if (misfits >= misfitsMax) break;
+        skippedCount += 1;
+        if (skippedCount >= skippedMax) break;
       }
     }
     return packed;
@@ -165,13 +165,13 @@ export class Dissemination {
     }
   }
 
-  #queue(count: number): Update[] {
+  #queueFor(count: number): Update[] {
     while (this.#queues.length <= count) this.#queues.push([]);
     return this.#queues[count] ?? [];
   }
 }
 
 /** No update fits into less space than this. */
-const smallestUpdate = 16;
+const updateBytesMin = 16;
 /** Number of updates that do not fit after which packing moves on to the next list. */
-const misfitsMax = 4;
+const skippedMax = 4;

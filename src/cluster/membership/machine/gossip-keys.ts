@@ -48,8 +48,8 @@ export class KeyRing {
   /** Encrypts with this key from now on, and still accepts the others. Installs the key if it is new. */
   use(key: Uint8Array): void {
     this.install(key);
-    const isChosen = (held: Uint8Array): boolean => sameBytes(held, key);
-    this.#change([...this.#keys.filter(isChosen), ...this.#keys.filter((held) => !isChosen(held))]);
+    const isChosen = (candidate: Uint8Array): boolean => sameBytes(candidate, key);
+    this.#change([...this.#keys.filter(isChosen), ...this.#keys.filter((candidate) => !isChosen(candidate))]);
   }
 
   /** Stops accepting this key. Throws `invalid-options` for the key that is in use. */

@@ -30,7 +30,7 @@ export class GossipOrder {
     into: number[],
   ): number {
     into.length = 0;
-    if (1 << this.#bits < capacity) this.#widen(capacity);
+    if (1 << this.#bits < capacity) this.#growPermutation(capacity);
     const size = 1 << this.#bits;
     for (let step = 0; step < size && into.length < count; step += 1) {
       const slot = permute(this.#position, this.#bits, this.#key);
@@ -41,7 +41,7 @@ export class GossipOrder {
   }
 
   /** Draws a new permutation that covers `capacity` slots. `permute` needs an even number of bits. */
-  #widen(capacity: number): void {
+  #growPermutation(capacity: number): void {
     this.#bits = Math.max(2, this.#bits);
     while (1 << this.#bits < capacity) this.#bits += 2;
     this.#key = this.#random.below(0xffff_fffe) + 1;

@@ -41,7 +41,7 @@ export class SelfState {
   #generation: MemberGeneration;
   #incarnation = 0;
   #metadata: Uint8Array;
-  #shownMetadata: Uint8Array;
+  #applicationMetadata: Uint8Array;
 
   constructor(identity: SwimIdentity) {
     const { name, epoch, address, wireMin, wireMax, metadata } = identity;
@@ -57,7 +57,7 @@ export class SelfState {
     };
     this.#generation = generation;
     this.#metadata = emptyBytes;
-    this.#shownMetadata = emptyBytes;
+    this.#applicationMetadata = emptyBytes;
     if (metadata.length > 0) this.changeMetadata(metadata);
   }
 
@@ -77,7 +77,7 @@ export class SelfState {
 
   /** A separate copy of the metadata for the application, which may mutate it. */
   get shownMetadata(): Uint8Array {
-    return this.#shownMetadata;
+    return this.#applicationMetadata;
   }
 
   /** Raises the incarnation above one that other nodes report. */
@@ -88,7 +88,7 @@ export class SelfState {
   changeMetadata(metadata: Uint8Array): void {
     this.#incarnation += 1;
     this.#metadata = metadata.slice();
-    this.#shownMetadata = metadata.slice();
+    this.#applicationMetadata = metadata.slice();
     this.#generation = {
       ...this.#generation,
       metadataVersion: this.#incarnation,

@@ -39,18 +39,18 @@ export interface JoinerDeps {
  */
 export class Joiner {
   readonly #deps: JoinerDeps;
-  readonly #check: NameCheck;
+  readonly #nameCheck: NameCheck;
   /** Random number in each `join` of this node. A `welcome` that does not echo it is ignored. */
   readonly #nonce: number;
   #phase: SwimPhase = 'idle';
   /** Earliest time at which a report about this node's own address may raise its epoch again. */
   #mayRenewAt: MonotonicMs;
   /** Sender of the latest `welcome` while joining. The members are pulled from it when this node goes `up`. */
-  #welcomer: SyncPeer | undefined;
+  #lastWelcomeSender: SyncPeer | undefined;
 
   constructor(deps: JoinerDeps) {
     this.#deps = deps;
-    this.#check = new NameCheck(deps.parts, deps.outbox, deps);
+    this.#nameCheck = new NameCheck(deps.parts, deps.outbox, deps);
     this.#nonce = deps.parts.random.below(0xffff_ffff);
     this.#mayRenewAt = deps.now;
   }
@@ -60,7 +60,7 @@ export class Joiner {
   }
 
   get nextAt(): number {
-    return this.#check.nextAt;
+    return this.#nameCheck.nextAt;
   }
 
   /** Changes the phase and notifies the driver. `error` is the reason for `refused` or `deposed`. */
@@ -88,7 +88,7 @@ export class Joiner {
     this.enter('up', undefined, out);
     this.#deps.memberStates.announce();
     this.#deps.antiEntropy.beginEagerly(now);
-    if (this.#welcomer !== undefined) this.#introduce(now, this.#welcomer, out);
+    if (this.#lastWelcomeSender !== undefined) this.#introduce(now, this.#lastWelcomeSender, out);
   }
 
   /**
@@ -100,7 +100,7 @@ export class Joiner {
     const { table } = this.#deps.parts;
     const { liveCount: count, hash } = table;
     const { name } = join.life;
-    const inTable = this.#phase === 'up' ? this.#findKnown(name) : this.#findKnownExceptSelf(name);
+    const inTable = this.#phase === 'up' ? this.#findInTable(name) : this.#findInTableExceptSelf(name);
     const known = inTable ?? this.#findForgottenGeneration(join.life);
     // -1: the receiver has no slot (index) in the member table.
     this.#deps.outbox.toAddress(from, -1, [{ kind: 'welcome', nonce: join.nonce, count, hash, known }], out);
@@ -114,7 +114,7 @@ export class Joiner {
   }
 
   /** Handles a version notice. A joining node is refused if it has no wire version in common with the sender. */
-  incompatible(other: Omit<Extract<SwimError, { kind: 'incompatible' }>, 'kind'>, out: SwimEffects): void {
+  onIncompatible(other: Omit<Extract<SwimError, { kind: 'incompatible' }>, 'kind'>, out: SwimEffects): void {
     const { wireMin, wireMax } = this.#deps.parts.self.life;
     const hasNoCommonVersion = other.wireMin > wireMax || other.wireMax < wireMin;
     if (this.#phase === 'joining' && hasNoCommonVersion) this.enter('refused', { kind: 'incompatible', ...other }, out);
@@ -125,7 +125,7 @@ export class Joiner {
     const { parts } = this.#deps;
     if (generation.epoch <= parts.self.life.epoch || (this.#phase !== 'up' && this.#phase !== 'joining')) return;
     if (generation.address !== parts.self.life.address) {
-      this.#check.start(now, generation, out);
+      this.#nameCheck.start(now, generation, out);
       return;
     }
     // No other node can be at our own address. The report is forged, or comes from an earlier run whose clock was
@@ -136,24 +136,24 @@ export class Joiner {
   }
 
   /** Handles the ack of a ping. Returns true if it belonged to the name check. */
-  acked(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
-    return this.#applyNameVerdict(now, this.#check.acked(seq), out);
+  onAck(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
+    return this.#applyNameVerdict(now, this.#nameCheck.acked(seq), out);
   }
 
   /**
    * Handles the response that another node now has the pinged address. Returns true if it belonged to the name check.
    */
-  gone(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
-    return this.#applyNameVerdict(now, this.#check.gone(seq), out);
+  onAddressTaken(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
+    return this.#applyNameVerdict(now, this.#nameCheck.gone(seq), out);
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
-    this.#applyNameVerdict(now, this.#check.tick(now, out), out);
+    this.#applyNameVerdict(now, this.#nameCheck.tick(now, out), out);
   }
 
   /** Postpones deadlines by the length of a stall of the event loop. */
-  slip(byMs: number): void {
-    this.#check.slip(byMs);
+  postponeDeadlines(byMs: number): void {
+    this.#nameCheck.postponeDeadlines(byMs);
   }
 
   /** True from when this node is up until it has left. */
@@ -168,8 +168,8 @@ export class Joiner {
 
   /** `known` is what the seed knows about this node's name, or `undefined` if the name is new to it. */
   #onWelcomeWhileJoining(now: MonotonicMs, peer: SyncPeer, { known }: WelcomeMessage, out: SwimEffects): void {
-    this.#welcomer = peer;
-    if (this.#check.isRunning) return;
+    this.#lastWelcomeSender = peer;
+    if (this.#nameCheck.isRunning) return;
     const { life } = this.#deps.parts.self;
     if (known === undefined) {
       this.comeUp(now, out);
@@ -177,7 +177,7 @@ export class Joiner {
     }
     const isLive = known.status === 'alive' || known.status === 'suspect';
     if (isLive && known.address !== life.address) {
-      this.#check.start(now, known, out);
+      this.#nameCheck.start(now, known, out);
       return;
     }
     if (known.epoch >= life.epoch) this.#renewEpoch(known.epoch, out);
@@ -234,7 +234,7 @@ export class Joiner {
     memberStates.emit('updated', parts.table.findSlot(parts.self.life.name), out);
   }
 
-  #findKnown(name: string): KnownGeneration | undefined {
+  #findInTable(name: string): KnownGeneration | undefined {
     const { table } = this.#deps.parts;
     const slot = table.findSlot(name);
     const status = slot < 0 ? undefined : table.findStatus(slot);
@@ -253,11 +253,11 @@ export class Joiner {
   }
 
   /**
-   * Like `#findKnown`, but omits this node's own entry, which does not count before the node is up. Of two new nodes with
+   * Like `#findInTable`, but omits this node's own entry, which does not count before the node is up. Of two new nodes with
    * the same name, the first to be up wins.
    */
-  #findKnownExceptSelf(name: string): KnownGeneration | undefined {
-    return name === this.#deps.parts.self.life.name ? undefined : this.#findKnown(name);
+  #findInTableExceptSelf(name: string): KnownGeneration | undefined {
+    return name === this.#deps.parts.self.life.name ? undefined : this.#findInTable(name);
   }
 }
 

@@ -8,7 +8,7 @@ import { BoundedMap } from '../../../base/collections/bounded-map.js';
 export class LastEpochs {
   readonly #epochs = new BoundedMap<string, number>(namesMax);
 
-  note(name: string, epoch: number): void {
+  record(name: string, epoch: number): void {
     this.#epochs.set(name, Math.max(this.find(name), epoch));
   }
 

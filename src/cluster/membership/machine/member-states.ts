@@ -11,7 +11,7 @@ import type { SwimParts } from './swim-parts.js';
 import { isConfirmed, isExtended } from './verdict.js';
 
 /**
- * Applies the SWIM state transitions to the member table. It takes the `alive`, `suspect`, `failed` and `left` updates
+ * Applies the SWIM state transitions to the member table. It takes the `alive`, `onSuspectReport`, `onFailedReport` and `left` updates
  * of other nodes and the results of this node's probes, starts and ends suspicions, queues the resulting gossip, and
  * emits member events.
  *
@@ -21,7 +21,7 @@ import { isConfirmed, isExtended } from './verdict.js';
  *
  * The state of a member is ordered by (epoch, incarnation, alive < suspect < failed < left) and only moves up, so
  * updates may arrive in any order and more than once (SWIM, section 4.2). A failed or departed member stays as a
- * tombstone for `tombstoneMs`. When a higher epoch appears, a live old generation is reported as `failed`, and the new
+ * tombstone for `tombstoneMs`. When a higher epoch appears, a live old generation is reported as `onFailedReport`, and the new
  * one as `joined`.
  *
  * Differences from the paper:
@@ -57,7 +57,7 @@ export class MemberStates {
    * Applies a member's statement about itself, received directly or relayed. A new member is gossiped on only if it
    * came as an `alive` update, not in a sync response.
    */
-  learn(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
+  applyRecord(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
     const { life, incarnation } = record;
     const { table, self, options, counts, workQueue } = this.#parts;
     if (life.name === self.life.name) {
@@ -67,12 +67,12 @@ export class MemberStates {
     const slot = table.findSlot(life.name);
     if (slot < 0) {
       if (table.liveCount + table.goneCount >= options.membersMax) counts['drop-table-full'] += 1;
-      else this.#admit(now, record, out);
+      else this.#addMember(now, record, out);
       return;
     }
-    const known = table.generationOf(slot);
-    if (life.epoch < known.epoch) return;
-    if (life.epoch > known.epoch) {
+    const storedGeneration = table.generationOf(slot);
+    if (life.epoch < storedGeneration.epoch) return;
+    if (life.epoch > storedGeneration.epoch) {
       if (this.#owner.isUnconfirmed(now, slot, record, out)) return;
       this.#replace(now, slot, record, out);
       return;
@@ -81,16 +81,16 @@ export class MemberStates {
     if (incarnation <= knownIncarnation) {
       // Another node still considers a member alive that has failed here, so probe it before contradicting.
       if (table.findStatus(slot) === 'failed' && incarnation === knownIncarnation) workQueue.queueProbe(slot);
-      if (table.findStatus(slot) === 'left') this.#spread(slot);
+      if (table.findStatus(slot) === 'left') this.#gossipState(slot);
       return;
     }
     this.#applyNewIncarnation(now, slot, record, out);
   }
 
   /** Applies another node's report that a member did not respond. */
-  suspect(now: MonotonicMs, message: SuspectMessage, out: SwimEffects): void {
+  onSuspectReport(now: MonotonicMs, message: SuspectMessage, out: SwimEffects): void {
     const slot = this.#findSubject(now, 'suspect', message, out);
-    if (slot >= 0) this.#accuse(now, slot, message, out);
+    if (slot >= 0) this.#applySuspicion(now, slot, message, out);
   }
 
   /**
@@ -102,14 +102,14 @@ export class MemberStates {
     const { name, epoch } = table.generationOf(slot);
     const report = { name, epoch, incarnation: table.incarnationOf(slot), from: self.life.name };
     if (table.isLive(slot)) {
-      this.#accuse(now, slot, { kind: 'suspect', ...report, refused }, out);
+      this.#applySuspicion(now, slot, { kind: 'suspect', ...report, refused }, out);
       const suspicion = this.#parts.suspicions.find(slot);
       if (suspicion === undefined) return;
       // `own` records that this node's probe failed too. The notice tells the suspect directly, so that it can refute.
-      // `countRemover` lets another member's `failed` verdict count as a second refused connection.
+      // `countVerdictAsRefusal` lets another member's `onFailedReport` verdict count as a second refused connection.
       suspicion.own = true;
       this.#parts.suspectNotices.schedule(suspicion);
-      this.#parts.suspicions.countRemover(suspicion, self.life.name);
+      this.#parts.suspicions.countVerdictAsRefusal(suspicion, self.life.name);
     } else if (table.findStatus(slot) === 'failed') {
       // Gossip the accusation anyway, so that nodes that still consider the member alive start their own suspicion.
       this.#parts.gossip.add(slot, partToBytes({ kind: 'suspect', ...report, refused }));
@@ -139,7 +139,7 @@ export class MemberStates {
    * Applies a report that another node has declared a member failed. With `confirmDeath`, it only shortens the local
    * suspicion until it is confirmed.
    */
-  failed(now: MonotonicMs, report: Accusation, out: SwimEffects): void {
+  onFailedReport(now: MonotonicMs, report: Accusation, out: SwimEffects): void {
     const slot = this.#findSubject(now, 'failed', report, out);
     if (slot < 0) return;
     const { options, suspicions, counts, table, self } = this.#parts;
@@ -148,12 +148,12 @@ export class MemberStates {
       this.#remove(now, slot, { kind: 'failed', ...report }, out);
       return;
     }
-    this.#accuse(now, slot, { kind: 'suspect', ...report, refused: false }, out);
+    this.#applySuspicion(now, slot, { kind: 'suspect', ...report, refused: false }, out);
     const suspicion = suspicions.find(slot);
     if (suspicion === undefined) return;
     // `remover` is the member that has declared the suspect failed. Unknown names do not count.
     if (table.findSlot(report.from) >= 0) suspicion.remover = report.from;
-    suspicions.countRemover(suspicion, self.life.name);
+    suspicions.countVerdictAsRefusal(suspicion, self.life.name);
     if (isConfirmed(now, suspicion, this.#parts)) {
       counts['failed-by-others'] += 1;
       this.#remove(now, slot, { kind: 'failed', ...report }, out);
@@ -168,13 +168,13 @@ export class MemberStates {
     if (slot < 0) return;
     // Only the member itself, or two nodes that agree, can declare that it left. A single misbehaving node must not be
     // able to.
-    const first = this.#reportedLeaves.get(slot);
-    const believed =
+    const firstRelayer = this.#reportedLeaves.get(slot);
+    const isAccepted =
       relayer === report.name ||
       !this.#parts.options.confirmDeath ||
       this.#parts.table.liveCount < 4 ||
-      (first !== undefined && first !== relayer);
-    if (believed) this.#remove(now, slot, { kind: 'left', ...report }, out);
+      (firstRelayer !== undefined && firstRelayer !== relayer);
+    if (isAccepted) this.#remove(now, slot, { kind: 'left', ...report }, out);
     else if (this.#reportedLeaves.size < reportedLeavesMax) this.#reportedLeaves.set(slot, relayer);
   }
 
@@ -201,7 +201,7 @@ export class MemberStates {
     let swept = 0;
     for (const slot of table.goneSlots()) {
       if (now - (table.findGoneAt(slot) ?? now) < options.tombstoneMs) break;
-      lastEpochs.note(table.nameOf(slot), table.generationOf(slot).epoch);
+      lastEpochs.record(table.nameOf(slot), table.generationOf(slot).epoch);
       table.forget(slot);
       wrongVerdicts.forget(slot);
       gossip.forget(slot);
@@ -262,11 +262,11 @@ export class MemberStates {
     }
   }
 
-  #admit(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
+  #addMember(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
     const slot = this.#parts.table.put(record.life, record.incarnation);
     this.#changedAt = now;
     this.#requestMetadata(slot);
-    if (record.kind === 'alive') this.#spread(slot);
+    if (record.kind === 'alive') this.#gossipState(slot);
     this.emit('joined', slot, out);
   }
 
@@ -279,39 +279,41 @@ export class MemberStates {
     this.#parts.wrongVerdicts.forget(slot);
     this.#reportedLeaves.delete(slot);
     if (wasLive) {
-      table.mark(slot, 'failed', table.incarnationOf(slot), now);
+      table.setStatus(slot, 'failed', table.incarnationOf(slot), now);
       this.#owner.onGone(now, slot, 'left');
       this.emit('failed', slot, out);
     }
     table.put(record.life, record.incarnation);
     this.#changedAt = now;
     this.#requestMetadata(slot);
-    this.#spread(slot);
+    this.#gossipState(slot);
     this.emit('joined', slot, out);
   }
 
   #applyNewIncarnation(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): void {
     const { life, incarnation } = record;
     const { table, suspicions, counts } = this.#parts;
-    const before = table.findStatus(slot);
-    const known = table.generationOf(slot);
+    const previousStatus = table.findStatus(slot);
+    const storedGeneration = table.generationOf(slot);
     if (suspicions.find(slot) !== undefined) counts['suspicion-refuted'] += 1;
     suspicions.close(slot);
     this.#parts.peerLags.endSilence(slot);
     this.#reportedLeaves.delete(slot);
     table.put(life, incarnation);
-    if (known.metadataVersion !== life.metadataVersion) this.#requestMetadata(slot);
-    this.#spread(slot);
+    if (storedGeneration.metadataVersion !== life.metadataVersion) this.#requestMetadata(slot);
+    this.#gossipState(slot);
     // The member has returned without a restart, so declaring it failed was wrong. Remember that.
-    if (before === 'failed') this.#parts.wrongVerdicts.add(now, slot);
-    if (before === 'failed' || before === 'left') {
+    if (previousStatus === 'failed') this.#parts.wrongVerdicts.add(now, slot);
+    if (previousStatus === 'failed' || previousStatus === 'left') {
       this.#changedAt = now;
       this.emit('joined', slot, out);
-    } else if (before === 'suspect') {
+    } else if (previousStatus === 'suspect') {
       this.emit('alive', slot, out);
     }
     // A change of metadata is reported once the metadata has been fetched.
-    if (before !== 'failed' && before !== 'left' && known.address !== life.address) this.emit('updated', slot, out);
+    if (previousStatus !== 'failed' && previousStatus !== 'left' && storedGeneration.address !== life.address) {
+      this.emit('updated', slot, out);
+    }
   }
 
   /**
@@ -354,27 +356,27 @@ export class MemberStates {
     const isNewer = incarnation > table.incarnationOf(slot);
     if (kind === 'suspect') {
       if (!isNewer) return false;
-      table.mark(slot, 'alive', incarnation, now);
+      table.setStatus(slot, 'alive', incarnation, now);
       this.#changedAt = now;
       this.emit('joined', slot, out);
       return true;
     }
     // Of two tombstones the later one wins. At the same incarnation, `left` wins.
     const wasLeft = table.findStatus(slot) === 'left';
-    if (isNewer || (kind === 'left' && !wasLeft)) table.mark(slot, kind, incarnation, now);
+    if (isNewer || (kind === 'left' && !wasLeft)) table.setStatus(slot, kind, incarnation, now);
     if (kind === 'left' && !wasLeft) this.#owner.onGone(now, slot, 'left');
     return false;
   }
 
-  #accuse(now: MonotonicMs, slot: number, message: SuspectMessage, out: SwimEffects): void {
+  #applySuspicion(now: MonotonicMs, slot: number, message: SuspectMessage, out: SwimEffects): void {
     const { table, suspicions, gossip, counts, self } = this.#parts;
-    const open = suspicions.find(slot);
+    const currentSuspicion = suspicions.find(slot);
     // Unknown names do not count as accusers.
     const isKnown = message.from === self.life.name || table.findSlot(message.from) >= 0;
-    if (open !== undefined && open.incarnation === message.incarnation) {
-      if (!isKnown || !suspicions.confirm(open, message.from, message.refused)) return;
+    if (currentSuspicion !== undefined && currentSuspicion.incarnation === message.incarnation) {
+      if (!isKnown || !suspicions.confirm(currentSuspicion, message.from, message.refused)) return;
       counts['suspicion-confirmed'] += 1;
-      gossip.add(slot, partToBytes(message), this.#countedTransmissions(message));
+      gossip.add(slot, partToBytes(message), this.#skippedTransmissions(message));
       return;
     }
     const subject = { slot, incarnation: message.incarnation };
@@ -387,17 +389,17 @@ export class MemberStates {
     counts['suspicion-started'] += 1;
     this.#parts.peerLags.silentFrom(slot, now);
     const wasAlive = table.isAlive(slot);
-    table.mark(slot, 'suspect', message.incarnation, now);
-    this.#reviewConfirmers();
+    table.setStatus(slot, 'suspect', message.incarnation, now);
+    this.#capConfirmations();
     gossip.add(slot, partToBytes(message));
-    this.#dogpile(suspicion);
+    this.#queueEarlyProbe(suspicion);
     if (wasAlive) this.emit('suspect', slot, out);
   }
 
   /**
    * Queues an early probe of a suspect. About `dogpileNodes` nodes do so, so that the confirmations arrive together.
    */
-  #dogpile(suspicion: Suspicion): void {
+  #queueEarlyProbe(suspicion: Suspicion): void {
     const { options, table, random, workQueue, suspectNotices } = this.#parts;
     if (!options.dogpile) return;
     const others = Math.max(1, table.liveCount);
@@ -410,7 +412,7 @@ export class MemberStates {
    * For a further accusation of a suspect, returns how many of its gossip transmissions to skip. All members already
    * know of the suspicion, and another accuser only shortens it.
    */
-  #countedTransmissions({ from, refused }: SuspectMessage): number {
+  #skippedTransmissions({ from, refused }: SuspectMessage): number {
     const { options, gossip, table, self } = this.#parts;
     // Two reports of a refused connection end a suspicion within half a second, so such a report skips nothing.
     if (refused || from === self.life.name || options.confirmationFactor >= options.retransmitFactor) return 0;
@@ -423,10 +425,10 @@ export class MemberStates {
     suspicions.close(slot);
     if (update.kind === 'left') this.#parts.peerLags.forget(slot);
     this.#reportedLeaves.delete(slot);
-    table.mark(slot, update.kind, update.incarnation, now);
+    table.setStatus(slot, update.kind, update.incarnation, now);
     this.#changedAt = now;
     gossip.add(slot, partToBytes(update));
-    this.#reviewConfirmers();
+    this.#capConfirmations();
     this.#owner.onGone(now, slot, update.kind);
     this.emit(update.kind, slot, out);
   }
@@ -435,13 +437,13 @@ export class MemberStates {
    * Limits the required confirmations to the number of members that could give one. In a small cluster, those may be
    * suspect themselves.
    */
-  #reviewConfirmers(): void {
+  #capConfirmations(): void {
     const { table, suspicions, options } = this.#parts;
     const others = table.liveCount - table.suspectCount - 1;
     if (others < options.suspicionConfirmations) suspicions.limitConfirmations(others);
   }
 
-  #spread(slot: number): void {
+  #gossipState(slot: number): void {
     const { table, gossip } = this.#parts;
     const { name, epoch } = table.generationOf(slot);
     const incarnation = table.incarnationOf(slot);

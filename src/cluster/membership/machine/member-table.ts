@@ -21,7 +21,7 @@ export const leafBitsMax = 8;
  * whether a member is suspect. Suspicions end by themselves, and would otherwise make every node request differences
  * while one spreads.
  *
- * Invariant: every change to a live slot is enclosed by `#count(slot, -1)` and `#count(slot, 1)`, so the digest and the
+ * Invariant: every change to a live slot is enclosed by `#updateDigest(slot, -1)` and `#updateDigest(slot, 1)`, so the digest and the
  * counts always match the arrays.
  */
 export class MemberTable {
@@ -37,8 +37,8 @@ export class MemberTable {
   /** By slot: the catalogue's number for the member's generation. The table holds one reference to it. */
   #generation = new Uint32Array(16);
   #hash = 0;
-  #live = 0;
-  #suspects = 0;
+  #liveCount = 0;
+  #suspectCount = 0;
 
   constructor(catalogue: MemberCatalogue) {
     this.#catalogue = catalogue;
@@ -46,11 +46,11 @@ export class MemberTable {
 
   /** Number of members that are alive or suspect, including this node. */
   get liveCount(): number {
-    return this.#live;
+    return this.#liveCount;
   }
 
   get suspectCount(): number {
-    return this.#suspects;
+    return this.#suspectCount;
   }
 
   /** Number of tombstones: members that failed or left and are still remembered. */
@@ -129,36 +129,36 @@ export class MemberTable {
 
   /** Stores a new member, a new generation of one, or a newer announcement, and marks it as alive. Returns its slot. */
   put(generation: MemberGeneration, incarnation: number): number {
-    const known = this.findSlot(generation.name);
-    const slot = known >= 0 ? known : this.#catalogue.retainSlot(generation.name);
-    this.#reserve(slot);
-    if (known >= 0) this.#count(slot, -1);
+    const existingSlot = this.findSlot(generation.name);
+    const slot = existingSlot >= 0 ? existingSlot : this.#catalogue.retainSlot(generation.name);
+    this.#ensureCapacity(slot);
+    if (existingSlot >= 0) this.#updateDigest(slot, -1);
     const number = this.#catalogue.retainGeneration(slot, generation);
-    if (known >= 0) this.#catalogue.releaseGeneration(this.#generation[slot] ?? 0);
+    if (existingSlot >= 0) this.#catalogue.releaseGeneration(this.#generation[slot] ?? 0);
     this.#generation[slot] = number;
     this.#incarnation[slot] = incarnation;
     this.#announcedIncarnation[slot] = incarnation;
     this.#status[slot] = aliveCode;
     this.#goneAt.delete(slot);
-    this.#count(slot, 1);
+    this.#updateDigest(slot, 1);
     return slot;
   }
 
   /**
    * Changes the status and incarnation of a known member. `now` becomes the time of the tombstone, if one is created.
    */
-  mark(slot: number, status: MemberStatus, incarnation: number, now: MonotonicMs): void {
-    this.#count(slot, -1);
+  setStatus(slot: number, status: MemberStatus, incarnation: number, now: MonotonicMs): void {
+    this.#updateDigest(slot, -1);
     this.#status[slot] = statusNames.indexOf(status);
     this.#incarnation[slot] = incarnation;
-    this.#count(slot, 1);
+    this.#updateDigest(slot, 1);
     if (this.isLive(slot)) this.#goneAt.delete(slot);
     else if (!this.#goneAt.has(slot)) this.#goneAt.set(slot, now);
   }
 
   /** Removes a tombstone. */
   forget(slot: number): void {
-    this.#count(slot, -1);
+    this.#updateDigest(slot, -1);
     this.#goneAt.delete(slot);
     this.#catalogue.releaseGeneration(this.#generation[slot] ?? 0);
     this.#status[slot] = 0;
@@ -182,8 +182,8 @@ export class MemberTable {
     this.#generation = other.#generation.slice();
     this.#leaves.set(other.#leaves);
     this.#hash = other.#hash;
-    this.#live = other.#live;
-    this.#suspects = other.#suspects;
+    this.#liveCount = other.#liveCount;
+    this.#suspectCount = other.#suspectCount;
     for (const [slot, at] of other.#goneAt) this.#goneAt.set(slot, at);
     for (let slot = 0; slot < this.#status.length; slot += 1) {
       if ((this.#status[slot] ?? 0) !== 0) this.#catalogue.retainBoth(slot, this.#generation[slot] ?? 0);
@@ -191,7 +191,7 @@ export class MemberTable {
   }
 
   /** Adds a live member to the digest and the counts (`step` 1) or removes it (-1). XOR is its own inverse. */
-  #count(slot: number, step: 1 | -1): void {
+  #updateDigest(slot: number, step: 1 | -1): void {
     if (!this.isLive(slot)) return;
     const hash = addHash(
       addHash(this.#catalogue.hashOf(slot), this.generationOf(slot).epoch),
@@ -200,11 +200,11 @@ export class MemberTable {
     const leaf = this.leafOf(slot, leafBitsMax);
     this.#leaves[leaf] = (this.#leaves[leaf] ?? 0) ^ hash;
     this.#hash = (this.#hash ^ hash) >>> 0;
-    this.#live += step;
-    if (!this.isAlive(slot)) this.#suspects += step;
+    this.#liveCount += step;
+    if (!this.isAlive(slot)) this.#suspectCount += step;
   }
 
-  #reserve(slot: number): void {
+  #ensureCapacity(slot: number): void {
     if (slot < this.#status.length) return;
     const size = Math.max(slot + 1, this.#status.length * 2);
     this.#status = grow(this.#status, new Uint8Array(size));

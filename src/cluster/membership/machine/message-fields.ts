@@ -129,7 +129,7 @@ export function readTables(reader: ByteReader): readonly NumberedDigest[] {
   if (count === 0) return noTables;
   if (count > attachedTablesMax) failReader(reader);
   const tables: NumberedDigest[] = [];
-  for (let left = count; left > 0 && reader.ok; left -= 1) {
+  for (let remaining = count; remaining > 0 && reader.ok; remaining -= 1) {
     tables.push({ table: reader.u16(), revision: reader.varint(), hash: reader.u32() });
   }
   return tables;
@@ -175,7 +175,7 @@ export function readSync(reader: ByteReader): SyncMessage | undefined {
   const bits = reader.u8();
   if (bits > leafBitsMax || reader.remaining < 4 << bits) return undefined;
   const leaves: number[] = [];
-  for (let left = 1 << bits; left > 0; left -= 1) leaves.push(reader.u32());
+  for (let remaining = 1 << bits; remaining > 0; remaining -= 1) leaves.push(reader.u32());
   return { kind: 'sync', bits, leaves };
 }
 

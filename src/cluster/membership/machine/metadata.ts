@@ -10,7 +10,7 @@ import type { SwimParts } from './swim-parts.js';
 import { pickSlots } from './probe-order.js';
 
 /** A fetch in progress of one version of a member's metadata. */
-interface Pull {
+interface MetadataFetch {
   /** The member's index in the member table. */
   readonly slot: number;
   /** Identifies the run of the member, which gets a higher epoch at each start. */
@@ -33,7 +33,7 @@ interface Pull {
 /**
  * Fetches, caches and serves the metadata of members: bytes with which an application describes its node. Gossip
  * carries only its version, hash and length. When these change, the member's slot (its index in the member table) is
- * queued in `WorkQueue`, and `begin` starts a fetch, for at most `pullsMax` members at a time.
+ * queued in `WorkQueue`, and `begin` starts a fetch, for at most `fetchesMax` members at a time.
  *
  * A fetch requests fixed-size ranges in a sliding window. The first attempt goes to the member itself, and every second
  * retry to a random alive member. The fetch ends when the content is complete, after `triesMax` retries without
@@ -49,7 +49,7 @@ export class Metadata {
   /** Verified metadata by slot. An entry may be of an older version than the member table lists. */
   readonly #cache = new Map<number, { readonly epoch: number; readonly version: number; readonly bytes: Uint8Array }>();
   /** Fetches in progress, by slot. */
-  readonly #pulls = new Map<number, Pull>();
+  readonly #fetches = new Map<number, MetadataFetch>();
   /** Reused buffer for the result of `pickSlots`. */
   readonly #picked: number[] = [];
 
@@ -62,7 +62,7 @@ export class Metadata {
   /** When `tick` has work to do. Infinity if no fetch is in progress. */
   get nextAt(): number {
     let next = Number.POSITIVE_INFINITY;
-    for (const pull of this.#pulls.values()) next = Math.min(next, pull.retryAt);
+    for (const pull of this.#fetches.values()) next = Math.min(next, pull.retryAt);
     return next;
   }
 
@@ -74,14 +74,16 @@ export class Metadata {
     if (generation.name === self.life.name) return self.metadata;
     // Version 0 means that the member has no metadata.
     if (generation.metadataVersion === 0) return emptyBytes;
-    const held = this.#cache.get(slot);
-    return held?.epoch === generation.epoch && held.version === generation.metadataVersion ? held.bytes : undefined;
+    const cached = this.#cache.get(slot);
+    return cached?.epoch === generation.epoch && cached.version === generation.metadataVersion
+      ? cached.bytes
+      : undefined;
   }
 
-  /** Starts queued fetches, up to `pullsMax` in progress. */
+  /** Starts queued fetches, up to `fetchesMax` in progress. */
   begin(now: MonotonicMs, out: SwimEffects): void {
     const { workQueue, table } = this.#parts;
-    while (workQueue.hasQueuedMetadata && this.#pulls.size < pullsMax) {
+    while (workQueue.hasQueuedMetadata && this.#fetches.size < fetchesMax) {
       const slot = workQueue.takeMetadata();
       if (slot === undefined || !table.isLive(slot)) continue;
       const { epoch, metadataVersion: version, metadataBytes } = table.generationOf(slot);
@@ -90,7 +92,7 @@ export class Metadata {
       const ranges = Math.ceil(metadataBytes / this.#rangeBytes);
       const got = new Uint8Array(ranges);
       const pull = { slot, epoch, version, bytes, got, missing: ranges, next: 0, retryAt: now, tries: 0, broken: 0 };
-      this.#pulls.set(slot, pull);
+      this.#fetches.set(slot, pull);
       if (ranges === 0) this.#finish(now, pull, out);
       else this.#requestMissing(now, pull, out);
     }
@@ -127,7 +129,7 @@ export class Metadata {
   /** Handles a received range. Ranges may arrive in any order. */
   receive(now: MonotonicMs, message: MetadataMessage, out: SwimEffects): void {
     const slot = this.#parts.table.findSlot(message.name);
-    const pull = slot < 0 ? undefined : this.#pulls.get(slot);
+    const pull = slot < 0 ? undefined : this.#fetches.get(slot);
     if (pull?.epoch !== message.epoch || pull.version !== message.version) return;
     const { offset, bytes } = message;
     const index = offset / this.#rangeBytes;
@@ -149,12 +151,12 @@ export class Metadata {
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
-    for (const pull of this.#pulls.values()) {
+    for (const pull of this.#fetches.values()) {
       if (now < pull.retryAt) continue;
       pull.tries += 1;
       if (pull.tries > triesMax || !this.#isCurrent(pull)) {
         // Abandon the fetch. The member's next change starts a new one.
-        this.#pulls.delete(pull.slot);
+        this.#fetches.delete(pull.slot);
         this.begin(now, out);
       } else {
         this.#requestMissing(now, pull, out);
@@ -165,14 +167,14 @@ export class Metadata {
   /** Drops the metadata of a member that is gone. */
   forget(slot: number): void {
     this.#cache.delete(slot);
-    this.#pulls.delete(slot);
+    this.#fetches.delete(slot);
   }
 
   get #retryMs(): number {
     return this.#parts.options.pingTimeoutMs;
   }
 
-  #isCurrent(pull: Pull): boolean {
+  #isCurrent(pull: MetadataFetch): boolean {
     const { table } = this.#parts;
     if (!table.isLive(pull.slot)) return false;
     const generation = table.generationOf(pull.slot);
@@ -180,25 +182,25 @@ export class Metadata {
   }
 
   /** Requests up to `windowRanges` missing ranges. Whenever one arrives, `receive` requests one more. */
-  #requestMissing(now: MonotonicMs, pull: Pull, out: SwimEffects): void {
+  #requestMissing(now: MonotonicMs, pull: MetadataFetch, out: SwimEffects): void {
     const { table, random, self } = this.#parts;
     pull.retryAt = after(now, this.#retryMs * (pull.tries + 1));
-    let from = pull.slot;
+    let sourceSlot = pull.slot;
     if (pull.tries % 2 === 1) {
       const isOther = (slot: number): boolean => table.isAlive(slot) && table.nameOf(slot) !== self.life.name;
       pickSlots(random, { capacity: table.capacity, count: 1 }, isOther, this.#picked);
-      from = this.#picked[0] ?? from;
+      sourceSlot = this.#picked[0] ?? sourceSlot;
     }
-    let left = windowRanges;
-    for (let index = 0; index < pull.got.length && left > 0; index += 1) {
+    let requestsLeft = windowRanges;
+    for (let index = 0; index < pull.got.length && requestsLeft > 0; index += 1) {
       if (pull.got[index] !== 0) continue;
-      this.#requestRange(pull, from, index, out);
+      this.#requestRange(pull, sourceSlot, index, out);
       pull.next = Math.max(pull.next, index + 1);
-      left -= 1;
+      requestsLeft -= 1;
     }
   }
 
-  #requestRange(pull: Pull, from: number, index: number, out: SwimEffects): void {
+  #requestRange(pull: MetadataFetch, sourceSlot: number, index: number, out: SwimEffects): void {
     const { table, counts } = this.#parts;
     counts['metadata-asked'] += 1;
     const { epoch, version } = pull;
@@ -206,7 +208,7 @@ export class Metadata {
     const request = { kind: 'metadata-wanted', name: table.nameOf(pull.slot), epoch, version, offset } as const;
     // Without encryption, the request is padded to 30 % of a datagram (`share`), so that a whole range stays within the
     // responder's amplification limit. Slot -1 selects the wire version for unknown nodes.
-    this.#outbox.sendRequest({ address: table.generationOf(from).address, slot: -1, share: 0.3 }, [request], out);
+    this.#outbox.sendRequest({ address: table.generationOf(sourceSlot).address, slot: -1, share: 0.3 }, [request], out);
   }
 
   /**
@@ -221,7 +223,7 @@ export class Metadata {
    * Verifies complete content and caches it. Content with a wrong hash is fetched again, and outdated content is
    * dropped.
    */
-  #finish(now: MonotonicMs, pull: Pull, out: SwimEffects): void {
+  #finish(now: MonotonicMs, pull: MetadataFetch, out: SwimEffects): void {
     const { table, counts } = this.#parts;
     if (this.#isCurrent(pull) && hashBytes(pull.bytes) !== table.generationOf(pull.slot).metadataHash) {
       counts['metadata-broken'] += 1;
@@ -237,12 +239,12 @@ export class Metadata {
       this.#cache.set(pull.slot, { epoch: pull.epoch, version: pull.version, bytes: pull.bytes });
       this.#memberStates.emit('updated', pull.slot, out);
     }
-    this.#pulls.delete(pull.slot);
+    this.#fetches.delete(pull.slot);
   }
 }
 
 /** Maximum number of concurrent fetches. This also limits the memory for incomplete content. */
-const pullsMax = 8;
+const fetchesMax = 8;
 /** Maximum number of outstanding range requests of one fetch. */
 const windowRanges = 8;
 const triesMax = 6;

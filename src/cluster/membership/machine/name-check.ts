@@ -74,7 +74,7 @@ export class NameCheck {
   }
 
   /** Postpones the ping and the deadline by the length of a stall of the event loop. */
-  slip(byMs: number): void {
+  postponeDeadlines(byMs: number): void {
     this.#pingAt = after(this.#pingAt, byMs);
     this.#endAt = after(this.#endAt, byMs);
   }

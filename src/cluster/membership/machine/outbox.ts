@@ -36,8 +36,8 @@ export class Outbox {
     const { table } = this.#parts;
     this.#begin(slot);
     for (const message of messages) this.#writer.add(message);
-    this.#addNotice(slot);
-    this.#packUpdates();
+    this.#addAccusation(slot);
+    this.#addQueuedGossip();
     this.#send(table.generationOf(slot).address, out);
   }
 
@@ -49,12 +49,12 @@ export class Outbox {
     this.#begin(slot);
     for (const message of messages) this.#writer.add(message);
     if (slot >= 0) {
-      this.#addNotice(slot);
+      this.#addAccusation(slot);
       const { table, datagramSeal, isAt } = this.#parts;
       // Without encryption, anyone can send a request in a member's name from another address. The response must not
       // carry the queued gossip there.
       const isSafe = datagramSeal !== undefined || isAt(table.generationOf(slot).address, address);
-      if (isSafe) this.#packUpdates();
+      if (isSafe) this.#addQueuedGossip();
     }
     this.#send(address, out);
   }
@@ -66,8 +66,8 @@ export class Outbox {
   sendUpdates(slot: number, out: SwimEffects): boolean {
     this.#begin(slot);
     const before = this.#writer.space;
-    this.#addNotice(slot);
-    this.#packUpdates();
+    this.#addAccusation(slot);
+    this.#addQueuedGossip();
     if (this.#writer.space === before) return false;
     this.#send(this.#parts.table.generationOf(slot).address, out);
     return true;
@@ -83,7 +83,7 @@ export class Outbox {
     const { name, epoch, address } = table.generationOf(slot);
     this.#begin(slot);
     if (suspicions.find(slot)?.isPrivate === true) this.#writer.add({ kind: 'ping', seq: unusedSeq, name, epoch });
-    else this.#addNotice(slot);
+    else this.#addAccusation(slot);
     this.#send(address, out);
   }
 
@@ -117,7 +117,7 @@ export class Outbox {
   }
 
   /** Sends a request over TCP, after a datagram got no response. */
-  overStream(slot: number, messages: readonly SwimMessage[], out: SwimEffects): void {
+  sendOverTcp(slot: number, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(slot);
     for (const message of messages) this.#writer.add(message);
     const { address, name } = this.#parts.table.generationOf(slot);
@@ -154,7 +154,7 @@ export class Outbox {
   /** Sends the range of wire versions that this node reads to a node that used an unsupported one. */
   versionNotice(address: string, out: SwimEffects): void {
     const { wireMin, wireMax } = this.#parts.self.life;
-    this.#emit(address, this.#writer.versionNotice(wireMin, wireMax), out);
+    this.#encryptAndSend(address, this.#writer.versionNotice(wireMin, wireMax), out);
   }
 
   /** Sets the wire version for unknown nodes, after one of them has used it or named it in a version notice. */
@@ -166,19 +166,19 @@ export class Outbox {
   #begin(slot: number): void {
     const { self, table } = this.#parts;
     const { wireMin, wireMax, name, epoch } = self.life;
-    const known = slot < 0 ? this.#unknownPeerVersion : table.generationOf(slot).wireMax;
-    const version = Math.max(wireMin, Math.min(wireMax, known));
+    const recipientVersion = slot < 0 ? this.#unknownPeerVersion : table.generationOf(slot).wireMax;
+    const version = Math.max(wireMin, Math.min(wireMax, recipientVersion));
     this.#writer.begin(version, name, epoch);
   }
 
-  #packUpdates(): void {
+  #addQueuedGossip(): void {
     const { gossip, spreads, table } = this.#parts;
     // Membership updates come first, then application broadcasts (`spreads`).
     gossip.pack(this.#writer, table.liveCount);
     spreads.pack(this.#writer, table.liveCount);
   }
 
-  #addNotice(slot: number): void {
+  #addAccusation(slot: number): void {
     const { options, table, suspicions, self } = this.#parts;
     // A private suspicion is not revealed to the suspect either.
     if (!options.buddy || table.isAlive(slot) || suspicions.find(slot)?.isPrivate === true) return;
@@ -191,7 +191,7 @@ export class Outbox {
   }
 
   #send(address: string, out: SwimEffects): void {
-    this.#emit(address, this.#writer.finish(), out);
+    this.#encryptAndSend(address, this.#writer.finish(), out);
   }
 
   #pad(bytes: number): void {
@@ -200,7 +200,7 @@ export class Outbox {
     if (bytes > headBytes) this.#writer.add({ kind: 'pad', bytes: Math.min(bytes, this.#writer.space) - headBytes });
   }
 
-  #emit(address: string, plain: Uint8Array, out: SwimEffects): void {
+  #encryptAndSend(address: string, plain: Uint8Array, out: SwimEffects): void {
     const bytes = this.#parts.datagramSeal?.seal(plain) ?? plain;
     this.#parts.counts['datagrams-sent'] += 1;
     this.#parts.counts['bytes-sent'] += bytes.length;

@@ -100,7 +100,7 @@ export class PacketReader {
   readonly #wireMin: number;
   readonly #wireMax: number;
   #bytes: Uint8Array = emptyBytes;
-  #at = 0;
+  #offset = 0;
   #head: PacketHead = noHead;
   #notice: readonly [number, number] = [0, 0];
 
@@ -137,7 +137,7 @@ export class PacketReader {
     if (hasFailed(reader)) return 'malformed';
     this.#head = { version, name, epoch };
     this.#bytes = bytes;
-    this.#at = reader.offset;
+    this.#offset = reader.offset;
     return 'ok';
   }
 
@@ -145,16 +145,16 @@ export class PacketReader {
    * The next part, or `undefined` at the end. If the length of a part is wrong, the rest of the datagram is skipped.
    */
   next(): SwimMessage | 'unknown' | 'malformed' | undefined {
-    if (this.#at >= this.#bytes.length) return undefined;
-    const frame = new ByteReader(this.#bytes, this.#at);
+    if (this.#offset >= this.#bytes.length) return undefined;
+    const frame = new ByteReader(this.#bytes, this.#offset);
     const kind = frame.u8();
     const length = frame.varint();
     if (!frame.ok || length > frame.remaining) {
-      this.#at = this.#bytes.length;
+      this.#offset = this.#bytes.length;
       return 'malformed';
     }
-    this.#at = frame.offset + length;
-    return decodePart(kind, new ByteReader(this.#bytes, frame.offset, this.#at));
+    this.#offset = frame.offset + length;
+    return decodePart(kind, new ByteReader(this.#bytes, frame.offset, this.#offset));
   }
 }
 

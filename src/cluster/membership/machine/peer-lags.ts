@@ -5,8 +5,8 @@ import type { MonotonicMs } from '../../../base/clock.js';
  * the duration of its silence. Only lagging members have an entry, under their slot (their index in the member table).
  */
 export class PeerLags {
-  readonly #late = new Map<number, number>();
-  readonly #silent = new Map<number, MonotonicMs>();
+  readonly #lagMsBySlot = new Map<number, number>();
+  readonly #silentSinceBySlot = new Map<number, MonotonicMs>();
   #now: MonotonicMs;
 
   constructor(now: MonotonicMs) {
@@ -20,31 +20,31 @@ export class PeerLags {
 
   /** Records that a member has been silent since `from`. Later calls do not move the start. */
   silentFrom(slot: number, from: MonotonicMs): void {
-    if (!this.#silent.has(slot)) this.#silent.set(slot, from);
+    if (!this.#silentSinceBySlot.has(slot)) this.#silentSinceBySlot.set(slot, from);
   }
 
   /** Ends a member's silence. Its duration counts as the lag until the member reports its own delay. */
   endSilence(slot: number): void {
-    const from = this.#silent.get(slot);
+    const from = this.#silentSinceBySlot.get(slot);
     if (from === undefined) return;
-    this.#silent.delete(slot);
-    this.#late.set(slot, Math.round(this.#now - from));
+    this.#silentSinceBySlot.delete(slot);
+    this.#lagMsBySlot.set(slot, Math.round(this.#now - from));
   }
 
   /** Records the event loop delay that a member reported in an ack. */
   recordLag(slot: number, lagMs: number): void {
-    if (lagMs > 0) this.#late.set(slot, lagMs);
-    else this.#late.delete(slot);
+    if (lagMs > 0) this.#lagMsBySlot.set(slot, lagMs);
+    else this.#lagMsBySlot.delete(slot);
   }
 
   forget(slot: number): void {
-    this.#late.delete(slot);
-    this.#silent.delete(slot);
+    this.#lagMsBySlot.delete(slot);
+    this.#silentSinceBySlot.delete(slot);
   }
 
   /** A member's lag in milliseconds. 0 if it is on time. */
   find(slot: number): number {
-    const from = this.#silent.get(slot);
-    return from === undefined ? (this.#late.get(slot) ?? 0) : Math.max(0, Math.round(this.#now - from));
+    const from = this.#silentSinceBySlot.get(slot);
+    return from === undefined ? (this.#lagMsBySlot.get(slot) ?? 0) : Math.max(0, Math.round(this.#now - from));
   }
 }

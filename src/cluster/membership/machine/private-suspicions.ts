@@ -42,7 +42,7 @@ export class PrivateSuspicions {
     suspicion.own = true;
     // Record this node as the first accuser. `false`: it saw no refused connection.
     suspicions.confirm(suspicion, self.life.name, false);
-    table.mark(slot, 'suspect', incarnation, now);
+    table.setStatus(slot, 'suspect', incarnation, now);
     suspectNotices.schedule(suspicion);
     this.#slots.push(slot);
     this.#memberStates.emit('suspect', slot, out);
@@ -56,7 +56,7 @@ export class PrivateSuspicions {
       if (suspicion?.isPrivate !== true) continue;
       counts['suspicion-withdrawn'] += 1;
       suspicions.close(slot);
-      table.mark(slot, 'alive', suspicion.incarnation, suspicion.startedAt);
+      table.setStatus(slot, 'alive', suspicion.incarnation, suspicion.startedAt);
       workQueue.queueProbe(slot);
       this.#memberStates.emit('alive', slot, out);
     }

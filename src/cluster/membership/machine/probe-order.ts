@@ -22,17 +22,17 @@ export class ProbeOrder {
   /** The next slot below `capacity` that passes `isEligible`, or -1 if there is none. */
   next(capacity: number, isEligible: (slot: number) => boolean): number {
     if (capacity === 0) return -1;
-    if (1 << this.#bits < capacity || this.#key === 0) this.#begin(capacity);
+    if (1 << this.#bits < capacity || this.#key === 0) this.#beginRound(capacity);
     // The rest of this round and one full round contain every slot.
-    for (let left = 2 << this.#bits; left > 0; left -= 1) {
-      if (this.#position >= 1 << this.#bits) this.#begin(capacity);
+    for (let stepsLeft = 2 << this.#bits; stepsLeft > 0; stepsLeft -= 1) {
+      if (this.#position >= 1 << this.#bits) this.#beginRound(capacity);
       const slot = permute(this.#position++, this.#bits, this.#key);
       if (slot < capacity && isEligible(slot)) return slot;
     }
     return -1;
   }
 
-  #begin(capacity: number): void {
+  #beginRound(capacity: number): void {
     while (1 << this.#bits < capacity) this.#bits += 2;
     this.#key = this.#random.below(0xffff_fffe) + 1;
     this.#position = 0;

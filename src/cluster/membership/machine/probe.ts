@@ -63,9 +63,9 @@ export class Prober {
   readonly #ring: Ring;
   /** True if the last regular probe went to the ring successor. Alternates with the random order. */
   #isRingTurn = false;
-  readonly #trips = new RoundTrips();
+  readonly #roundTrips = new RoundTrips();
   /** Reused buffer for the slots of the chosen relays. */
-  readonly #picked: number[] = [];
+  readonly #relaySlots: number[] = [];
   readonly #drawSeq: () => number;
   /** The probe of the current period. `undefined` if it has failed or there was no target. */
   #probe: Probe | undefined;
@@ -109,7 +109,7 @@ export class Prober {
     const probe = this.#probe;
     if (probe?.seq !== seq) return false;
     if (probe.phase === 'answered') return true;
-    if (probe.phase === 'direct') this.#trips.add(now - probe.startedAt);
+    if (probe.phase === 'direct') this.#roundTrips.add(now - probe.startedAt);
     probe.phase = 'answered';
     const { health, options } = this.#parts;
     // Local health counts problems: -1 improves it, and +1 worsens it.
@@ -131,7 +131,7 @@ export class Prober {
   }
 
   /** Starts the next probe at the next tick, unless one is waiting for a response. */
-  hurry(now: MonotonicMs): void {
+  probeSoon(now: MonotonicMs): void {
     const isBusy = this.#probe !== undefined && this.#probe.phase !== 'answered';
     if (!isBusy && this.#nextProbeAt > now) this.#nextProbeAt = now;
   }
@@ -180,7 +180,7 @@ export class Prober {
     const factor = options.healthScalesProbes ? health.factor : 1;
     const longestMs = options.pingTimeoutMs;
     const timeoutMs =
-      (options.adaptiveTimeout ? this.#trips.timeoutMs(options.pingTimeoutMinMs, longestMs) : longestMs) * factor;
+      (options.adaptiveTimeout ? this.#roundTrips.timeoutMs(options.pingTimeoutMinMs, longestMs) : longestMs) * factor;
     const { name, epoch } = table.generationOf(slot);
     const seq = this.#drawSeq();
     this.#probe = {
@@ -205,35 +205,35 @@ export class Prober {
     for (let slot = workQueue.takeProbe(); slot !== undefined; slot = workQueue.takeProbe()) {
       if (table.isLive(slot) || table.findStatus(slot) === 'failed') return slot;
     }
-    const own = this.#ownSlot();
+    const ownSlot = this.#ownSlot();
     this.#isRingTurn = options.ringProbes && !this.#isRingTurn;
-    if (this.#isRingTurn) return this.#ring.successor(own);
-    return this.#order.next(table.capacity, (slot) => slot !== own && table.isLive(slot));
+    if (this.#isRingTurn) return this.#ring.successor(ownSlot);
+    return this.#order.next(table.capacity, (slot) => slot !== ownSlot && table.isLive(slot));
   }
 
   #probeIndirectly(now: MonotonicMs, probe: Probe, out: SwimEffects): void {
     const { options, table, random, counts } = this.#parts;
     probe.phase = 'indirect';
     counts['probe-indirect'] += 1;
-    const own = this.#ownSlot();
-    const isRelay = (slot: number): boolean => slot !== own && slot !== probe.slot && table.isAlive(slot);
+    const ownSlot = this.#ownSlot();
+    const isRelay = (slot: number): boolean => slot !== ownSlot && slot !== probe.slot && table.isAlive(slot);
     const { indirectProbes, suspectIndirectProbes } = options;
     // A target that is already suspect gets fewer relays: the node that raised the suspicion has probed it indirectly,
     // so one more path is enough to confirm or refute that result.
     const count = table.isAlive(probe.slot) ? indirectProbes : Math.min(indirectProbes, suspectIndirectProbes);
     const selection = { capacity: table.capacity, count };
-    pickSlots(random, selection, isRelay, this.#picked);
+    pickSlots(random, selection, isRelay, this.#relaySlots);
     const { name, epoch, address } = table.generationOf(probe.slot);
     // The nack must arrive before the deadline, or a healthy node would count it as missing.
     const remainingMs = Math.max(1, probe.deadlineAt - now);
     const nackMs = Math.floor(Math.min(probe.timeoutMs, remainingMs) * options.nackShare);
     const pingRequest: PingRequestMessage = { kind: 'ask', seq: probe.seq, name, epoch, address, nackMs };
-    for (const relay of this.#picked) this.#outbox.toMember(relay, [pingRequest], out);
-    probe.nacksDue = this.#picked.length;
+    for (const relay of this.#relaySlots) this.#outbox.toMember(relay, [pingRequest], out);
+    probe.nacksDue = this.#relaySlots.length;
     // `streamPing` enables the additional ping over TCP.
     if (!options.streamPing) return;
     const ping: PingMessage = { kind: 'ping', seq: probe.seq, name, epoch };
-    this.#outbox.overStream(probe.slot, [ping], out);
+    this.#outbox.sendOverTcp(probe.slot, [ping], out);
   }
 
   #fail(now: MonotonicMs, probe: Probe, out: SwimEffects): void {

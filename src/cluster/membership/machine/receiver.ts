@@ -78,19 +78,19 @@ export class Receiver {
     }
     const responseBytesMax =
       parts.datagramSeal === undefined ? bytes.length * amplificationMax : Number.POSITIVE_INFINITY;
-    const opening = this.#reader.open(plain);
+    const openResult = this.#reader.open(plain);
     // A version notice: the sender could not read this node's datagram, and states the versions that it supports.
-    if (opening === 'notice') {
+    if (openResult === 'notice') {
       const [wireMin, wireMax] = this.#reader.notice;
-      joiner.incompatible({ address: from, wireMin, wireMax }, out);
+      joiner.onIncompatible({ address: from, wireMin, wireMax }, out);
       outbox.setUnknownPeerVersion(wireMax);
       return;
     }
-    if (opening !== 'ok') {
-      counts[`drop-${opening}`] += 1;
-      reportForeignNode(from, opening, bytes, out);
+    if (openResult !== 'ok') {
+      counts[`drop-${openResult}`] += 1;
+      reportForeignNode(from, openResult, bytes, out);
       // The notice must be shorter than the datagram that causes it, to prevent amplification.
-      if (opening === 'version' && bytes.length > noticeBytes) outbox.versionNotice(from, out);
+      if (openResult === 'version' && bytes.length > noticeBytes) outbox.versionNotice(from, out);
       return;
     }
     const head = this.#reader.head;
@@ -98,19 +98,19 @@ export class Receiver {
     this.#recordContact(now, out);
     // An unknown sender can certainly read the version that it uses itself.
     if (findSender(table, head) < 0) outbox.setUnknownPeerVersion(head.version);
-    this.#readParts(now, { address: from, head, answerBytesMax: responseBytesMax }, out);
+    this.#dispatchMessages(now, { address: from, head, answerBytesMax: responseBytesMax }, out);
   }
 
-  #readParts(now: MonotonicMs, origin: Omit<Sender, 'slot'>, out: SwimEffects): void {
+  #dispatchMessages(now: MonotonicMs, origin: Omit<Sender, 'slot'>, out: SwimEffects): void {
     const { parts, joiner, outbox } = this.#deps;
     const { counts, table, self, options } = parts;
     let isAccused = false;
-    for (let part = this.#reader.next(); part !== undefined; part = this.#reader.next()) {
-      if (part === 'unknown') counts['drop-unknown-part'] += 1;
-      else if (part === 'malformed') counts['drop-malformed'] += 1;
+    for (let message = this.#reader.next(); message !== undefined; message = this.#reader.next()) {
+      if (message === 'unknown') counts['drop-unknown-part'] += 1;
+      else if (message === 'malformed') counts['drop-malformed'] += 1;
       else {
-        isAccused ||= isAccusationOf(self.life, part);
-        this.#dispatch(now, { ...origin, slot: findSender(table, origin.head) }, part, out);
+        isAccused ||= isAccusationOf(self.life, message);
+        this.#dispatch(now, { ...origin, slot: findSender(table, origin.head) }, message, out);
       }
     }
     if (!isAccused || !options.dogpile || !joiner.isUp) return;
@@ -143,36 +143,36 @@ export class Receiver {
 
   #dispatch(now: MonotonicMs, sender: Sender, message: SwimMessage, out: SwimEffects): void {
     const { joiner } = this.#deps;
-    if (message.kind === 'ack') this.#acked(now, sender, message, out);
-    else if (message.kind === 'gone') this.#gone(now, message.seq, out);
+    if (message.kind === 'ack') this.#onAck(now, sender, message, out);
+    else if (message.kind === 'gone') this.#onGone(now, message.seq, out);
     else if (message.kind === 'join') joiner.onJoin(sender.address, message, out);
     else if (message.kind === 'welcome') joiner.onWelcome(now, sender, message, out);
     // A node that is still joining ignores all other messages.
-    else if (message.kind !== 'pad' && joiner.isRunning) this.#dispatchUp(now, sender, message, out);
+    else if (message.kind !== 'pad' && joiner.isRunning) this.#dispatchAfterJoin(now, sender, message, out);
   }
 
-  #dispatchUp(now: MonotonicMs, sender: Sender, message: UpMessage, out: SwimEffects): void {
+  #dispatchAfterJoin(now: MonotonicMs, sender: Sender, message: AfterJoinMessage, out: SwimEffects): void {
     const { memberStates, antiEntropy, metadata, prober, relay, spread } = this.#deps;
     switch (message.kind) {
       case 'ping':
-        return this.#pinged(sender, message, out);
+        return this.#onPing(sender, message, out);
       case 'ask':
         return relay.onPingRequest(now, sender, message, out);
       case 'nack':
         return prober.nacked(message.seq);
       case 'alive':
       case 'record':
-        return memberStates.learn(now, message, out);
+        return memberStates.applyRecord(now, message, out);
       case 'suspect':
-        return memberStates.suspect(now, message, out);
+        return memberStates.onSuspectReport(now, message, out);
       case 'failed':
-        return memberStates.failed(now, message, out);
+        return memberStates.onFailedReport(now, message, out);
       case 'left':
         return memberStates.left(now, message, sender.head.name, out);
       case 'sync':
         return antiEntropy.respond(now, sender, message, out);
       case 'sync-end':
-        return antiEntropy.ended(now, sender, message, out);
+        return antiEntropy.onSyncEnd(now, sender, message, out);
       case 'metadata-wanted':
         return metadata.respond(sender, message, out);
       case 'metadata':
@@ -186,7 +186,7 @@ export class Receiver {
     }
   }
 
-  #pinged(sender: Sender, ping: PingMessage, out: SwimEffects): void {
+  #onPing(sender: Sender, ping: PingMessage, out: SwimEffects): void {
     const { parts, outbox, digests } = this.#deps;
     const { self, table } = parts;
     const { name, epoch } = self.life;
@@ -199,14 +199,14 @@ export class Receiver {
     }
     const { liveCount: count, hash } = table;
     const ack = { kind: 'ack', seq, count, hash, lagMs: this.#lagMs, tables: digests.own() } as const;
-    outbox.toAddress(sender.address, sender.slot, [ack, ...this.#successorOf(sender)], out);
+    outbox.toAddress(sender.address, sender.slot, [ack, ...this.#findReplacementRecords(sender)], out);
   }
 
   /**
    * The `alive` record of a later run (generation) of the sender's name, if one has replaced the sender. The sender
    * would not learn of it otherwise, because no node gossips to it any more.
    */
-  #successorOf(sender: Sender): readonly RecordMessage[] {
+  #findReplacementRecords(sender: Sender): readonly RecordMessage[] {
     const { table } = this.#deps.parts;
     // A sender with a slot is the current run of its name, so nothing has replaced it.
     const slot = sender.slot >= 0 ? -1 : table.findSlot(sender.head.name);
@@ -214,17 +214,19 @@ export class Receiver {
     return [{ kind: 'alive', life: table.generationOf(slot), incarnation: table.announcedIncarnationOf(slot) }];
   }
 
-  #gone(now: MonotonicMs, seq: number, out: SwimEffects): void {
+  #onGone(now: MonotonicMs, seq: number, out: SwimEffects): void {
     const { joiner, relay, prober, restartCheck } = this.#deps;
-    if (!joiner.gone(now, seq, out) && !relay.gone(seq) && !restartCheck.gone(seq)) prober.gone(now, seq, out);
+    if (!joiner.onAddressTaken(now, seq, out) && !relay.gone(seq) && !restartCheck.gone(seq)) {
+      prober.gone(now, seq, out);
+    }
   }
 
-  #acked(now: MonotonicMs, sender: Sender, ack: AckMessage, out: SwimEffects): void {
+  #onAck(now: MonotonicMs, sender: Sender, ack: AckMessage, out: SwimEffects): void {
     const { joiner, relay, prober, antiEntropy, digests, restartCheck, memberStates } = this.#deps;
-    if (joiner.acked(now, ack.seq, out) || !joiner.isRunning) return;
+    if (joiner.onAck(now, ack.seq, out) || !joiner.isRunning) return;
     // If the ping was sent to verify that a member has restarted, the result is the record of its new run.
     const confirmed = restartCheck.acked(ack.seq, sender.head);
-    if (confirmed !== undefined) memberStates.learn(now, confirmed, out);
+    if (confirmed !== undefined) memberStates.applyRecord(now, confirmed, out);
     if (!relay.acked(ack.seq, out)) prober.acked(now, ack.seq);
     if (sender.slot < 0) return;
     this.#deps.parts.peerLags.recordLag(sender.slot, ack.lagMs);
@@ -233,7 +235,7 @@ export class Receiver {
   }
 }
 
-type UpMessage = Exclude<SwimMessage, { kind: 'ack' | 'gone' | 'join' | 'welcome' | 'pad' }>;
+type AfterJoinMessage = Exclude<SwimMessage, { kind: 'ack' | 'gone' | 'join' | 'welcome' | 'pad' }>;
 
 /** The source of a datagram. Its `slot` is the result of `findSender`, so -1 for an unknown node. */
 interface Sender extends SyncPeer {

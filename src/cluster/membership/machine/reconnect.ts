@@ -14,37 +14,37 @@ export class Reconnect {
   readonly #parts: SwimParts;
   readonly #random: Random;
   /** The time at which each address was lost. */
-  readonly #lost: BoundedMap<string, MonotonicMs>;
+  readonly #lostAtByAddress: BoundedMap<string, MonotonicMs>;
   #nextAt: MonotonicMs;
 
   constructor(parts: SwimParts, now: MonotonicMs) {
     this.#parts = parts;
-    this.#lost = new BoundedMap(parts.options.reconnectMax);
+    this.#lostAtByAddress = new BoundedMap(parts.options.reconnectMax);
     this.#random = parts.random.fork('reconnect');
     this.#nextAt = now;
   }
 
   get nextAt(): number {
-    return this.#lost.size === 0 ? Number.POSITIVE_INFINITY : this.#nextAt;
+    return this.#lostAtByAddress.size === 0 ? Number.POSITIVE_INFINITY : this.#nextAt;
   }
 
   /** Records the address of a failed member, to try it later. */
   lost(now: MonotonicMs, address: string): void {
-    this.#lost.delete(address);
-    if (this.#lost.size === 0) this.#nextAt = after(now, this.#waitMs(0));
-    this.#lost.set(address, now);
+    this.#lostAtByAddress.delete(address);
+    if (this.#lostAtByAddress.size === 0) this.#nextAt = after(now, this.#waitMs(0));
+    this.#lostAtByAddress.set(address, now);
   }
 
   /** Stops trying an address, because a member is there again or has left on purpose. */
   found(address: string): void {
-    this.#lost.delete(address);
+    this.#lostAtByAddress.delete(address);
   }
 
   /** Returns the address to try now, if it is time. */
   tick(now: MonotonicMs): string | undefined {
     if (now < this.nextAt) return undefined;
-    let index = this.#random.below(this.#lost.size);
-    for (const [address, at] of this.#lost) {
+    let index = this.#random.below(this.#lostAtByAddress.size);
+    for (const [address, at] of this.#lostAtByAddress) {
       if (index > 0) {
         index -= 1;
         continue;
@@ -58,10 +58,10 @@ export class Reconnect {
 
   #waitMs(ageMs: number): number {
     const { options, table } = this.#parts;
-    const decay = 1 + 2 * Math.min(1, ageMs / decayMs);
-    const shareMs = options.reconnectPeriodMs * table.liveCount * decay;
+    const slowdownFactor = 1 + 2 * Math.min(1, ageMs / decayMs);
+    const intervalMs = options.reconnectPeriodMs * table.liveCount * slowdownFactor;
     const minMs = options.reconnectPeriodMs * periodsMin;
-    return jitterMs(this.#random, Math.max(minMs, Math.min(shareMs, waitMaxMs)), 0.25);
+    return jitterMs(this.#random, Math.max(minMs, Math.min(intervalMs, waitMaxMs)), 0.25);
   }
 }
 

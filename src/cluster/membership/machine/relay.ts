@@ -73,13 +73,13 @@ export class Relay {
       endAt: after(now, nackMs * 3),
       nacked: false,
     });
-    const known = table.findSlot(request.name);
+    const slotOfName = table.findSlot(request.name);
     // -1 unless the table has the requested run (epoch) of the target.
-    const slot = known >= 0 && table.generationOf(known).epoch === request.epoch ? known : -1;
+    const slot = slotOfName >= 0 && table.generationOf(slotOfName).epoch === request.epoch ? slotOfName : -1;
     const ping = { kind: 'ping', seq, name: request.name, epoch: request.epoch } as const;
     // Even if the epoch differs, the ping goes to the address in the table, never to the one in the request.
     if (slot >= 0) this.#outbox.toMember(slot, [ping], out);
-    else if (known >= 0) this.#outbox.toAddress(table.generationOf(known).address, known, [ping], out);
+    else if (slotOfName >= 0) this.#outbox.toAddress(table.generationOf(slotOfName).address, slotOfName, [ping], out);
     else counts['drop-stranger'] += 1;
   }
 

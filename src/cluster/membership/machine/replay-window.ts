@@ -20,7 +20,7 @@ export class ReplayWindow {
   accept(number: number): void {
     // When the window advances, the bits of the skipped numbers still belong to older numbers, and must be cleared.
     if (number - this.#highest >= windowMax) this.#bits.fill(0);
-    else for (let passed = this.#highest + 1; passed < number; passed += 1) this.#clear(passed);
+    else for (let skipped = this.#highest + 1; skipped < number; skipped += 1) this.#clear(skipped);
     this.#bits[wordOf(number)] = (this.#bits[wordOf(number)] ?? 0) | maskOf(number);
     this.#highest = Math.max(this.#highest, number);
   }

@@ -25,7 +25,7 @@ export class RestartCheck {
   readonly #outbox: Outbox;
   readonly #drawSeq: () => number;
   /** Checks in progress, by the sequence number of their ping. */
-  readonly #open = new Map<number, PendingCheck>();
+  readonly #pendingChecks = new Map<number, PendingCheck>();
   /**
    * The report that `acked` returned last. The caller applies it through `isUnconfirmed` again, which must not start a
    * second check for it.
@@ -41,7 +41,7 @@ export class RestartCheck {
   /** When `tick` has work to do. */
   get nextAt(): number {
     let next = Number.POSITIVE_INFINITY;
-    for (const { endAt, repeatAt } of this.#open.values()) next = Math.min(next, endAt, repeatAt);
+    for (const { endAt, repeatAt } of this.#pendingChecks.values()) next = Math.min(next, endAt, repeatAt);
     return next;
   }
 
@@ -55,16 +55,16 @@ export class RestartCheck {
     // `proveClaims` is the option that enables these checks.
     const needsCheck = options.proveClaims && table.isLive(slot);
     if (record === this.#confirmed || !needsCheck) return false;
-    for (const open of this.#open.values()) {
-      if (open.record.life.name === name && open.record.life.epoch === epoch) return true;
+    for (const check of this.#pendingChecks.values()) {
+      if (check.record.life.name === name && check.record.life.epoch === epoch) return true;
     }
-    if (this.#open.size >= checksMax) {
+    if (this.#pendingChecks.size >= checksMax) {
       counts['drop-claim-full'] += 1;
       return true;
     }
     const seq = this.#drawSeq();
     const endAt = after(now, options.nameCheckMs);
-    this.#open.set(seq, { record, endAt, repeatAt: after(now, options.nameCheckMs / 2) });
+    this.#pendingChecks.set(seq, { record, endAt, repeatAt: after(now, options.nameCheckMs / 2) });
     this.#ping(seq, record, out);
     return true;
   }
@@ -74,10 +74,10 @@ export class RestartCheck {
    * anything else.
    */
   acked(seq: number, { name, epoch }: PacketHead): RecordMessage | undefined {
-    const generation = this.#open.get(seq)?.record.life;
+    const generation = this.#pendingChecks.get(seq)?.record.life;
     if (generation === undefined || generation.name !== name || generation.epoch !== epoch) return undefined;
-    this.#confirmed = this.#open.get(seq)?.record;
-    this.#open.delete(seq);
+    this.#confirmed = this.#pendingChecks.get(seq)?.record;
+    this.#pendingChecks.delete(seq);
     return this.#confirmed;
   }
 
@@ -87,7 +87,7 @@ export class RestartCheck {
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
-    for (const [seq, check] of this.#open) {
+    for (const [seq, check] of this.#pendingChecks) {
       if (now >= check.endAt) this.#drop(seq);
       else if (now >= check.repeatAt) {
         check.repeatAt = Number.POSITIVE_INFINITY;
@@ -97,7 +97,7 @@ export class RestartCheck {
   }
 
   #drop(seq: number): boolean {
-    const wasOpen = this.#open.delete(seq);
+    const wasOpen = this.#pendingChecks.delete(seq);
     if (wasOpen) this.#parts.counts['claim-unproved'] += 1;
     return wasOpen;
   }

@@ -16,24 +16,24 @@ export class Ring {
   }
 
   /**
-   * The slot (index in the member table) of the successor of this node, whose slot is `own`. Returns -1 if there is
+   * The slot (index in the member table) of the successor of this node, whose slot is `ownSlot`. Returns -1 if there is
    * none.
    */
-  successor(own: number): number {
+  successor(ownSlot: number): number {
     if (this.#table.hash === this.#hash && this.#successor >= 0 && this.#table.isLive(this.#successor)) {
       return this.#successor;
     }
     this.#hash = this.#table.hash;
-    this.#successor = this.#find(own);
+    this.#successor = this.#find(ownSlot);
     return this.#successor;
   }
 
-  #find(own: number): number {
-    const ownHash = this.#table.nameHashOf(own);
+  #find(ownSlot: number): number {
+    const ownHash = this.#table.nameHashOf(ownSlot);
     let found = -1;
     let distanceMin = Number.POSITIVE_INFINITY;
     for (let slot = 0; slot < this.#table.capacity; slot += 1) {
-      if (slot === own || !this.#table.isLive(slot)) continue;
+      if (slot === ownSlot || !this.#table.isLive(slot)) continue;
       // The unsigned difference wraps around, so it is the clockwise distance on the ring.
       const distance = (this.#table.nameHashOf(slot) - ownHash) >>> 0;
       if (distance >= distanceMin) continue;

@@ -8,13 +8,13 @@ import type { SwimParts } from './swim-parts.js';
  */
 export class GossipRounds {
   readonly #parts: SwimParts;
-  #freshAt: MonotonicMs;
-  #lateAt: MonotonicMs;
+  #freshUpdatesDueAt: MonotonicMs;
+  #olderUpdatesDueAt: MonotonicMs;
 
   constructor(parts: SwimParts, now: MonotonicMs) {
     this.#parts = parts;
-    this.#freshAt = now;
-    this.#lateAt = now;
+    this.#freshUpdatesDueAt = now;
+    this.#olderUpdatesDueAt = now;
   }
 
   /** When the next round is due, or Infinity if nothing is queued. `isHurried` treats all updates as fresh. */
@@ -22,14 +22,14 @@ export class GossipRounds {
     // The queues of membership updates (`gossip`) and of application messages (`spreads`).
     const { gossip, spreads } = this.#parts;
     if (gossip.size + spreads.size === 0) return Number.POSITIVE_INFINITY;
-    return isHurried || gossip.hasFresh || spreads.hasFresh ? this.#freshAt : this.#lateAt;
+    return isHurried || gossip.hasFresh || spreads.hasFresh ? this.#freshUpdatesDueAt : this.#olderUpdatesDueAt;
   }
 
   /** Records that a round starts now. Missed rounds are skipped. */
   roundStarted(now: MonotonicMs): void {
     const { gossipPeriodMs, probePeriodMs } = this.#parts.options;
-    const next = after(this.#freshAt, gossipPeriodMs);
-    this.#freshAt = next > now ? next : after(now, gossipPeriodMs);
-    this.#lateAt = after(now, Math.max(gossipPeriodMs, probePeriodMs));
+    const next = after(this.#freshUpdatesDueAt, gossipPeriodMs);
+    this.#freshUpdatesDueAt = next > now ? next : after(now, gossipPeriodMs);
+    this.#olderUpdatesDueAt = after(now, Math.max(gossipPeriodMs, probePeriodMs));
   }
 }

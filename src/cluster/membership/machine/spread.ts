@@ -29,9 +29,9 @@ export class Spread {
    */
   readonly #origins = new Map<string, { readonly window: ReplayWindow; heardAt: MonotonicMs }>();
   /** Number of the last message that this node originated. */
-  #number = 0;
+  #lastMessageNumber = 0;
   /** Last key used in the dissemination queue. Each message gets its own, so that none replaces another. */
-  #subject = 0;
+  #lastQueueKey = 0;
 
   constructor(parts: SwimParts, outbox: Outbox, onMessage: (message: GossipMessage) => void) {
     this.#parts = parts;
@@ -46,8 +46,8 @@ export class Spread {
     if (spreads.size >= spreadsMax) throw new ClusterError('overloaded', `${spreads.size} messages wait to be spread`);
     // `self.life` describes the current run of this node.
     const { name, epoch } = self.life;
-    this.#number += 1;
-    this.#enqueue({ kind: 'spread', name, epoch, number: this.#number, topic, bytes });
+    this.#lastMessageNumber += 1;
+    this.#enqueue({ kind: 'spread', name, epoch, number: this.#lastMessageNumber, topic, bytes });
   }
 
   /**
@@ -69,7 +69,7 @@ export class Spread {
     const { counts, self, spreads } = this.#parts;
     const { name, epoch, number, topic, bytes } = message;
     if (name === self.life.name) return;
-    const origin = this.#originOf(now, `${name} ${epoch}`);
+    const origin = this.#findOrAddOrigin(now, `${name} ${epoch}`);
     if (origin === undefined) {
       counts['drop-spread-full'] += 1;
       return;
@@ -97,14 +97,14 @@ export class Spread {
   }
 
   #enqueue(message: SpreadMessage): void {
-    this.#subject += 1;
-    this.#parts.spreads.add(this.#subject, partToBytes(message));
+    this.#lastQueueKey += 1;
+    this.#parts.spreads.add(this.#lastQueueKey, partToBytes(message));
   }
 
   /** Returns `undefined` if the origin is new and the table has no room for it. */
-  #originOf(now: MonotonicMs, key: string): { readonly window: ReplayWindow; heardAt: MonotonicMs } | undefined {
-    const known = this.#origins.get(key);
-    if (known !== undefined) return known;
+  #findOrAddOrigin(now: MonotonicMs, key: string): { readonly window: ReplayWindow; heardAt: MonotonicMs } | undefined {
+    const existing = this.#origins.get(key);
+    if (existing !== undefined) return existing;
     if (this.#origins.size >= originsMax) {
       for (const [other, { heardAt }] of this.#origins) if (now - heardAt > originIdleMs) this.#origins.delete(other);
       if (this.#origins.size >= originsMax) return undefined;

@@ -44,7 +44,7 @@ export class SuspectNotices {
   schedule(suspicion: Suspicion): void {
     if (!this.#isEnabled || this.#scheduled.has(suspicion) || this.#schedules.size >= schedulesMax) return;
     this.#scheduled.add(suspicion);
-    this.#schedules.set(suspicion, { left: noticesMax, nextAfterMs: suspicion.times.minMs * firstShare });
+    this.#schedules.set(suspicion, { left: noticesMax, nextAfterMs: suspicion.times.minMs * firstDelayFraction });
   }
 
   /** Calls `notify` with the slot (index in the member table) of each suspect whose notice is due. */
@@ -54,7 +54,7 @@ export class SuspectNotices {
       const isOpen = this.#suspicions.find(slot) === suspicion;
       if (isOpen && now >= startedAt + schedule.nextAfterMs) {
         schedule.left -= 1;
-        schedule.nextAfterMs = now - startedAt + times.minMs * intervalShare;
+        schedule.nextAfterMs = now - startedAt + times.minMs * intervalFraction;
         notify(slot);
       }
       if (!isOpen || schedule.left === 0) this.#schedules.delete(suspicion);
@@ -68,11 +68,11 @@ const noticesMax = 10;
  * Delay of the first notice, as a fraction of the minimum suspicion timeout. Gossip refutes most suspicions before
  * then.
  */
-const firstShare = 0.4;
+const firstDelayFraction = 0.4;
 /**
  * Interval between notices, as a fraction of the minimum suspicion timeout. The last one leaves time for a response.
  */
-const intervalShare = 0.05;
+const intervalFraction = 0.05;
 /**
  * Maximum number of suspects that are notified concurrently. It limits the traffic when many members fail together.
  * Further suspects get notices only if they are accused again.

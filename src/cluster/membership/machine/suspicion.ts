@@ -77,7 +77,7 @@ export interface Suspicion {
  */
 export class Suspicions {
   readonly #options: SwimOptions;
-  readonly #open = new Map<number, Suspicion>();
+  readonly #suspicionsBySlot = new Map<number, Suspicion>();
   /** Lower bound of the earliest deadline. Exact after `takeDue`. */
   #nextAt = Number.POSITIVE_INFINITY;
 
@@ -86,16 +86,16 @@ export class Suspicions {
   }
 
   get size(): number {
-    return this.#open.size;
+    return this.#suspicionsBySlot.size;
   }
 
   /** When `takeDue` should be called next. Infinity if there are no suspicions. */
   get nextAt(): number {
-    return this.#open.size === 0 ? Number.POSITIVE_INFINITY : this.#nextAt;
+    return this.#suspicionsBySlot.size === 0 ? Number.POSITIVE_INFINITY : this.#nextAt;
   }
 
   find(slot: number): Suspicion | undefined {
-    return this.#open.get(slot);
+    return this.#suspicionsBySlot.get(slot);
   }
 
   /**
@@ -105,11 +105,11 @@ export class Suspicions {
   start(
     now: MonotonicMs,
     subject: { readonly slot: number; readonly incarnation: number },
-    about: { readonly members: number; readonly isPatient?: boolean },
+    context: { readonly members: number; readonly isPatient?: boolean },
   ): Suspicion {
-    const defaultTimes = suspicionTimes(this.#options, about.members);
+    const defaultTimes = suspicionTimes(this.#options, context.members);
     const patientMs = Math.max(defaultTimes.minMs, Math.min(defaultTimes.maxMs, this.#options.patientMaxMs));
-    const times = about.isPatient === true ? { ...defaultTimes, minMs: patientMs } : defaultTimes;
+    const times = context.isPatient === true ? { ...defaultTimes, minMs: patientMs } : defaultTimes;
     const dueAt = after(now, suspicionMs(times, 0));
     const { slot, incarnation } = subject;
     const timing = {
@@ -117,13 +117,13 @@ export class Suspicions {
       startedAt: now,
       dueAt,
       extendableMs: defaultTimes.minMs * extensionMax,
-      refusersNeeded: about.members === 2 ? 1 : 2,
+      refusersNeeded: context.members === 2 ? 1 : 2,
       extendedMs: 0,
       lastExtendedMs: 0,
     };
     const evidence = { accusers: [], refusers: [], remover: undefined, own: false };
     const suspicion = { slot, incarnation, ...timing, ...evidence, isPrivate: false };
-    this.#open.set(slot, suspicion);
+    this.#suspicionsBySlot.set(slot, suspicion);
     this.#nextAt = Math.min(this.#nextAt, dueAt);
     return suspicion;
   }
@@ -134,12 +134,12 @@ export class Suspicions {
    */
   confirm(suspicion: Suspicion, accuser: string, refused: boolean): boolean {
     const { accusers, refusers, times } = suspicion;
-    const refuses = refused && refusers.length < 2 && !refusers.includes(accuser);
-    if (refuses) refusers.push(accuser);
-    const counts = accusers.length <= times.confirmations && !accusers.includes(accuser);
-    if (counts) accusers.push(accuser);
-    if (refuses || counts) this.#recompute(suspicion);
-    return counts || refuses;
+    const isNewRefusal = refused && refusers.length < 2 && !refusers.includes(accuser);
+    if (isNewRefusal) refusers.push(accuser);
+    const isNewAccuser = accusers.length <= times.confirmations && !accusers.includes(accuser);
+    if (isNewAccuser) accusers.push(accuser);
+    if (isNewRefusal || isNewAccuser) this.#recompute(suspicion);
+    return isNewAccuser || isNewRefusal;
   }
 
   /**
@@ -147,9 +147,9 @@ export class Suspicions {
    * a second witness of a refusal. That member's own report of a refusal may never arrive: it is gossiped to only a few
    * members, which may be dead too, before the failure report replaces it in the gossip queue.
    */
-  countRemover(suspicion: Suspicion, self: string): void {
+  countVerdictAsRefusal(suspicion: Suspicion, ownName: string): void {
     const { remover, refusers } = suspicion;
-    if (remover !== undefined && refusers.includes(self)) this.confirm(suspicion, remover, true);
+    if (remover !== undefined && refusers.includes(ownName)) this.confirm(suspicion, remover, true);
   }
 
   /** Shortens a suspicion to its minimum timeout, because another node's suspicion has already expired. */
@@ -159,16 +159,16 @@ export class Suspicions {
   }
 
   /** Limits the required confirmations to the members that can still confirm. */
-  limitConfirmations(others: number): void {
-    for (const suspicion of this.#open.values()) {
-      if (suspicion.times.confirmations <= others) continue;
-      suspicion.times = { ...suspicion.times, confirmations: Math.max(0, others) };
+  limitConfirmations(possibleConfirmers: number): void {
+    for (const suspicion of this.#suspicionsBySlot.values()) {
+      if (suspicion.times.confirmations <= possibleConfirmers) continue;
+      suspicion.times = { ...suspicion.times, confirmations: Math.max(0, possibleConfirmers) };
       this.#recompute(suspicion);
     }
   }
 
   close(slot: number): void {
-    this.#open.delete(slot);
+    this.#suspicionsBySlot.delete(slot);
   }
 
   /** Returns the expired suspicions. They stay open, and the caller must pass each to `close` or `delay`. */
@@ -176,7 +176,7 @@ export class Suspicions {
     if (now < this.nextAt) return noSuspicions;
     const due: Suspicion[] = [];
     this.#nextAt = Number.POSITIVE_INFINITY;
-    for (const suspicion of this.#open.values()) {
+    for (const suspicion of this.#suspicionsBySlot.values()) {
       if (suspicion.dueAt <= now) due.push(suspicion);
       else this.#nextAt = Math.min(this.#nextAt, suspicion.dueAt);
     }
@@ -190,7 +190,7 @@ export class Suspicions {
 
   /** Extends all suspicions by a period in which this node received nothing, within the limit of each. */
   extendBySilence(now: MonotonicMs, silentMs: number): void {
-    for (const suspicion of this.#open.values()) {
+    for (const suspicion of this.#suspicionsBySlot.values()) {
       const leftMs = suspicion.extendableMs - suspicion.extendedMs;
       const byMs = Math.max(0, Math.min(silentMs, now - suspicion.startedAt, leftMs));
       suspicion.extendedMs += byMs;
@@ -205,7 +205,7 @@ export class Suspicions {
    * already added for that period.
    */
   slip(byMs: number, isExtended = false): void {
-    for (const suspicion of this.#open.values()) {
+    for (const suspicion of this.#suspicionsBySlot.values()) {
       postpone(suspicion, Math.max(0, byMs - (isExtended ? suspicion.lastExtendedMs : 0)));
     }
     this.#nextAt = this.#earliestDueAt();
@@ -224,7 +224,7 @@ export class Suspicions {
 
   #earliestDueAt(): number {
     let earliest = Number.POSITIVE_INFINITY;
-    for (const { dueAt } of this.#open.values()) earliest = Math.min(earliest, dueAt);
+    for (const { dueAt } of this.#suspicionsBySlot.values()) earliest = Math.min(earliest, dueAt);
     return earliest;
   }
 

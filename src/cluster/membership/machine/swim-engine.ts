@@ -59,8 +59,8 @@ export interface SwimEngine {
   /** State that all components share. */
   readonly parts: SwimParts;
   readonly outbox: Outbox;
-  readonly facts: MemberStates;
-  readonly newLifeCheck: RestartCheck;
+  readonly memberStates: MemberStates;
+  readonly restartCheck: RestartCheck;
   readonly privateSuspicions: PrivateSuspicions;
   readonly prober: Prober;
   readonly relay: Relay;
@@ -84,19 +84,19 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
   const reconnect = new Reconnect(parts, now);
   // `MemberStates` needs the joiner and the metadata, which need `MemberStates` in their constructors. So its callbacks
   // reach them through this object, which is filled in below.
-  const later: { joiner?: Joiner; metadata?: Metadata } = {};
+  const lateBound: { joiner?: Joiner; metadata?: Metadata } = {};
   const restartCheck = new RestartCheck(parts, outbox, start.drawSeq);
   // A slot is a member's index in the member table, and a generation is one run of a member. `self.life` is this node's
   // own generation.
   const owner: MemberStatesOwner = {
-    onLaterOwnGeneration: (at, generation, out) => later.joiner?.onLaterOwnGeneration(at, generation, out),
+    onLaterOwnGeneration: (at, generation, out) => lateBound.joiner?.onLaterOwnGeneration(at, generation, out),
     isUnconfirmed: (at, slot, record, out) => restartCheck.isUnconfirmed(at, slot, record, out),
-    refutesAccusations: () => later.joiner?.isUp ?? false,
+    refutesAccusations: () => lateBound.joiner?.isUp ?? false,
     findMetadata: (slot) =>
-      parts.table.nameOf(slot) === parts.self.life.name ? parts.self.shownMetadata : later.metadata?.find(slot),
+      parts.table.nameOf(slot) === parts.self.life.name ? parts.self.shownMetadata : lateBound.metadata?.find(slot),
     onJoined: (slot) => reconnect.found(parts.table.generationOf(slot).address),
     onGone: (at, slot, status) => {
-      later.metadata?.forget(slot);
+      lateBound.metadata?.forget(slot);
       const { address } = parts.table.generationOf(slot);
       if (status === 'failed') reconnect.lost(at, address);
       else reconnect.found(address);
@@ -109,8 +109,8 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
   const relay = new Relay(parts, outbox, start.drawSeq);
   const joiner = new Joiner({ parts, memberStates, outbox, antiEntropy, ...start });
   const metadata = new Metadata(parts, memberStates, outbox);
-  later.joiner = joiner;
-  later.metadata = metadata;
+  lateBound.joiner = joiner;
+  lateBound.metadata = metadata;
   const digests = new TableDigests();
   const spread = new Spread(parts, outbox, setup.heard ?? (() => undefined));
   const receiver = new Receiver({
@@ -131,8 +131,8 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
   return {
     parts,
     outbox,
-    facts: memberStates,
-    newLifeCheck: restartCheck,
+    memberStates,
+    restartCheck,
     privateSuspicions,
     prober,
     relay,

@@ -222,8 +222,8 @@ export interface SwimOptions {
 }
 
 /** Fills in defaults and checks the rest. Throws `invalid-options` with the name of the option. */
-export function resolveSwimOptions(given: Partial<SwimOptions> = {}): SwimOptions {
-  const options: SwimOptions = { ...defaults, ...given };
+export function resolveSwimOptions(overrides: Partial<SwimOptions> = {}): SwimOptions {
+  const options: SwimOptions = { ...defaults, ...overrides };
   for (const [name, lowest, highest] of ranges) {
     const value = options[name];
     if (typeof value !== 'number' || !(value >= lowest && value <= highest)) {

@@ -47,32 +47,32 @@ export interface SwimParts {
  * Both lists are bounded; when one is full, new entries are dropped.
  */
 export class WorkQueue {
-  readonly #probes: number[] = [];
-  readonly #pulls = new Set<number>();
+  readonly #probeSlots: number[] = [];
+  readonly #metadataSlots = new Set<number>();
 
   /** Queues a member to be probed before its turn. */
   queueProbe(slot: number): void {
-    if (this.#probes.length < probesQueuedMax && !this.#probes.includes(slot)) this.#probes.push(slot);
+    if (this.#probeSlots.length < probesQueuedMax && !this.#probeSlots.includes(slot)) this.#probeSlots.push(slot);
   }
 
   takeProbe(): number | undefined {
-    return this.#probes.shift();
+    return this.#probeSlots.shift();
   }
 
   queueMetadata(slot: number): void {
-    if (this.#pulls.size < metadataQueuedMax) this.#pulls.add(slot);
+    if (this.#metadataSlots.size < metadataQueuedMax) this.#metadataSlots.add(slot);
   }
 
   takeMetadata(): number | undefined {
-    for (const slot of this.#pulls) {
-      this.#pulls.delete(slot);
+    for (const slot of this.#metadataSlots) {
+      this.#metadataSlots.delete(slot);
       return slot;
     }
     return undefined;
   }
 
   get hasQueuedMetadata(): boolean {
-    return this.#pulls.size > 0;
+    return this.#metadataSlots.size > 0;
   }
 }
 
@@ -135,7 +135,7 @@ export class ContactCheck {
   }
 
   /** Records a stall of the event loop. Returns true if `recordDatagram` already compensated for some of that time. */
-  stalled(now: MonotonicMs, stallMs: number): boolean {
+  recordStall(now: MonotonicMs, stallMs: number): boolean {
     this.#unansweredProbes = 0;
     return now - this.#compensatedAt < stallMs;
   }

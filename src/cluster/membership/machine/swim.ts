@@ -47,7 +47,7 @@ import type { SwimView } from './view.js';
 export class SwimMachine {
   readonly #engine: SwimEngine;
   /** Reused buffer for the target slots of a gossip round. */
-  readonly #picked: number[] = [];
+  readonly #targetSlots: number[] = [];
   readonly #gossipOrder: GossipOrder;
   readonly #rounds: GossipRounds;
   /** When expired tombstones (entries of members that failed or left) are next removed. */
@@ -83,8 +83,8 @@ export class SwimMachine {
 
   /** Time of the next `tick`. Calling `tick` earlier does no harm. */
   get nextAt(): number {
-    // `facts` holds the state of each member (`MemberStates`), and `newLifeCheck` verifies reported restarts.
-    const { parts, prober, relay, joiner, facts, newLifeCheck, metadata, antiEntropy, reconnect } = this.#engine;
+    // `memberStates` holds the state of each member (`MemberStates`), and `restartCheck` verifies reported restarts.
+    const { parts, prober, relay, joiner, memberStates, restartCheck, metadata, antiEntropy, reconnect } = this.#engine;
     if (this.phase === 'joining') return joiner.nextAt;
     if (!this.#isRunning) return Number.POSITIVE_INFINITY;
     const gossipAt = this.#gossipAt;
@@ -92,9 +92,9 @@ export class SwimMachine {
     const others = Math.min(
       relay.nextAt,
       joiner.nextAt,
-      facts.nextAt,
+      memberStates.nextAt,
       parts.suspectNotices.nextAt,
-      newLifeCheck.nextAt,
+      restartCheck.nextAt,
       metadata.nextAt,
       reconnect.nextAt,
     );
@@ -121,16 +121,16 @@ export class SwimMachine {
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
-    const { prober, relay, joiner, facts, newLifeCheck, metadata, antiEntropy, reconnect, parts } = this.#engine;
+    const { prober, relay, joiner, memberStates, restartCheck, metadata, antiEntropy, reconnect, parts } = this.#engine;
     if (this.phase === 'joining') joiner.tick(now, out);
     if (!this.#isRunning) return;
     parts.peerLags.advanceTo(now);
     joiner.tick(now, out);
     prober.tick(now, out);
     relay.tick(now, out);
-    facts.tick(now, out);
+    memberStates.tick(now, out);
     parts.suspectNotices.tick(now, (slot) => this.#engine.outbox.sendNotice(slot, out));
-    newLifeCheck.tick(now, out);
+    restartCheck.tick(now, out);
     metadata.tick(now, out);
     antiEntropy.tick(now, out);
     if (now >= this.#gossipAt) this.#gossip(now, out);
@@ -138,9 +138,9 @@ export class SwimMachine {
     if (lost !== undefined) joiner.contact([lost], out);
     if (now >= this.#sweepAt) {
       this.#sweepAt = after(now, sweepMs);
-      facts.sweep(now);
+      memberStates.sweep(now);
     }
-    if (this.phase === 'leaving' && this.#hasLeft) joiner.enter('left', undefined, out);
+    if (this.phase === 'leaving' && this.#isLeaveAnnounced) joiner.enter('left', undefined, out);
   }
 
   /**
@@ -151,18 +151,18 @@ export class SwimMachine {
    * than a probe period, others may suspect this node. It then lowers its local health by one step, and announces that
    * it is alive.
    */
-  slip(now: MonotonicMs, stallMs: number): void {
-    const { prober, relay, joiner, facts, parts, receiver } = this.#engine;
+  onStall(now: MonotonicMs, stallMs: number): void {
+    const { prober, relay, joiner, memberStates, parts, receiver } = this.#engine;
     parts.counts.stalled += 1;
     receiver.setLag(stallMs);
     prober.slip(stallMs);
     relay.slip(stallMs);
-    joiner.slip(stallMs);
-    parts.suspicions.slip(stallMs, parts.contactCheck.stalled(now, stallMs));
+    joiner.postponeDeadlines(stallMs);
+    parts.suspicions.slip(stallMs, parts.contactCheck.recordStall(now, stallMs));
     if (stallMs <= parts.options.probePeriodMs) return;
     parts.health.change(1);
     // No accusation is known, so 0 is passed as the incarnation to override.
-    if (this.phase === 'up') facts.refute(0);
+    if (this.phase === 'up') memberStates.refute(0);
   }
 
   /** Reports that timers run on time again. */
@@ -175,7 +175,7 @@ export class SwimMachine {
    * removes a member by itself.
    */
   report(now: MonotonicMs, evidence: LinkEvidence, out: SwimEffects): void {
-    const { parts, prober, facts } = this.#engine;
+    const { parts, prober, memberStates } = this.#engine;
     const slot = parts.table.findSlot(evidence.node.name);
     if (this.phase !== 'up' || slot < 0 || parts.table.generationOf(slot).epoch !== evidence.node.epoch) return;
     if (evidence.node.name === parts.self.life.name || !parts.table.isLive(slot)) return;
@@ -188,12 +188,12 @@ export class SwimMachine {
       // This link is silent while other links respond, so this node's own network works. That ends the suspicions that
       // it kept private because it received no datagrams.
       this.#engine.privateSuspicions.endAll(out);
-      facts.accuseSilent(now, slot, out);
+      memberStates.accuseSilent(now, slot, out);
       return;
     }
     // The link was closed or refused, so probe the member right away.
     parts.workQueue.queueProbe(slot);
-    prober.hurry(now);
+    prober.probeSoon(now);
     if (evidence.kind === 'refused') this.#accuseRefusing(now, slot, out);
   }
 
@@ -218,11 +218,11 @@ export class SwimMachine {
     }
     // A node that is leaving must not announce itself as alive again.
     if (this.phase === 'leaving' || this.phase === 'left') return;
-    const { parts, facts } = this.#engine;
+    const { parts, memberStates } = this.#engine;
     parts.self.changeMetadata(metadata);
-    if (this.phase === 'up') facts.announce();
+    if (this.phase === 'up') memberStates.announce();
     else parts.table.put(parts.self.life, parts.self.incarnation);
-    facts.emit('updated', parts.table.findSlot(parts.self.life.name), out);
+    memberStates.emit('updated', parts.table.findSlot(parts.self.life.name), out);
   }
 
   /**
@@ -240,7 +240,7 @@ export class SwimMachine {
     const slot = parts.table.findSlot(name);
     parts.gossip.add(slot, partToBytes({ kind: 'left', name, epoch, incarnation }));
     this.#gossipTo(leaveFanout, now, out);
-    if (this.#hasLeft) joiner.enter('left', undefined, out);
+    if (this.#isLeaveAnnounced) joiner.enter('left', undefined, out);
   }
 
   /** Adds the digest of a replicated table to all acks, so that other nodes notice a missed update. */
@@ -276,7 +276,7 @@ export class SwimMachine {
   }
 
   /** True once the `left` announcement is no longer in the gossip queue, or there is nobody to notify. */
-  get #hasLeft(): boolean {
+  get #isLeaveAnnounced(): boolean {
     const { parts } = this.#engine;
     return parts.table.liveCount <= 1 || !parts.gossip.has(parts.table.findSlot(parts.self.life.name));
   }
@@ -287,10 +287,10 @@ export class SwimMachine {
    * before the next round. A second node that saw a refusal would then wait for the full suspicion timeout.
    */
   #accuseRefusing(now: MonotonicMs, slot: number, out: SwimEffects): void {
-    const { parts, facts } = this.#engine;
+    const { parts, memberStates } = this.#engine;
     const isCounted = (): boolean => parts.suspicions.find(slot)?.refusers.includes(parts.self.life.name) === true;
     const wasCounted = isCounted();
-    facts.accuse(now, slot, true, out);
+    memberStates.accuse(now, slot, true, out);
     if (!wasCounted && isCounted()) this.#gossip(now, out);
   }
 
@@ -306,15 +306,15 @@ export class SwimMachine {
   #gossipTo(count: number, now: MonotonicMs, out: SwimEffects): void {
     const { parts, outbox } = this.#engine;
     const { table, options, self } = parts;
-    const own = table.findSlot(self.life.name);
+    const ownSlot = table.findSlot(self.life.name);
     const isTarget = (slot: number): boolean => {
-      if (slot === own) return false;
+      if (slot === ownSlot) return false;
       if (table.isLive(slot)) return true;
       const goneAt = table.findGoneAt(slot);
       return table.findStatus(slot) === 'failed' && goneAt !== undefined && now - goneAt < options.gossipToFailedMs;
     };
-    this.#gossipOrder.pick({ capacity: table.capacity, count }, isTarget, this.#picked);
-    for (const slot of this.#picked) {
+    this.#gossipOrder.pick({ capacity: table.capacity, count }, isTarget, this.#targetSlots);
+    for (const slot of this.#targetSlots) {
       if (!this.#hasUpdates) break;
       outbox.sendUpdates(slot, out);
     }

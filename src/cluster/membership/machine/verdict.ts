@@ -18,7 +18,7 @@ export function isConfirmed(now: MonotonicMs, suspicion: Suspicion, { options, t
   const waitedMs = now - suspicion.startedAt;
   const refusedMs =
     suspicion.refusers.length >= suspicion.refusersNeeded ? options.suspicionRefusedMs : Number.POSITIVE_INFINITY;
-  const enoughMs = Math.min(suspicion.times.minMs, refusedMs) * confirmedShare;
+  const enoughMs = Math.min(suspicion.times.minMs, refusedMs) * acceptedTimeoutFraction;
   if (waitedMs < enoughMs) return false;
   return suspicion.own || suspicion.accusers.length >= 2 || table.liveCount < 4;
 }
@@ -43,4 +43,4 @@ export function isExtended(
  * Fraction of the minimum timeout, or of `suspicionRefusedMs`, after which another node's verdict is accepted. It is
  * below 1 because suspicions start at slightly different times on different nodes.
  */
-const confirmedShare = 0.8;
+const acceptedTimeoutFraction = 0.8;

@@ -9,24 +9,24 @@ import type { MonotonicMs } from '../../../base/clock.js';
  * A slot is the member's index in the member table.
  */
 export class WrongVerdicts {
-  readonly #at = new Map<number, MonotonicMs>();
+  readonly #returnedAtBySlot = new Map<number, MonotonicMs>();
 
   add(now: MonotonicMs, slot: number): void {
-    this.#at.delete(slot);
-    this.#at.set(slot, now);
+    this.#returnedAtBySlot.delete(slot);
+    this.#returnedAtBySlot.set(slot, now);
   }
 
   /** Returns true if the member returned from a wrong verdict in the last ten minutes. */
   isRecent(now: MonotonicMs, slot: number): boolean {
-    const at = this.#at.get(slot);
+    const at = this.#returnedAtBySlot.get(slot);
     if (at === undefined) return false;
     if (now - at < recentMs) return true;
-    this.#at.delete(slot);
+    this.#returnedAtBySlot.delete(slot);
     return false;
   }
 
   forget(slot: number): void {
-    this.#at.delete(slot);
+    this.#returnedAtBySlot.delete(slot);
   }
 }
 

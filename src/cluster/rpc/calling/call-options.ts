@@ -32,7 +32,7 @@ export function findCallOptionsError(
   const optionsError = findOptionNameError(options, names, 'a call');
   if (optionsError !== undefined) return optionsError;
   const { timeoutMs, signal, headers, select } = options;
-  if (timeoutMs !== undefined && !isTime(timeoutMs)) {
+  if (timeoutMs !== undefined && !isValidTimeout(timeoutMs)) {
     return optionError('timeoutMs', 'give milliseconds from 0 on, Infinity for no deadline', timeoutMs);
   }
   if (signal !== undefined && !isAbortSignal(signal)) {
@@ -94,7 +94,7 @@ export function checkConcurrency(concurrency: unknown): void {
 export function checkClientOptions(options: ClientOptions): void {
   checkOptionNames(options, clientNames, 'a client');
   const { timeoutMs, select } = options;
-  if (timeoutMs !== undefined && !isTime(timeoutMs)) {
+  if (timeoutMs !== undefined && !isValidTimeout(timeoutMs)) {
     throw optionError('timeoutMs', 'give milliseconds from 0 on, Infinity for no deadline', timeoutMs);
   }
   if (select !== undefined) checkSelect(select);
@@ -176,7 +176,7 @@ export function isAbortSignal(signal: unknown): boolean {
   );
 }
 
-function isTime(timeoutMs: unknown): boolean {
+function isValidTimeout(timeoutMs: unknown): boolean {
   if (typeof timeoutMs !== 'number' || !(timeoutMs >= 0)) return false;
   return timeoutMs <= Number.MAX_SAFE_INTEGER || timeoutMs === Number.POSITIVE_INFINITY;
 }

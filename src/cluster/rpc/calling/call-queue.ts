@@ -70,7 +70,7 @@ export class CallQueue implements WheelEntry, ActiveCall {
     }
     this.#first = call;
     this.#active.add(this);
-    this.#watch(call);
+    this.#setTimerFor(call);
   }
 
   /** Removes a call. Does nothing when it is not in this queue. */
@@ -102,10 +102,10 @@ export class CallQueue implements WheelEntry, ActiveCall {
    */
   onDeadline(now: MonotonicMs): void {
     for (let call = this.#first; call !== undefined && call.deadlineAt <= now; call = this.#first) call.onDeadline();
-    if (this.#first !== undefined) this.#watch(this.#first);
+    if (this.#first !== undefined) this.#setTimerFor(this.#first);
   }
 
-  #watch({ deadlineAt }: QueuedCall): void {
+  #setTimerFor({ deadlineAt }: QueuedCall): void {
     if (deadlineAt !== Number.POSITIVE_INFINITY) this.#deadlines.set(this, deadlineAt);
   }
 }

@@ -84,11 +84,11 @@ export interface ClientMethod {
   readonly select: Select;
   readonly timeoutMs: number;
   /** Precomputed plan for a call that has no options and is not made inside a handler. */
-  readonly plain: CallPlan;
+  readonly defaultPlan: CallPlan;
   /**
    * Cached queue for the last non-default timeout of an otherwise plain call. Callers mostly repeat the same timeout.
    */
-  timed?: Pick<CallPlan, 'timeoutMs' | 'queue'>;
+  lastCustomTimeout?: Pick<CallPlan, 'timeoutMs' | 'queue'>;
   readonly shared: CallingContext;
 }
 
@@ -111,7 +111,7 @@ export interface CallPlan {
  */
 export function planCall(method: ClientMethod, options: CallOptions, defaultMs: number): CallPlan | ClusterError {
   // A call that is only forwarded on behalf of someone else inherits nothing from the running code.
-  if (options[passedOn] === true) return planWithOuter(method, options, defaultMs, undefined);
+  if (options[passedOn] === true) return planWithInheritedLimits(method, options, defaultMs, undefined);
   const { scope, contexts } = method.shared;
   if (contexts !== undefined && !isSystemService(method.service)) {
     return planInContext(method, contexts.addMeta(options), defaultMs, contexts);
@@ -120,7 +120,7 @@ export function planCall(method: ClientMethod, options: CallOptions, defaultMs: 
   if (outer === undefined && defaultMs === method.timeoutMs && isPlainCall(method, options)) {
     return planPlainCall(method, options);
   }
-  return planWithOuter(method, withoutMeta(options), defaultMs, outer);
+  return planWithInheritedLimits(method, withoutMeta(options), defaultMs, outer);
 }
 
 /**
@@ -141,10 +141,10 @@ export function planRead(
   caller: StreamCaller | undefined,
 ): CallPlan | ClusterError {
   if (caller === undefined) return planCall(method, options, Infinity);
-  const limited = withReaderLimits(method, options, caller);
+  const optionsWithReaderLimits = withReaderLimits(method, options, caller);
   const readerDepth = method.shared.scope.outerOf(method.service)?.depth ?? 0;
   const { contexts, scope } = method.shared;
-  const planHere = (): CallPlan | ClusterError => planCall(method, limited, Infinity);
+  const planHere = (): CallPlan | ClusterError => planCall(method, optionsWithReaderLimits, Infinity);
   // A detached context does not inherit the outer deadline and cancellation; `detachedAt` is set inside one. If only
   // the reader is detached, the program wants the stream to outlive its caller, so the call is planned detached too.
   const isDetached = scope.context?.detachedAt !== undefined && caller.context?.detachedAt === undefined;
@@ -177,14 +177,14 @@ function planInContext(
   contexts: NodeContexts,
 ): CallPlan | ClusterError {
   const outer = method.shared.scope.outerOf(method.service);
-  if (contexts.current() === undefined) return planWithOuter(method, options, defaultMs, outer);
+  if (contexts.current() === undefined) return planWithInheritedLimits(method, options, defaultMs, outer);
   const isAwaited = method.kind !== 'one-way';
   const signal = isAwaited ? contexts.joinSignal(options.signal) : undefined;
   const limit = { depth: outer?.depth ?? 0, remainingMs: () => (isAwaited ? contexts.limitMs(Infinity) : Infinity) };
-  return planWithOuter(method, signal === undefined ? options : { ...options, signal }, defaultMs, limit);
+  return planWithInheritedLimits(method, signal === undefined ? options : { ...options, signal }, defaultMs, limit);
 }
 
-function planWithOuter(
+function planWithInheritedLimits(
   method: ClientMethod,
   options: CallOptions,
   defaultMs: number,
@@ -204,21 +204,21 @@ function planWithOuter(
   const headersError = options.headers === undefined ? undefined : findHeadersError(options.headers);
   if (headersError !== undefined) return new ClusterError('too-large', headersError);
   const headers = method.shared.scope.inject(options.headers);
-  const queue = timeoutMs === method.timeoutMs ? method.plain.queue : undefined;
+  const queue = timeoutMs === method.timeoutMs ? method.defaultPlan.queue : undefined;
   const abort = options.signal === undefined ? undefined : new AbortListener(options.signal);
   return { options, timeoutMs, depth: (outer?.depth ?? 0) + 1, headers, queue, abort };
 }
 
 /** Fast path for a call that inherits nothing: reuses the method's precomputed plan, or its cached queue. */
 function planPlainCall(method: ClientMethod, options: CallOptions): CallPlan {
-  const { plain } = method;
-  if (options === plain.options) return plain;
-  const { timeoutMs = plain.timeoutMs } = options;
-  if (timeoutMs !== plain.timeoutMs && timeoutMs !== method.timed?.timeoutMs) {
-    method.timed = { timeoutMs, queue: new CallQueue(method.shared) };
+  const { defaultPlan } = method;
+  if (options === defaultPlan.options) return defaultPlan;
+  const { timeoutMs = defaultPlan.timeoutMs } = options;
+  if (timeoutMs !== defaultPlan.timeoutMs && timeoutMs !== method.lastCustomTimeout?.timeoutMs) {
+    method.lastCustomTimeout = { timeoutMs, queue: new CallQueue(method.shared) };
   }
-  const { depth, headers } = plain;
-  const queue = timeoutMs === plain.timeoutMs ? plain.queue : method.timed?.queue;
+  const { depth, headers } = defaultPlan;
+  const queue = timeoutMs === defaultPlan.timeoutMs ? defaultPlan.queue : method.lastCustomTimeout?.queue;
   return { options, timeoutMs, depth, headers, queue, abort: undefined };
 }
 

@@ -37,8 +37,8 @@ export function buildClient<Methods extends ContractMethods>(
 ): ServiceClient<Methods> {
   const functions: Record<string, (input: unknown, options?: StreamOptions) => unknown> = {};
   for (const [name, method] of methods) {
-    const isSimple = interceptors.length === 0;
-    functions[name] = isSimple
+    const hasNoInterceptors = interceptors.length === 0;
+    functions[name] = hasNoInterceptors
       ? (input, options = noCallOptions) => makeCall(method, input, options)
       : (input, options = noCallOptions) => intercept(method, interceptors, { input, options });
   }
@@ -55,12 +55,12 @@ export function makeCall(method: ClientMethod, input: unknown, options: StreamOp
 
 /** Makes a request-response or one-way call. Rejects with a `ClusterError`. */
 export function callOnce(method: ClientMethod, input: unknown, options: CallOptions): Promise<unknown> {
-  const isBare = options === noCallOptions;
-  const optionsError = isBare
+  const hasNoOptions = options === noCallOptions;
+  const optionsError = hasNoOptions
     ? undefined
     : (findCallOptionsError(options) ?? findIdempotencyKeyError(options.idempotencyKey, method));
   if (optionsError !== undefined) return Promise.reject(optionsError);
-  const plan = planCall(method, isBare ? options : withKeyHeader(options), method.timeoutMs);
+  const plan = planCall(method, hasNoOptions ? options : withKeyHeader(options), method.timeoutMs);
   if (plan instanceof ClusterError) return Promise.reject(plan);
   return new UnaryCall(method, input, plan).begin();
 }
@@ -72,7 +72,7 @@ export function callOnce(method: ClientMethod, input: unknown, options: CallOpti
 export function callMany(method: ClientMethod, input: unknown, options: StreamOptions): RpcStream<unknown> {
   const caller = captureCaller(method.shared, method.service);
   return method.kind === 'channel'
-    ? owningSource(input, () => createStream(method, input, options, caller))
+    ? withSourceCleanup(input, () => createStream(method, input, options, caller))
     : createStream(method, input, options, caller);
 }
 
@@ -102,7 +102,7 @@ export function createStream(
 function intercept(
   method: ClientMethod,
   interceptors: readonly ClientInterceptor[],
-  given: { readonly input: unknown; readonly options: StreamOptions },
+  request: { readonly input: unknown; readonly options: StreamOptions },
 ): unknown {
   let next = (call: OutgoingCall): unknown => {
     assert(call.method === method.name, 'an interceptor to pass the call on');
@@ -112,15 +112,15 @@ function intercept(
     const inner = next;
     next = (call) => interceptor(call, inner);
   }
-  const call = { service: method.service, method: method.name, kind: method.kind, ...given };
-  return method.kind === 'channel' ? owningSource(given.input, () => next(call)) : next(call);
+  const call = { service: method.service, method: method.name, kind: method.kind, ...request };
+  return method.kind === 'channel' ? withSourceCleanup(request.input, () => next(call)) : next(call);
 }
 
 /**
  * Runs `create` for a channel. Handles the error events that its source emits before the call begins, and closes the
  * source if `create` throws.
  */
-function owningSource<T>(source: unknown, create: () => T): T {
+function withSourceCleanup<T>(source: unknown, create: () => T): T {
   listenForErrors(source, () => {
     // Ignored here: the call gets the error again when it reads the source.
   });

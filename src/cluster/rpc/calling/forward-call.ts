@@ -46,7 +46,7 @@ export function findForwarder(
     const items = createStream(method, input, options, captureCaller(method.shared, service));
     // The header names the authenticated client, whose memory limit applies to the buffered items.
     const owner = headers[userHeader];
-    return owner === undefined ? items : readHeld(items, usage?.holdItems({ owner, quotas: noQuotas }));
+    return owner === undefined ? items : readWithMemoryLimit(items, usage?.holdItems({ owner, quotas: noQuotas }));
   };
   return {
     service,
@@ -67,7 +67,7 @@ export function findForwarder(
 }
 
 /** Reads the items, and counts the buffered ones against the client's memory in `held`. */
-async function* readHeld(items: ItemStream<unknown>, held: HeldItems | undefined): AsyncIterable<unknown> {
+async function* readWithMemoryLimit(items: ItemStream<unknown>, held: HeldItems | undefined): AsyncIterable<unknown> {
   try {
     yield* held === undefined ? items : items.readHeld(held);
   } finally {

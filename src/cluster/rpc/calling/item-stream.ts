@@ -34,7 +34,7 @@ export class ItemStream<T> implements RpcStream<T> {
   }
 
   [Symbol.asyncIterator](): AsyncIterator<T, undefined> {
-    return this.#read(undefined).queue;
+    return this.#openQueue(undefined).queue;
   }
 
   /**
@@ -42,7 +42,7 @@ export class ItemStream<T> implements RpcStream<T> {
    * `held` rejects an item, the read ends with `overloaded` after the earlier ones.
    */
   async *readHeld(held: HeldItems): AsyncGenerator<T, void, undefined> {
-    const { queue, call } = this.#read(held);
+    const { queue, call } = this.#openQueue(held);
     for await (const item of queue) {
       yield item;
       const wasFull = held.isFull;
@@ -52,7 +52,7 @@ export class ItemStream<T> implements RpcStream<T> {
     }
   }
 
-  #read(held: HeldItems | undefined): { readonly queue: CreditedQueue<T>; readonly call: RunningCall } {
+  #openQueue(held: HeldItems | undefined): { readonly queue: CreditedQueue<T>; readonly call: RunningCall } {
     let call: RunningCall | undefined;
     const queue = new CreditedQueue<T>(this.#credit, {
       request: (count) => call?.request(count),
@@ -93,16 +93,16 @@ export class ItemStream<T> implements RpcStream<T> {
 
   toObservable(): Observable<T> {
     return new Observable<T>((subscriber) => {
-      let taken = 0;
+      let consumedCount = 0;
       let call: RunningCall | undefined;
       const receiver: ItemReceiver<T> = {
         item: (value) => {
           subscriber.next(value);
-          taken += 1;
+          consumedCount += 1;
           // Return credit in batches of half the window, so that one message covers several items.
-          if (taken * 2 < this.#credit) return;
-          call?.request(taken);
-          taken = 0;
+          if (consumedCount * 2 < this.#credit) return;
+          call?.request(consumedCount);
+          consumedCount = 0;
         },
         ended: () => subscriber.complete(),
         failed: (error) => subscriber.error(error),
@@ -119,11 +119,11 @@ export class ItemStream<T> implements RpcStream<T> {
 
 /** Processes items concurrently, and grants credit for one more whenever one is done. */
 class Drain<T> implements ItemReceiver<T> {
-  readonly #project: (item: T) => unknown;
+  readonly #processItem: (item: T) => unknown;
   readonly #resolve: (failure?: Promise<never>) => void;
   readonly #reject: (error: unknown) => void;
   call: RunningCall | undefined;
-  #working = 0;
+  #inProgressCount = 0;
   #ended = false;
   #failed = false;
 
@@ -132,19 +132,19 @@ class Drain<T> implements ItemReceiver<T> {
     resolve: (failure?: Promise<never>) => void,
     reject: (error: unknown) => void,
   ) {
-    this.#project = project;
+    this.#processItem = project;
     this.#resolve = resolve;
     this.#reject = reject;
   }
 
   item(value: T): void {
-    this.#working += 1;
-    void this.#work(value);
+    this.#inProgressCount += 1;
+    void this.#process(value);
   }
 
   ended(): void {
     this.#ended = true;
-    if (this.#working === 0) this.#resolve();
+    if (this.#inProgressCount === 0) this.#resolve();
   }
 
   /** `reject`, if given, returns a promise that rejects with `error` and adds the awaiting functions to its stack. */
@@ -155,16 +155,16 @@ class Drain<T> implements ItemReceiver<T> {
     else this.#resolve(reject());
   }
 
-  async #work(item: T): Promise<void> {
+  async #process(item: T): Promise<void> {
     try {
-      await this.#project(item);
+      await this.#processItem(item);
     } catch (error) {
       this.call?.cancel();
       this.failed(error);
     }
-    this.#working -= 1;
+    this.#inProgressCount -= 1;
     if (this.#failed) return;
     if (!this.#ended) this.call?.request(1);
-    else if (this.#working === 0) this.#resolve();
+    else if (this.#inProgressCount === 0) this.#resolve();
   }
 }

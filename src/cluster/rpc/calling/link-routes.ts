@@ -20,19 +20,22 @@ export class LinkRoutes implements CallRoutes {
     this.#routes.delete(link.id);
   }
 
-  write(target: Target, link: Link, method: ClientMethod, given: CallHead): Uint8Array {
-    const head = given.headers === undefined ? given : { ...given, headers: headersFor(link, given.headers) };
+  write(target: Target, link: Link, method: ClientMethod, originalHead: CallHead): Uint8Array {
+    const head =
+      originalHead.headers === undefined
+        ? originalHead
+        : { ...originalHead, headers: headersFor(link, originalHead.headers) };
     const route = target.route?.link === link ? target.route : this.#findRoute(target, link, method);
     // `known`: the peer has responded on this route. The metadata of a plain call (not nested, no headers) is cached in
-    // `route.plain`, for later calls with the same remaining time.
+    // `route.cachedMetadata`, for later calls with the same remaining time.
     const isPlain = route.known && head.depth <= 1 && head.headers === undefined;
-    const named = { service: method.service, instanceId: target.instanceId, method: method.name };
-    const define = route.known && route.number > 0 ? undefined : named;
+    const fullRoute = { service: method.service, instanceId: target.instanceId, method: method.name };
+    const define = route.known && route.number > 0 ? undefined : fullRoute;
     writeCallMetadata(this.#writer, { number: route.number, define, version: link.peer.wireVersion }, head);
     const written = this.#writer.take();
     if (isPlain && define === undefined) {
-      route.plain = written;
-      route.plainRemainingMs = head.remainingMs;
+      route.cachedMetadata = written;
+      route.cachedRemainingMs = head.remainingMs;
     }
     return written;
   }
@@ -46,7 +49,7 @@ export class LinkRoutes implements CallRoutes {
       // The receiver does not remember route number 0, so each call on such a route defines it again.
       const number = routes.size >= routesMax ? 0 : routes.size + 1;
       // -1 matches no remaining time, since nothing is cached yet.
-      route = { link, number, known: false, plainRemainingMs: -1, plain: undefined };
+      route = { link, number, known: false, cachedRemainingMs: -1, cachedMetadata: undefined };
       if (number > 0) routes.set(key, route);
     }
     target.route = route;

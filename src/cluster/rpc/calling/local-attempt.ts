@@ -28,7 +28,7 @@ export class LocalAttempt implements StreamAttempt {
 
   request(count: number): void {
     if (this.port.ended) return;
-    this.port.answers += count;
+    this.port.handlerCredit += count;
     this.served?.credited();
   }
 
@@ -61,7 +61,7 @@ export class LocalPort implements ResponsePort {
   readonly #origin: ErrorOrigin;
   readonly #check: LocalCheck;
   /** Credit of the handler: the number of items that it may send. */
-  answers: number;
+  handlerCredit: number;
   /** Credit of the caller: the number of items that it may send. */
   inputCredit = 0;
   ended = false;
@@ -70,7 +70,7 @@ export class LocalPort implements ResponsePort {
     this.#check = check;
     this.#listener = listener;
     this.#origin = origin;
-    this.answers = credit;
+    this.handlerCredit = credit;
   }
 
   get caller(): string {
@@ -78,13 +78,13 @@ export class LocalPort implements ResponsePort {
   }
 
   get credit(): number {
-    return this.ended || this.#listener.isFull === true ? 0 : this.answers;
+    return this.ended || this.#listener.isFull === true ? 0 : this.handlerCredit;
   }
 
   item(value: unknown): void {
     if (this.ended) return;
     const item = this.#check.passItem(value);
-    this.answers -= 1;
+    this.handlerCredit -= 1;
     this.#listener.value(item);
   }
 
@@ -104,8 +104,8 @@ export class LocalPort implements ResponsePort {
     if (this.ended) return;
     this.ended = true;
     // Encode and decode the error as for a connection, so that it looks the same wherever the handler ran.
-    const seen = readError(writeError(error, ran, this.#origin), this.#origin.node);
-    this.#listener.failed({ error: seen, notExecuted: !ran, peerFailed: false });
+    const callerError = readError(writeError(error, ran, this.#origin), this.#origin.node);
+    this.#listener.failed({ error: callerError, notExecuted: !ran, peerFailed: false });
   }
 
   request(count: number): void {

@@ -59,12 +59,12 @@ export class LocalCheck {
     try {
       this.#codec.encode(value);
     } catch (error) {
-      const why = withoutCode(errorText(error));
+      const reason = withoutCode(errorText(error));
       const text = 'a call inside this node has a value that other nodes cannot get; use plain data';
-      return this.#logger.warn(text, { method: this.#name, part, why });
+      return this.#logger.warn(text, { method: this.#name, part, why: reason });
     }
     // The value can be encoded, but instances of unregistered classes would arrive as plain objects.
-    const dataError = findDataError(value, (one) => findClassOf(one)?.encode(one) ?? one);
+    const dataError = findDataError(value, (instance) => findClassOf(instance)?.encode(instance) ?? instance);
     if (dataError === undefined) return;
     const text =
       'a call inside this node passes an instance that other nodes get as plain data; use plainData or registerClass';

@@ -62,9 +62,9 @@ export class RpcClients implements PoolContext {
   /** The contracts of this node's clients, by service and hash. New instances are compared with them. */
   readonly #clientContracts = new Map<string, Map<number, ServiceDescription>>();
   /** The methods that clients without options share, by contract. */
-  readonly #methods = new WeakMap<ServiceContract, ReadonlyMap<string, ClientMethod>>();
+  readonly #sharedMethods = new WeakMap<ServiceContract, ReadonlyMap<string, ClientMethod>>();
   /** Cache of the methods for calls without a client. */
-  readonly #named = new BoundedMap<string, ClientMethod>(namedMax);
+  readonly #methodsByName = new BoundedMap<string, ClientMethod>(cachedMethodsMax);
   /** One check per method name, so that each warns only once. */
   readonly #localChecks = new Map<string, LocalCheck>();
   readonly #rawCodec = createRawCodec();
@@ -126,8 +126,8 @@ export class RpcClients implements PoolContext {
   findByName(service: string, name: string): ClientMethod {
     if (this.stopReason !== undefined) throw new ClusterError('stopped', this.stopReason, { ran: false });
     const instances = this.instances(service);
-    const known = instances.find((instance) => instance.service.methods[name] !== undefined);
-    if (known !== undefined) return this.findMethod({ ...known.service, hash: noHash }, name);
+    const instanceWithMethod = instances.find((instance) => instance.service.methods[name] !== undefined);
+    if (instanceWithMethod !== undefined) return this.findMethod({ ...instanceWithMethod.service, hash: noHash }, name);
     const methods = new Set(instances.flatMap((instance) => Object.keys(instance.service.methods)));
     throw instances.length > 0
       ? new ClusterError('not-found', `${service} has no method ${name}; it has ${[...methods].join(', ')}`)
@@ -144,10 +144,10 @@ export class RpcClients implements PoolContext {
   findMethod(expected: ServiceDescription, name: string): ClientMethod {
     const { kind, raw } = expected.methods[name] ?? { kind: '', raw: false };
     const key = `${expected.name}/${name}/${expected.version}/${kind}/${raw}`;
-    const known = this.#named.get(key);
-    if (known !== undefined) return known;
+    const cached = this.#methodsByName.get(key);
+    if (cached !== undefined) return cached;
     const method = this.#createMethod(expected, name, { retry: this.#createRetry({}) });
-    this.#named.set(key, method);
+    this.#methodsByName.set(key, method);
     return method;
   }
 
@@ -155,18 +155,18 @@ export class RpcClients implements PoolContext {
   createPool(expected: ServiceDescription, method: string | undefined): TargetPool {
     const { breaker, inFlightMax } = this.#options;
     const balancer = new Balancer(this.#deps.random);
-    return new TargetPool(this, { wanted: expected, method, limits: { breaker, inFlightMax }, balancer });
+    return new TargetPool(this, { expected, method, limits: { breaker, inFlightMax }, balancer });
   }
 
   #methodsOf(contract: ServiceContract, options: ClientOptions): ReadonlyMap<string, ClientMethod> {
     const isShared = Object.values(options).every((value) => value === undefined);
-    const known = isShared ? this.#methods.get(contract) : undefined;
-    if (known !== undefined) return known;
+    const cached = isShared ? this.#sharedMethods.get(contract) : undefined;
+    if (cached !== undefined) return cached;
     this.#addClientContract(contract.description);
     const parts = { ...options, retry: this.#createRetry(options) };
     const names = Object.keys(contract.methods);
     const methods = new Map(names.map((name) => [name, this.#createMethod(contract.description, name, parts)]));
-    if (isShared) this.#methods.set(contract, methods);
+    if (isShared) this.#sharedMethods.set(contract, methods);
     return methods;
   }
 
@@ -175,18 +175,18 @@ export class RpcClients implements PoolContext {
     const expected = this.#clientContracts.get(name) ?? new Map<number, ServiceDescription>();
     if (expected.has(hash)) return;
     this.#clientContracts.set(name, expected.set(hash, description));
-    for (const instance of this.instances(name)) this.#compare(description, instance);
+    for (const instance of this.instances(name)) this.#reportMismatch(description, instance);
   }
 
   #instanceChanged(event: InstanceEvent): void {
     if (event.kind === 'added') {
       const expected = this.#clientContracts.get(event.instance.service.name);
-      for (const description of expected?.values() ?? []) this.#compare(description, event.instance);
+      for (const description of expected?.values() ?? []) this.#reportMismatch(description, event.instance);
     }
     this.update();
   }
 
-  #compare(expected: ServiceDescription, instance: ServiceInstance): void {
+  #reportMismatch(expected: ServiceDescription, instance: ServiceInstance): void {
     const mismatch = findMismatch(expected, instance.service);
     if (mismatch === undefined) return;
     // `isComplete`: none of the client's methods can be called on this instance.
@@ -225,7 +225,7 @@ export class RpcClients implements PoolContext {
       retry: parts.retry,
       select: parts.select ?? this.#options.select,
       timeoutMs,
-      plain: { options: noCallOptions, timeoutMs, depth: 1, headers: undefined, queue, abort: undefined },
+      defaultPlan: { options: noCallOptions, timeoutMs, depth: 1, headers: undefined, queue, abort: undefined },
       shared,
     };
   }
@@ -239,14 +239,14 @@ export class RpcClients implements PoolContext {
   }
 
   #createRetry(options: ClientOptions): RetryPolicy {
-    const own =
+    const clientOverrides =
       options.retry === undefined ? {} : read(callRetryField, options.retry, { of: 'a client', path: ['retry'] });
-    return new RetryPolicy({ ...this.#options.retry, ...own }, this.#deps.random);
+    return new RetryPolicy({ ...this.#options.retry, ...clientOverrides }, this.#deps.random);
   }
 }
 
 /** Maximum number of cached methods for calls without a client. */
-const namedMax = 256;
+const cachedMethodsMax = 256;
 
 /** A hash that matches no contract, so that instances are compared by version and method. */
 const noHash = -1;

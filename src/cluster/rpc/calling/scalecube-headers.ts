@@ -26,7 +26,7 @@ export const binaryHeaders: ScalecubeHeaders = {
   },
   find(metadata, name) {
     const reader = new ByteReader(metadata);
-    for (let left = reader.u32(); left > 0; left -= 1) {
+    for (let remaining = reader.u32(); remaining > 0; remaining -= 1) {
       const [key, value] = [reader.bytes(reader.u32()), reader.bytes(reader.u32())];
       if (!reader.ok) throw new RangeError('the headers end too early');
       if (bytesToText(key) === name) return bytesToText(value);

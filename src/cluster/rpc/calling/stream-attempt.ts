@@ -61,7 +61,7 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
    * Decodes large items over several turns of the event loop. Created for the first such item; all later events go
    * through it, to preserve their order.
    */
-  #queue: LongValueQueue | undefined;
+  #longValueQueue: LongValueQueue | undefined;
   /** Set once, right after the stream was opened. */
   stream: Stream | undefined;
 
@@ -92,38 +92,38 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
   }
 
   fail(error: ClusterError): void {
-    this.#queue?.close();
+    this.#longValueQueue?.close();
     // `true`: the handler may have run.
     const { code, data } = writeError(error, true, this.#shared.origin);
     this.stream?.fail(code, data);
   }
 
   cancel(): void {
-    this.#queue?.close();
+    this.#longValueQueue?.close();
     this.stream?.cancel();
     this.stream?.complete();
   }
 
   onNext(payload: PayloadView): void {
     const codec = this.#codec;
-    if (isLongValue(payload) && codec instanceof LinkCodec) this.#queue ??= this.#openQueue(codec);
-    if (this.#queue !== undefined) return this.#queue.add(payload);
+    if (isLongValue(payload) && codec instanceof LinkCodec) this.#longValueQueue ??= this.#openQueue(codec);
+    if (this.#longValueQueue !== undefined) return this.#longValueQueue.add(payload);
     try {
       this.#listener.value(decodeData(codec, payload));
     } catch (cause) {
-      this.#refuse(cause);
+      this.#failAttempt(cause);
     }
   }
 
   onComplete(): void {
-    if (this.#queue === undefined) this.#end();
-    else this.#queue.after(() => this.#end());
+    if (this.#longValueQueue === undefined) this.#end();
+    else this.#longValueQueue.after(() => this.#end());
   }
 
   onFail(streamError: StreamFault): void {
     const failure = toFailedAttempt(streamError, this.#node, this.#shared.findServerEnd?.());
-    if (this.#queue === undefined) this.#listener.failed(failure);
-    else this.#queue.after(() => this.#listener.failed(failure));
+    if (this.#longValueQueue === undefined) this.#listener.failed(failure);
+    else this.#longValueQueue.after(() => this.#listener.failed(failure));
   }
 
   onCredit(): void {
@@ -139,10 +139,10 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
       try {
         this.#listener.value(value);
       } catch (cause) {
-        this.#refuse(cause);
+        this.#failAttempt(cause);
       }
     };
-    return new LongValueQueue(this.#shared.clock, codec, { take, fail: (cause) => this.#refuse(cause) });
+    return new LongValueQueue(this.#shared.clock, codec, { onValue: take, fail: (cause) => this.#failAttempt(cause) });
   }
 
   #end(): void {
@@ -151,7 +151,7 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
     this.stream?.complete();
   }
 
-  #refuse(cause: unknown): void {
+  #failAttempt(cause: unknown): void {
     this.cancel();
     this.#listener.failed({ error: ClusterError.from(cause, 'protocol'), notExecuted: false, peerFailed: false });
   }

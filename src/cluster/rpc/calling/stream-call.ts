@@ -1,6 +1,6 @@
 import { after, type MonotonicMs } from '../../../base/clock.js';
 import { emptyBytes } from '../../../base/bytes.js';
-import { ClusterError, notRun } from '../../../base/errors.js';
+import { ClusterError, markAsNotRun } from '../../../base/errors.js';
 import { releaseSource } from '../../../base/release-source.js';
 import type { WheelEntry } from '../../../base/time/timer-wheel.js';
 import { isSystemService } from '../../access/system-names.js';
@@ -62,7 +62,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
    * Enters the caller's async context, on a node with context propagation. Items and credit arrive in the context of
    * the handler, or of whoever opened the link.
    */
-  readonly #enter: EnterContext | undefined;
+  readonly #enterCallerContext: EnterContext | undefined;
   readonly deadlineAt: MonotonicMs;
   /**
    * The `wheel…` fields are managed by the timer wheel of deadlines, and the `live…` fields and `isLive` by the list of
@@ -76,7 +76,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   livePrevious: ActiveCall | undefined;
   isLive = false;
   /** The open attempt. `undefined` between attempts and after the end. */
-  #current: StreamAttempt | undefined;
+  #currentAttempt: StreamAttempt | undefined;
   /** The instance of the current attempt, whose `pending` count includes this call. */
   #target: Target | undefined;
   /** Start of the current attempt, for the latency of its target. */
@@ -87,7 +87,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   /** Targets of failed attempts, which a retry avoids. */
   #excluded: readonly Target[] = [];
   /** Number of attempts so far, including the current one. */
-  #attempt = 0;
+  #attemptCount = 0;
   #flowing = false;
   /** True if a failed attempt may have entered a handler. */
   #hasRun = false;
@@ -98,16 +98,16 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     const { shared, service } = parts.method;
     // The constructor runs in the code that reads the stream. Items are delivered in that context, while the source of
     // a channel is read in the context of the code that called the method.
-    const asReader = shared.contexts === undefined || isSystemService(service) ? undefined : captureEntry();
-    this.#enter = asReader && (parts.caller?.enter(captureEntry) ?? asReader);
-    this.#receiver = asReader === undefined ? receiver : receiveIn(receiver, asReader);
+    const enterReaderContext = shared.contexts === undefined || isSystemService(service) ? undefined : captureEntry();
+    this.#enterCallerContext = enterReaderContext && (parts.caller?.enter(captureEntry) ?? enterReaderContext);
+    this.#receiver = enterReaderContext === undefined ? receiver : receiveIn(receiver, enterReaderContext);
     this.#startedAt = shared.clock.now();
     this.deadlineAt = after(this.#startedAt, parts.plan.timeoutMs);
   }
 
   /** Starts the first attempt, in the caller's context. */
   begin(): void {
-    this.#asCaller(() => this.#begin());
+    this.#runInCallerContext(() => this.#begin());
   }
 
   #begin(): void {
@@ -117,8 +117,8 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     if (this.deadlineAt !== Number.POSITIVE_INFINITY) shared.deadlines.set(this, this.deadlineAt);
     this.#parts.plan.abort?.start((reason) => this.#terminate(cancelledError(reason)));
     // Each new call adds to the budget that limits retries.
-    retry.earn();
-    this.#try();
+    retry.refillBudget();
+    this.#startAttempt();
     const { method, input } = this.#parts;
     // A source that ignores credit, such as an RxJS Subject, does not replay what it has emitted. So subscribe to it
     // now instead of waiting for credit.
@@ -127,13 +127,13 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
 
   /** Grants the handler credit for `count` more items. */
   request(count: number): void {
-    if (!this.#ended) this.#current?.request(count);
+    if (!this.#ended) this.#currentAttempt?.request(count);
   }
 
   /** Cancels the call for its reader. The receiver is not called again. */
   cancel(): void {
     if (this.#ended) return;
-    const attempt = this.#current;
+    const attempt = this.#currentAttempt;
     this.#end(false);
     attempt?.cancel(cancelledError(undefined));
   }
@@ -179,13 +179,13 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   credited(): void {
     if (this.#ended || this.#parts.method.kind !== 'channel') return;
     this.#flowing = true;
-    this.#asCaller(() => (this.#pump === undefined ? this.#startPump() : this.#pump.credited()));
+    this.#runInCallerContext(() => (this.#pump === undefined ? this.#startPump() : this.#pump.onCreditAvailable()));
   }
 
   /** The handler of a channel wants no more of the caller's items. */
   stopped(): void {
     // Before the call is flowing, another attempt may still need the items.
-    if (this.#flowing) this.#asCaller(() => this.#pump?.stop());
+    if (this.#flowing) this.#runInCallerContext(() => this.#pump?.stop());
   }
 
   /**
@@ -198,7 +198,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
 
   /** Number of the caller's own items that may be sent now. */
   get credit(): number {
-    return this.#ended ? 0 : (this.#current?.credit ?? 0);
+    return this.#ended ? 0 : (this.#currentAttempt?.credit ?? 0);
   }
 
   get signal(): AbortSignal {
@@ -208,11 +208,11 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   item(value: unknown): void {
-    this.#current?.next(value);
+    this.#currentAttempt?.next(value);
   }
 
   complete(): void {
-    this.#current?.complete();
+    this.#currentAttempt?.complete();
   }
 
   /**
@@ -221,8 +221,8 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
    */
   fail(cause: unknown): void {
     const error = ClusterError.from(cause, 'handler-failed');
-    const attempt = this.#current;
-    this.#current = undefined;
+    const attempt = this.#currentAttempt;
+    this.#currentAttempt = undefined;
     attempt?.fail(error);
     this.#terminate(error);
   }
@@ -235,10 +235,10 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     return value;
   }
 
-  #try(): void {
+  #startAttempt(): void {
     const { method, options } = this.#parts;
     const now = method.shared.turn.now();
-    this.#attempt += 1;
+    this.#attemptCount += 1;
     const target = method.pool.choose(options, options.select ?? method.select, now, this.#excluded);
     if (target instanceof ClusterError) {
       this.#attemptFailed({ error: target, notExecuted: true, peerFailed: false });
@@ -255,7 +255,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     const { method, input, credit } = this.#parts;
     const { shared, kind } = method;
     const { link } = target;
-    if (link === undefined) return this.#refused(target, 'down');
+    if (link === undefined) return this.#onLinkRefused(target, 'down');
     const codec = shared.values.codecFor(link, method.codec);
     let data = emptyBytes;
     try {
@@ -266,53 +266,58 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
       return;
     }
     const attempt = new LinkAttempt(this, codec, target.node, shared);
-    const metadata = shared.routes.write(target, link, method, this.#head());
+    const metadata = shared.routes.write(target, link, method, this.#buildCallHead());
     const error = findSizeError(link, metadata, data);
     if (error !== undefined) return this.#attemptFailed({ error, notExecuted: true, peerFailed: false });
     const interaction = kind === 'channel' ? 'channel' : 'stream';
     const stream = link.open({ kind: 'rpc', interaction, metadata, data, credit }, attempt);
-    if (typeof stream === 'string') return this.#refused(target, stream);
+    if (typeof stream === 'string') return this.#onLinkRefused(target, stream);
     attempt.stream = stream;
-    this.#current = attempt;
+    this.#currentAttempt = attempt;
   }
 
   #openLocal(target: Target): void {
     const { method, input, credit } = this.#parts;
     const { shared, kind, service, name, local } = method;
-    let passed: unknown;
+    let localInput: unknown;
     try {
-      if (kind === 'stream') passed = local.passItem(input);
+      if (kind === 'stream') localInput = local.passItem(input);
     } catch (thrown) {
       const error = ClusterError.from(thrown, 'invalid-value');
       return this.#attemptFailed({ error, notExecuted: true, peerFailed: false });
     }
     const attempt = new LocalAttempt(this, credit, shared.origin, local);
-    const served = shared.server.beginLocal(target.localRoute(service, name), kind, this.#head(), attempt.port);
+    const served = shared.server.beginLocal(
+      target.localRoute(service, name),
+      kind,
+      this.#buildCallHead(),
+      attempt.port,
+    );
     if (served instanceof ClusterError) {
       this.#attemptFailed({ error: served, notExecuted: true, peerFailed: false });
       return;
     }
     attempt.served = served;
-    this.#current = attempt;
-    served.start(passed);
+    this.#currentAttempt = attempt;
+    served.start(localInput);
   }
 
-  #refused(target: Target, why: 'down' | 'full'): void {
+  #onLinkRefused(target: Target, why: 'down' | 'full'): void {
     const code = why === 'full' ? 'overloaded' : 'not-executed';
     const error = new ClusterError(code, `the link to ${target.node} takes no call now`);
     this.#attemptFailed({ error, notExecuted: true, peerFailed: why === 'down' });
   }
 
   /** The metadata of an attempt. A `remainingMs` of 0 means no deadline. */
-  #head(): { remainingMs: number; depth: number; headers: CallPlan['headers'] } {
+  #buildCallHead(): { remainingMs: number; depth: number; headers: CallPlan['headers'] } {
     const { timeoutMs, depth, headers } = this.#parts.plan;
-    const left = this.deadlineAt - this.#parts.method.shared.turn.now();
-    return { remainingMs: timeoutMs === Number.POSITIVE_INFINITY ? 0 : Math.max(1, Math.ceil(left)), depth, headers };
+    const leftMs = this.deadlineAt - this.#parts.method.shared.turn.now();
+    return { remainingMs: timeoutMs === Number.POSITIVE_INFINITY ? 0 : Math.max(1, Math.ceil(leftMs)), depth, headers };
   }
 
-  #asCaller(work: () => void): void {
-    if (this.#enter === undefined) work();
-    else this.#enter(work);
+  #runInCallerContext(work: () => void): void {
+    if (this.#enterCallerContext === undefined) work();
+    else this.#enterCallerContext(work);
   }
 
   #startPump(): void {
@@ -324,13 +329,13 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   #attemptFailed(failure: FailedAttempt): void {
     const { retry, idempotent, shared } = this.#parts.method;
     const target = this.#target;
-    this.#leaveTarget(failure.peerFailed);
-    this.#current = undefined;
+    this.#releaseTarget(failure.peerFailed);
+    this.#currentAttempt = undefined;
     const { error, notExecuted } = failure;
     if (!notExecuted) this.#hasRun = true;
     // After an item even an idempotent stream is not repeated, because the reader would get the first items twice.
     const mayRepeat = idempotent && !this.#flowing && this.#parts.method.kind === 'stream';
-    const attemptFailure = { code: error.code, notExecuted, idempotent: mayRepeat, attempt: this.#attempt };
+    const attemptFailure = { code: error.code, notExecuted, idempotent: mayRepeat, attempt: this.#attemptCount };
     const isLeftToCaller = this.#parts.options[retriedByCaller]?.(error) === true;
     const delayMs = this.#flowing || isLeftToCaller ? undefined : retry.decide(attemptFailure);
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
@@ -343,22 +348,22 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     shared.counters.retries.add();
     if (target !== undefined) this.#excluded = [...this.#excluded, target];
     shared.clock.setTimer(retryAt, () => {
-      if (!this.#ended) this.#try();
+      if (!this.#ended) this.#startAttempt();
     });
   }
 
   /**
-   * Ends the call from this side and cancels its attempt. `isOwn` means that the error belongs to this call alone, so
+   * Ends the call from this side and cancels its attempt. `mayReplaceStack` means that the error belongs to this call alone, so
    * its stack may be replaced.
    */
-  #terminate(reason: ClusterError, isOwn = false): void {
+  #terminate(reason: ClusterError, mayReplaceStack = false): void {
     if (this.#ended) return;
-    const attempt = this.#current;
+    const attempt = this.#currentAttempt;
     // If no handler can have been entered, mark the error as "did not run", so that the caller may safely try again.
-    const error = attempt === undefined && !this.#hasRun && !this.#flowing ? notRun(reason) : reason;
+    const error = attempt === undefined && !this.#hasRun && !this.#flowing ? markAsNotRun(reason) : reason;
     this.#end(false);
     attempt?.cancel(error);
-    this.#reportFailure(error, isOwn);
+    this.#reportFailure(error, mayReplaceStack);
   }
 
   #reportFailure(error: ClusterError, needsCallerStack: boolean): void {
@@ -368,7 +373,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   /** `peerFailed` counts the attempt against the target's circuit breaker. */
-  #leaveTarget(peerFailed: boolean): void {
+  #releaseTarget(peerFailed: boolean): void {
     const target = this.#target;
     this.#target = undefined;
     target?.end(this.#parts.method.shared.turn.now(), this.#startedAt, peerFailed);
@@ -377,12 +382,12 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   #end(peerFailed: boolean): void {
     const { shared } = this.#parts.method;
     this.#ended = true;
-    this.#leaveTarget(peerFailed);
-    this.#current = undefined;
+    this.#releaseTarget(peerFailed);
+    this.#currentAttempt = undefined;
     shared.active.delete(this);
     shared.deadlines.cancel(this);
     this.#parts.plan.abort?.stop();
-    if (this.#parts.method.kind === 'channel') this.#asCaller(() => this.#stopInput());
+    if (this.#parts.method.kind === 'channel') this.#runInCallerContext(() => this.#stopInput());
   }
 
   #stopInput(): void {

@@ -29,7 +29,7 @@ export interface PoolContext {
 
 export interface PoolParts {
   /** The contract of the caller. */
-  readonly wanted: ServiceDescription;
+  readonly expected: ServiceDescription;
   /** The method that is called. `undefined` for a pool that is only used to count reachable instances. */
   readonly method: string | undefined;
   readonly limits: TargetLimits;
@@ -57,7 +57,7 @@ export class TargetPool {
    */
   #preferred: readonly Target[] = [];
   /** Cached candidates for calls that filter only by node, as most calls of built-in services do. */
-  readonly #atNode = new Map<string, readonly Target[]>();
+  readonly #candidatesByNode = new Map<string, readonly Target[]>();
   /** The context's `revision` for which the lists were built. -1 until they are first built. */
   #revision = -1;
 
@@ -79,7 +79,7 @@ export class TargetPool {
     if (options.idempotencyKey !== undefined) {
       candidates = candidates.filter(supportsIdempotencyKeys);
       if (candidates.length === 0) {
-        const text = `no instance of ${this.#parts.wanted.name} takes an idempotency key; it needs a node of this release in this cluster`;
+        const text = `no instance of ${this.#parts.expected.name} takes an idempotency key; it needs a node of this release in this cluster`;
         return new ClusterError('incompatible', text);
       }
     }
@@ -92,7 +92,7 @@ export class TargetPool {
       if (candidates.length === 0) {
         return new ClusterError(
           'overloaded',
-          `every instance of ${this.#parts.wanted.name} is at its limit or failing`,
+          `every instance of ${this.#parts.expected.name} is at its limit or failing`,
         );
       }
     }
@@ -104,7 +104,7 @@ export class TargetPool {
   findReason(options: CallOptions): ClusterError {
     const { stopReason } = this.#context;
     if (stopReason !== undefined) return new ClusterError('stopped', stopReason, { ran: false });
-    const { name } = this.#parts.wanted;
+    const { name } = this.#parts.expected;
     const all = this.#context.instances(name);
     if (all.length === 0) {
       return new ClusterError(
@@ -117,12 +117,12 @@ export class TargetPool {
       const text = `no instance of ${name} ${describeFilter(options)}; it is served at ${listNodes(all)}`;
       return new ClusterError('not-found', text, { details: all.map(({ node }) => node) });
     }
-    const known = matching.filter((instance) => this.#targets.has(instance));
-    if (known.length > 0) {
+    const compatible = matching.filter((instance) => this.#targets.has(instance));
+    if (compatible.length > 0) {
       const text =
         this.#context.findServerEnd?.()?.message ??
-        `no node that serves ${name} can be reached; it is served at ${listNodes(known)}`;
-      return new ClusterError('unavailable', text, { details: known.map(({ node }) => node) });
+        `no node that serves ${name} can be reached; it is served at ${listNodes(compatible)}`;
+      return new ClusterError('unavailable', text, { details: compatible.map(({ node }) => node) });
     }
     const reasons = matching.map((instance) => `${instance.node}: ${this.#findIncompatibleReason(instance) ?? ''}`);
     return new ClusterError('incompatible', `${name} is served with another contract: ${reasons[0]}`, {
@@ -134,15 +134,15 @@ export class TargetPool {
     const { reachable } = this;
     const { node, instanceId, tags } = options;
     const isCacheable = instanceId === undefined && tags === undefined;
-    const known = isCacheable ? (node === undefined ? this.#preferred : this.#atNode.get(node)) : undefined;
-    if (known !== undefined) return known;
+    const cached = isCacheable ? (node === undefined ? this.#preferred : this.#candidatesByNode.get(node)) : undefined;
+    if (cached !== undefined) return cached;
     const found = this.#prefer(reachable.filter((target) => matches(target, options)));
-    if (isCacheable && node !== undefined && found.length > 0) this.#atNode.set(node, found);
+    if (isCacheable && node !== undefined && found.length > 0) this.#candidatesByNode.set(node, found);
     return found;
   }
 
   #chooseBy(select: Exclude<Select, string>, candidates: readonly Target[]): Target | ClusterError {
-    const { name } = this.#parts.wanted;
+    const { name } = this.#parts.expected;
     try {
       const chosen = select(candidates);
       const target = candidates.find((candidate) => candidate === chosen);
@@ -156,7 +156,7 @@ export class TargetPool {
 
   #refresh(): void {
     this.#revision = this.#context.revision;
-    const instances = this.#context.instances(this.#parts.wanted.name);
+    const instances = this.#context.instances(this.#parts.expected.name);
     const present = new Set(instances);
     for (const instance of this.#targets.keys()) if (!present.has(instance)) this.#targets.delete(instance);
     for (const instance of instances) {
@@ -167,7 +167,7 @@ export class TargetPool {
     for (const target of this.#targets.values()) if (!target.isLocal) this.#context.refresh(target);
     this.#reachable = [...this.#targets.values()].filter((target) => target.reachable);
     this.#preferred = this.#prefer(this.#reachable);
-    this.#atNode.clear();
+    this.#candidatesByNode.clear();
   }
 
   /**
@@ -175,17 +175,17 @@ export class TargetPool {
    * instances of the program's services, if there are others.
    */
   #prefer(targets: readonly Target[]): readonly Target[] {
-    const near = preferOwnCluster(targets);
-    if (this.#context.isLeaving !== true || isSystemService(this.#parts.wanted.name)) return near;
-    const others = near.filter(({ isLocal }) => !isLocal);
-    return others.length > 0 ? others : near;
+    const inOwnCluster = preferOwnCluster(targets);
+    if (this.#context.isLeaving !== true || isSystemService(this.#parts.expected.name)) return inOwnCluster;
+    const others = inOwnCluster.filter(({ isLocal }) => !isLocal);
+    return others.length > 0 ? others : inOwnCluster;
   }
 
   /** Returns why an instance cannot be called. */
   #findIncompatibleReason({ service }: ServiceInstance): string | undefined {
-    const { wanted, method } = this.#parts;
-    if (method !== undefined) return findIncompatibility(wanted, service, method);
-    const mismatch = findMismatch(wanted, service);
+    const { expected, method } = this.#parts;
+    if (method !== undefined) return findIncompatibility(expected, service, method);
+    const mismatch = findMismatch(expected, service);
     // `isComplete`: no method of the contract can be called.
     return mismatch?.isComplete === true ? mismatch.why : undefined;
   }
@@ -196,8 +196,8 @@ export class TargetPool {
  * no others.
  */
 function preferOwnCluster(targets: readonly Target[]): readonly Target[] {
-  const near = targets.filter((target) => !isEdgeInstance(target.instance));
-  return near.length === 0 || near.length === targets.length ? targets : near;
+  const inOwnCluster = targets.filter((target) => !isEdgeInstance(target.instance));
+  return inOwnCluster.length === 0 || inOwnCluster.length === targets.length ? targets : inOwnCluster;
 }
 
 /**

@@ -1,6 +1,6 @@
 import { emptyBytes } from '../../../base/bytes.js';
 import { after, type MonotonicMs } from '../../../base/clock.js';
-import { ClusterError, notRun } from '../../../base/errors.js';
+import { ClusterError, markAsNotRun } from '../../../base/errors.js';
 import type { PayloadView } from '../../../base/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { isLongValue, LongValueQueue, type ValueReceiver } from '../../../io/codec/long-value-queue.js';
@@ -60,14 +60,14 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
   /** The instance of the current attempt, whose `pending` count includes this call. */
   #target: Target | undefined;
   /** The current attempt: a stream to another node, or a local call. `undefined` between attempts. */
-  #current: Stream | ServedCall | undefined;
+  #currentAttempt: Stream | ServedCall | undefined;
   /**
    * True while a long response is decoded over several turns of the event loop. The completion of the stream must not
    * settle the call then.
    */
   #isDecoding = false;
   /** The failed attempts. `undefined` until one has failed and is retried. */
-  #past: PastAttempts | undefined;
+  #pastAttempts: PastAttempts | undefined;
   /** Measures the call for the latency metric. */
   #timing: Timing | undefined;
 
@@ -95,8 +95,8 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     (this.#plan.queue ?? new CallQueue(shared)).add(this);
     this.#plan.abort?.start((reason) => this.#terminate(cancelledError(reason), false));
     // Each new call adds to the budget that limits retries.
-    retry.earn();
-    this.#try(this.#begunAt);
+    retry.refillBudget();
+    this.#startAttempt(this.#begunAt);
     return promise;
   }
 
@@ -123,27 +123,27 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     if (this.queue === undefined) return;
     this.#markRouteKnown();
     const codec = this.#codec ?? this.#method.codec;
-    if (isLongValue(payload) && codec instanceof LinkCodec) return this.#readLong(payload, codec);
+    if (isLongValue(payload) && codec instanceof LinkCodec) return this.#decodeLongResponse(payload, codec);
     try {
       const value = decodeData(codec, payload);
       this.#releaseInput(codec);
       this.#succeed(value);
     } catch (error) {
-      this.#failed(ClusterError.from(error, 'protocol'), false, false);
+      this.#onAttemptFailed(ClusterError.from(error, 'protocol'), false, false);
     }
   }
 
   onComplete(): void {
-    if (this.queue !== undefined && this.#current !== undefined && !this.#isDecoding) this.#succeed(undefined);
+    if (this.queue !== undefined && this.#currentAttempt !== undefined && !this.#isDecoding) this.#succeed(undefined);
   }
 
   onFail(streamError: StreamFault): void {
     if (this.queue === undefined) return;
     // Only a client of a single RSocket server has this: the server's reason for closing the connection.
-    const end = this.#method.shared.findServerEnd?.();
-    const { error, notExecuted, peerFailed } = toFailedAttempt(streamError, this.#target?.node ?? '', end);
+    const serverEnd = this.#method.shared.findServerEnd?.();
+    const { error, notExecuted, peerFailed } = toFailedAttempt(streamError, this.#target?.node ?? '', serverEnd);
     if (streamError.kind === 'remote' && !notExecuted) this.#markRouteKnown();
-    this.#failed(error, notExecuted, peerFailed);
+    this.#onAttemptFailed(error, notExecuted, peerFailed);
   }
 
   onCredit(): void {
@@ -193,47 +193,51 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     if (this.queue === undefined) return;
     // Encode and decode the error as for a link, so that it looks the same wherever the handler ran.
     const { origin } = this.#method.shared;
-    this.#failed(readError(writeError(error, ran, origin), origin.node), !ran, false);
+    this.#onAttemptFailed(readError(writeError(error, ran, origin), origin.node), !ran, false);
   }
 
   request(): void {
     // The caller has no items to send.
   }
 
-  #try(now: MonotonicMs): void {
+  #startAttempt(now: MonotonicMs): void {
     const { pool, select } = this.#method;
     const { options } = this.#plan;
-    const target = pool.choose(options, options.select ?? select, now, this.#past?.targets ?? noTargets);
+    const target = pool.choose(options, options.select ?? select, now, this.#pastAttempts?.targets ?? noTargets);
     if (target instanceof ClusterError) {
       this.#target = undefined;
-      this.#failed(target, true, false);
+      this.#onAttemptFailed(target, true, false);
       return;
     }
     this.#target = target;
-    if (this.#past !== undefined) this.#past.retriedAt = now;
+    if (this.#pastAttempts !== undefined) this.#pastAttempts.retriedAt = now;
     target.begin(now);
     if (target.isLocal) this.#callLocal(target, now);
     else this.#callRemote(target, now);
   }
 
   #callRemote(target: Target, now: MonotonicMs): void {
-    const { codec: own, kind, shared } = this.#method;
+    const { codec: methodCodec, kind, shared } = this.#method;
     const { link } = target;
-    const codec = link === undefined ? own : shared.values.codecFor(link, own);
+    const codec = link === undefined ? methodCodec : shared.values.codecFor(link, methodCodec);
     if (codec !== this.#codec && !this.#encode(codec)) return;
     if (link !== undefined) {
       this.metadata = this.#encodeMetadata(target, link, now);
       const sizeError = findSizeError(link, this.metadata, this.data);
-      if (sizeError !== undefined) return this.#failed(sizeError, true, false);
+      if (sizeError !== undefined) return this.#onAttemptFailed(sizeError, true, false);
     }
     // `open` returns the stream, or a string that says why the link refused it.
     const opened = link?.open(this, this);
     if (opened === undefined || typeof opened === 'string') {
       const code = opened === 'full' ? 'overloaded' : 'not-executed';
-      this.#failed(new ClusterError(code, `the link to ${target.node} takes no call now`), true, opened !== 'full');
+      this.#onAttemptFailed(
+        new ClusterError(code, `the link to ${target.node} takes no call now`),
+        true,
+        opened !== 'full',
+      );
       return;
     }
-    this.#current = opened;
+    this.#currentAttempt = opened;
     if (kind === 'one-way') this.#succeed(undefined);
   }
 
@@ -243,17 +247,17 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     try {
       input = local.passInput(this.#input);
     } catch (error) {
-      return this.#failed(ClusterError.from(error, 'invalid-value'), true, false);
+      return this.#onAttemptFailed(ClusterError.from(error, 'invalid-value'), true, false);
     }
-    const served = shared.server.beginLocal(target.localRoute(service, name), kind, this.#head(now), this);
+    const served = shared.server.beginLocal(target.localRoute(service, name), kind, this.#buildCallHead(now), this);
     if (served instanceof ClusterError) {
-      this.#failed(served, true, false);
+      this.#onAttemptFailed(served, true, false);
       return;
     }
     // A one-way call resolves before its handler starts, so check now whether it would be rejected.
     const refusal = kind === 'one-way' ? served.findRefusal(input) : undefined;
-    if (refusal !== undefined) return this.#failed(refusal, true, false);
-    this.#current = served;
+    if (refusal !== undefined) return this.#onAttemptFailed(refusal, true, false);
+    this.#currentAttempt = served;
     // Start in a microtask, so that a local handler, like a remote one, never runs inside the caller's own call.
     void resolved.then(() => served.start(input));
     if (kind === 'one-way' && this.queue !== undefined) this.#succeed(undefined);
@@ -264,11 +268,13 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     const { routes } = this.#method.shared;
     const { route } = target;
     const { depth, headers } = this.#plan;
-    // `route.plain` caches the metadata of the last call that was not nested and had no headers. Reuse it if the
+    // `route.cachedMetadata` caches the metadata of the last call that was not nested and had no headers. Reuse it if the
     // remaining time is the same.
     const isPlain = depth === 1 && headers === undefined && route?.link === link;
-    if (isPlain && route.plain !== undefined && route.plainRemainingMs === this.#remainingMs(now)) return route.plain;
-    return routes.write(target, link, this.#method, this.#head(now));
+    if (isPlain && route.cachedMetadata !== undefined && route.cachedRemainingMs === this.#remainingMs(now)) {
+      return route.cachedMetadata;
+    }
+    return routes.write(target, link, this.#method, this.#buildCallHead(now));
   }
 
   /** The remaining time to send with the request. 0 means that the call has no deadline. */
@@ -276,10 +282,10 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     const { timeoutMs } = this.#plan;
     if (timeoutMs === Number.POSITIVE_INFINITY) return 0;
     // The first attempt has the full timeout. Computing it as a difference of two times would sometimes round it up.
-    return Math.max(1, Math.ceil(this.#past === undefined ? timeoutMs : this.deadlineAt - now));
+    return Math.max(1, Math.ceil(this.#pastAttempts === undefined ? timeoutMs : this.deadlineAt - now));
   }
 
-  #head(now: MonotonicMs): { remainingMs: number; depth: number; headers: CallPlan['headers'] } {
+  #buildCallHead(now: MonotonicMs): { remainingMs: number; depth: number; headers: CallPlan['headers'] } {
     const { depth, headers } = this.#plan;
     return { remainingMs: this.#remainingMs(now), depth, headers };
   }
@@ -289,26 +295,26 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
    * that only the first link's peer has, so a retry on another link converts them to a self-contained form.
    */
   #encode(codec: Codec): boolean {
-    const before = this.#codec;
+    const previousCodec = this.#codec;
     try {
-      if (before === undefined) this.data = codec.encode(this.#input);
-      else if (before instanceof LinkCodec) this.data = before.toSelfContained(this.data);
+      if (previousCodec === undefined) this.data = codec.encode(this.#input);
+      else if (previousCodec instanceof LinkCodec) this.data = previousCodec.toSelfContained(this.data);
       this.#codec = codec;
       return true;
     } catch (error) {
-      this.#failed(ClusterError.from(error, 'invalid-value'), true, false);
+      this.#onAttemptFailed(ClusterError.from(error, 'invalid-value'), true, false);
       return false;
     }
   }
 
   /** Decodes a long response in slices. The call may end meanwhile, by its deadline or its signal. */
-  #readLong(payload: PayloadView, codec: LinkCodec): void {
+  #decodeLongResponse(payload: PayloadView, codec: LinkCodec): void {
     this.#isDecoding = true;
     const receiver: ValueReceiver = {
-      take: (value) => this.queue !== undefined && this.#succeed(value),
+      onValue: (value) => this.queue !== undefined && this.#succeed(value),
       fail: (error) => {
         this.#isDecoding = false;
-        if (this.queue !== undefined) this.#failed(error, false, false);
+        if (this.queue !== undefined) this.#onAttemptFailed(error, false, false);
       },
     };
     new LongValueQueue(this.#method.shared.clock, codec, receiver).add(payload);
@@ -319,14 +325,14 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
    * earlier attempt may still send it.
    */
   #releaseInput(codec: Codec): void {
-    const current = this.#current;
+    const current = this.#currentAttempt;
     const isCopied = current !== undefined && 'isRequestCopied' in current && current.isRequestCopied;
-    if (isCopied && this.#past === undefined) releaseData(codec, this.data);
+    if (isCopied && this.#pastAttempts === undefined) releaseData(codec, this.data);
   }
 
   #succeed(value: unknown): void {
-    this.#leaveTarget(false);
-    this.#settle();
+    this.#releaseTarget(false);
+    this.#cleanUp();
     this.#resolve(value);
   }
 
@@ -343,17 +349,17 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
    * Handles a failed attempt: schedules a retry, or rejects the call. `notExecuted` is true if the attempt certainly
    * did not enter a handler. `peerFailed` is true if the failure counts against the target's circuit breaker.
    */
-  #failed(error: ClusterError, notExecuted: boolean, peerFailed: boolean): void {
+  #onAttemptFailed(error: ClusterError, notExecuted: boolean, peerFailed: boolean): void {
     const { shared } = this.#method;
     const target = this.#target;
-    this.#leaveTarget(peerFailed);
-    this.#current = undefined;
-    const past = this.#past;
+    this.#releaseTarget(peerFailed);
+    this.#currentAttempt = undefined;
+    const past = this.#pastAttempts;
     const attempt = (past?.count ?? 0) + 1;
     const delayMs = this.#findRetryDelay(error, notExecuted, attempt);
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
-      this.#settle();
+      this.#cleanUp();
       // `notExecuted` applies only to the last attempt. If an earlier one may have run, report its error instead.
       const reported = notExecuted ? (past?.mayHaveRun ?? error) : error;
       // A local rejection is usually created inside the caller's own call, so its stack already shows the caller.
@@ -361,15 +367,15 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
       return;
     }
     shared.counters.retries.add();
-    const before = past?.targets ?? noTargets;
-    this.#past = {
+    const earlierTargets = past?.targets ?? noTargets;
+    this.#pastAttempts = {
       count: attempt,
-      targets: target === undefined ? before : [...before, target],
+      targets: target === undefined ? earlierTargets : [...earlierTargets, target],
       mayHaveRun: notExecuted ? past?.mayHaveRun : error,
       retriedAt: undefined,
     };
     shared.clock.setTimer(retryAt, () => {
-      if (this.queue !== undefined) this.#try(shared.turn.now());
+      if (this.queue !== undefined) this.#startAttempt(shared.turn.now());
     });
   }
 
@@ -385,24 +391,24 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
    */
   #terminate(reason: ClusterError, peerFailed: boolean): void {
     if (this.queue === undefined) return;
-    const current = this.#current;
-    const error = this.#mayHaveRun() ? reason : notRun(reason);
-    this.#leaveTarget(peerFailed);
-    this.#settle();
+    const current = this.#currentAttempt;
+    const error = this.#mayHaveRun() ? reason : markAsNotRun(reason);
+    this.#releaseTarget(peerFailed);
+    this.#cleanUp();
     current?.cancel(error);
     // Only a deadline error belongs to this call alone, so only its stack may be replaced.
     this.#reject(error, error.code === 'deadline-exceeded');
   }
 
   #mayHaveRun(): boolean {
-    const current = this.#current;
-    if (this.#past?.mayHaveRun !== undefined) return true;
+    const current = this.#currentAttempt;
+    if (this.#pastAttempts?.mayHaveRun !== undefined) return true;
     if (current === undefined) return false;
     // For a remote attempt it is unknown whether the handler was entered, so assume that it was.
     return 'isEntered' in current ? current.isEntered : true;
   }
 
-  #leaveTarget(peerFailed: boolean): void {
+  #releaseTarget(peerFailed: boolean): void {
     const target = this.#target;
     if (target === undefined) return;
     this.#target = undefined;
@@ -410,12 +416,12 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     // Caching the time costs a promise, which clears the cache again. That pays off only if other pending calls can use
     // the cached time.
     const now = target.pending > 1 ? turn.now() : clock.now();
-    target.end(now, this.#past?.retriedAt ?? this.#begunAt, peerFailed);
+    target.end(now, this.#pastAttempts?.retriedAt ?? this.#begunAt, peerFailed);
   }
 
-  #settle(): void {
+  #cleanUp(): void {
     this.#timing?.end();
-    this.#current = undefined;
+    this.#currentAttempt = undefined;
     this.queue?.delete(this);
     this.#plan.abort?.stop();
   }
@@ -426,7 +432,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
    */
   #markRouteKnown(): void {
     const route = this.#target?.route;
-    const current = this.#current;
+    const current = this.#currentAttempt;
     const link = current !== undefined && 'link' in current ? current.link : undefined;
     if (route !== undefined && route.link === link) route.known = true;
   }

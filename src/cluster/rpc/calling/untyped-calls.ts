@@ -33,7 +33,7 @@ export async function invoke(
 ): Promise<unknown> {
   checkInvocation(service, name, options);
   const method = clients.findByName(service, name);
-  checkSingle(service, name, method.kind);
+  checkNotStreaming(service, name, method.kind);
   const [callOptions, release] = toCallOptions(options);
   try {
     return await callOnce(method, input, callOptions);
@@ -85,7 +85,7 @@ export async function callAll(
   }
   const { description } = contract;
   const method = clients.findMethod(description, name);
-  checkSingle(contract.name, name, method.kind);
+  checkNotStreaming(contract.name, name, method.kind);
   const instances = clients
     .instances(contract.name)
     .filter(({ node, id, tags }) => matches({ node, instanceId: id, tags }, options))
@@ -101,7 +101,7 @@ export async function callAll(
   return Promise.all(calls);
 }
 
-function checkSingle(service: string, name: string, kind: MethodKind): void {
+function checkNotStreaming(service: string, name: string, kind: MethodKind): void {
   if (kind !== 'stream' && kind !== 'channel') return;
   throw new ClusterError('incompatible', `${service}.${name} is a ${kind}, not a call`);
 }
@@ -110,9 +110,9 @@ function checkSingle(service: string, name: string, kind: MethodKind): void {
  * Converts the `cancel` token of the options to a signal. Also returns the function that stops listening to the token.
  */
 function toCallOptions(options: RpcInvokeOptions): readonly [CallOptions, Unlisten] {
-  const { cancel, holdItems: _holdItems, ...rest } = options;
-  if (cancel === undefined) return [rest, () => undefined];
+  const { cancel, holdItems: _holdItems, ...callOptions } = options;
+  if (cancel === undefined) return [callOptions, () => undefined];
   const abort = new AbortController();
   const unlisten = cancel.listen((reason) => abort.abort(reason));
-  return [{ ...rest, signal: abort.signal }, unlisten];
+  return [{ ...callOptions, signal: abort.signal }, unlisten];
 }

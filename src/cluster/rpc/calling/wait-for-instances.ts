@@ -1,5 +1,5 @@
 import { after } from '../../../base/clock.js';
-import { ClusterError, notRun } from '../../../base/errors.js';
+import { ClusterError, markAsNotRun } from '../../../base/errors.js';
 import type { ServiceDescription } from '../api.js';
 import type { RpcClients } from './rpc-clients.js';
 
@@ -21,7 +21,7 @@ export function waitForInstances(
   const pool = clients.createPool(service, undefined);
   const { clock } = clients.shared;
   return new Promise((resolve, reject) => {
-    const end = (): void => {
+    const stopWaiting = (): void => {
       cancelTimer();
       unlisten();
     };
@@ -29,10 +29,10 @@ export function waitForInstances(
       if (clients.stopReason !== undefined) reject(pool.findReason({}));
       else if (pool.reachable.length >= instancesMin) resolve();
       else return;
-      end();
+      stopWaiting();
     };
     const cancelTimer = clock.setTimer(after(clock.now(), timeoutMs), () => {
-      end();
+      stopWaiting();
       const { length } = pool.reachable;
       const reason = pool.findReason({});
       if (length === 0 && reason.code === 'incompatible') {
@@ -40,7 +40,7 @@ export function waitForInstances(
         return;
       }
       const text = `${length} of ${instancesMin} instances of ${service.name} can be reached after ${timeoutMs} ms`;
-      reject(notRun(new ClusterError('deadline-exceeded', text)));
+      reject(markAsNotRun(new ClusterError('deadline-exceeded', text)));
     });
     const unlisten = clients.changed.add(check);
     check();

@@ -95,10 +95,11 @@ class ResponseCache {
     const key = this.#keyOf(call);
     const entry = this.#entries.get(key);
     // A caller with its own deadline or signal cannot join a running call, which would ignore them.
-    const mayWait = call.options.signal === undefined && call.options.timeoutMs === undefined;
-    const isUsable = entry !== undefined && entry.expiresAt > this.#settings.now() && (entry.bytes > 0 || mayWait);
+    const mayJoinRunningCall = call.options.signal === undefined && call.options.timeoutMs === undefined;
+    const isUsable =
+      entry !== undefined && entry.expiresAt > this.#settings.now() && (entry.bytes > 0 || mayJoinRunningCall);
     const bytes = await (isUsable
-      ? this.#share(entry, () => this.#load(key, call, next))
+      ? this.#awaitCached(entry, () => this.#load(key, call, next))
       : this.#load(key, call, next));
     return this.#codec.decode(new Uint8Array(bytes));
   }
@@ -114,7 +115,7 @@ class ResponseCache {
 
   #keyOf({ service, method, input, options }: OutgoingCall): string {
     const { headers, node, instanceId, tags, key } = options;
-    const bytes = this.#codec.encode([service, method, input, this.#ownerOf(headers), node, instanceId, tags, key]);
+    const bytes = this.#codec.encode([service, method, input, this.#callerKeyOf(headers), node, instanceId, tags, key]);
     return createHash('sha256').update(bytes).digest('base64');
   }
 
@@ -123,12 +124,12 @@ class ResponseCache {
    * else all headers. So responses are never shared between two users, or between calls that came through different
    * connected clusters, which `via` names.
    */
-  #ownerOf(headers: StringMap = emptyStringMap): unknown {
+  #callerKeyOf(headers: StringMap = emptyStringMap): unknown {
     const scope: unknown = this.#settings.keyScope({ meta: readMeta(headers), headers });
     return typeof scope === 'string' ? [scope, headers[userHeader], headers[viaHeader]] : headers;
   }
 
-  async #share(entry: Entry, load: () => Promise<Uint8Array>): Promise<Uint8Array> {
+  async #awaitCached(entry: Entry, load: () => Promise<Uint8Array>): Promise<Uint8Array> {
     try {
       const response = await entry.answer;
       this.#stats.hits += 1;

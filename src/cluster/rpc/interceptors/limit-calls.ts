@@ -57,9 +57,9 @@ class Buckets {
   }
 
   /** Takes a token and returns 0, or returns the milliseconds until there is one. */
-  take(given: string, nowMs: number): number {
+  take(requestedKey: string, nowMs: number): number {
     if (nowMs - this.#sweptAtMs >= sweepPeriodMs) this.#sweep(nowMs);
-    const key = this.#buckets.size < this.#keysMax || this.#buckets.has(given) ? given : undefined;
+    const key = this.#buckets.size < this.#keysMax || this.#buckets.has(requestedKey) ? requestedKey : undefined;
     const bucket = this.#buckets.get(key) ?? new RateLimit(this.#perSecond, this.#burst);
     this.#buckets.set(key, bucket);
     return bucket.take(nowMs) ? 0 : Math.ceil(bucket.waitMs(nowMs, 1));

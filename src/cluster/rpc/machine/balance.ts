@@ -47,26 +47,26 @@ export class Balancer {
     this.#random = random;
   }
 
-  choose<T extends Candidate>(strategy: Strategy, from: readonly T[], key: string | undefined): T | undefined {
-    if (from.length < 2) return from[0];
+  choose<T extends Candidate>(strategy: Strategy, candidates: readonly T[], key: string | undefined): T | undefined {
+    if (candidates.length < 2) return candidates[0];
     switch (strategy) {
       case 'local-first':
-        return findLocal(from) ?? this.#twoChoices(from, isLessPending);
+        return findLocal(candidates) ?? this.#twoChoices(candidates, isLessPending);
       case 'random':
-        return from[this.#random.below(from.length)];
+        return candidates[this.#random.below(candidates.length)];
       case 'round-robin':
         this.#turn = (this.#turn + 1) % 0x4000_0000;
-        return from[this.#turn % from.length];
+        return candidates[this.#turn % candidates.length];
       case 'least-pending':
-        return this.#twoChoices(from, isLessPending);
+        return this.#twoChoices(candidates, isLessPending);
       case 'lowest-latency':
-        return this.#twoChoices(from, isFaster);
+        return this.#twoChoices(candidates, isFaster);
       case 'by-key':
       case 'rendezvous':
-        return from[
+        return candidates[
           findRendezvous(
             key ?? '',
-            from.map((one) => one.node),
+            candidates.map((candidate) => candidate.node),
           )
         ];
       default:
@@ -78,16 +78,16 @@ export class Balancer {
    * Power of two choices (Mitzenmacher, 2001): picks the better of two random candidates. If all callers picked the
    * best of all, they would all pick the same one.
    */
-  #twoChoices<T extends Candidate>(from: readonly T[], isBetter: (left: T, right: T) => boolean): T | undefined {
-    const first = this.#random.below(from.length);
-    const second = (first + 1 + this.#random.below(from.length - 1)) % from.length;
-    const [left, right] = [from[first], from[second]];
+  #twoChoices<T extends Candidate>(candidates: readonly T[], isBetter: (left: T, right: T) => boolean): T | undefined {
+    const first = this.#random.below(candidates.length);
+    const second = (first + 1 + this.#random.below(candidates.length - 1)) % candidates.length;
+    const [left, right] = [candidates[first], candidates[second]];
     return left === undefined || (right !== undefined && isBetter(right, left)) ? right : left;
   }
 }
 
-function findLocal<T extends Candidate>(from: readonly T[]): T | undefined {
-  for (const one of from) if (one.isLocal) return one;
+function findLocal<T extends Candidate>(candidates: readonly T[]): T | undefined {
+  for (const candidate of candidates) if (candidate.isLocal) return candidate;
   return undefined;
 }
 

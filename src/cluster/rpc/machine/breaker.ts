@@ -71,8 +71,8 @@ export class Breaker {
     this.#calls += 1;
     if (!failed) return;
     this.#failures += 1;
-    const share = (this.#failures / this.#calls) * 100;
-    if (this.#calls >= this.#options.callsMin && share >= this.#options.failurePercent) this.#open(now);
+    const failedPercent = (this.#failures / this.#calls) * 100;
+    if (this.#calls >= this.#options.callsMin && failedPercent >= this.#options.failurePercent) this.#open(now);
   }
 
   #open(now: MonotonicMs): void {

@@ -76,7 +76,7 @@ export class RetryPolicy {
   }
 
   /** Adds a new call's share to the retry budget. */
-  earn(): void {
+  refillBudget(): void {
     if (this.#budget < this.#options.budgetMax) this.#budget += this.#options.budgetPercent / 100;
   }
 
@@ -84,8 +84,8 @@ export class RetryPolicy {
   decide(failure: AttemptFailure): number | undefined {
     if (failure.attempt >= this.#options.attemptsMax || !retryableCodes.has(failure.code)) return undefined;
     if (!failure.notExecuted && !failure.idempotent) return undefined;
-    const free = failure.notExecuted && failure.code !== 'overloaded' && !mayHaveRun(failure.code);
-    if (!free) {
+    const isExemptFromBudget = failure.notExecuted && failure.code !== 'overloaded' && !mayHaveRun(failure.code);
+    if (!isExemptFromBudget) {
       if (this.#budget < 1) return undefined;
       this.#budget -= 1;
     }

@@ -16,14 +16,14 @@ export function beyondCredit(): ClusterError {
  * forwarded. Decoding such a value in one step could block the event loop.
  *
  * It wraps `port`, the normal listener (`StreamSink`) of the call's RSocket stream. Payloads go through a decoding
- * queue, which calls `take` with each value. The call starts only when the first value is decoded, and its input ends
+ * queue, which calls `onValue` with each value. The call starts only when the first value is decoded, and its input ends
  * only after the last.
  */
 export class AccountSink implements StreamSink, ValueReceiver {
-  readonly #port: StreamSink;
+  readonly #innerSink: StreamSink;
   readonly #call: ServedCall;
   /**
-   * Charges (`hold`) each decoded value to the memory quota of the calling account, and throws if that is exceeded.
+   * Charges (`chargeValue`) each decoded value to the memory quota of the calling account, and throws if that is exceeded.
    * `undefined` if the caller has no account.
    */
   readonly #accountCall: AccountCall | undefined;
@@ -37,25 +37,25 @@ export class AccountSink implements StreamSink, ValueReceiver {
     openQueue: (receiver: ValueReceiver) => ValueQueue,
   ) {
     this.#accountCall = accountCall;
-    this.#port = port;
+    this.#innerSink = port;
     this.#call = call;
     this.#queue = openQueue(this);
   }
 
   /** Starts the call with its first value. `payload` is `undefined` for a channel that begins without an item. */
   start(payload: PayloadView | undefined): void {
-    if (payload === undefined) this.take(undefined);
+    if (payload === undefined) this.onValue(undefined);
     else this.#queue.add(payload);
   }
 
   /** Passes a decoded value to the call. The first one starts it, and later ones are the items of a channel. */
-  take(value: unknown): void {
+  onValue(value: unknown): void {
     try {
       if (this.#state === 'new') {
-        if (value !== undefined) this.#accountCall?.hold(value);
+        if (value !== undefined) this.#accountCall?.chargeValue(value);
         this.#state = 'started';
         this.#call.start(value);
-      } else if (this.#call.receive(value)) this.#accountCall?.hold(value);
+      } else if (this.#call.receive(value)) this.#accountCall?.chargeValue(value);
       else this.fail(beyondCredit());
     } catch (error) {
       this.fail(ClusterError.from(error, 'overloaded'));
@@ -67,10 +67,10 @@ export class AccountSink implements StreamSink, ValueReceiver {
    * kept to the protocol.
    */
   fail(error: ClusterError): void {
-    const isCounted = this.#state === 'started' && error.code !== 'protocol';
+    const countsAsMethodFailure = this.#state === 'started' && error.code !== 'protocol';
     this.#state = 'refused';
     this.#queue.close();
-    if (isCounted) this.#call.fail(error);
+    if (countsAsMethodFailure) this.#call.fail(error);
     else this.#call.refuse(error);
   }
 
@@ -79,20 +79,20 @@ export class AccountSink implements StreamSink, ValueReceiver {
   }
 
   onComplete(): void {
-    this.#queue.after(() => this.#port.onComplete());
+    this.#queue.after(() => this.#innerSink.onComplete());
   }
 
   onFail(error: StreamFault): void {
     this.#queue.close();
-    this.#port.onFail(error);
+    this.#innerSink.onFail(error);
   }
 
   onCredit(): void {
-    this.#port.onCredit();
+    this.#innerSink.onCredit();
   }
 
   onCancel(): void {
     this.#queue.close();
-    this.#port.onCancel();
+    this.#innerSink.onCancel();
   }
 }

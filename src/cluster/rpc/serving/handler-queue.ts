@@ -40,8 +40,8 @@ export class HandlerQueue {
   start(call: ServedCall, input: unknown): void {
     // `runMs` is how long the node has handled calls without a break. A new call must not overtake queued ones.
     if ((this.#size === 0 && this.#turn.runMs < runMsMax) || isSystemService(call.service)) return call.start(input);
-    // The call stores its input until `proceed` runs the handler.
-    call.wait(input);
+    // The call stores its input until `startQueued` runs the handler.
+    call.enqueue(input);
     this.#size += 1;
     this.#schedule(call);
   }
@@ -52,7 +52,7 @@ export class HandlerQueue {
       step: (): number => {
         work.isDone = true;
         this.#size -= 1;
-        call.proceed();
+        call.startQueued();
         return callCost;
       },
     };

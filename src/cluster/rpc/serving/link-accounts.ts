@@ -32,7 +32,7 @@ const callBytes = 4096;
  * The queued items of a channel are charged in batches of at least this size, because the accounting costs more than a
  * small event.
  */
-const stepBytes = 4096;
+const chargeBatchBytes = 4096;
 
 const scanner = new MsgpackScanner();
 
@@ -62,13 +62,13 @@ export class LinkAccounts {
     const principal = this.#access.principalOf(account);
     if (!principal.hasAny('call')) throw new ClusterError('unauthorized', `account ${account} may call no service`);
     throwRefusal(this.#usage.findRefusal(principal, 'connections'));
-    const holding = this.#usage.open(principal);
-    holding.add('connections', 1, heapCosts.connection);
-    holding.allowClosing(end);
+    const connectionUsage = this.#usage.open(principal);
+    connectionUsage.add('connections', 1, heapCosts.connection);
+    connectionUsage.allowClosing(end);
     const unlisten = principal.revoked.listen(() => end());
     return () => {
       unlisten();
-      holding.close();
+      connectionUsage.close();
     };
   }
 
@@ -94,8 +94,8 @@ export class LinkAccounts {
     this.#callCounts.set(account, count + 1);
     return new AccountCall(principal, this.#usage, () => {
       release();
-      const left = (this.#callCounts.get(account) ?? 1) - 1;
-      if (left > 0) this.#callCounts.set(account, left);
+      const remainingCalls = (this.#callCounts.get(account) ?? 1) - 1;
+      if (remainingCalls > 0) this.#callCounts.set(account, remainingCalls);
       else this.#callCounts.delete(account);
     });
   }
@@ -111,11 +111,11 @@ export class AccountCall {
    * if the value is charged together with a later one. The input of a call that is not a channel is charged until the
    * call ends.
    */
-  readonly #releases: ((() => void) | undefined)[] = [];
-  /** Size of the newest values that have not been charged yet, because they are below `stepBytes`. */
+  readonly #chargeReleases: ((() => void) | undefined)[] = [];
+  /** Size of the newest values that have not been charged yet, because they are below `chargeBatchBytes`. */
   #uncountedBytes = 0;
-  /** Number of values that the handler consumed before `hold` was called for them. */
-  #takenEarly = 0;
+  /** Number of values that the handler consumed before `chargeValue` was called for them. */
+  #consumedBeforeCharge = 0;
   #isEnded = false;
   /**
    * True for a `raw` method, which takes bytes of any length. The codec does not show this, because a client can choose
@@ -130,29 +130,29 @@ export class AccountCall {
   }
 
   /** The headers that the handler of an RSocket client gets. */
-  toHeaders(given: Readonly<Record<string, string>> = {}): Readonly<Record<string, string>> {
-    return { ...withoutSystemHeaders(given, 'client'), 'scalebus-user': this.#principal.name };
+  toHeaders(clientHeaders: Readonly<Record<string, string>> = {}): Readonly<Record<string, string>> {
+    return { ...withoutSystemHeaders(clientHeaders, 'client'), 'scalebus-user': this.#principal.name };
   }
 
   /** Checks a value of an RSocket client before it is decoded. Throws `too-large` or `overloaded`. */
   check(payload: PayloadView, codec: Codec): void {
     throwRefusal(this.#usage.takeMessage(this.#principal, payload.dataLength));
-    if (!this.isRaw) checkWeight(payload.data(), codec);
+    if (!this.isRaw) checkValueSize(payload.data(), codec);
   }
 
   /**
    * Charges a value until the handler has consumed it. Call it after the channel has received the value, so that only a
    * value that is queued can be rejected. Throws `overloaded`.
    */
-  hold(value: unknown): void {
+  chargeValue(value: unknown): void {
     if (this.#isEnded) return;
-    if (this.#takenEarly > 0) {
-      this.#takenEarly -= 1;
+    if (this.#consumedBeforeCharge > 0) {
+      this.#consumedBeforeCharge -= 1;
       return;
     }
     const bytes = this.#uncountedBytes + toObjectBytes(value);
-    this.#releases.push(bytes < stepBytes ? undefined : this.#usage.openRequest(this.#principal, bytes));
-    this.#uncountedBytes = bytes < stepBytes ? bytes : 0;
+    this.#chargeReleases.push(bytes < chargeBatchBytes ? undefined : this.#usage.openRequest(this.#principal, bytes));
+    this.#uncountedBytes = bytes < chargeBatchBytes ? bytes : 0;
   }
 
   /**
@@ -160,17 +160,17 @@ export class AccountCall {
    * when the handler consumes a value.
    */
   toContext(shared: ServingContext): ServingContext {
-    const watch: ServerInterceptor = (input, _call, next) => {
-      if (input instanceof CreditedQueue) input.onTaken = () => this.#onTaken();
+    const trackConsumption: ServerInterceptor = (input, _call, next) => {
+      if (input instanceof CreditedQueue) input.onTaken = () => this.#onConsumed();
       return next(input);
     };
-    return { ...shared, interceptors: [watch, ...shared.interceptors] };
+    return { ...shared, interceptors: [trackConsumption, ...shared.interceptors] };
   }
 
-  #onTaken(): void {
-    if (this.#releases.length === 0) this.#takenEarly += 1;
-    else this.#releases.shift()?.();
-    if (this.#releases.length === 0) this.#uncountedBytes = 0;
+  #onConsumed(): void {
+    if (this.#chargeReleases.length === 0) this.#consumedBeforeCharge += 1;
+    else this.#chargeReleases.shift()?.();
+    if (this.#chargeReleases.length === 0) this.#uncountedBytes = 0;
   }
 
   /** Releases all charges of the call. Idempotent. */
@@ -178,20 +178,20 @@ export class AccountCall {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.#onEnd();
-    for (const release of this.#releases.splice(0)) release?.();
+    for (const release of this.#chargeReleases.splice(0)) release?.();
   }
 }
 
 /** Throws `too-large` if an encoded value is too long, or would take too much heap when decoded. */
-function checkWeight(bytes: Uint8Array, { name }: Codec): void {
+function checkValueSize(bytes: Uint8Array, { name }: Codec): void {
   const { length } = bytes;
   if (length <= valueBytesMax) {
     if (name === 'application/octet-stream') return;
     const range = { bytes, start: 0, end: length };
-    const parts =
-      name === jsonCodec.name ? findJsonHeapBytes(bytes) : scanner.weigh(range, plainMode, valueHeapBytesMax);
+    const heapBytes =
+      name === jsonCodec.name ? findJsonHeapBytes(bytes) : scanner.estimateHeap(range, plainMode, valueHeapBytesMax);
     // A string means that the bytes are malformed. They pass here, so that the codec reports the error.
-    if (typeof parts === 'string' || parts <= valueHeapBytesMax) return;
+    if (typeof heapBytes === 'string' || heapBytes <= valueHeapBytesMax) return;
   }
   const text = `a value may have ${valueBytesMax} bytes, and its parts may take ${valueHeapBytesMax} of memory; send it in parts`;
   throw new ClusterError('too-large', text, { ran: false });

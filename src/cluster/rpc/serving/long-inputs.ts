@@ -38,7 +38,9 @@ export function findPreparation(handler: object): Preparation | undefined {
  */
 export class LongInputs {
   readonly #queue: SliceQueue;
-  readonly #backlog = new Backlog('too many large values of this account wait to be decoded; send them more slowly');
+  readonly #waitingBytesByAccount = new Backlog(
+    'too many large values of this account wait to be decoded; send them more slowly',
+  );
 
   constructor(clock: Clock) {
     this.#queue = new SliceQueue(clock);
@@ -50,59 +52,59 @@ export class LongInputs {
    */
   open(account: string, codec: LinkCodec, receiver: ValueReceiver, prepare?: Preparation): ValueQueue {
     /** One function per queued value, which removes it from the queue. */
-    const waiting = new Set<() => void>();
+    const queuedRemovers = new Set<() => void>();
     // The callback of `after`, which runs when no value is queued any more.
-    let last: (() => void) | undefined;
+    let onDrained: (() => void) | undefined;
     const close = (): void => {
-      last = undefined;
-      for (const leave of waiting) leave();
+      onDrained = undefined;
+      for (const dequeue of queuedRemovers) dequeue();
     };
     const fail = (error: unknown): void => {
       close();
       receiver.fail(ClusterError.from(error, 'invalid-value'));
     };
-    function* decodeLater(bytes: Uint8Array, leave: () => void): Sliced<void> {
+    function* decodeLater(bytes: Uint8Array, dequeue: () => void): Sliced<void> {
       try {
         const value = yield* codec.decodeInSlices(bytes);
         if (bytes.length >= longInputBytes && prepare !== undefined) yield* prepare(value);
-        leave();
-        receiver.take(value);
-        if (waiting.size === 0) last?.();
+        dequeue();
+        receiver.onValue(value);
+        if (queuedRemovers.size === 0) onDrained?.();
       } catch (error) {
         fail(error);
       }
     }
-    const wait = (payload: PayloadView): void => {
-      const release = this.#backlog.add(account, payload.dataLength + entryBytes, waitingBytesMax);
-      const leave = (): void => {
-        if (waiting.delete(leave)) release();
-        drop();
+    const enqueue = (payload: PayloadView): void => {
+      const release = this.#waitingBytesByAccount.add(account, payload.dataLength + entryBytes, waitingBytesMax);
+      const dequeue = (): void => {
+        if (queuedRemovers.delete(dequeue)) release();
+        cancelDecoding();
       };
       // Unless the payload owns its bytes, they lie in a receive buffer that will be overwritten, so copy them.
-      const drop = this.#queue.add(
-        decodeLater(payload.isOwned ? payload.data() : new Uint8Array(payload.data()), leave),
+      const cancelDecoding = this.#queue.add(
+        decodeLater(payload.isOwned ? payload.data() : new Uint8Array(payload.data()), dequeue),
       );
-      waiting.add(leave);
+      queuedRemovers.add(dequeue);
     };
     return {
       add: (payload) => {
         try {
-          if (waiting.size === 0 && payload.dataLength < longInputBytes) {
-            receiver.take(codec.decodeRange(payload.bytes, payload.dataStart, payload.dataEnd));
+          if (queuedRemovers.size === 0 && payload.dataLength < longInputBytes) {
+            receiver.onValue(codec.decodeRange(payload.bytes, payload.dataStart, payload.dataEnd));
             return;
           }
           // Try one slice first. A batch of stream records has many bytes but few nested values, so it decodes in one
           // slice and must not wait behind other values.
-          const first = waiting.size === 0 ? codec.decodeInSlices(payload.data()).next() : undefined;
-          if (first?.done === true) receiver.take(first.value);
-          else wait(payload);
+          const firstSlice = queuedRemovers.size === 0 ? codec.decodeInSlices(payload.data()).next() : undefined;
+          if (firstSlice?.done === true) receiver.onValue(firstSlice.value);
+          else enqueue(payload);
         } catch (error) {
           fail(error);
         }
       },
       after: (run) => {
-        if (waiting.size === 0) run();
-        else last = run;
+        if (queuedRemovers.size === 0) run();
+        else onDrained = run;
       },
       close,
     };

@@ -35,12 +35,12 @@ function findNulls(value: unknown, issue: StandardSchemaV1.Issue): (readonly str
   // accepts.
   const [fewest = []] = variants
     .filter((issues) => Array.isArray(issues))
-    .map((issues: readonly StandardSchemaV1.Issue[]) => issues.map((inner) => findNulls(union, inner)))
+    .map((issues: readonly StandardSchemaV1.Issue[]) => issues.map((variantIssue) => findNulls(union, variantIssue)))
     // Keep only the variants whose issues are all caused by `null` fields.
     .filter((causes) => causes.every(({ length }) => length > 0))
     .map((causes) => causes.flat())
-    .toSorted((one, other) => one.length - other.length);
-  return fewest.map((rest) => path.concat(rest));
+    .toSorted((left, right) => left.length - right.length);
+  return fewest.map((subPath) => path.concat(subPath));
 }
 
 function toKeys({ path = [] }: StandardSchemaV1.Issue): readonly string[] {
@@ -48,8 +48,8 @@ function toKeys({ path = [] }: StandardSchemaV1.Issue): readonly string[] {
 }
 
 function isNullField(value: unknown, path: readonly string[]): boolean {
-  const holder = path.slice(0, -1).reduce((part, key) => readField(part, key), value);
-  return !Array.isArray(holder) && path.slice(-1).some((key) => readField(holder, key) === null);
+  const parent = path.slice(0, -1).reduce((part, key) => readField(part, key), value);
+  return !Array.isArray(parent) && path.slice(-1).some((key) => readField(parent, key) === null);
 }
 
 /**
@@ -57,17 +57,17 @@ function isNullField(value: unknown, path: readonly string[]): boolean {
  * holds the value.
  */
 function withoutFields(value: unknown, paths: readonly (readonly string[])[]): unknown {
-  const below = new Map<string, string[][]>();
-  for (const [key = '', ...rest] of paths) {
-    const known = below.get(key) ?? [];
-    known.push(rest);
-    below.set(key, known);
+  const subPathsByKey = new Map<string, string[][]>();
+  for (const [key = '', ...subPath] of paths) {
+    const subPaths = subPathsByKey.get(key) ?? [];
+    subPaths.push(subPath);
+    subPathsByKey.set(key, subPaths);
   }
   const copy = Object.assign(Array.isArray(value) ? [] : {}, value);
-  for (const [key, rests] of below) {
+  for (const [key, subPaths] of subPathsByKey) {
     const part = readField(value, key);
     if (part === null) Reflect.deleteProperty(copy, key);
-    else Reflect.set(copy, key, withoutFields(part, rests));
+    else Reflect.set(copy, key, withoutFields(part, subPaths));
   }
   return copy;
 }

@@ -128,8 +128,8 @@ function checkHandlers(contract: ServiceContract, handlers: object): void {
   const names = Object.keys(contract.methods);
   for (const [name, handler] of Object.entries(handlers)) {
     if (names.includes(name) || typeof handler !== 'function') continue;
-    const has = `its methods are ${names.join(', ')}`;
-    throw new ClusterError('invalid-options', `handlers of ${contract.name}: it has no method ${name}; ${has}`);
+    const methodsHint = `its methods are ${names.join(', ')}`;
+    throw new ClusterError('invalid-options', `handlers of ${contract.name}: it has no method ${name}; ${methodsHint}`);
   }
 }
 

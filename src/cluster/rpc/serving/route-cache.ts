@@ -15,7 +15,7 @@ import type { ServedMethod } from './registration.js';
 export class RouteCache {
   readonly #routes = new Map<number, Route>();
   /** Metadata of the last plain call, by route number. */
-  readonly #plain: (FoundHead | undefined)[] = [];
+  readonly #plainHeads: (FoundHead | undefined)[] = [];
   readonly #version: number;
 
   /** `version` is the wire version of the link. Metadata of a higher version is malformed. */
@@ -37,10 +37,10 @@ export class RouteCache {
     let at = start + 2;
     let number = bytes[at++] ?? 0;
     if (number >= 0x80) number = (number & 0x7f) | ((bytes[at++] ?? 0) << 7);
-    const last = this.#plain[number];
-    if (last !== undefined && at < end && isVarint(bytes, at, end, last.remainingMs)) return last;
+    const cachedHead = this.#plainHeads[number];
+    if (cachedHead !== undefined && at < end && isVarint(bytes, at, end, cachedHead.remainingMs)) return cachedHead;
     const head = this.#readAny(bytes, start, end);
-    if (head !== undefined && this.#routes.has(number)) this.#plain[number] = head;
+    if (head !== undefined && this.#routes.has(number)) this.#plainHeads[number] = head;
     return head;
   }
 
@@ -48,7 +48,7 @@ export class RouteCache {
     const head = readCallMetadata(new ByteReader(bytes, start, end), this.#routes, this.#version);
     if (head === undefined) return undefined;
     // The call may have redefined a route, which invalidates the cached metadata.
-    if (((bytes[start + 1] ?? 0) & flagDefine) !== 0) this.#plain.length = 0;
+    if (((bytes[start + 1] ?? 0) & flagDefine) !== 0) this.#plainHeads.length = 0;
     const { route, remainingMs, depth, headers } = head;
     // With a spread each object would have a hidden class of its own, which makes every access slower.
     return { route, remainingMs, depth, headers, method: undefined, revision: -1 };
@@ -73,12 +73,12 @@ const plainBytesMax = 7;
 
 /** Says whether the bytes from `at` to `end` are exactly this number as a varint. */
 function isVarint(bytes: Uint8Array, at: number, end: number, value: number): boolean {
-  let rest = value;
+  let remainingBits = value;
   for (let index = at; index < end; index += 1) {
     const byte = bytes[index] ?? 0;
-    if (byte < 0x80) return index === end - 1 && byte === rest;
-    if (byte !== ((rest & 0x7f) | 0x80)) return false;
-    rest >>>= 7;
+    if (byte < 0x80) return index === end - 1 && byte === remainingBits;
+    if (byte !== ((remainingBits & 0x7f) | 0x80)) return false;
+    remainingBits >>>= 7;
   }
   return false;
 }

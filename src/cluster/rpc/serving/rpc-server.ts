@@ -91,7 +91,7 @@ export class RpcServer {
   readonly #rawCodec = createRawCodec();
   readonly #foreignCodecs: readonly Codec[];
   readonly #longInputs: LongInputs;
-  readonly #handlers: HandlerQueue;
+  readonly #handlerQueue: HandlerQueue;
   /** Maximum open calls of one account: half of `servedMax`, which leaves capacity for the cluster's own calls. */
   readonly #accountCallsMax: number;
   #refusing = false;
@@ -102,7 +102,7 @@ export class RpcServer {
     this.#limits = limits;
     this.#accountCallsMax = Math.ceil(limits.servedMax / 2);
     this.#longInputs = new LongInputs(deps.shared.clock);
-    this.#handlers = new HandlerQueue(deps.shared);
+    this.#handlerQueue = new HandlerQueue(deps.shared);
     this.#foreignCodecs = deps.foreignCodecs.map(toForeignCodec);
   }
 
@@ -153,10 +153,10 @@ export class RpcServer {
   }
 
   /** Begins a call of this node to itself. Returns an error when that is not possible. */
-  beginLocal(known: FoundRoute, kind: MethodKind, head: CallHead, port: ResponsePort): ServedCall | ClusterError {
-    const found = this.#findCached(known, kind, head, true);
+  beginLocal(cachedRoute: FoundRoute, kind: MethodKind, head: CallHead, port: ResponsePort): ServedCall | ClusterError {
+    const found = this.#findCached(cachedRoute, kind, head, true);
     if (found instanceof ClusterError) return found;
-    if (!isFromOutside(head)) return new ServedCall(this.#deps.shared, found, head, port);
+    if (!isForExternalClient(head)) return new ServedCall(this.#deps.shared, found, head, port);
     // Clients in other languages send `null` for unset fields, so such fields count as absent.
     return new ServedCall(this.#deps.shared, withOptionalNulls(found), withCaller(head, true), port);
   }
@@ -164,15 +164,15 @@ export class RpcServer {
   #accept(incoming: IncomingStream): StreamSink {
     const { stream, payload } = incoming;
     if (incoming.metadataForm === 'composite') return this.#acceptForeign(incoming);
-    if (isDefinitionsRequest(payload)) return this.#define(stream, payload);
+    if (isDefinitionsRequest(payload)) return this.#acceptDefinitions(stream, payload);
     const request = this.#routesOf(stream.link).read(payload);
     if (request === undefined) return refuseMalformed(stream);
-    const kind = kindOf[incoming.interaction];
+    const kind = methodKindByInteraction[incoming.interaction];
     const method = findAccountError(stream.link, request.route.service) ?? this.#findCached(request, kind, request);
     if (method instanceof ClusterError) return this.#refuse(stream, method);
     const codec = method.raw ? this.#rawCodec : this.#codecOf(stream.link);
-    if (!isFromOutside(request)) return this.#begin(incoming, method, request, codec);
-    return this.#begin(
+    if (!isForExternalClient(request)) return this.#startCall(incoming, method, request, codec);
+    return this.#startCall(
       incoming,
       withOptionalNulls(method),
       withCaller(request, stream.link.peer.role === 'peer'),
@@ -186,11 +186,11 @@ export class RpcServer {
     if (request === undefined) return refuseMalformed(stream);
     const { account } = stream.link.peer;
     if (account !== undefined) return this.#acceptForAccount(incoming, request, account);
-    const method = this.#findForClient(request, kindOf[interaction]);
+    const method = this.#findForClient(request, methodKindByInteraction[interaction]);
     if (method instanceof ClusterError) return this.#refuse(stream, method);
     const codec = method.raw ? this.#rawCodec : request.codec;
     if (codec === undefined) return this.#refuse(stream, this.#unknownType(request.dataType));
-    return this.#begin(incoming, method, request, codec);
+    return this.#startCall(incoming, method, request, codec);
   }
 
   /**
@@ -210,7 +210,7 @@ export class RpcServer {
       // The connection's own login may restrict the services further.
       stream.link.peer.requireCall?.(request.route.service);
       accountCall = accounts.openCall(account, this.#accountCallsMax, request.headers);
-      const method = this.#findForClient(request, kindOf[interaction], accounts.mayCallAll(account));
+      const method = this.#findForClient(request, methodKindByInteraction[interaction], accounts.mayCallAll(account));
       if (method instanceof ClusterError) throw method;
       accountCall.isRaw = method.raw;
       const codec = method.raw ? this.#rawCodec : request.codec;
@@ -220,7 +220,7 @@ export class RpcServer {
       // `port.read` checks the account's quota for each value. A request without a value must be counted too.
       if (!hasInput) accountCall.check(payload, codec);
       const input = hasInput ? port.read(payload) : undefined;
-      if (input !== undefined) accountCall.hold(input);
+      if (input !== undefined) accountCall.chargeValue(input);
       const head = { ...request, headers: accountCall.toHeaders(request.headers) };
       port.call = new ServedCall(accountCall.toContext(shared), method, head, port);
       port.call.start(input);
@@ -235,7 +235,7 @@ export class RpcServer {
    * Creates the served call, decodes its input and starts it. Returns the listener for the stream's further frames.
    * Inputs from accounts, and long inputs, are decoded over several turns of the event loop.
    */
-  #begin({ stream, payload }: IncomingStream, method: ServedMethod, request: CallHead, codec: Codec): StreamSink {
+  #startCall({ stream, payload }: IncomingStream, method: ServedMethod, request: CallHead, codec: Codec): StreamSink {
     // A channel whose request has no data begins without an item.
     const hasInput = method.kind !== 'channel' || payload.dataLength > 0;
     const { account } = stream.link.peer;
@@ -278,13 +278,13 @@ export class RpcServer {
     const port = new StreamPort(stream, codec, this.#deps.origin);
     const call = new ServedCall(this.#deps.shared, method, request, port);
     port.call = call;
-    if (method.kind === 'call') this.#handlers.start(call, input);
+    if (method.kind === 'call') this.#handlerQueue.start(call, input);
     else call.start(input);
     return port;
   }
 
   /** Adds the peer's codec definitions for later values. The response confirms them. */
-  #define(stream: Stream, payload: PayloadView): StreamSink {
+  #acceptDefinitions(stream: Stream, payload: PayloadView): StreamSink {
     if (this.#deps.values.define(stream.link, payload)) stream.nextAndComplete(emptyBytes, emptyBytes);
     else stream.fail(streamErrorCodes.invalid, emptyBytes);
     return ignoringSink;
@@ -332,18 +332,20 @@ export class RpcServer {
   }
 
   /**
-   * Finds the method of a call, or the reason to reject it. Reuses the lookup cached in `known` while the registrations
+   * Finds the method of a call, or the reason to reject it. Reuses the lookup cached in `cachedRoute` while the registrations
    * are unchanged.
    */
-  #findCached(known: FoundRoute, kind: MethodKind, head: CallHead, isLocal = false): ServedMethod | ClusterError {
-    const { method } = known;
-    const isSame = method?.kind === kind && known.revision === this.#revision;
-    const isFree = !this.#refusing && this.#deps.shared.active.size < this.#limits.servedMax;
-    if (isSame && isFree && head.depth === 1) return method;
-    const found = this.#findRefusal(known.route, kind, head, isLocal) ?? checkKind(this.#findOwn(known.route), kind);
+  #findCached(cachedRoute: FoundRoute, kind: MethodKind, head: CallHead, isLocal = false): ServedMethod | ClusterError {
+    const { method } = cachedRoute;
+    const isCacheValid = method?.kind === kind && cachedRoute.revision === this.#revision;
+    const hasCapacity = !this.#refusing && this.#deps.shared.active.size < this.#limits.servedMax;
+    if (isCacheValid && hasCapacity && head.depth === 1) return method;
+    const found =
+      this.#findRefusal(cachedRoute.route, kind, head, isLocal) ??
+      checkKind(this.#findLocalMethod(cachedRoute.route), kind);
     if (found instanceof ClusterError) return found;
-    known.method = found;
-    known.revision = this.#revision;
+    cachedRoute.method = found;
+    cachedRoute.revision = this.#revision;
     return found;
   }
 
@@ -355,11 +357,11 @@ export class RpcServer {
     const { route } = request;
     const refusal = this.#findRefusal(route, kind, request, false);
     if (refusal !== undefined) return refusal;
-    const own = this.#findOwn(route);
-    if (!(own instanceof ClusterError)) return checkKind(withOptionalNulls(own), kind);
-    if (!(this.#deps.forwardsClients ?? mayCallAll)) return own;
+    const localMethod = this.#findLocalMethod(route);
+    if (!(localMethod instanceof ClusterError)) return checkKind(withOptionalNulls(localMethod), kind);
+    if (!(this.#deps.forwardsClients ?? mayCallAll)) return localMethod;
     try {
-      return checkKind(this.#deps.findForwarder(route) ?? own, kind);
+      return checkKind(this.#deps.findForwarder(route) ?? localMethod, kind);
     } catch (error) {
       return ClusterError.from(error, 'not-found');
     }
@@ -367,12 +369,12 @@ export class RpcServer {
 
   #findRefusal(route: Route, kind: MethodKind, head: CallHead, isLocal: boolean): ClusterError | undefined {
     // One-way calls are served during a drain, because their caller would not learn of a rejection.
-    const isDrained = this.#isDraining && !isLocal && kind !== 'one-way' && !isSystemService(route.service);
-    if (this.#refusing || isDrained) return new ClusterError('not-executed', 'this node is stopping');
+    const isRejectedByDrain = this.#isDraining && !isLocal && kind !== 'one-way' && !isSystemService(route.service);
+    if (this.#refusing || isRejectedByDrain) return new ClusterError('not-executed', 'this node is stopping');
     const excess = this.#deps.shared.active.size - this.#limits.servedMax;
     // At the limit, a built-in service is still served if the limit is reached only because of calls in the handler
     // queue. So queued calls cannot block replication.
-    if (excess >= 0 && (excess >= this.#handlers.size || !isSystemService(route.service))) {
+    if (excess >= 0 && (excess >= this.#handlerQueue.size || !isSystemService(route.service))) {
       return new ClusterError('overloaded', `${this.#limits.servedMax} calls are served already`);
     }
     if (head.depth > this.#limits.depthMax) {
@@ -382,7 +384,7 @@ export class RpcServer {
   }
 
   /** Finds a method among this node's registrations. An empty `instanceId` selects the first instance. */
-  #findOwn(route: Route): ServedMethod | ClusterError {
+  #findLocalMethod(route: Route): ServedMethod | ClusterError {
     const ids = this.#services.get(route.service);
     const registration = route.instanceId === '' ? firstOf(ids) : ids?.get(route.instanceId);
     if (registration === undefined) {
@@ -416,7 +418,7 @@ const mediaTypeAliases: Readonly<Record<string, string>> = {
   'application/vnd.msgpack': 'application/msgpack',
 };
 
-const kindOf: Readonly<Record<Interaction, MethodKind>> = {
+const methodKindByInteraction: Readonly<Record<Interaction, MethodKind>> = {
   'fire-and-forget': 'one-way',
   response: 'call',
   stream: 'stream',
@@ -434,7 +436,7 @@ function checkKind(found: ServedMethod | ClusterError, kind: MethodKind): Served
 }
 
 /** Says whether a node makes the call for a client of HTTP, WebSocket or RSocket. */
-function isFromOutside({ headers }: CallHead): boolean {
+function isForExternalClient({ headers }: CallHead): boolean {
   return headers !== undefined && (userHeader in headers || callerHeader in headers);
 }
 

@@ -19,17 +19,17 @@ const issuesMax = 32;
  */
 export function checkValue(schema: StandardSchemaV1, value: unknown, what: string): unknown {
   const result = schema['~standard'].validate(value);
-  return isThenable(result) ? result.then((late) => takeResult(late, what)) : takeResult(result, what);
+  return isThenable(result) ? result.then((late) => unwrapResult(late, what)) : unwrapResult(result, what);
 }
 
 /** Like `checkValue`, for callers that cannot wait: an asynchronous schema is rejected. */
 export function checkValueSync(schema: StandardSchemaV1, value: unknown, what: string): unknown {
   const result = schema['~standard'].validate(value);
-  if (!isThenable(result)) return takeResult(result, what);
+  if (!isThenable(result)) return unwrapResult(result, what);
   throw new ClusterError('invalid-value', `${what}: an asynchronous schema needs an AsyncIterable`);
 }
 
-function takeResult(result: StandardSchemaV1.Result<unknown>, what: string): unknown {
+function unwrapResult(result: StandardSchemaV1.Result<unknown>, what: string): unknown {
   // Libraries may also set `issues` to null.
   if (!result.issues) return result.value;
   const issues = result.issues.slice(0, issuesMax).map(toSchemaIssue);

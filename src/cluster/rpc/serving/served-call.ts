@@ -86,7 +86,7 @@ export interface ServingContext {
  * async iterable or an Observable. A *pump* moves them to the port as the caller grants credit.
  *
  * Two lifecycles overlap:
- * - The call is optionally queued (`wait`, `proceed`), then started, then ended (`#ended`): by its handler, the caller,
+ * - The call is optionally queued (`enqueue`, `startQueued`), then started, then ended (`#ended`): by its handler, the caller,
  *   its deadline, the loss of the link or the node's stop.
  * - The handler is entered (`#entered`), and later finished (`isHandled`). A *late* handler is one that still runs
  *   after its call has ended. Its memory is accounted, and it delays the node's stop.
@@ -131,27 +131,27 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
    * For a call with an idempotency key: the deadline under which the response store runs the handler. It replaces the
    * caller's deadline.
    */
-  #ownLimit: Pick<CallContext, 'remainingMs'> | undefined;
+  #responseStoreLimit: Pick<CallContext, 'remainingMs'> | undefined;
   /** The caller's items, for a channel. */
   #input: CreditedQueue<unknown> | undefined;
   #pump: Pump | undefined;
   /** Subscription to the Observable that a request-response handler returned. Its last item is the response. */
-  #source: Subscription | undefined;
+  #responseSubscription: Subscription | undefined;
   /**
    * True if the handler returned a source that pushes its items: an Observable or a `fromCredit` producer. The handler
    * of a channel then reads its input independently of the pump.
    */
   #hasPushSource = false;
   /** The input before validation. Released when the call ends. */
-  #rawInput: unknown;
+  #unvalidatedInput: unknown;
   /** Ends the memory accounting of a handler for which no caller waits. */
   #releaseLate: (() => void) | undefined;
   /** True while `countLate` counts this handler, which delays the node's stop. */
-  #holdsStop = false;
+  #isCountedAsLate = false;
   /**
    * Charges the memory of outgoing items to the caller's login (the authenticated user or account), if there is one.
    */
-  #items: HeldItems | undefined;
+  #itemMemory: HeldItems | undefined;
   #timing: Timing | undefined;
   #entered = false;
   #ended = false;
@@ -202,7 +202,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   }
 
   remainingMs(): number {
-    return this.#ownLimit?.remainingMs() ?? Math.max(0, this.deadlineAt - this.#shared.clock.now());
+    return this.#responseStoreLimit?.remainingMs() ?? Math.max(0, this.deadlineAt - this.#shared.clock.now());
   }
 
   get credit(): number {
@@ -237,11 +237,11 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     }
     if (this.idempotencyKey !== undefined && this.#shared.responseStore === undefined) return refuseKey();
     // Refuse new work while late handlers already hold too much memory.
-    const late = this.#shared.usage?.late;
-    if (late?.isNearLimit !== true) return undefined;
+    const lateHandlers = this.#shared.usage?.late;
+    if (lateHandlers?.isNearLimit !== true) return undefined;
     // Exempt the one-way calls of programs, which would be lost without an error.
     const isExempt = this.#method.kind === 'one-way' && this.#findLogin() === undefined;
-    return isExempt ? undefined : late.findRefusal(this.#toWork(input));
+    return isExempt ? undefined : lateHandlers.findRefusal(this.#toLateWork(input));
   }
 
   /** Runs the handler. `input` is the input of the call, or the first item of a channel. */
@@ -252,9 +252,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     else createEmptyContext().runInAsyncScope(ServedCall.#startCall, undefined, this, input);
   }
 
-  /** Queues the call until `proceed`. Meanwhile it counts as active, and can end like any other. */
-  wait(input: unknown): void {
-    this.#rawInput = input;
+  /** Queues the call until `startQueued`. Meanwhile it counts as active, and can end like any other. */
+  enqueue(input: unknown): void {
+    this.#unvalidatedInput = input;
     // If the call ends while it is queued, there is no late handler to count.
     this.isHandled = true;
     this.#activate();
@@ -264,7 +264,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
    * Starts a queued call, or rejects it if too little of its timeout is left. Under overload, every call would
    * otherwise start just before it expires, and all responses would be too late.
    */
-  proceed(): void {
+  startQueued(): void {
     if (this.#ended) return;
     if (this.remainingMs() < this.#head.remainingMs * remainingShareMin) {
       return this.refuse(
@@ -273,7 +273,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     }
     this.#shared.active.delete(this);
     this.isHandled = false;
-    this.start(this.#rawInput);
+    this.start(this.#unvalidatedInput);
   }
 
   /** Static, so that `start` allocates no closure. */
@@ -283,7 +283,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     if (this.#ended) return;
     const refusal = this.findRefusal(input);
     if (refusal !== undefined) return this.refuse(refusal);
-    this.#rawInput = input;
+    this.#unvalidatedInput = input;
     this.#method.served.add();
     const { kind, latency } = this.#method;
     if (kind === 'call' || kind === 'one-way') {
@@ -331,7 +331,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   /** Resumes the pump, because the caller has granted credit. */
   credited(): void {
     const pump = this.#pump;
-    if (!this.#ended && pump !== undefined) this.#inSourceContext(() => pump.credited());
+    if (!this.#ended && pump !== undefined) this.#inSourceContext(() => pump.onCreditAvailable());
   }
 
   /**
@@ -408,8 +408,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   check(value: unknown, mayWait: boolean): unknown {
     const { output } = this.#method;
     // Account the item's memory: it may wait for credit, and its source retains it until the next item.
-    this.#items?.add(value);
-    this.#items?.finish();
+    this.#itemMemory?.add(value);
+    this.#itemMemory?.finish();
     if (!mayWait) return output === undefined ? value : checkValueSync(output, value, 'output');
     if (output === undefined) return this.#encodeAhead(value);
     const checked = checkValue(output, value, 'output');
@@ -428,7 +428,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     try {
       const checked = inputSchema === undefined ? input : checkValue(inputSchema, input, 'input');
       const isEntered = !isPending(checked);
-      const result = isEntered ? this.#enter(checked) : checked;
+      const result = isEntered ? this.#enterHandler(checked) : checked;
       if (!isEntered || isPending(result) || outputSchema !== undefined) {
         this.#activate();
         void this.#awaitHandler(result, isEntered);
@@ -442,7 +442,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   async #awaitHandler(pending: unknown, isEntered: boolean): Promise<void> {
     try {
-      const result = isEntered ? pending : this.#enter(await pending);
+      const result = isEntered ? pending : this.#enterHandler(await pending);
       const value = isObservable(result) ? await this.#readLast(result) : await result;
       const checked = this.check(value, true);
       // An unnecessary `await` would create two more promises.
@@ -470,7 +470,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
           else resolve(last.value);
         },
       });
-      this.#source = subscription;
+      this.#responseSubscription = subscription;
       if (this.#ended) this.#stopSources();
     });
   }
@@ -491,7 +491,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   async #serveOneWay(input: unknown): Promise<void> {
     try {
-      await this.#enter(await this.#checkInput(input));
+      await this.#enterHandler(await this.#checkInput(input));
       this.complete();
     } catch (error) {
       this.fail(error);
@@ -500,7 +500,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   async #serveStream(input: unknown): Promise<void> {
     try {
-      const source = this.#enter(await this.#checkInput(input));
+      const source = this.#enterHandler(await this.#checkInput(input));
       // Await only a promise, because a Subject would lose what it emits meanwhile.
       this.#startPump(isThenable(source) ? await source : source);
     } catch (error) {
@@ -521,7 +521,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     try {
       // Yield first, so that no item reaches a local caller inside its own call.
       if (this.#port.link === undefined) await Promise.resolve();
-      const source = this.#enter(queue);
+      const source = this.#enterHandler(queue);
       this.#startPump(isThenable(source) ? await source : source);
     } catch (error) {
       this.fail(error);
@@ -536,7 +536,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
       return;
     }
     this.#hasPushSource = isPushing(source);
-    this.#items = this.#holdItems();
+    this.#itemMemory = this.#holdItems();
     this.#pump = this.#inSourceContext(() => startPump(source, this));
     // The pump may have ended the call synchronously.
     if (this.#hasEnded()) this.#stopSources();
@@ -563,35 +563,35 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     return this.#port.link?.peer.account ?? headers?.['scalebus-user'] ?? headers?.['via']?.split(' ').at(-1);
   }
 
-  #toWork(input: unknown): LateWork {
+  #toLateWork(input: unknown): LateWork {
     const owner = this.#findLogin() ?? `${this.service}.${this.method}`;
     return { owner, input, isBuiltIn: isSystemService(this.service) };
   }
 
   #accountLateMemory(): void {
-    const held = [this.#head.headers, this.#input?.listHeld() ?? this.#rawInput];
-    this.#releaseLate ??= this.#shared.usage?.late?.add(this, this.#toWork(held));
+    const held = [this.#head.headers, this.#input?.listHeld() ?? this.#unvalidatedInput];
+    this.#releaseLate ??= this.#shared.usage?.late?.add(this, this.#toLateWork(held));
   }
 
   #onHandled(): void {
     this.isHandled = true;
     this.#releaseLate?.();
-    this.#holdStop(false);
+    this.#setCountedAsLate(false);
   }
 
-  #holdStop(holds: boolean): void {
-    if (holds === this.#holdsStop || isSystemService(this.service)) return;
-    this.#holdsStop = holds;
-    this.#shared.countLate(holds ? 1 : -1);
+  #setCountedAsLate(isLate: boolean): void {
+    if (isLate === this.#isCountedAsLate || isSystemService(this.service)) return;
+    this.#isCountedAsLate = isLate;
+    this.#shared.countLate(isLate ? 1 : -1);
   }
 
   #stopSources(): void {
     this.#pump?.stop();
-    this.#source?.unsubscribe();
-    this.#items?.close();
-    this.#items = undefined;
+    this.#responseSubscription?.unsubscribe();
+    this.#itemMemory?.close();
+    this.#itemMemory = undefined;
     this.isHandled = true;
-    this.#holdStop(false);
+    this.#setCountedAsLate(false);
     const release = this.#releaseLate;
     if (release !== undefined) void Promise.resolve(this.#pump?.closing).then(release, release);
   }
@@ -606,7 +606,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     return schema === undefined ? input : checkValue(schema, input, 'input');
   }
 
-  #enter(input: unknown): unknown {
+  #enterHandler(input: unknown): unknown {
     if (this.#ended) throw new ClusterError('cancelled', 'the call ended before its handler ran');
     const handler = this.idempotencyKey === undefined ? this.#method.handler : this.#withResponseStore();
     const { interceptors, scope } = this.#shared;
@@ -619,17 +619,17 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
    * check a repeated call too.
    */
   #withResponseStore(): ServedMethod['handler'] {
-    const [{ responseStore, scope }, method, sent] = [this.#shared, this.#method, this.#rawInput];
+    const [{ responseStore, scope }, method, unvalidatedInput] = [this.#shared, this.#method, this.#unvalidatedInput];
     // The store starts the handler asynchronously. Enable async tracking, so that the handler still finds its current
     // call.
-    scope.watch();
+    scope.enableTracking();
     return (input, context) => {
       const run: KeyedCall['run'] = (limit) => {
-        this.#ownLimit = limit;
+        this.#responseStoreLimit = limit;
         onAbort(limit.signal, (reason) => this.#abortHandler(reason));
         return method.handler(input, context);
       };
-      return responseStore?.({ context, method, input: sent, run });
+      return responseStore?.({ context, method, input: unvalidatedInput, run });
     };
   }
 
@@ -648,9 +648,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     // The handler is still running, so it becomes a late handler.
     if (this.isLive && !this.isHandled) {
       this.#accountLateMemory();
-      this.#holdStop(true);
+      this.#setCountedAsLate(true);
     }
-    this.#rawInput = undefined;
+    this.#unvalidatedInput = undefined;
     this.#shared.deadlines.cancel(this);
     this.#shared.active.delete(this);
     // Fail the input of a channel, so that a handler never mistakes partial input for complete input. With a push
@@ -658,8 +658,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     // gets a normal end.
     if (reason === undefined || this.#hasPushSource) this.#input?.end();
     else this.#input?.fail(reason);
-    if (this.#pump !== undefined || this.#source !== undefined) this.#stopSources();
-    if (reason !== undefined && this.#ownLimit === undefined) this.#abortHandler(reason);
+    if (this.#pump !== undefined || this.#responseSubscription !== undefined) this.#stopSources();
+    if (reason !== undefined && this.#responseStoreLimit === undefined) this.#abortHandler(reason);
     this.#shared.ended();
   }
 }

@@ -15,7 +15,7 @@ import type { AccountCall } from './link-accounts.js';
 import type { ResponsePort, ServedCall } from './served-call.js';
 
 /** The result of `encodeAhead`. */
-class Encoded {
+class EncodedValue {
   readonly data: Uint8Array;
 
   constructor(data: Uint8Array) {
@@ -66,16 +66,16 @@ export class StreamPort implements ResponsePort, StreamSink {
    */
   encodeAhead(value: unknown, clock: Clock): Promise<unknown> | undefined {
     if (this.#accountCall === undefined || this.#codec.encodeInSlices === undefined) return undefined;
-    return encodeLater(clock, this.#codec, value)?.then((data) => new Encoded(data));
+    return encodeLater(clock, this.#codec, value)?.then((data) => new EncodedValue(data));
   }
 
   item(value: unknown): void {
-    const data = this.#lendOrEncode('an item of the answer', value);
+    const data = this.#trySendOrEncode('an item of the answer', value);
     if (data !== undefined) this.#stream.next(emptyBytes, data);
   }
 
   answer(value: unknown): void {
-    const data = this.#lendOrEncode('the answer', value);
+    const data = this.#trySendOrEncode('the answer', value);
     if (data !== undefined) this.#stream.nextAndComplete(emptyBytes, data);
     this.#accountCall?.end();
   }
@@ -85,18 +85,18 @@ export class StreamPort implements ResponsePort, StreamSink {
    * returns `undefined`. Otherwise returns the bytes, which still have to be sent. `what` names the value in a size
    * error.
    */
-  #lendOrEncode(what: string, value: unknown): Uint8Array | undefined {
+  #trySendOrEncode(what: string, value: unknown): Uint8Array | undefined {
     const stream = this.#stream;
     const codec = this.#codec;
     let data: Uint8Array;
     let isLent = stream.nextLent !== undefined;
     if (isLent && isRawValue(codec, value)) {
       data = value;
-    } else if (isLent && codec instanceof LinkCodec && !(value instanceof Encoded)) {
+    } else if (isLent && codec instanceof LinkCodec && !(value instanceof EncodedValue)) {
       data = codec.encodeLent(value);
       isLent = data.length <= lentBytesMax;
     } else {
-      data = value instanceof Encoded ? value.data : codec.encode(value);
+      data = value instanceof EncodedValue ? value.data : codec.encode(value);
       isLent = false;
     }
     checkItemSize(stream, what, data);
@@ -126,7 +126,7 @@ export class StreamPort implements ResponsePort, StreamSink {
     try {
       const value = this.read(payload);
       if (this.call?.receive(value) === false) this.call.refuse(beyondCredit());
-      else this.#accountCall?.hold(value);
+      else this.#accountCall?.chargeValue(value);
     } catch (error) {
       this.call?.fail(ClusterError.from(error, 'invalid-value'));
     }
@@ -137,14 +137,14 @@ export class StreamPort implements ResponsePort, StreamSink {
   }
 
   onFail(streamError: StreamFault): void {
-    const why =
+    const reason =
       streamError.kind === 'link'
         ? new ClusterError('link-lost', `the link ended: ${streamError.reason}`)
         : new ClusterError('cancelled', 'the items of the caller failed', {
             cause: readError(streamError, this.caller),
           });
     this.#accountCall?.end();
-    this.call?.cancel(why);
+    this.call?.cancel(reason);
   }
 
   onCredit(): void {

@@ -49,7 +49,7 @@ export class OwnPart {
   set(key: string, value: Uint8Array): boolean {
     const old = this.#rows.get(key);
     if (old !== undefined && sameBytes(old.value, value)) return false;
-    this.#check(key, value, old);
+    this.#checkLimits(key, value, old);
     // A new row adds its key and its value. A changed row adds only the difference between the values.
     this.#bytes += value.length - (old === undefined ? -key.length : old.value.length);
     const hash = rowHash(key, value);
@@ -89,7 +89,7 @@ export class OwnPart {
     this.#log = this.#log.slice(-this.#limits.logMax);
   }
 
-  #check(key: string, value: Uint8Array, old: OwnRow | undefined): void {
+  #checkLimits(key: string, value: Uint8Array, old: OwnRow | undefined): void {
     const { rowsMax, keyBytesMax, valueBytesMax, partBytesMax } = this.#limits;
     // UTF-8 needs at most three bytes for each UTF-16 unit. This bound is cheaper than an exact count.
     if (key.length * 3 > keyBytesMax) throw tooLarge('key characters', key.length, Math.floor(keyBytesMax / 3));

@@ -38,7 +38,7 @@ export class ReaderCursor {
   }
 
   /** The revision that the reader has acknowledged. */
-  get held(): number {
+  get ackedRevision(): number {
     return this.#ackedRevision;
   }
 
@@ -73,11 +73,11 @@ export class ReaderCursor {
   }
 
   #writeChanges(writer: ByteWriter, version: number): void {
-    const through = this.#part.revision;
+    const latestRevision = this.#part.revision;
     writeHead(writer, version, tableMessages.changes, this.#table);
     writer.varint(this.#sentRevision);
-    // The last revision precedes the rows in the message, so `#findEnd` must first work out how many rows fit.
-    const end = this.#findEnd(through);
+    // The last revision precedes the rows in the message, so `#findChunkEndRevision` must first work out how many rows fit.
+    const end = this.#findChunkEndRevision(latestRevision);
     writer.varint(end);
     for (let revision = this.#sentRevision + 1; revision <= end; revision += 1) {
       const key = this.#part.findKeyAt(revision);
@@ -96,9 +96,9 @@ export class ReaderCursor {
   }
 
   /** The last revision whose rows fit into the chunk; at least one revision is sent. */
-  #findEnd(through: number): number {
+  #findChunkEndRevision(latestRevision: number): number {
     let bytes = 0;
-    for (let revision = this.#sentRevision + 1; revision <= through; revision += 1) {
+    for (let revision = this.#sentRevision + 1; revision <= latestRevision; revision += 1) {
       const key = this.#part.findKeyAt(revision) ?? '';
       const row = this.#part.rows.get(key);
       // A row that has changed again is skipped. It still counts 4 bytes, because its lookup takes time. 8 bytes
@@ -106,7 +106,7 @@ export class ReaderCursor {
       bytes += key.length + (row?.revision === revision ? row.value.length + 8 : 4);
       if (bytes >= this.#limits.chunkBytes) return revision;
     }
-    return through;
+    return latestRevision;
   }
 
   #writeSnapshot(writer: ByteWriter, version: number, snapshot: Snapshot): void {
@@ -114,13 +114,13 @@ export class ReaderCursor {
     writer.varint(snapshot.base);
     writer.varint(snapshot.index);
     // Reserve the flag that marks the last chunk. It is set to 1 below if the rows run out.
-    const lastAt = writer.length;
+    const lastFlagOffset = writer.length;
     writer.u16(0);
     snapshot.index += 1;
     while (writer.length < this.#limits.chunkBytes) {
       const next = snapshot.rows.next();
       if (next.done === true) {
-        writer.patchU16(lastAt, 1);
+        writer.patchU16(lastFlagOffset, 1);
         this.#snapshot = undefined;
         this.#sentRevision = snapshot.base;
         return;

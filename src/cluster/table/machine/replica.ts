@@ -34,7 +34,7 @@ export class Replica {
   #revision = 0;
   #hash = 0;
   #bytes = 0;
-  #dropped = 0;
+  #droppedCount = 0;
   #incoming: IncomingSnapshot | undefined;
   /** The value of the last row that was set. */
   #lastValue: Uint8Array = emptyBytes;
@@ -57,7 +57,7 @@ export class Replica {
    * Number of rows dropped because they exceeded the limits. While it is above 0, the hash cannot match the writer's.
    */
   get dropped(): number {
-    return this.#dropped;
+    return this.#droppedCount;
   }
 
   digest(): TableDigest {
@@ -65,7 +65,7 @@ export class Replica {
   }
 
   /** Discards the progress of an incomplete snapshot. */
-  abandon(): void {
+  abandonSnapshot(): void {
     this.#incoming = undefined;
   }
 
@@ -89,10 +89,10 @@ export class Replica {
   applySnapshot(reader: ByteReader, listener: ReplicaListener): ReplicaOutcome {
     const base = reader.varint();
     const index = reader.varint();
-    const last = reader.u16();
-    if (!reader.ok || last > 1) return 'malformed';
+    const lastChunkFlag = reader.u16();
+    if (!reader.ok || lastChunkFlag > 1) return 'malformed';
     if (index === 0) {
-      this.#dropped = 0;
+      this.#droppedCount = 0;
       this.#incoming = { base, nextIndex: 0, seen: this.#rows.size > 0 ? new Set() : undefined };
     }
     const incoming = this.#incoming;
@@ -109,7 +109,7 @@ export class Replica {
       if ((incoming.seen?.size ?? 0) > this.#limits.rowsMax) return 'malformed';
       this.#set(key, value, listener);
     }
-    if (last === 1) this.#finish(incoming, listener);
+    if (lastChunkFlag === 1) this.#finish(incoming, listener);
     return 'applied';
   }
 
@@ -126,7 +126,7 @@ export class Replica {
     if (old !== undefined && sameBytes(old, borrowed)) return;
     const newBytes = this.#bytes + borrowed.length + (old === undefined ? key.length : -old.length);
     if ((old === undefined && this.#rows.size >= this.#limits.rowsMax) || newBytes > this.#limits.partBytesMax) {
-      this.#dropped += 1;
+      this.#droppedCount += 1;
       return;
     }
     // Most rows have the same value. Sharing one array saves memory: an array of three bytes takes about 200.

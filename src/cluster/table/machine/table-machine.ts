@@ -48,8 +48,8 @@ export class TableMachine {
     this.#tables.set(name, { part: new OwnPart(this.#limits), replicas: new Map() });
     for (const link of this.#links.values()) {
       if (link.readable) this.#queueResponse(link, name, 'pull', out);
-      const early = link.early.get(name);
-      if (early !== undefined) this.#handlePull(link, name, early, out);
+      const earlyPull = link.early.get(name);
+      if (earlyPull !== undefined) this.#handlePull(link, name, earlyPull, out);
     }
   }
 
@@ -83,14 +83,14 @@ export class TableMachine {
   isAcknowledged(name: string, revision: number): boolean {
     for (const link of this.#links.values()) {
       const cursor = link.cursors.get(name);
-      if (cursor === undefined || cursor.held < revision) return false;
+      if (cursor === undefined || cursor.ackedRevision < revision) return false;
     }
     return true;
   }
 
   /** The link to a peer is up. */
   linkUp(id: number, node: TablePeer, out: TableEffects): void {
-    this.#raiseFloor(node, out);
+    this.#recordNewEpoch(node, out);
     this.#links.set(id, {
       id,
       node,
@@ -104,7 +104,7 @@ export class TableMachine {
   }
 
   /** The peer opened its channel. Pulls each table from the revision that this node has. */
-  readable(id: number, out: TableEffects): void {
+  peerChannelOpened(id: number, out: TableEffects): void {
     const link = this.#links.get(id);
     if (link === undefined) return;
     link.readable = true;
@@ -117,8 +117,8 @@ export class TableMachine {
     if (link === undefined) return;
     this.#links.delete(id);
     for (const name of this.#tables.keys()) {
-      this.findReplica(name, link.node)?.abandon();
-      if (!isMember && this.#findLinkOf(link.node) === undefined) this.#drop(name, link.node, out);
+      this.findReplica(name, link.node)?.abandonSnapshot();
+      if (!isMember && this.#findLinkOf(link.node) === undefined) this.#dropReplica(name, link.node, out);
     }
     out.heldMoved();
   }
@@ -127,7 +127,7 @@ export class TableMachine {
   memberSeen(node: NodeId, out: TableEffects): void {
     const floor = this.#epochFloors.get(node.name);
     if (floor?.epoch === node.epoch) this.#epochFloors.set(node.name, { epoch: node.epoch, removed: false });
-    else this.#raiseFloor(node, out);
+    else this.#recordNewEpoch(node, out);
     const link = this.#findLinkOf(node);
     if (link?.readable !== true) return;
     for (const name of this.#tables.keys()) {
@@ -139,7 +139,7 @@ export class TableMachine {
   memberGone(node: NodeId, out: TableEffects): void {
     if ((this.#epochFloors.get(node.name)?.epoch ?? 0) > node.epoch) return;
     this.#epochFloors.set(node.name, { epoch: node.epoch, removed: true });
-    for (const name of this.#tables.keys()) this.#drop(name, node, out);
+    for (const name of this.#tables.keys()) this.#dropReplica(name, node, out);
   }
 
   /** Handles a gossiped digest of another node's part, and requests rows if the local replica lags or differs. */
@@ -147,19 +147,19 @@ export class TableMachine {
     const link = this.#findLinkOf(from.node);
     if (link?.readable !== true || this.#isStale(from.node)) return;
     const replica = this.findReplica(from.table, from.node);
-    const own = replica?.digest() ?? { revision: 0, hash: 0 };
-    if (own.revision > from.digest.revision) return;
-    if (own.revision === from.digest.revision) {
+    const replicaDigest = replica?.digest() ?? { revision: 0, hash: 0 };
+    if (replicaDigest.revision > from.digest.revision) return;
+    if (replicaDigest.revision === from.digest.revision) {
       link.lags.delete(from.table);
       // A replica that dropped rows over the limits can never match, so a snapshot would not help.
-      if (own.hash === from.digest.hash || (replica?.dropped ?? 0) > 0) return;
+      if (replicaDigest.hash === from.digest.hash || (replica?.dropped ?? 0) > 0) return;
       this.counts.repairs += 1;
       this.#queueResponse(link, from.table, 'full', out);
       return;
     }
     const lag = link.lags.get(from.table);
-    if (lag === undefined || lag.revision !== own.revision) {
-      link.lags.set(from.table, { revision: own.revision, since: now });
+    if (lag === undefined || lag.revision !== replicaDigest.revision) {
+      link.lags.set(from.table, { revision: replicaDigest.revision, since: now });
     } else if (now - lag.since >= this.#limits.patienceMs) {
       this.counts.repairs += 1;
       link.lags.delete(from.table);
@@ -191,8 +191,8 @@ export class TableMachine {
     const head = readHead(reader, link.node.wireVersion);
     if (head === undefined) return this.#reportMalformed(link, out);
     const table = this.#tables.get(head.table);
-    const known = head.kind === tableMessages.changes || head.kind === tableMessages.snapshot;
-    if (table === undefined || !known) {
+    const isKnownKind = head.kind === tableMessages.changes || head.kind === tableMessages.snapshot;
+    if (table === undefined || !isKnownKind) {
       this.counts.unknown += 1;
       return;
     }
@@ -201,13 +201,13 @@ export class TableMachine {
       return;
     }
     const replica = this.#ensureReplica(table, link.node);
-    const before = replica.dropped;
+    const droppedBefore = replica.dropped;
     const listener = createReplicaListener(head.table, out);
     const outcome =
       head.kind === tableMessages.changes
         ? replica.applyChanges(reader, listener)
         : replica.applySnapshot(reader, listener);
-    this.counts.dropped += Math.max(0, replica.dropped - before);
+    this.counts.dropped += Math.max(0, replica.dropped - droppedBefore);
     this.#handleOutcome(link, head.table, outcome, out);
   }
 
@@ -273,10 +273,10 @@ export class TableMachine {
   }
 
   #pumpResponses(link: LinkState, credit: number, out: TableEffects): void {
-    let left = credit;
+    let creditLeft = credit;
     for (const [name, response] of link.answers) {
-      if (left <= 0) return;
-      left -= 1;
+      if (creditLeft <= 0) return;
+      creditLeft -= 1;
       link.answers.delete(name);
       writeHead(
         this.#writer,
@@ -310,16 +310,16 @@ export class TableMachine {
     return node.epoch < floor.epoch || floor.removed;
   }
 
-  #raiseFloor(node: NodeId, out: TableEffects): void {
+  #recordNewEpoch(node: NodeId, out: TableEffects): void {
     if (node.epoch <= (this.#epochFloors.get(node.name)?.epoch ?? 0)) return;
     this.#epochFloors.set(node.name, { epoch: node.epoch, removed: false });
     for (const [name, table] of this.#tables) {
       const replica = table.replicas.get(node.name);
-      if (replica !== undefined && replica.node.epoch < node.epoch) this.#drop(name, replica.node, out);
+      if (replica !== undefined && replica.node.epoch < node.epoch) this.#dropReplica(name, replica.node, out);
     }
   }
 
-  #drop(name: string, node: NodeId, out: TableEffects): void {
+  #dropReplica(name: string, node: NodeId, out: TableEffects): void {
     const replica = this.findReplica(name, node);
     if (replica === undefined) return;
     this.#table(name).replicas.delete(node.name);

@@ -45,7 +45,7 @@ interface Source {
   readonly start: 'all' | 'new';
 }
 
-const unconfirmedMax = 1000;
+const unacknowledgedMax = 1000;
 const ackWaitMs = 10_000;
 /** Maximum length of a subject. The server closes the connection when a protocol line reaches 4096 bytes. */
 const subjectBytesMax = 3900;
@@ -64,8 +64,8 @@ const tooLargeCodes = new Set<unknown>([10_054, 10_097]);
 export const jetstreamConnector: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
-    const given = take(plan.settings, jetstreamFields);
-    const { start, domain } = given;
+    const options = take(plan.settings, jetstreamFields);
+    const { start, domain } = options;
     const sources = plan.subscriptions.map((item, route): Source => {
       const subject = requireString(item, 'remoteTopic', 'give a subject, such as orders.>');
       const hash = createHash('sha256').update(`${plan.name} ${subject}`).digest('hex').slice(0, 8);
@@ -80,7 +80,7 @@ export const jetstreamConnector: BridgeEnd = {
     }
     const libraries = await loadPeer('nats', 'this bridge');
     const open = (server: BridgeServer, context: BridgeContext): Promise<Session> =>
-      openSession({ ...libraries, name: plan.name, given }, server, context);
+      openSession({ ...libraries, name: plan.name, given: options }, server, context);
     return {
       async connect(server, context) {
         const session = await open(server, context);
@@ -167,8 +167,8 @@ function toLogin({ username, password }: BridgeServer): { user?: string; pass?: 
  */
 function waitForGreeting(server: BridgeServer, { cancel }: BridgeContext): Promise<unknown> {
   const address = firstHost(server, 4222);
-  const named = isIP(address.host) === 0 ? { servername: address.host } : {};
-  const socket = server.tls === undefined ? connect(address) : connectTls({ ...address, ...named, ...server.tls });
+  const serverName = isIP(address.host) === 0 ? { servername: address.host } : {};
+  const socket = server.tls === undefined ? connect(address) : connectTls({ ...address, ...serverName, ...server.tls });
   cancel.listen(() => socket.destroy());
   return new Promise((resolve, reject) => {
     socket.on('data', resolve).on('error', reject);
@@ -206,8 +206,8 @@ async function publish(session: Session, batch: readonly BridgeMessage[]): Promi
 function toSubject(topic: string): string {
   const subject = topic.replaceAll('/', '.');
   // Rejects system subjects (`$`), whitespace and control characters, and tokens that are empty or wildcards.
-  const isWrong = /^\$|[\s\p{Cc}]|(?:^|\.)[*>]?(?:\.|$)/u.test(subject) || utf8Length(subject) > subjectBytesMax;
-  if (isWrong) {
+  const isInvalid = /^\$|[\s\p{Cc}]|(?:^|\.)[*>]?(?:\.|$)/u.test(subject) || utf8Length(subject) > subjectBytesMax;
+  if (isInvalid) {
     throw new ClusterError(
       'invalid-topic',
       `${JSON.stringify(subject.slice(0, 100))} is not a subject that a bridge may publish to`,
@@ -226,15 +226,15 @@ async function toRefusal(session: Session, error: unknown, subject: string): Pro
   if (tooLargeCodes.has(readField(error, 'code')) || reason.includes('max_payload')) {
     return { kind: 'too-large', reason };
   }
-  const isSilent = error instanceof session.nats.TimeoutError;
+  const isTimeout = error instanceof session.nats.TimeoutError;
   // The client reports `JetStreamNotEnabled` if nobody listens to the subject.
-  if (isSilent ? await hasNoStream(session, subject) : readField(error, 'name') === 'JetStreamNotEnabled') {
+  if (isTimeout ? await hasNoStream(session, subject) : readField(error, 'name') === 'JetStreamNotEnabled') {
     return { kind: 'retry', needsWitness: true, reason: `no stream of JetStream has the subject ${subject}` };
   }
   if (/permissions violation for publish/i.test(reason)) return { kind: 'retry', needsWitness: true, reason };
   // A full stream and a full subject have the same code.
   if (readField(error, 'name') === 'JetStreamApiError') return { kind: 'unclear', reason };
-  throw isSilent
+  throw isTimeout
     ? new ClusterError('deadline-exceeded', `no answer within ${session.context.sendTimeoutMs} ms`)
     : error;
 }
@@ -259,7 +259,7 @@ async function hasNoStream({ jetstream, connection, context, api }: Session, sub
  * Returns a set whose messages are regularly reported to the server as in progress. Otherwise it would redeliver all
  * messages that wait for a slow handler.
  */
-function trackWaiting(
+function trackInProgress(
   { connection, context: { clock, cancel } }: Session,
   ackWaitNs = ackWaitMs * 1e6,
 ): Set<JetStream.JsMsg> {
@@ -282,11 +282,11 @@ async function findConsumer(
 ): Promise<{ manager: JetStream.JetStreamManager; stream: string; known: JetStream.ConsumerInfo | undefined }> {
   const manager = await jetstream.jetstreamManager(connection, { ...api, checkAPI: false });
   const stream = source.stream ?? (await manager.streams.find(source.subject));
-  const known = await manager.consumers.info(stream, source.consumer).catch((error: unknown) => {
+  const existingConsumer = await manager.consumers.info(stream, source.consumer).catch((error: unknown) => {
     if (readField(error, 'code') !== jetstream.JetStreamApiCodes.ConsumerNotFound) throw error;
     return undefined;
   });
-  return { manager, stream, known };
+  return { manager, stream, known: existingConsumer };
 }
 
 async function consume(
@@ -304,13 +304,13 @@ async function consume(
       deliver_policy: source.start,
       ack_policy: 'explicit',
       ack_wait: ackWaitMs * 1e6,
-      max_ack_pending: unconfirmedMax,
+      max_ack_pending: unacknowledgedMax,
     }));
   const messages = await manager
     .jetstream()
     .consumers.getConsumerFromInfo(info)
-    .consume({ max_messages: unconfirmedMax, abort_on_missing_resource: true });
-  const waiting = trackWaiting(session, info.config.ack_wait);
+    .consume({ max_messages: unacknowledgedMax, abort_on_missing_resource: true });
+  const waiting = trackInProgress(session, info.config.ack_wait);
   const read = async (): Promise<void> => {
     for await (const message of messages) {
       waiting.add(message);
@@ -319,7 +319,7 @@ async function consume(
         .catch(context.onLost)
         .finally(() => waiting.delete(message));
       // A consumer that the user has created may have no limit on unacknowledged messages.
-      if (waiting.size > unconfirmedMax) await delivered;
+      if (waiting.size > unacknowledgedMax) await delivered;
     }
   };
   context.cancel.listen(() => messages.stop());

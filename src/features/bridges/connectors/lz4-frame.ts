@@ -4,7 +4,7 @@ const magic = 0x04_22_4d_18;
 const hasBlockChecksums = 0x10;
 const hasContentSize = 0x08;
 const hasDictionary = 0x01;
-const isStored = 0x8000_0000;
+const uncompressedFlag = 0x8000_0000;
 const matchBytesMin = 4;
 
 /**
@@ -21,8 +21,8 @@ export function readLz4Frame(bytes: Uint8Array, bytesMax: number): Uint8Array {
   const output = new ByteWriter(Math.min(bytesMax, 4 * bytes.length));
   // The highest bit of a block's size marks an uncompressed block, and a size of 0 ends the frame.
   for (let size = readSize(reader); size !== 0; size = readSize(reader)) {
-    const block = reader.bytes(size % isStored);
-    if (size >= isStored) append(output, block, bytesMax);
+    const block = reader.bytes(size % uncompressedFlag);
+    if (size >= uncompressedFlag) append(output, block, bytesMax);
     else unpackBlock(new ByteReader(block), output, bytesMax);
     if ((flags & hasBlockChecksums) !== 0) reader.skip(4);
   }

@@ -106,7 +106,7 @@ export const mqttSubscriptionFields = fields({
   retainHandling: choice([0, 1, 2], { defaultValue: 1 }),
 });
 
-const reading = {
+const consumerFields = {
   /** Kafka, RocketMQ and Redis: the consumer group. @defaultValue `scalebus-` and the name of the bridge */
   group: anyString,
   /** Kafka, RocketMQ, Redis and JetStream: where a new group or consumer begins. */
@@ -138,7 +138,7 @@ export const kafkaFields = fields({
   sessionTimeoutMs: duration({ defaultValue: '15s', min: '1s', bare: 'ms' }),
   /** Kafka: the largest size of a received batch after decompression. */
   decodedMax: size({ defaultValue: '64MiB', min: 1024, max: '1GiB' }),
-  ...reading,
+  ...consumerFields,
 });
 
 /** The fields of an item of `forwards` in a Kafka bridge. */
@@ -243,7 +243,7 @@ export const rowFields = fields({
 });
 
 /** The fields of a Redis bridge. */
-export const redisFields = fields(reading);
+export const redisFields = fields(consumerFields);
 
 /** The fields of an item of `subscription` in a Redis bridge. */
 export const redisRouteFields = fields({
@@ -271,7 +271,7 @@ export const jetstreamFields = fields({
   domain,
   /** JetStream: begins with TLS, for a server with `handshake_first`. */
   handshakeFirst: boolean({ defaultValue: false }),
-  start: reading.start,
+  start: consumerFields.start,
 });
 
 /** The fields of an item of `subscription` in a JetStream bridge. */
@@ -295,7 +295,7 @@ export const rocketmqForwardFields = fields({
 });
 
 /** The fields of a bridge to the name servers of RocketMQ. */
-export const rocketmqClassicFields = fields({ ...rocketmqFields.shape, ...reading });
+export const rocketmqClassicFields = fields({ ...rocketmqFields.shape, ...consumerFields });
 
 /** The fields of an item of `forwards` in a bridge to the name servers of RocketMQ. */
 export const rocketmqClassicForwardFields = fields({

@@ -129,11 +129,11 @@ export class Outcome {
    */
   failures(): BridgeFailure[] {
     if (this.#refusals.size === 0) return [];
-    const waiting = new Map<string, Refusal>();
+    const retriedLanes = new Map<string, Refusal>();
     return this.#batch.flatMap((message, index) => {
       const lane = laneOf(message);
-      const refusal = this.#refusals.get(index) ?? waiting.get(lane);
-      if (refusal !== undefined && isRetryable(refusal)) waiting.set(lane, refusal);
+      const refusal = this.#refusals.get(index) ?? retriedLanes.get(lane);
+      if (refusal !== undefined && isRetryable(refusal)) retriedLanes.set(lane, refusal);
       return refusal === undefined ? [] : [{ index, ...refusal }];
     });
   }

@@ -43,8 +43,8 @@ function findTime(value: unknown): ExactTime | undefined {
   const count = Number(value);
   // Read times before 1970 and from 1973 on as milliseconds, because they can be a date of birth. Numbers in between
   // are seconds, or come from a clock that was never set.
-  const isEarly = count < 0 || (count >= 1e11 && count < 1e12);
-  if (typeof value === 'object' || isEarly) return { ms: Math.floor(count), ns: 0 };
+  const isEarlyMs = count < 0 || (count >= 1e11 && count < 1e12);
+  if (typeof value === 'object' || isEarlyMs) return { ms: Math.floor(count), ns: 0 };
   return typeof value === 'bigint' ? parseDigits(String(value)) : findNumber(count);
 }
 
@@ -64,15 +64,15 @@ function parseDigits(text: string): ExactTime | undefined {
   if (findEpochMs(Number(text)) === undefined) return undefined;
   const [whole = '', fraction = ''] = text.split('.');
   // Pad to nanoseconds, which have 19 or 20 digits. Each unit has three digits more than the previous one.
-  const missing = 20 - whole.length - ((20 - whole.length) % 3);
-  const digits = whole + fraction.padEnd(missing, '0').slice(0, missing);
+  const paddingDigits = 20 - whole.length - ((20 - whole.length) % 3);
+  const digits = whole + fraction.padEnd(paddingDigits, '0').slice(0, paddingDigits);
   return { ms: Number(digits.slice(0, -6)), ns: Number(digits.slice(-6)) };
 }
 
 function parseIsoTime(text: string): ExactTime | undefined {
-  const [, year, month, day, hour, minute, second = '00', given = '', sign, hours = 0, minutes = 0] =
+  const [, year, month, day, hour, minute, second = '00', fractionDigits = '', sign, hours = 0, minutes = 0] =
     isoTimePattern.exec(text) ?? [];
-  const fraction = given.padEnd(9, '0');
+  const fraction = fractionDigits.padEnd(9, '0');
   const localMs = findIsoTimeMs(
     year === undefined ? text : `${year}-${month}-${day}T${hour}:${minute}:${second}.${fraction}`,
   );

@@ -201,7 +201,7 @@ class RedisLink {
       this.#schedulePing(client);
       if (isChannel) {
         await client.subscribe(name, (payload, channel) =>
-          this.#take({ route, topic: channel.toString(), payload }, deliver),
+          this.#deliverChannelMessage({ route, topic: channel.toString(), payload }, deliver),
         );
         continue;
       }
@@ -229,7 +229,7 @@ class RedisLink {
     });
   }
 
-  #take(message: ReceivedMessage, deliver: Deliver): void {
+  #deliverChannelMessage(message: ReceivedMessage, deliver: Deliver): void {
     // The constant estimates the overhead of a message in memory.
     const bytes = message.payload.length + 200;
     this.#waitingBytes += bytes;

@@ -56,8 +56,8 @@ export function orEmpty<F extends Field>(field: F, empty = ''): F {
 /** An expression of the rule language, or an object of expressions. */
 export const expression: Field<unknown, Expression, 'optional'> = converted(
   either([anyString, map(lazy(() => orEmpty(expression, 'null')))], { expected: 'an expression' }),
-  (given, reading) =>
-    isRecord(given) ? joinFields(Object.entries(given)) : toolsOf(reading).language.expression(given),
+  (source, context) =>
+    isRecord(source) ? joinFields(Object.entries(source)) : toolsOf(context).language.expression(source),
 );
 
 function joinFields(parts: readonly (readonly [name: string, read: Expression])[]): Expression {
@@ -71,25 +71,25 @@ function joinFields(parts: readonly (readonly [name: string, read: Expression])[
 }
 
 /** A boolean expression. */
-export const condition = converted(anyString, (given, reading) => toolsOf(reading).language.condition(given));
+export const condition = converted(anyString, (source, context) => toolsOf(context).language.condition(source));
 
 /** A string template with `{expressions}`. */
-export const template = converted(anyString, (given, reading): EventFunction<string> =>
-  /[{}]/.test(given) ? toolsOf(reading).language.text(given) : () => given,
+export const template = converted(anyString, (source, context): EventFunction<string> =>
+  /[{}]/.test(source) ? toolsOf(context).language.text(source) : () => source,
 );
 
 /** A template for a bus topic, with `{expressions}`. */
-export const topicTemplate = converted(anyString, (given, reading) => toolsOf(reading).language.topic(given));
+export const topicTemplate = converted(anyString, (source, context) => toolsOf(context).language.topic(source));
 
 /**
  * Returns a function that resolves the secret. Throws immediately if the bridge may not read one of its variables or
  * files.
  */
-function toReader(parts: LateSecret, reading: ReadContext): SecretReader {
-  const { secrets } = toolsOf(reading);
+function toReader(parts: LateSecret, context: ReadContext): SecretReader {
+  const { secrets } = toolsOf(context);
   for (const part of parts) if (typeof part !== 'string') secrets.source(part.source, part.name);
   // For backward compatibility, `{ env: NAME }` accepts an empty variable.
-  if (isRecord(reading.value)) return () => resolveSecret(parts, (source, name) => secrets.source(source, name)());
+  if (isRecord(context.value)) return () => resolveSecret(parts, (source, name) => secrets.source(source, name)());
   return () => resolveSecret(parts, (_source, name) => secrets.readPlaceholder(name));
 }
 
@@ -102,8 +102,8 @@ const expected = 'a string, { env: NAME } or { file: PATH }';
 export const lateString = converted(lateSecret({ expected }), toReader);
 
 /** A secret that is read on every connect, and is then redacted from error messages. */
-export const bridgeSecret = converted(lateString, (read, reading): SecretReader => {
-  const { secrets } = toolsOf(reading);
+export const bridgeSecret = converted(lateString, (read, context): SecretReader => {
+  const { secrets } = toolsOf(context);
   return async () => secrets.register(await read());
 });
 
@@ -111,12 +111,12 @@ export const bridgeSecret = converted(lateString, (read, reading): SecretReader 
  * A signing key. Unlike other secrets, a key that the YAML tag `!file` has included keeps its trailing line break,
  * because receivers verify with the whole file.
  */
-export const signingSecret = converted(bridgeSecret, (read, reading): SecretReader => {
-  if (findFileName(reading) === undefined) return read;
-  const whole = String(reading.value);
+export const signingSecret = converted(bridgeSecret, (read, context): SecretReader => {
+  if (findFileName(context) === undefined) return read;
+  const fileContent = String(context.value);
   // `read` is called only to register the key for redaction.
-  return () => read().then(() => whole);
+  return () => read().then(() => fileContent);
 });
 
 /** The path of a file on the node. The file is read on every connect. */
-export const nodeFile = converted(anyString, (name, reading) => toolsOf(reading).secrets.source('file', name));
+export const nodeFile = converted(anyString, (name, context) => toolsOf(context).secrets.source('file', name));

@@ -58,12 +58,12 @@ export class Fields implements BridgeSettings {
   captures: readonly string[] = [];
   readonly #path: FieldPath;
   readonly #values: Readonly<Record<string, unknown>>;
-  readonly #typed: unknown;
+  readonly #sourceStrings: unknown;
   readonly #file: FileReading;
   /** Names that callers have requested. The error for an unknown field lists them. */
   readonly #knownNames = new Set<string>();
   /** Keys that were read, as the file spells them. */
-  readonly #used = new Set<string>();
+  readonly #readKeys = new Set<string>();
   readonly #groups = new Map<string, Fields>();
 
   /** `typed` holds the same fields as raw source strings, so that the password `0123` is not read as the number 123. */
@@ -71,16 +71,18 @@ export class Fields implements BridgeSettings {
     if (!isRecord(values)) throw secretOptionError(pathToText(path) || 'the bridge', 'give fields with names', values);
     this.#path = path;
     this.#values = values;
-    this.#typed = typed;
+    this.#sourceStrings = typed;
     this.#file = file;
   }
 
   /** Parses the fields that `group` declares, and marks them as read. */
   take<G extends Group>(group: G): Resolved<G> {
     const { language, secrets } = this.#file;
-    const options = { ...this.#file.options, typed: this.#typed, path: this.#path, allowsEmpty: true };
-    const own = Object.entries(this.#values).filter(([key]) => findField(group.shape, key, options) !== undefined);
-    for (const [key] of own) this.#used.add(key);
+    const options = { ...this.#file.options, typed: this.#sourceStrings, path: this.#path, allowsEmpty: true };
+    const declaredEntries = Object.entries(this.#values).filter(
+      ([key]) => findField(group.shape, key, options) !== undefined,
+    );
+    for (const [key] of declaredEntries) this.#readKeys.add(key);
     for (const [name, field] of Object.entries(group.shape)) {
       // A deprecated field (`isOld`) is still accepted, but not suggested.
       if (field.traits.isOld !== true) this.#knownNames.add(unitNameOf(group.shape, name, field) ?? name);
@@ -93,7 +95,7 @@ export class Fields implements BridgeSettings {
       },
     });
     try {
-      return read(group, Object.fromEntries(own), options);
+      return read(group, Object.fromEntries(declaredEntries), options);
     } catch (error) {
       const errors = readField(error, 'details');
       throw Array.isArray(errors) ? this.#createError(withoutCode(errorText(error)), errors) : error;
@@ -142,8 +144,8 @@ export class Fields implements BridgeSettings {
 
   duration(name: string, unitMs = 1): number | undefined {
     // A number without a unit is in `unitMs`. -1 means that the value is not such a number.
-    const bare = findNumber(this.text(name)) ?? -1;
-    return bare < 0 ? this.#readOne(name, duration({ min: 0 })) : Math.round(bare * unitMs);
+    const bareNumber = findNumber(this.text(name)) ?? -1;
+    return bareNumber < 0 ? this.#readOne(name, duration({ min: 0 })) : Math.round(bareNumber * unitMs);
   }
 
   secret(name: string): SecretReader | undefined {
@@ -159,19 +161,19 @@ export class Fields implements BridgeSettings {
   }
 
   group(name: string): Fields | undefined {
-    const key = this.#use(name);
+    const key = this.#markAsRead(name);
     const values = readField(this.#values, key) ?? undefined;
-    return values === undefined ? undefined : this.#open([key], values, readField(this.#typed, key));
+    return values === undefined ? undefined : this.#openGroup([key], values, readField(this.#sourceStrings, key));
   }
 
-  /** Opens each item of a list as a group. A plain string item stands for a group with only the field `short`. */
-  groups(name: string, short?: string): readonly Fields[] {
-    const key = this.#use(name);
-    const given = readField(this.#values, key) ?? [];
-    const typed = [readField(this.#typed, key)].flat();
-    return [given].flat().map((item: unknown, index) => {
-      const values = short !== undefined && typeof item === 'string' ? { [short]: item } : item;
-      return this.#open(Array.isArray(given) ? [key, index] : [key], values, typed[index]);
+  /** Opens each item of a list as a group. A plain string item stands for a group with only the field `shorthandField`. */
+  groups(name: string, shorthandField?: string): readonly Fields[] {
+    const key = this.#markAsRead(name);
+    const items = readField(this.#values, key) ?? [];
+    const typed = [readField(this.#sourceStrings, key)].flat();
+    return [items].flat().map((item: unknown, index) => {
+      const values = shorthandField !== undefined && typeof item === 'string' ? { [shorthandField]: item } : item;
+      return this.#openGroup(Array.isArray(items) ? [key, index] : [key], values, typed[index]);
     });
   }
 
@@ -184,7 +186,7 @@ export class Fields implements BridgeSettings {
 
   /** Throws if this group or a nested one has a field that was never read. */
   checkAllRead(): void {
-    const unknown = this.names().find((name) => !this.#used.has(name));
+    const unknown = this.names().find((name) => !this.#readKeys.has(name));
     if (unknown !== undefined) {
       throw this.fault(unknown, `this field is not used here; known are ${[...this.#knownNames].join(', ')}`);
     }
@@ -197,17 +199,17 @@ export class Fields implements BridgeSettings {
    */
   #readOne<F extends Field>(name: string, field: F): Resolved<F> | undefined;
   #readOne(name: string, field: Field): unknown {
-    const key = this.#use(name);
+    const key = this.#markAsRead(name);
     const values = Object.hasOwn(this.#values, key) ? { [key]: this.#values[key] } : {};
-    const one = new Fields(this.#path, values, this.#typed, this.#file);
-    one.captures = this.captures;
-    return readField(one.take(fields({ [key]: field })), key);
+    const singleField = new Fields(this.#path, values, this.#sourceStrings, this.#file);
+    singleField.captures = this.captures;
+    return readField(singleField.take(fields({ [key]: field })), key);
   }
 
-  #use(name: string): string {
+  #markAsRead(name: string): string {
     const key = this.#findKey(name);
     this.#knownNames.add(name);
-    this.#used.add(key);
+    this.#readKeys.add(key);
     return key;
   }
 
@@ -215,7 +217,7 @@ export class Fields implements BridgeSettings {
     return findSpelling(name, this.names()) ?? name;
   }
 
-  #open(steps: FieldPath, values: unknown, typed: unknown): Fields {
+  #openGroup(steps: FieldPath, values: unknown, typed: unknown): Fields {
     const group =
       this.#groups.get(pathToText(steps)) ?? new Fields([...this.#path, ...steps], values, typed, this.#file);
     if (!this.#groups.has(pathToText(steps))) group.captures = this.captures;

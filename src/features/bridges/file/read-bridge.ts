@@ -124,8 +124,8 @@ function chooseConnector(
   const candidates = [...connectors].filter(([name]) => type === undefined || name === type);
   const found = candidates.find(([, entry]) => servers.every(({ scheme }) => schemesOf(entry).includes(scheme)));
   if (found !== undefined) return found;
-  const known = candidates.map(([name, entry]) => `${name} (${schemesOf(entry).join(', ')})`);
-  throw top.fault('server', `all addresses must have a scheme of one type: ${known.join('; ')}`);
+  const supportedSchemes = candidates.map(([name, entry]) => `${name} (${schemesOf(entry).join(', ')})`);
+  throw top.fault('server', `all addresses must have a scheme of one type: ${supportedSchemes.join('; ')}`);
 }
 
 function schemesOf({ schemes, tlsSchemes }: ConnectorEntry): readonly string[] {

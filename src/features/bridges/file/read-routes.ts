@@ -35,7 +35,7 @@ export interface Forward extends Route {
   /** True if the remote topic and the key depend only on the topic of the event. */
   readonly isFixedByTopic: boolean;
   /** True if `where` uses `nowMs`, so that evaluating it again can give a different result. */
-  readonly asksTime: boolean;
+  readonly isWhereTimeDependent: boolean;
 }
 
 /**
@@ -55,7 +55,7 @@ function groupFields(remote: readonly string[], local: readonly string[]): Field
   ]);
 }
 
-function readTraits(fields: Fields, groups: FieldGroups): string {
+function computeFingerprint(fields: Fields, groups: FieldGroups): string {
   const sources = { remote: '', local: '', where: '', rest: '' };
   for (const [name, text] of fields.describe()) sources[groups.get(name) ?? 'rest'] += `${name}=${text};`;
   return stringsToTraits(sources);
@@ -81,8 +81,8 @@ export function readForward(fields: Fields, type: string): Forward {
     // A conservative test of the source text: any other variable, or any function call, may depend on more than the
     // topic.
     isFixedByTopic: !/\b(?:value|headers|source|nowMs|messageId)\b|\(/.test(sources),
-    asksTime: fields.describe().some(([name, text]) => name === 'where' && /\bnowMs\b/.test(text)),
-    traits: readTraits(fields, forwardGroups),
+    isWhereTimeDependent: fields.describe().some(([name, text]) => name === 'where' && /\bnowMs\b/.test(text)),
+    traits: computeFingerprint(fields, forwardGroups),
   };
 }
 
@@ -92,7 +92,7 @@ const remoteFilter = declare({ remoteTopic: mqttFilter });
 export function readSubscription(fields: Fields, type: string): Route {
   fields.captures = ['key', 'messageId'];
   const to = fields.takeOne(subscriptionFields, 'to');
-  const traits = readTraits(fields, subscriptionGroups);
+  const traits = computeFingerprint(fields, subscriptionGroups);
   if (to !== undefined) return { ...readValueFields(fields, true), topic: to, traits };
   // Without `to`, the bus topic is `/<root>/<remote topic>`. Under `/mqtt`, payloads stay bytes by default, as those of
   // MQTT clients do.

@@ -37,12 +37,18 @@ export function readServers(top: Fields, secrets: SecretRedactor): readonly [Ser
     hybridBridging = true,
     ...common
   } = top.take(serverFields);
-  const typed = new Map(top.describe());
-  const toEntry = (given: (typeof server)[number]): ServerEntry => {
-    const [address, own]: [ServerAddress, Login] = 'server' in given ? [given.server, given] : [given, {}];
+  const sourceTexts = new Map(top.describe());
+  const toEntry = (item: (typeof server)[number]): ServerEntry => {
+    const [address, serverLogin]: [ServerAddress, Login] = 'server' in item ? [item.server, item] : [item, {}];
     // The user may be a secret that is only read on connect, so its source text in the file identifies it.
-    const user = own.username === undefined ? (address.username ?? typed.get('username')) : typed.get('server');
-    return { ...toServer(address, own, common, secrets), place: JSON.stringify([address.hosts, address.path, user]) };
+    const user =
+      serverLogin.username === undefined
+        ? (address.username ?? sourceTexts.get('username'))
+        : sourceTexts.get('server');
+    return {
+      ...toServer(address, serverLogin, common, secrets),
+      place: JSON.stringify([address.hosts, address.path, user]),
+    };
   };
   const [first, ...others] = [...server, ...backupServer].map(toEntry);
   if (first === undefined) throw top.fault('server', 'give an address, such as tcp://broker:1883');
@@ -54,8 +60,8 @@ export function readServers(top: Fields, secrets: SecretRedactor): readonly [Ser
 
 function toServer(
   address: ServerAddress,
-  own: Login,
-  common: Login,
+  serverLogin: Login,
+  defaultLogin: Login,
   secrets: SecretRedactor,
 ): Omit<ServerEntry, 'place'> {
   const { scheme } = address;
@@ -63,7 +69,7 @@ function toServer(
   const fill = (text: string): SecretReader => fillVariables(text, secrets);
   const [username, password] = (['username', 'password'] as const).map((name) => {
     const text = address[name];
-    return own[name] ?? (text === undefined ? common[name] : fill(text));
+    return serverLogin[name] ?? (text === undefined ? defaultLogin[name] : fill(text));
   });
   secrets.register(address.password ?? '');
   // Redact the values of query parameters that look like credentials. `p` is InfluxDB's password.
@@ -76,7 +82,8 @@ function toServer(
     path: await fill(address.path)(),
     username: await username?.(),
     password: await password?.(),
-    tls: (await readTls(own.tls ?? common.tls)) ?? (isTlsScheme ? { rejectUnauthorized: true } : undefined),
+    tls:
+      (await readTls(serverLogin.tls ?? defaultLogin.tls)) ?? (isTlsScheme ? { rejectUnauthorized: true } : undefined),
   });
   const path = address.path.replace(/\?.*/, '');
   // The path of a webhook is a secret, however short. A server's error may quote the whole path or only its token.
@@ -85,7 +92,7 @@ function toServer(
     for (const part of [path, ...path.split('/').filter(({ length }) => length >= 20)]) secrets.register(part);
   }
   const label = hidesPath ? url.replace(/^([^/]*\/\/[^/]*)\/.*$/s, '$1/***') : url.replace(/\?.*/, '');
-  return { url, scheme, label, open, readTls: () => readTls(own.tls ?? common.tls) };
+  return { url, scheme, label, open, readTls: () => readTls(serverLogin.tls ?? defaultLogin.tls) };
 }
 
 /**

@@ -14,7 +14,7 @@ const secretsMax = 256;
  */
 export class SecretRedactor {
   readonly source: SecretSource;
-  readonly #known = new BoundedMap<string, true>(secretsMax);
+  readonly #secrets = new BoundedMap<string, true>(secretsMax);
 
   constructor(source: SecretSource) {
     this.source = source;
@@ -32,7 +32,7 @@ export class SecretRedactor {
 
   /** Registers a secret for redaction, and returns it. */
   register(secret: string): string {
-    if (secret !== '') this.#known.set(secret, true);
+    if (secret !== '') this.#secrets.set(secret, true);
     return secret;
   }
 
@@ -40,7 +40,7 @@ export class SecretRedactor {
   describe(error: unknown): string {
     // If all addresses of a host fail, the Node.js error has a code but no message.
     let text = withoutCode(errorText(error)) || String(readField(error, 'code'));
-    for (const [secret] of this.#known) {
+    for (const [secret] of this.#secrets) {
       text = text.replaceAll(secret, '***').replaceAll(encodeURIComponent(secret), '***');
     }
     return text.slice(0, 500);

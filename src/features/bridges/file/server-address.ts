@@ -18,29 +18,29 @@ export const serverAddress = converted(lateSecret({ expected, required: true }),
   const text = parts
     .map((part) => (typeof part === 'string' ? part : variableDelimiter + part.name + variableDelimiter))
     .join('');
-  const [, given, login, list = '', path = ''] =
+  const [, rawScheme, login, hostList = '', path = ''] =
     /^(?:jdbc:)?([a-z][\w+.-]*):\/\/(?:([^/?]*)@)?([^/?@]+)([/?].*)?$/i.exec(text.trim()) ?? [];
   // A variable must not stand for the scheme or a host.
-  const [, variable] = (given === undefined ? text : list).split(variableDelimiter);
+  const [, variable] = (rawScheme === undefined ? text : hostList).split(variableDelimiter);
   if (variable !== undefined) {
     throw new Error(
       `write the scheme and the host; ${variable} can stand for a user, a password or a part of the path`,
     );
   }
-  if (given === undefined) throw new Error('give an address with its scheme, such as tcp://broker:1883');
-  const scheme = given.toLowerCase();
+  if (rawScheme === undefined) throw new Error('give an address with its scheme, such as tcp://broker:1883');
+  const scheme = rawScheme.toLowerCase();
   if (scheme.endsWith('quic')) {
     throw new Error('Node.js has no QUIC: use the TLS port of this server, with tls+mqtt-tcp://');
   }
   if (login?.includes('%00') === true) throw new Error('give a user and a password without %00');
-  const [username, ...rest] = login?.split(':').map(decodeURIComponent) ?? [];
+  const [username, ...passwordParts] = login?.split(':').map(decodeURIComponent) ?? [];
   return {
-    url: `${scheme}://${list}${path}`,
+    url: `${scheme}://${hostList}${path}`,
     scheme,
-    hosts: list.split(',').map(readHost),
+    hosts: hostList.split(',').map(readHost),
     path,
     username: username === '' ? undefined : username,
-    password: rest.length === 0 ? undefined : rest.join(':'),
+    password: passwordParts.length === 0 ? undefined : passwordParts.join(':'),
   };
 });
 

@@ -50,10 +50,10 @@ export type Verdict = 'message' | 'likely' | 'open' | 'server';
 /** Delivery statistics of one forward, kept from its first failure on. */
 interface RouteRecord {
   /** Number of delivered messages. */
-  passes: number;
-  passedMs: number;
+  deliveredCount: number;
+  lastDeliveryMs: number;
   /** Sequence of the last delivered message. */
-  passedSequence: number;
+  lastDeliveredSequence: number;
   /** Number of suspects that were delivered after all. */
   recoveries: number;
   /** Failures that the server may have caused, since the last delivery or `server` verdict. */
@@ -61,9 +61,9 @@ interface RouteRecord {
   /** The number of `failures` that were the first failure of their message. */
   newFailures: number;
   /** The last error from the server. A delivery clears it. */
-  trouble: string | undefined;
+  serverError: string | undefined;
   /** Number of consecutive bad messages, by key. */
-  readonly faults: BoundedMap<string, number>;
+  readonly badStreaks: BoundedMap<string, number>;
 }
 
 const strikesMax = 4;
@@ -90,22 +90,22 @@ export class Blame {
 
   /** The server's error for a forward that currently delivers nothing, if there is one. */
   get trouble(): string | undefined {
-    return [...this.#routes.values()].find(({ trouble }) => trouble !== undefined)?.trouble;
+    return [...this.#routes.values()].find(({ serverError }) => serverError !== undefined)?.serverError;
   }
 
   /** Records a delivery. Returns true if the forward was failing until now, so that its suspects should be retried. */
   delivered(nowMs: number, item: BlameItem): boolean {
     const route = this.#routes.size === 0 ? undefined : this.#routes.get(item.route);
     if (route === undefined) return false;
-    const wasFailing = route.trouble !== undefined;
-    route.passes += 1;
-    route.passedMs = nowMs;
-    route.passedSequence = item.sequence;
+    const wasFailing = route.serverError !== undefined;
+    route.deliveredCount += 1;
+    route.lastDeliveryMs = nowMs;
+    route.lastDeliveredSequence = item.sequence;
     if (item.suspicion !== undefined) route.recoveries += 1;
     route.failures = 0;
     route.newFailures = 0;
-    route.trouble = undefined;
-    route.faults.delete(item.key);
+    route.serverError = undefined;
+    route.badStreaks.delete(item.key);
     return wasFailing;
   }
 
@@ -115,25 +115,27 @@ export class Blame {
    */
   failed(nowMs: number, item: BlameItem, reason: string, hasOthers: boolean): Verdict {
     const route = this.#recordOf(item);
-    const { passes, recoveries } = route;
-    const suspicion = (item.suspicion ??= { failures: 0, strikes: 0, passes, recoveries });
+    const { deliveredCount, recoveries } = route;
+    const suspicion = (item.suspicion ??= { failures: 0, strikes: 0, passes: deliveredCount, recoveries });
     suspicion.failures += 1;
     // A suspect has been delivered after all, so the server fails intermittently. Discard the evidence against this
     // message.
-    if (suspicion.recoveries !== recoveries) Object.assign(suspicion, { strikes: 0, passes, recoveries });
-    const isServerHealthy = route.trouble === undefined;
-    const badStreak = route.faults.get(item.key) ?? 0;
-    const hasJustPassed = nowMs - route.passedMs < recentDeliveryMs;
-    if (isServerHealthy && badStreak >= badStreakMin && hasJustPassed) return 'message';
-    if (isServerHealthy && suspicion.passes < passes) {
+    if (suspicion.recoveries !== recoveries) {
+      Object.assign(suspicion, { strikes: 0, passes: deliveredCount, recoveries });
+    }
+    const isServerHealthy = route.serverError === undefined;
+    const badStreak = route.badStreaks.get(item.key) ?? 0;
+    const hasRecentDelivery = nowMs - route.lastDeliveryMs < recentDeliveryMs;
+    if (isServerHealthy && badStreak >= badStreakMin && hasRecentDelivery) return 'message';
+    if (isServerHealthy && suspicion.passes < deliveredCount) {
       suspicion.strikes += 1;
       if (suspicion.strikes < strikesMax) return 'likely';
-      route.faults.set(item.key, badStreak + 1);
+      route.badStreaks.set(item.key, badStreak + 1);
       return 'message';
     }
-    route.trouble = reason;
+    route.serverError = reason;
     // The server has just accepted a newer message, so a run of older failing messages is no reason to fail over.
-    if (hasJustPassed && item.sequence < route.passedSequence) return 'open';
+    if (hasRecentDelivery && item.sequence < route.lastDeliveredSequence) return 'open';
     return countAgainstServer(route, suspicion, hasOthers);
   }
 
@@ -143,27 +145,27 @@ export class Blame {
    */
   findWitness(item: BlameItem, reason: string): boolean {
     const route = this.#recordOf(item);
-    const hasWitness = (item.passesSeen ?? Infinity) < route.passes;
-    item.passesSeen = route.passes;
-    if (!hasWitness) route.trouble = reason;
+    const hasWitness = (item.passesSeen ?? Infinity) < route.deliveredCount;
+    item.passesSeen = route.deliveredCount;
+    if (!hasWitness) route.serverError = reason;
     return hasWitness;
   }
 
   /** Clears the error of the forward after an operator has skipped the message. */
   forget(item: BlameItem): void {
-    this.#recordOf(item).trouble = undefined;
+    this.#recordOf(item).serverError = undefined;
   }
 
   #recordOf({ route }: BlameItem): RouteRecord {
     const record = this.#routes.get(route) ?? {
-      passes: 0,
-      passedMs: -Infinity,
-      passedSequence: 0,
+      deliveredCount: 0,
+      lastDeliveryMs: -Infinity,
+      lastDeliveredSequence: 0,
       recoveries: 0,
       failures: 0,
       newFailures: 0,
-      trouble: undefined,
-      faults: new BoundedMap<string, number>(10_000),
+      serverError: undefined,
+      badStreaks: new BoundedMap<string, number>(10_000),
     };
     this.#routes.set(route, record);
     return record;
@@ -177,8 +179,8 @@ export class Blame {
 function countAgainstServer(route: RouteRecord, suspicion: Suspicion, hasOthers: boolean): Verdict {
   route.failures += 1;
   if (suspicion.failures === 1) route.newFailures += 1;
-  const isLast = !hasOthers && suspicion.failures > 1;
-  if (!isLast && route.newFailures < newFailuresMax && route.failures < failuresMax) return 'open';
+  const isOnlyCandidate = !hasOthers && suspicion.failures > 1;
+  if (!isOnlyCandidate && route.newFailures < newFailuresMax && route.failures < failuresMax) return 'open';
   route.failures = 0;
   route.newFailures = 0;
   return 'server';

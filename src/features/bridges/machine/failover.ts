@@ -131,10 +131,10 @@ export class Failover {
 
   /**
    * Records a failed attempt or a lost connection. After a stable connection, the server gets one immediate retry,
-   * unless it has requested a delay (`retryAfterMs`) or `isSilent`, which means that it timed out or keeps failing its
+   * unless it has requested a delay (`retryAfterMs`) or `isUnresponsive`, which means that it timed out or keeps failing its
    * batches.
    */
-  failed(nowMs: number, error: string, isSilent: boolean, retryAfterMs = 0): void {
+  failed(nowMs: number, error: string, isUnresponsive: boolean, retryAfterMs = 0): void {
     const server = this.#servers[this.#current];
     if (server === undefined) return;
     const wasStable = this.active !== undefined && nowMs - this.#connectedMs >= stableMs;
@@ -142,7 +142,7 @@ export class Failover {
     if (wasStable) this.#restartRound((preferred) => preferred.goodProbes > 0);
     server.error = error;
     server.goodProbes = 0;
-    if (wasStable && !isSilent && retryAfterMs === 0) return;
+    if (wasStable && !isUnresponsive && retryAfterMs === 0) return;
     server.isTried = true;
     server.notBeforeMs = nowMs + Math.max(retryAfterMs, retryDelayMs(this.#rules, server.failures, this.#random));
     server.restsUntilMs = nowMs + retryAfterMs;

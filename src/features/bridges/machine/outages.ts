@@ -43,8 +43,8 @@ export class Outages<Item> {
    * server's error may differ on each attempt.
    */
   add(nowMs: number, item: Item, reason: string): number {
-    const known = this.#byItem.get(item) ?? this.#byName.get(reason);
-    const outage = known ?? { name: reason, items: new Set<Item>(), reason, probeAtMs: nowMs + probeMs };
+    const existing = this.#byItem.get(item) ?? this.#byName.get(reason);
+    const outage = existing ?? { name: reason, items: new Set<Item>(), reason, probeAtMs: nowMs + probeMs };
     outage.reason = reason;
     outage.items.add(item);
     this.#byName.set(outage.name, outage);

@@ -49,11 +49,11 @@ export function notePastForwards(
 export function readPastForwards(
   past: readonly PastForwards[],
 ): (sequence: number) => readonly ForwardOutline[] | undefined {
-  const read = past.map(({ before, forwards }) => ({
+  const parsedVersions = past.map(({ before, forwards }) => ({
     before,
     forwards: forwards.map(({ from, traits }) => ({ patterns: from.flatMap((text) => parsePattern(text)), traits })),
   }));
-  return (sequence) => read.find(({ before }) => sequence < before)?.forwards;
+  return (sequence) => parsedVersions.find(({ before }) => sequence < before)?.forwards;
 }
 
 /**

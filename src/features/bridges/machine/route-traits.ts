@@ -38,7 +38,7 @@ export function stringsToTraits(strings: RouteStrings): string {
 
 /** Whether two routes have the same condition. */
 export function hasSameWhere(left: string, right: string): boolean {
-  return pick(left, ['where']) === pick(right, ['where']);
+  return pickHashes(left, ['where']) === pickHashes(right, ['where']);
 }
 
 /**
@@ -46,20 +46,20 @@ export function hasSameWhere(left: string, right: string): boolean {
  * Returns `undefined` if the route was removed or the match is ambiguous.
  */
 export function followRoute(before: readonly string[], index: number, after: readonly string[]): number | undefined {
-  const olds = new Map(before.entries());
-  const added = new Map(after.entries());
+  const unmatchedOld = new Map(before.entries());
+  const unmatchedNew = new Map(after.entries());
   for (const criteria of matchCriteria) {
-    for (const [old, traits] of olds) {
-      const [found, another] = findMatching(added, traits, criteria);
+    for (const [old, traits] of unmatchedOld) {
+      const [found, secondMatch] = findMatching(unmatchedNew, traits, criteria);
       if (found === undefined) continue;
       // Identical routes are paired in order. Any other match must be unique, because a guess could send a message to
       // the wrong destination.
-      const isSure =
-        criteria === groups || (another === undefined && findMatching(olds, traits, criteria).length === 1);
-      if (!isSure) continue;
+      const isUnambiguous =
+        criteria === groups || (secondMatch === undefined && findMatching(unmatchedOld, traits, criteria).length === 1);
+      if (!isUnambiguous) continue;
       if (old === index) return found;
-      olds.delete(old);
-      added.delete(found);
+      unmatchedOld.delete(old);
+      unmatchedNew.delete(found);
     }
   }
   return undefined;
@@ -70,10 +70,10 @@ function findMatching(
   traits: string,
   criteria: readonly (keyof RouteStrings)[],
 ): number[] {
-  const expected = pick(traits, criteria);
-  return [...routes].flatMap(([index, other]) => (pick(other, criteria) === expected ? [index] : []));
+  const expected = pickHashes(traits, criteria);
+  return [...routes].flatMap(([index, other]) => (pickHashes(other, criteria) === expected ? [index] : []));
 }
 
-function pick(traits: string, criteria: readonly (keyof RouteStrings)[]): string {
+function pickHashes(traits: string, criteria: readonly (keyof RouteStrings)[]): string {
   return criteria.map((group) => traits.slice(groups.indexOf(group) * hashLength).slice(0, hashLength)).join('');
 }

@@ -12,7 +12,7 @@ export interface SendRules extends Retry {
   /** Messages per second. May be infinite. */
   readonly rate: number;
   /**
-   * True if the connector returns `wait` (a part of the server is down) in normal operation. It is then reported as an
+   * True if the connector returns `holdForOutage` (a part of the server is down) in normal operation. It is then reported as an
    * error only when the window is full, which blocks the other keys.
    */
   readonly isWaitingNormal?: boolean;
@@ -51,7 +51,7 @@ export interface DroppedMessage<Item> {
 const itemsMax = 100_000;
 const bytesMax = 64 * 1024 * 1024;
 /** Retry delay of a message that fails while others are delivered. */
-const strikeMs = 250;
+const suspectRetryMs = 250;
 /**
  * Extra backoff doublings for a refused message that is only dropped once another message has been delivered. Each
  * attempt may break the connection, and such a delivery shortens the delay anyway.
@@ -88,8 +88,8 @@ export class SendWindow<Item extends WindowItem> {
    * key waits for an outage to end, and `-Infinity` once it is released. With `isSuspect`, the key is retried sooner if
    * another message of the same forward is delivered.
    */
-  readonly #held = new Map<string, { untilMs: number; readonly items: Item[]; readonly isSuspect: boolean }>();
-  /** Contains the first message of each key that is held indefinitely after a `wait` failure. */
+  readonly #blockedKeys = new Map<string, { untilMs: number; readonly items: Item[]; readonly isSuspect: boolean }>();
+  /** Contains the first message of each key that is held indefinitely after a `holdForOutage` failure. */
   readonly #outages = new Outages<Item>();
   readonly #blame = new Blame();
   /**
@@ -102,9 +102,9 @@ export class SendWindow<Item extends WindowItem> {
   #witness: Item | undefined;
   /** All unfinished messages, ordered by sequence. Finished ones are removed lazily. */
   #items: Item[] = [];
-  /** Messages that wait for a batch, ordered by sequence. Those before `#readyAt` have already been taken. */
+  /** Messages that wait for a batch, ordered by sequence. Those before `#readyStart` have already been taken. */
   #ready: Item[] = [];
-  #readyAt = 0;
+  #readyStart = 0;
   #readyBytes = 0;
   /**
    * Start of the `batchWaitMs` delay. It is `-Infinity` after messages were put back, so that they are sent without
@@ -112,16 +112,16 @@ export class SendWindow<Item extends WindowItem> {
    */
   #readySinceMs = 0;
   /** Earliest time at which a held key may be due. */
-  #heldUntilMs = Infinity;
+  #nextReleaseMs = Infinity;
   /** Earliest time at which the rate limit allows the next batch. */
-  #rateAtMs = -Infinity;
+  #rateAllowsAtMs = -Infinity;
   /** Number of unfinished messages in `#items`. */
   #size = 0;
   #bytes = 0;
   /** The first sequence that no sender has read yet. */
   #position: number;
   /** The sequence after the highest one that was sent. */
-  #sent: number;
+  #sentEnd: number;
 
   constructor(rules: SendRules, stored: SendProgress) {
     // With a rate limit, a batch has at most the messages of 100 ms, so that sending is smooth.
@@ -130,11 +130,11 @@ export class SendWindow<Item extends WindowItem> {
     this.#counts = { delivered: stored.delivered, repeated: stored.repeated, dropped: { ...stored.dropped } };
     this.#unread = stored.open.toReversed().map(([first, next]) => [first, next]);
     this.#position = stored.position;
-    this.#sent = stored.sent;
+    this.#sentEnd = stored.sent;
   }
 
   /** The sequence that `add` expects next. All earlier records are finished or in the window. */
-  get wanted(): number {
+  get expectedSequence(): number {
     return this.#unread.at(-1)?.[0] ?? this.#position;
   }
 
@@ -153,7 +153,7 @@ export class SendWindow<Item extends WindowItem> {
   }
 
   /**
-   * The keys for which the connector has returned `wait`. The empty key is omitted, because a message without a key may
+   * The keys for which the connector has returned `holdForOutage`. The empty key is omitted, because a message without a key may
    * be about anything.
    */
   get waitingKeys(): ReadonlySet<string> {
@@ -163,16 +163,17 @@ export class SendWindow<Item extends WindowItem> {
   /** Returns the first unfinished sequence, ignoring messages with a key in `excludedKeys`. */
   findOldest(excludedKeys: ReadonlySet<string>): number {
     return (
-      this.#items.find(({ stage, key }) => stage !== 'finished' && !excludedKeys.has(key))?.sequence ?? this.wanted
+      this.#items.find(({ stage, key }) => stage !== 'finished' && !excludedKeys.has(key))?.sequence ??
+      this.expectedSequence
     );
   }
 
   /** The earliest time at which `take` may return a batch. */
   get nextMs(): number {
-    return Math.min(this.#heldUntilMs, this.#batchAtMs);
+    return Math.min(this.#nextReleaseMs, this.#batchAtMs);
   }
 
-  /** Adds the record with the sequence `wanted`. If `canBeSent` is false, the caller must call `drop` for it. */
+  /** Adds the record with the sequence `expectedSequence`. If `canBeSent` is false, the caller must call `drop` for it. */
   add(nowMs: number, item: Item, canBeSent: boolean): void {
     this.#advance(item.sequence + 1);
     if (item.sequence < this.#stored.sent) item.stage = 'sent';
@@ -193,9 +194,9 @@ export class SendWindow<Item extends WindowItem> {
     return count;
   }
 
-  /** Returns the next batch, if one is due. It is in flight until `settle` or `recall`. */
+  /** Returns the next batch, if one is due. It is in flight until `settle` or `requeueInFlight`. */
   take(nowMs: number): readonly Item[] | undefined {
-    if (nowMs >= this.#heldUntilMs) this.#release(nowMs);
+    if (nowMs >= this.#nextReleaseMs) this.#releaseDueKeys(nowMs);
     if (nowMs < this.#batchAtMs) return undefined;
     const batch = this.#takeWitness() ?? this.#takeBatch();
     if (batch.length === 0) return undefined;
@@ -205,10 +206,10 @@ export class SendWindow<Item extends WindowItem> {
         this.#counts.repeated += 1;
       }
       item.stage = 'sent';
-      this.#sent = Math.max(this.#sent, item.sequence + 1);
+      this.#sentEnd = Math.max(this.#sentEnd, item.sequence + 1);
     }
     // Allow up to 10 ms of catch-up after a late timer.
-    this.#rateAtMs = Math.max(this.#rateAtMs, nowMs - 10) + (batch.length * 1000) / this.#rules.rate;
+    this.#rateAllowsAtMs = Math.max(this.#rateAllowsAtMs, nowMs - 10) + (batch.length * 1000) / this.#rules.rate;
     this.#batchesInFlight.add(batch);
     return batch;
   }
@@ -228,10 +229,10 @@ export class SendWindow<Item extends WindowItem> {
       if (failure === undefined) {
         this.#finish(item);
         this.#counts.delivered += 1;
-        if (this.#blame.delivered(nowMs, item)) this.#hurrySuspects(nowMs, item);
+        if (this.#blame.delivered(nowMs, item)) this.#retrySuspectsSoon(nowMs, item);
       } else if (failure.kind === 'unclear') unclear.push([item, failure.reason]);
-      else if (failure.kind === 'wait') this.#wait(nowMs, item, failure.reason);
-      else if (!this.#hold(nowMs, item, failure)) {
+      else if (failure.kind === 'wait') this.#holdForOutage(nowMs, item, failure.reason);
+      else if (!this.#holdForRetry(nowMs, item, failure)) {
         dropped.push({ item, reason: failure.kind === 'retry' ? 'attempts' : failure.kind, text: failure.reason });
       }
     }
@@ -262,25 +263,25 @@ export class SendWindow<Item extends WindowItem> {
    * The caller must call `drop` for it.
    */
   takeStuck(excludedKeys?: ReadonlySet<string>): Item | undefined {
-    const held = [...this.#held.values()].flatMap(({ items }) => items);
+    const held = [...this.#blockedKeys.values()].flatMap(({ items }) => items);
     const repeating = this.#inFlight.filter(({ isRepeated }) => isRepeated === true);
-    const [oldest] = [...repeating, ...held, ...this.#ready.slice(this.#readyAt)]
+    const [oldest] = [...repeating, ...held, ...this.#ready.slice(this.#readyStart)]
       .filter(({ stage, key }) => stage === 'sent' && excludedKeys?.has(key) !== true)
       .toSorted((left, right) => left.sequence - right.sequence);
     if (oldest === undefined) return undefined;
     oldest.stage = 'skipped';
     this.#blame.forget(oldest);
     if (repeating.includes(oldest)) return oldest;
-    this.#putBack(this.#held.get(oldest.key)?.items ?? []);
-    this.#held.delete(oldest.key);
+    this.#requeue(this.#blockedKeys.get(oldest.key)?.items ?? []);
+    this.#blockedKeys.delete(oldest.key);
     this.#ready.splice(this.#ready.indexOf(oldest), 1);
     this.#readyBytes -= oldest.bytes;
     return oldest;
   }
 
   /** Requeues all messages in flight, after the connection was lost. */
-  recall(): void {
-    if (this.#batchesInFlight.size > 0) this.#putBack(this.#inFlight);
+  requeueInFlight(): void {
+    if (this.#batchesInFlight.size > 0) this.#requeue(this.#inFlight);
     this.#batchesInFlight.clear();
   }
 
@@ -314,7 +315,7 @@ export class SendWindow<Item extends WindowItem> {
       dropped: { ...this.#counts.dropped },
       open,
       position: this.#position,
-      sent: this.#sent,
+      sent: this.#sentEnd,
       cut: this.#stored.cut,
     };
   }
@@ -328,14 +329,14 @@ export class SendWindow<Item extends WindowItem> {
   }
 
   get #readyCount(): number {
-    return this.#ready.length - this.#readyAt;
+    return this.#ready.length - this.#readyStart;
   }
 
   get #batchAtMs(): number {
     if (this.#readyCount === 0) return Infinity;
     const { batchMessages, batchBytes, batchWaitMs } = this.#rules;
     const isFull = this.#readyCount >= batchMessages || this.#readyBytes >= batchBytes;
-    return isFull ? this.#rateAtMs : Math.max(this.#rateAtMs, this.#readySinceMs + batchWaitMs);
+    return isFull ? this.#rateAllowsAtMs : Math.max(this.#rateAllowsAtMs, this.#readySinceMs + batchWaitMs);
   }
 
   /**
@@ -345,12 +346,12 @@ export class SendWindow<Item extends WindowItem> {
   #takeWitness(): readonly Item[] | undefined {
     if (this.#suspect === undefined) return undefined;
     const keysInFlight = new Set([...this.#batchesInFlight].flat().map(({ key }) => key));
-    const isBusy = (key: string): boolean => this.#held.has(key) || keysInFlight.has(key);
-    const witness = chooseWitness(this.#ready.slice(this.#readyAt), this.#suspect.route, isBusy);
+    const isBusy = (key: string): boolean => this.#blockedKeys.has(key) || keysInFlight.has(key);
+    const witness = chooseWitness(this.#ready.slice(this.#readyStart), this.#suspect.route, isBusy);
     this.#suspect = undefined;
     this.#witness = witness;
     if (witness === undefined) return undefined;
-    this.#ready.splice(this.#ready.indexOf(witness, this.#readyAt), 1);
+    this.#ready.splice(this.#ready.indexOf(witness, this.#readyStart), 1);
     this.#readyBytes -= witness.bytes;
     return [witness];
   }
@@ -358,20 +359,20 @@ export class SendWindow<Item extends WindowItem> {
   #takeBatch(): readonly Item[] {
     const { batchMessages, batchBytes } = this.#rules;
     const batch: Item[] = [];
-    for (let bytes = 0, sizeMax = batchMessages; batch.length < sizeMax; this.#readyAt += 1) {
-      const item = this.#ready[this.#readyAt];
+    for (let bytes = 0, sizeMax = batchMessages; batch.length < sizeMax; this.#readyStart += 1) {
+      const item = this.#ready[this.#readyStart];
       if (item === undefined || (batch.length > 0 && bytes + item.bytes > batchBytes)) break;
       // A message whose key is blocked joins that key's held messages instead of the batch.
-      const held = this.#held.size === 0 ? undefined : this.#held.get(item.key);
+      const held = this.#blockedKeys.size === 0 ? undefined : this.#blockedKeys.get(item.key);
       if (held === undefined) sizeMax = Math.min(sizeMax, item.batchMax ?? sizeMax);
       if (batch.length >= sizeMax) break;
       this.#readyBytes -= item.bytes;
       (held?.items ?? batch).push(item);
       if (held === undefined) bytes += item.bytes;
     }
-    if (this.#readyAt >= this.#readyCount) {
-      this.#ready = this.#ready.slice(this.#readyAt);
-      this.#readyAt = 0;
+    if (this.#readyStart >= this.#readyCount) {
+      this.#ready = this.#ready.slice(this.#readyStart);
+      this.#readyStart = 0;
     }
     return batch;
   }
@@ -380,11 +381,11 @@ export class SendWindow<Item extends WindowItem> {
    * Holds a failed message for a retry, or returns false if it must be dead-lettered. Only the first message of a key
    * uses up attempts, because the others may have failed as a consequence.
    */
-  #hold(nowMs: number, item: Item, { kind, reason, needsWitness = false }: BridgeFailure): boolean {
+  #holdForRetry(nowMs: number, item: Item, { kind, reason, needsWitness = false }: BridgeFailure): boolean {
     const mayDrop = !needsWitness || this.#blame.findWitness(item, reason);
     const isRefused = kind !== 'retry';
     if (isRefused && mayDrop) return false;
-    const held = this.#held.get(item.key);
+    const held = this.#blockedKeys.get(item.key);
     held?.items.push(item);
     if (held !== undefined) return true;
     // No jitter, so that the keys of a failed batch are retried as one batch.
@@ -396,26 +397,26 @@ export class SendWindow<Item extends WindowItem> {
     return true;
   }
 
-  #wait(nowMs: number, item: Item, reason: string): void {
-    const held = this.#held.get(item.key);
+  #holdForOutage(nowMs: number, item: Item, reason: string): void {
+    const held = this.#blockedKeys.get(item.key);
     held?.items.push(item);
     if (held !== undefined) return;
     this.#holdUntil(Infinity, item, false);
-    this.#heldUntilMs = Math.min(this.#heldUntilMs, this.#outages.add(nowMs, item, reason));
+    this.#nextReleaseMs = Math.min(this.#nextReleaseMs, this.#outages.add(nowMs, item, reason));
   }
 
   /** Makes the next `take` release the keys of these messages, if they are waiting for an outage to end. */
   #endWaiting(items: Iterable<Item>): void {
     for (const { key } of items) {
-      const held = this.#held.get(key);
+      const held = this.#blockedKeys.get(key);
       if (held?.untilMs === Infinity) held.untilMs = -Infinity;
     }
-    this.#heldUntilMs = -Infinity;
+    this.#nextReleaseMs = -Infinity;
   }
 
   #holdUntil(untilMs: number, item: Item, isSuspect: boolean): void {
-    this.#held.set(item.key, { untilMs, items: [item], isSuspect });
-    this.#heldUntilMs = Math.min(this.#heldUntilMs, untilMs);
+    this.#blockedKeys.set(item.key, { untilMs, items: [item], isSuspect });
+    this.#nextReleaseMs = Math.min(this.#nextReleaseMs, untilMs);
   }
 
   /**
@@ -428,12 +429,12 @@ export class SendWindow<Item extends WindowItem> {
     const items = unclear.map(([item]) => item);
     for (const item of items) item.batchMax = Math.ceil(items.length / 2);
     const [item, text] = first;
-    if (items.length > 1 || this.#held.has(item.key)) {
-      this.#putBack(items);
+    if (items.length > 1 || this.#blockedKeys.has(item.key)) {
+      this.#requeue(items);
       return [];
     }
     const hasOthers = this.#ready.some(
-      ({ key }, at) => at >= this.#readyAt && key !== item.key && !this.#held.has(key),
+      ({ key }, at) => at >= this.#readyStart && key !== item.key && !this.#blockedKeys.has(key),
     );
     const verdict = this.#blame.failed(nowMs, item, text, hasOthers);
     if (item !== this.#witness) this.#suspect = item;
@@ -441,39 +442,40 @@ export class SendWindow<Item extends WindowItem> {
     if (verdict === 'message') return [{ item, reason: 'refused', text }];
     if (verdict === 'server') this.#failoverError = text;
     // `likely` means that other messages are delivered, so this one is probably bad and needs no long backoff.
-    const pauseMs = verdict === 'likely' ? strikeMs : retryDelayMs(this.#rules, (item.suspicion?.failures ?? 1) - 1);
+    const pauseMs =
+      verdict === 'likely' ? suspectRetryMs : retryDelayMs(this.#rules, (item.suspicion?.failures ?? 1) - 1);
     this.#holdUntil(nowMs + pauseMs, item, true);
     return [];
   }
 
-  #hurrySuspects(nowMs: number, { route }: Item): void {
-    for (const held of this.#held.values()) {
+  #retrySuspectsSoon(nowMs: number, { route }: Item): void {
+    for (const held of this.#blockedKeys.values()) {
       if (!held.isSuspect || held.items[0]?.route !== route) continue;
-      held.untilMs = Math.min(held.untilMs, nowMs + strikeMs);
-      this.#heldUntilMs = Math.min(this.#heldUntilMs, held.untilMs);
+      held.untilMs = Math.min(held.untilMs, nowMs + suspectRetryMs);
+      this.#nextReleaseMs = Math.min(this.#nextReleaseMs, held.untilMs);
     }
   }
 
-  #release(nowMs: number): void {
+  #releaseDueKeys(nowMs: number): void {
     const released: Item[][] = [];
     this.#endWaiting(this.#outages.takeProbes(nowMs));
-    this.#heldUntilMs = this.#outages.nextMs;
-    for (const [key, { untilMs, items }] of this.#held) {
-      if (untilMs > nowMs) this.#heldUntilMs = Math.min(this.#heldUntilMs, untilMs);
+    this.#nextReleaseMs = this.#outages.nextMs;
+    for (const [key, { untilMs, items }] of this.#blockedKeys) {
+      if (untilMs > nowMs) this.#nextReleaseMs = Math.min(this.#nextReleaseMs, untilMs);
       else {
         released.push(items);
-        this.#held.delete(key);
+        this.#blockedKeys.delete(key);
       }
     }
-    this.#putBack(released.flat());
+    this.#requeue(released.flat());
   }
 
-  #putBack(items: readonly Item[]): void {
+  #requeue(items: readonly Item[]): void {
     for (const { bytes } of items) this.#readyBytes += bytes;
-    this.#ready = [...items, ...this.#ready.slice(this.#readyAt)].toSorted(
+    this.#ready = [...items, ...this.#ready.slice(this.#readyStart)].toSorted(
       (left, right) => left.sequence - right.sequence,
     );
-    this.#readyAt = 0;
+    this.#readyStart = 0;
     this.#readySinceMs = -Infinity;
   }
 
@@ -512,11 +514,11 @@ function chooseWitness<Item extends BlameItem>(
   route: number | undefined,
   isBusy: (key: string) => boolean,
 ): Item | undefined {
-  const firsts = new Map<string, Item>();
+  const firstByKey = new Map<string, Item>();
   let witness: Item | undefined;
   for (const item of waiting) {
-    const first = firsts.get(item.key) ?? item;
-    firsts.set(item.key, first);
+    const first = firstByKey.get(item.key) ?? item;
+    firstByKey.set(item.key, first);
     if (first.route === route && first.suspicion === undefined && !isBusy(item.key)) witness = first;
   }
   return witness;

@@ -76,8 +76,8 @@ class MqttClient {
    */
   async test(server: BridgeServer, context: BridgeContext): Promise<undefined> {
     const { clientId } = this.#settings;
-    const ownId = `${clientId ?? 'scalebus'}-${context.origin ?? 'test'}`;
-    await this.#connectAndClose(server, context, ownId, 'end');
+    const testClientId = `${clientId ?? 'scalebus'}-${context.origin ?? 'test'}`;
+    await this.#connectAndClose(server, context, testClientId, 'end');
   }
 
   /**
@@ -85,9 +85,9 @@ class MqttClient {
    * then share the active session.
    */
   async endSession(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
-    const [ownId, probeId] = [this.#idOf(context), this.#probeIdOf(context)];
+    const [bridgeClientId, probeId] = [this.#idOf(context), this.#probeIdOf(context)];
     if (this.#partOf(context).lostLinks >= lostLinksMax) return false;
-    const isShared = await this.#shareSessions(left, active, context);
+    const isShared = await this.#testSharedSessions(left, active, context);
     // Remove the probe session on `active`, unless the test found one there. That may be the bridge's active session,
     // because some servers use the user name as the client id.
     if (!isShared) await this.#connectAndClose(active, context, probeId, 'end');
@@ -95,16 +95,16 @@ class MqttClient {
     const keepsSessions = !isShared && (await this.#connectAndClose(left, context, probeId, 'keep'));
     await this.#connectAndClose(left, context, probeId, 'end');
     if (!keepsSessions) return false;
-    const wasThere = await this.#connectAndClose(left, context, ownId, 'keep');
-    await this.#connectAndClose(left, context, ownId, 'end');
-    return wasThere;
+    const hadSession = await this.#connectAndClose(left, context, bridgeClientId, 'keep');
+    await this.#connectAndClose(left, context, bridgeClientId, 'end');
+    return hadSession;
   }
 
   /**
    * Tests whether two servers share sessions, by creating a probe session on `left` and checking for it on `active`.
    * Leaves that session on both.
    */
-  async #shareSessions(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
+  async #testSharedSessions(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
     const probeId = this.#probeIdOf(context);
     const reached = new Set<BridgeServer>();
     const dial: BridgeContext['dial'] = async (server, port) => {
@@ -116,7 +116,7 @@ class MqttClient {
       await this.#connectAndClose(left, { ...context, dial }, probeId, 'keep');
       return await this.#connectAndClose(active, context, probeId, 'keep');
     } finally {
-      if (reached.size > 0) this.#checkLink(context);
+      if (reached.size > 0) this.#countLostLink(context);
     }
   }
 
@@ -124,7 +124,7 @@ class MqttClient {
    * Counts whether the test has ended the active link. Some servers allow only one connection per login, so the test
    * would end every new link there.
    */
-  #checkLink(context: BridgeContext): void {
+  #countLostLink(context: BridgeContext): void {
     const part = this.#partOf(context);
     part.lostLinks = context.cancel.cancelled ? part.lostLinks + 1 : 0;
     if (part.lostLinks < lostLinksMax) return;
@@ -157,14 +157,14 @@ class MqttClient {
   async #open(
     server: BridgeServer,
     context: BridgeContext,
-    own: Partial<ClientLogin>,
+    loginOverrides: Partial<ClientLogin>,
     history: LinkHistory,
   ): Promise<MqttLink> {
     const settings = this.#settings;
-    const name = own.clientId ?? this.#idOf(context);
+    const name = loginOverrides.clientId ?? this.#idOf(context);
     const clientId = context.part === 0 ? name : `${name}-${context.part}`;
     const password = server.password === undefined ? undefined : textToBytes(server.password);
-    const login = { ...settings.login, ...own, clientId, user: server.username, password };
+    const login = { ...settings.login, ...loginOverrides, clientId, user: server.username, password };
     const connection = await context.dial(server, server.tls === undefined ? 1883 : 8883);
     const link = new MqttLink(connection, { settings, context, login, history, group: name.replaceAll(/[/+#]/g, '-') });
     await link.opened;

@@ -22,7 +22,7 @@ export class MqttInbox {
   readonly #filters: readonly string[];
   readonly #arrivals: Arrival[] = [];
   #bytes = 0;
-  #outdated: ReadonlySet<string> | undefined;
+  #outdatedTopics: ReadonlySet<string> | undefined;
   /** True once the retain flag of a message was cleared because of `setOutdated`. */
   #hasClearedRetain = false;
 
@@ -48,7 +48,7 @@ export class MqttInbox {
    * For each subscription, whether it could deliver an outdated value of a retained message that the bridge has yet to
    * send.
    */
-  findHeld(waiting: WaitingRetained | undefined): readonly boolean[] {
+  findSubscriptionsToDefer(waiting: WaitingRetained | undefined): readonly boolean[] {
     const topics = [...(waiting?.topics ?? [])];
     return this.#filters.map(
       (filter) => waiting?.isPartial === true || topics.some((topic) => matchesFilter(filter, topic)),
@@ -60,7 +60,7 @@ export class MqttInbox {
    * still delivered, but without the retain flag. Otherwise the two sides would swap their values.
    */
   setOutdated(topics: ReadonlySet<string> | undefined): void {
-    this.#outdated = topics;
+    this.#outdatedTopics = topics;
     for (const arrival of this.#arrivals) this.#clearOutdatedRetain(arrival);
   }
 
@@ -70,11 +70,13 @@ export class MqttInbox {
    */
   filters(group: string | undefined): readonly SubscribeFilter[] {
     // MQTT forbids No Local in a shared subscription.
-    return this.#subscriptions.map((given) => {
+    return this.#subscriptions.map((subscription) => {
       // A message whose retain flag was cleared may have been newer than ours. Only the server knows, so request its
       // retained messages again: Retain Handling 0 sends them on every SUBSCRIBE, and 1 only for a new subscription.
       const item =
-        this.#hasClearedRetain && given.retainHandling === 1 ? { ...given, retainHandling: 0 as const } : given;
+        this.#hasClearedRetain && subscription.retainHandling === 1
+          ? { ...subscription, retainHandling: 0 as const }
+          : subscription;
       if (parseFilter(item.filter)?.group !== undefined) return { ...item, noLocal: false };
       return group === undefined ? item : { ...item, filter: `$share/${group}/${item.filter}`, noLocal: false };
     });
@@ -105,7 +107,7 @@ export class MqttInbox {
   }
 
   #clearOutdatedRetain({ topic, headers }: Arrival): void {
-    if (this.#outdated?.has(topic) !== true || headers?.['mqtt-retain'] === undefined) return;
+    if (this.#outdatedTopics?.has(topic) !== true || headers?.['mqtt-retain'] === undefined) return;
     delete headers['mqtt-retain'];
     this.#hasClearedRetain = true;
   }

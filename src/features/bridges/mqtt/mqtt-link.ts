@@ -71,7 +71,7 @@ export class MqttLink implements BridgeLink {
     // A bridge without subscriptions may still get messages from an old session. They are acknowledged and dropped.
     if (settings.subscriptions.length === 0) this.#deliver = () => Promise.resolve();
     const limits = { ...settings, login, answerMs: context.connectTimeoutMs };
-    this.#client = new ClientConnection(context.clock, connection, limits, this.#owner());
+    this.#client = new ClientConnection(context.clock, connection, limits, this.#createClientHandlers());
     this.#client.start();
   }
 
@@ -83,7 +83,7 @@ export class MqttLink implements BridgeLink {
   send(batch: readonly BridgeMessage[]): Promise<readonly BridgeFailure[]> {
     if (this.#error !== undefined) return Promise.reject(this.#error);
     const done = this.#outbox.add(batch);
-    this.#run();
+    this.#pump();
     return done;
   }
 
@@ -94,15 +94,15 @@ export class MqttLink implements BridgeLink {
   async receive(deliver: Deliver): Promise<void> {
     const { context, settings } = this.#parts;
     const waiting = await context.findRetained?.(selectRetained(settings, this.#inbox.topicFilters));
-    const held = this.#inbox.findHeld(waiting);
+    const isDeferred = this.#inbox.findSubscriptionsToDefer(waiting);
     this.#inbox.setOutdated(waiting?.topics);
     this.#deliver = deliver;
     void this.#deliverAll();
-    this.#subscribe((index) => held[index] !== true);
+    this.#subscribe((index) => isDeferred[index] !== true);
     await waiting?.sent;
     if (this.#error !== undefined) return;
     this.#inbox.setOutdated(undefined);
-    this.#subscribe((index) => held[index] === true);
+    this.#subscribe((index) => isDeferred[index] === true);
   }
 
   close(): Promise<void> {
@@ -119,19 +119,21 @@ export class MqttLink implements BridgeLink {
     const filters = this.#inbox.filters(context.parts > 1 ? group : undefined).filter((_, index) => isDue(index));
     if (this.#error !== undefined || filters.length === 0) return;
     this.#subscribedAt = context.clock.now();
-    const typed = this.#parts.settings.subscriptions.flatMap(({ filter }, index) => (isDue(index) ? filter : []));
-    this.#requestedFilters.set(this.#client.machine.subscribe(context.clock.now(), filters), typed);
-    this.#run();
+    const configuredFilters = this.#parts.settings.subscriptions.flatMap(({ filter }, index) =>
+      isDue(index) ? filter : [],
+    );
+    this.#requestedFilters.set(this.#client.machine.subscribe(context.clock.now(), filters), configuredFilters);
+    this.#pump();
   }
 
-  #owner(): ClientOwner<BatchEntry> {
+  #createClientHandlers(): ClientOwner<BatchEntry> {
     const { context, login } = this.#parts;
     const log = new LimitedLog(context.logger, context.clock);
     return {
       // Called after the client has processed an event of the socket, such as a read of `readBytes`.
-      proceed: (readBytes) => {
+      onActivity: (readBytes) => {
         if (!this.#isDelivering && this.#inbox.hasMessages) void this.#deliverAll();
-        this.#run();
+        this.#pump();
         // Servers acknowledge messages one at a time. While many are in flight, waking up for each acknowledgement only
         // slows both sides.
         const isSmallRead = readBytes > 0 && readBytes < 2 * busyInFlight;
@@ -192,7 +194,7 @@ export class MqttLink implements BridgeLink {
    * Advances the link: reports it as open once the server has responded, publishes what fits, and writes to the socket.
    * Reading pauses while the inbox is full.
    */
-  #run(): void {
+  #pump(): void {
     if (this.#error !== undefined) return;
     const { clock } = this.#parts.context;
     const { machine } = this.#client;
@@ -211,10 +213,10 @@ export class MqttLink implements BridgeLink {
     try {
       while (this.#error === undefined && this.#inbox.hasMessages) {
         const batch = this.#inbox.take();
-        this.#run();
+        this.#pump();
         await deliver(batch);
         for (const message of batch) this.#client.machine.acknowledge(message);
-        this.#run();
+        this.#pump();
       }
     } catch (error) {
       this.#fail(ClusterError.from(error, 'handler-failed'));

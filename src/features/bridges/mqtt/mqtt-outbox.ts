@@ -76,7 +76,7 @@ export class MqttOutbox {
    * Cache of validated properties, keyed by a message's headers object. Only messages with the same topic share that
    * object.
    */
-  readonly #checked = new WeakMap<object, { readonly topic: string; readonly properties: Properties }>();
+  readonly #propertiesCache = new WeakMap<object, { readonly topic: string; readonly properties: Properties }>();
 
   constructor(settings: MqttSettings, history: LinkHistory) {
     this.#settings = settings;
@@ -95,16 +95,16 @@ export class MqttOutbox {
     const history = this.#history;
     for (const batch of this.#batches) {
       for (let message = batch.messages[batch.sent]; message !== undefined; message = batch.messages[batch.sent]) {
-        const closedAt = history.closers.get(message);
-        const goesAlone = history.singles > 0 || closedAt !== undefined;
+        const acceptedCountAtClose = history.closers.get(message);
+        const mustSendAlone = history.singles > 0 || acceptedCountAtClose !== undefined;
         // A message is only alone if no other one is unacknowledged.
-        if (machine.capacity <= 0 || (goesAlone && machine.oldest !== undefined)) return;
+        if (machine.capacity <= 0 || (mustSendAlone && machine.oldest !== undefined)) return;
         const entry = { batch, index: batch.sent, message };
         batch.sent += 1;
         const packet = this.#toPacket(message, wallMs);
         if (history.confirmed.has(message)) this.#confirm(entry);
         else if (typeof packet === 'string') this.#refuse(entry, refused, packet);
-        else if (closedAt === history.passes) this.#refuse(entry, refusedWithWitness, closingReason);
+        else if (acceptedCountAtClose === history.passes) this.#refuse(entry, refusedWithWitness, closingReason);
         else {
           if (history.singles > 0) history.singles -= 1;
           machine.publish(nowMs, packet, entry);
@@ -166,17 +166,17 @@ export class MqttOutbox {
   }
 
   #findProperties({ topic, headers }: BridgeMessage): Properties | undefined {
-    const known = this.#checked.get(headers);
-    if (known?.topic === topic) return known.properties;
+    const cached = this.#propertiesCache.get(headers);
+    if (cached?.topic === topic) return cached.properties;
     if (!isTopic(topic) || Object.values(headers).some((text) => utf8Length(text) > 0xffff)) return undefined;
     const found = headersToProperties(headers) ?? {};
     // The publisher's ordered list of user properties does not include headers that bridges have added.
-    const listed = (found.userProperties ?? []).filter(([name]) => !name.startsWith('scalebus-'));
+    const publisherProperties = (found.userProperties ?? []).filter(([name]) => !name.startsWith('scalebus-'));
     const added = Object.entries(headers).filter(
-      ([name]) => !name.startsWith('mqtt-') && listed.every(([other]) => other !== name),
+      ([name]) => !name.startsWith('mqtt-') && publisherProperties.every(([other]) => other !== name),
     );
-    const properties = { ...found, userProperties: [...listed, ...added] };
-    this.#checked.set(headers, { topic, properties });
+    const properties = { ...found, userProperties: [...publisherProperties, ...added] };
+    this.#propertiesCache.set(headers, { topic, properties });
     return properties;
   }
 

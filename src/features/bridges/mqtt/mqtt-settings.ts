@@ -42,13 +42,13 @@ export function readMqttSettings(plan: BridgePlan): MqttSettings {
   for (const [name, hint] of Object.entries(unsupportedFields)) {
     if (findSpelling(name, settings.names()) !== undefined) throw settings.fault(name, hint);
   }
-  const given = take(settings, mqttFields);
+  const options = take(settings, mqttFields);
   return {
-    login: toLogin(given, plan),
-    clientId: given.clientId,
-    probeClientId: given.probeClientId,
-    inFlightMax: given.maxInflight,
-    packetBytesMax: given.connProperties.maximumPacketSize,
+    login: toLogin(options, plan),
+    clientId: options.clientId,
+    probeClientId: options.probeClientId,
+    inFlightMax: options.maxInflight,
+    packetBytesMax: options.connProperties.maximumPacketSize,
     forwards: plan.forwards.map((item) => toFlags(take(item, mqttRouteFields))),
     subscriptions: plan.subscriptions.map(readSubscription),
   };
@@ -76,21 +76,21 @@ export function selectRetained(settings: MqttSettings, filters: readonly string[
   };
 }
 
-type Given = Resolved<typeof mqttFields>;
+type MqttOptions = Resolved<typeof mqttFields>;
 
-function toLogin(given: Given, { settings, forwards, subscriptions }: BridgePlan): MqttSettings['login'] {
-  const { protoVer: level, cleanStart, noLocalV4 = forwards.length > 0 && subscriptions.length > 0 } = given;
+function toLogin(options: MqttOptions, { settings, forwards, subscriptions }: BridgePlan): MqttSettings['login'] {
+  const { protoVer: level, cleanStart, noLocalV4 = forwards.length > 0 && subscriptions.length > 0 } = options;
   const {
     sessionExpiryInterval = cleanStart ? 0 : 86_400_000,
     receiveMaximum,
     userProperty = {},
-  } = given.connProperties;
+  } = options.connProperties;
   return {
     level,
     cleanStart,
     isBridge: noLocalV4 && level < 5,
-    keepAlive: toSeconds(given.keepalive),
-    will: given.will && toWill(given.will, settings),
+    keepAlive: toSeconds(options.keepalive),
+    will: options.will && toWill(options.will, settings),
     properties: {
       sessionExpiry: toSeconds(sessionExpiryInterval),
       receiveMax: receiveMaximum,
@@ -99,7 +99,7 @@ function toLogin(given: Given, { settings, forwards, subscriptions }: BridgePlan
   };
 }
 
-function toWill(will: NonNullable<Given['will']>, settings: BridgeSettings): WillFields {
+function toWill(will: NonNullable<MqttOptions['will']>, settings: BridgeSettings): WillFields {
   const { topic = '', payload = '', qos, retain, properties: { willDelayInterval = 0 } = {} } = will;
   if (!isTopic(topic)) {
     throw (settings.group('will') ?? settings).fault('topic', 'give an MQTT topic without wildcards');
@@ -117,8 +117,8 @@ function readSubscription(item: BridgeSettings): SubscribeFilter & RouteFlags {
   if (parseFilter(filter) === undefined) {
     throw item.fault('remoteTopic', 'give an MQTT topic filter, such as commands/#');
   }
-  const given = take(item, mqttSubscriptionFields);
-  return { ...given, ...toFlags(given), filter };
+  const options = take(item, mqttSubscriptionFields);
+  return { ...options, ...toFlags(options), filter };
 }
 
 function toSeconds(timeMs: number): number {

@@ -26,12 +26,12 @@ export function readAclFile(text: string): AclFile {
   const users = new Map<string | undefined, TopicRule[]>([[undefined, current]]);
   const patterns: TopicRule[] = [];
   for (const [number, line] of readLines(text)) {
-    const [word, rest] = splitWord(line);
-    if (word === 'topic') current.push(readRule(rest, number));
-    else if (word === 'pattern') patterns.push(readRule(rest, number));
-    else if (word === 'user' && rest !== '') {
-      current = users.get(rest) ?? [];
-      users.set(rest, current);
+    const [word, argument] = splitWord(line);
+    if (word === 'topic') current.push(readRule(argument, number));
+    else if (word === 'pattern') patterns.push(readRule(argument, number));
+    else if (word === 'user' && argument !== '') {
+      current = users.get(argument) ?? [];
+      users.set(argument, current);
     } else throw lineError(number, '"user NAME", "topic ACCESS FILTER" or "pattern ACCESS FILTER"');
   }
   // As in mosquitto, `deny` takes precedence regardless of its position in the list.
@@ -43,12 +43,12 @@ export function readAclFile(text: string): AclFile {
 
 /** Returns the permissions of a client. They follow changes to the file. */
 export function aclFileToPermissions(file: () => AclFile, names: ClientNames): Required<BrokerRights> {
-  let known: AclFile | undefined;
+  let cachedFile: AclFile | undefined;
   let rules: readonly TopicRule[] = [];
   return rulesToPermissions(() => {
-    if (known === file()) return rules;
-    known = file();
-    rules = rulesOf(known, names);
+    if (cachedFile === file()) return rules;
+    cachedFile = file();
+    rules = rulesOf(cachedFile, names);
     return rules;
   });
 }

@@ -42,7 +42,7 @@ export interface AuthorizerPermissionsDeps {
   readonly authorizer: Authorizer;
   readonly client: ClientNames;
   /** The permissions from the ACL file. If undefined, `ignore` means deny. */
-  readonly rest: BrokerRights | undefined;
+  readonly aclPermissions: BrokerRights | undefined;
 }
 
 /**
@@ -57,8 +57,8 @@ export class AuthorizerPermissions {
   #prepared: { readonly topic: string; readonly ruling: AuthorizerDecision } | undefined;
   /** Decisions for the session's subscriptions and for the filters of the last request. */
   #filters = new Map<string, { readonly filter: string; readonly ruling: AuthorizerDecision }>();
-  #count: ((bytes: number) => void) | undefined;
-  #countedBytes = 0;
+  #reportBytes: ((bytes: number) => void) | undefined;
+  #reportedBytes = 0;
   #filterBytes = 0;
   /** Heap cost of the longest key that the cache has had. Each entry is charged this much. */
   #keyBytes = 0;
@@ -69,27 +69,27 @@ export class AuthorizerPermissions {
 
   /** From now on, reports each change in the heap size of the cached decisions to `count`. */
   countWith(count: (bytes: number) => void): void {
-    this.#count = count;
+    this.#reportBytes = count;
     this.#recount();
   }
 
   #recount(): void {
-    if (this.#count === undefined) return;
+    if (this.#reportBytes === undefined) return;
     const bytes = this.#filterBytes + (this.#cache?.size ?? 0) * this.#keyBytes;
-    this.#count(bytes - this.#countedBytes);
-    this.#countedBytes = bytes;
+    this.#reportBytes(bytes - this.#reportedBytes);
+    this.#reportedBytes = bytes;
   }
 
   get permissions(): Required<BrokerRights> {
-    const { rest } = this.#deps;
+    const { aclPermissions } = this.#deps;
     return {
       mayPublish: (topic) => {
-        const ruling = this.#prepared?.topic === topic ? this.#prepared.ruling : 'deny';
-        return ruling === 'ignore' ? rest?.mayPublish?.(topic) === true : ruling === 'allow';
+        const decision = this.#prepared?.topic === topic ? this.#prepared.ruling : 'deny';
+        return decision === 'ignore' ? aclPermissions?.mayPublish?.(topic) === true : decision === 'allow';
       },
       maySubscribe: (filter, group) => {
-        const ruling = this.#filters.get(keyOf({ filter, group }))?.ruling;
-        return ruling === 'ignore' ? rest?.maySubscribe?.(filter, group) === true : ruling === 'allow';
+        const decision = this.#filters.get(keyOf({ filter, group }))?.ruling;
+        return decision === 'ignore' ? aclPermissions?.maySubscribe?.(filter, group) === true : decision === 'allow';
       },
       mayRead: (topic) => this.#mayRead(topic),
     };
@@ -103,14 +103,14 @@ export class AuthorizerPermissions {
     const { clock, authorizer, client } = this.#deps;
     const key = `${qos}${Number(retain)}${topic}`;
     const cache = (this.#cache ??= new BoundedMap(authorizer.cacheMax));
-    const known = cache.get(key);
-    const isKnown = known !== undefined && clock.now() < known.until;
-    this.#prepared = isKnown ? { topic, ruling: known.ruling } : undefined;
-    if (isKnown) return undefined;
-    return authorizer.authorize(client, { action: 'publish', topic, qos, retain }).then((ruling) => {
-      if (ruling === undefined) return false;
-      this.#prepared = { topic, ruling };
-      cache.set(key, { ruling, until: after(clock.now(), authorizer.cacheMs) });
+    const cached = cache.get(key);
+    const isCached = cached !== undefined && clock.now() < cached.until;
+    this.#prepared = isCached ? { topic, ruling: cached.ruling } : undefined;
+    if (isCached) return undefined;
+    return authorizer.authorize(client, { action: 'publish', topic, qos, retain }).then((decision) => {
+      if (decision === undefined) return false;
+      this.#prepared = { topic, ruling: decision };
+      cache.set(key, { ruling: decision, until: after(clock.now(), authorizer.cacheMs) });
       this.#keyBytes = Math.max(this.#keyBytes, findEntryCost(key));
       this.#recount();
       return true;
@@ -130,15 +130,15 @@ export class AuthorizerPermissions {
     const filters = new Map([...this.#filters].filter(([key]) => keys.has(key)));
     for (let at = 0; at < requested.length; at += concurrentRequestsMax) {
       const requests = requested.slice(at, at + concurrentRequestsMax).map(async ({ filter, group, qos }) => {
-        const ruling = await authorizer.authorize(client, {
+        const decision = await authorizer.authorize(client, {
           action: 'subscribe',
           topic: filter,
           group,
           qos,
           retain: false,
         });
-        if (ruling !== undefined) filters.set(keyOf({ filter, group }), { filter, ruling });
-        return ruling;
+        if (decision !== undefined) filters.set(keyOf({ filter, group }), { filter, ruling: decision });
+        return decision;
       });
       if ((await Promise.all(requests)).includes(undefined)) return false;
     }
@@ -163,7 +163,7 @@ export class AuthorizerPermissions {
       if (ruling === 'deny') isDenied = true;
       else isIgnored = true;
     }
-    return (isIgnored || !isDenied) && this.#deps.rest?.mayRead?.(topic) === true;
+    return (isIgnored || !isDenied) && this.#deps.aclPermissions?.mayRead?.(topic) === true;
   }
 }
 

@@ -39,12 +39,12 @@ export interface BufferedClient {
   readonly handlers: PacketHandlers;
   readonly subscriptions: () => Iterable<SubscribeAttempt>;
   /** Called after filters were authorized, which may change the topics that the client can read. */
-  readonly onRulings: () => void;
+  readonly onFiltersAuthorized: () => void;
   /** Called if the authorizer has failed. It MUST end the connection. */
   readonly onFailure: () => void;
 }
 
-interface HeldPacket {
+interface BufferedPacket {
   readonly bytes: Uint8Array;
   /** True if `bytes` is only the start of a packet above the size limit. */
   readonly isLarge: boolean;
@@ -75,12 +75,12 @@ export class BufferingConnection implements PacketConnection {
   readonly certificate: PacketConnection['certificate'];
   readonly #deps: BufferingConnectionDeps;
   readonly #aliases: IncomingAliases;
-  readonly #held: HeldPacket[] = [];
-  readonly #onDue = (): void => {
-    this.excuseSilence(false);
+  readonly #buffer: BufferedPacket[] = [];
+  readonly #onThrottleEnded = (): void => {
+    this.suspendIdleTimeout(false);
     this.#resume();
   };
-  #heldBytes = 0;
+  #bufferedBytes = 0;
   #client: BufferedClient | undefined;
   #state: 'ready' | 'throttled' | 'asking' | 'waiting' | 'over' = 'ready';
   /** The callback of `finish`. Set from the close of the connection until the buffer is empty. */
@@ -106,7 +106,7 @@ export class BufferingConnection implements PacketConnection {
   }
 
   get hasBacklog(): boolean {
-    return this.#held.length > 0 || this.#deps.connection.hasBacklog;
+    return this.#buffer.length > 0 || this.#deps.connection.hasBacklog;
   }
 
   open(client: BufferedClient): void {
@@ -126,16 +126,21 @@ export class BufferingConnection implements PacketConnection {
       return 'more';
     }
     // Reading cannot be paused after an oversized packet, so a full buffer ends the connection.
-    if (isLarge && this.#state === 'throttled' && this.#heldBytes >= heldBytesMax) {
+    if (isLarge && this.#state === 'throttled' && this.#bufferedBytes >= bufferedBytesMax) {
       this.#client?.handlers.onFault('too-large');
       return 'stop';
     }
-    const isNext = asked === undefined && this.#state === 'ready' && !isLarge;
-    if (isNext && this.#admit(bytes)) return this.#deliver(bytes, false);
-    this.#held.push({ bytes: Uint8Array.from(bytes), isLarge, isCounted: isNext || isLarge, isPrepared: isLarge });
-    this.#heldBytes += bytes.length;
-    this.#deps.count(heldCost);
-    this.#passOn();
+    const canBypassBuffer = asked === undefined && this.#state === 'ready' && !isLarge;
+    if (canBypassBuffer && this.#chargeThrottle(bytes)) return this.#deliver(bytes, false);
+    this.#buffer.push({
+      bytes: Uint8Array.from(bytes),
+      isLarge,
+      isCounted: canBypassBuffer || isLarge,
+      isPrepared: isLarge,
+    });
+    this.#bufferedBytes += bytes.length;
+    this.#deps.count(packetHeapCost);
+    this.#deliverBuffered();
     return this.#hasCapacity ? 'more' : 'wait';
   }
 
@@ -144,8 +149,8 @@ export class BufferingConnection implements PacketConnection {
     this.#onDone = onDone;
     // A closed connection no longer counts towards the listener's connection limit, so nothing would bound such
     // buffers. Charge their bytes to the heap guard, which limits the memory of each login.
-    if (this.#held.length > 0 && this.#deps.throttle !== undefined) this.#deps.count(this.#heldBytes);
-    this.#settle();
+    if (this.#buffer.length > 0 && this.#deps.throttle !== undefined) this.#deps.count(this.#bufferedBytes);
+    this.#finishIfDone();
   }
 
   /**
@@ -165,7 +170,7 @@ export class BufferingConnection implements PacketConnection {
 
   dropBacklog(): void {
     this.#deps.connection.dropBacklog();
-    if (this.#held.length > 0) this.#dropBuffered();
+    if (this.#buffer.length > 0) this.#dropBuffered();
   }
 
   admit(limits: PacketLimits): void {
@@ -180,8 +185,8 @@ export class BufferingConnection implements PacketConnection {
    * Suspends or resumes the keep-alive timeout, so that a client is not disconnected for a delay that the broker
    * causes.
    */
-  excuseSilence(isExcused: boolean): void {
-    this.#deps.connection.excuseSilence(isExcused);
+  suspendIdleTimeout(isExcused: boolean): void {
+    this.#deps.connection.suspendIdleTimeout(isExcused);
   }
 
   send(packet: Uint8Array): void {
@@ -199,25 +204,25 @@ export class BufferingConnection implements PacketConnection {
   }
 
   get #hasCapacity(): boolean {
-    if (this.#held.length > 0 && this.#deps.throttle?.hasCapacity === false) return false;
-    return this.#held.length < heldMax && this.#heldBytes < heldBytesMax;
+    if (this.#buffer.length > 0 && this.#deps.throttle?.hasCapacity === false) return false;
+    return this.#buffer.length < heldMax && this.#bufferedBytes < bufferedBytesMax;
   }
 
   /** Stops for good, and reports each buffered PUBLISH (packet type 3) as dropped. */
   #stop(): void {
     this.#state = 'over';
     this.#deps.throttle?.cancelWait();
-    for (const { bytes } of this.#held) if ((bytes[0] ?? 0) >> 4 === 3) this.#deps.onDropped();
-    this.#deps.count(-heldCost * this.#held.length);
-    this.#held.length = 0;
-    this.#settle();
+    for (const { bytes } of this.#buffer) if ((bytes[0] ?? 0) >> 4 === 3) this.#deps.onDropped();
+    this.#deps.count(-packetHeapCost * this.#buffer.length);
+    this.#buffer.length = 0;
+    this.#finishIfDone();
   }
 
   /** Charges a packet to the throttle. Returns false if it must wait. */
-  #admit(bytes: Uint8Array): boolean {
-    if (this.#deps.throttle?.admit(bytes, this.#onDue) !== false) return true;
+  #chargeThrottle(bytes: Uint8Array): boolean {
+    if (this.#deps.throttle?.admit(bytes, this.#onThrottleEnded) !== false) return true;
     this.#state = 'throttled';
-    this.excuseSilence(true);
+    this.suspendIdleTimeout(true);
     return false;
   }
 
@@ -231,7 +236,7 @@ export class BufferingConnection implements PacketConnection {
 
   /** Drops all buffered packets except a final DISCONNECT, which decides whether the will is published. */
   #dropBuffered(): void {
-    const last = this.#held.at(-1);
+    const last = this.#buffer.at(-1);
     // 0xe0 is the first byte of a DISCONNECT.
     if (last?.bytes[0] === 0xe0) this.#deliver(last.bytes, last.isLarge);
     this.#stop();
@@ -239,28 +244,28 @@ export class BufferingConnection implements PacketConnection {
 
   #resume(): void {
     this.#state = 'ready';
-    this.#passOn();
+    this.#deliverBuffered();
     if (this.#hasCapacity) this.#deps.connection.proceed();
-    this.#settle();
+    this.#finishIfDone();
   }
 
   /**
    * After `finish`, calls its callback once the buffer is empty. Drops the buffer first if the throttle would delay it
    * for too long.
    */
-  #settle(): void {
+  #finishIfDone(): void {
     const onDone = this.#onDone;
     if (onDone !== undefined && this.#deps.throttle?.isFarBehind === true) return this.#dropBuffered();
-    if (this.#held.length > 0) return;
+    if (this.#buffer.length > 0) return;
     this.#onDone = undefined;
     onDone?.();
   }
 
-  #passOn(): void {
+  #deliverBuffered(): void {
     const client = this.#client;
     if (client === undefined) return;
-    for (let next = this.#held[0]; next !== undefined && this.#state === 'ready'; next = this.#held[0]) {
-      const mayPass = next.isCounted || this.#admit(next.bytes);
+    for (let next = this.#buffer[0]; next !== undefined && this.#state === 'ready'; next = this.#buffer[0]) {
+      const mayPass = next.isCounted || this.#chargeThrottle(next.bytes);
       next.isCounted = true;
       if (!mayPass) return;
       const prepared = next.isPrepared ? undefined : this.#prepare(next.bytes, client);
@@ -270,9 +275,9 @@ export class BufferingConnection implements PacketConnection {
         void prepared.then((isPrepared) => this.#onPrepared(isPrepared, client));
         return;
       }
-      this.#held.shift();
-      this.#deps.count(-heldCost);
-      this.#heldBytes -= next.bytes.length;
+      this.#buffer.shift();
+      this.#deps.count(-packetHeapCost);
+      this.#bufferedBytes -= next.bytes.length;
       this.#deliver(next.bytes, next.isLarge);
     }
   }
@@ -302,7 +307,7 @@ export class BufferingConnection implements PacketConnection {
       // Stay synchronous without a request. Otherwise many such packets would run as microtasks and starve the event
       // loop.
       if (requested.length === 0) return undefined;
-      return asked.prepareFilters(requested, client.subscriptions()).finally(client.onRulings);
+      return asked.prepareFilters(requested, client.subscriptions()).finally(client.onFiltersAuthorized);
     }
     if (packet.kind !== 'publish') return undefined;
     const resolved = this.#aliases.resolve(packet);
@@ -316,6 +321,6 @@ export class BufferingConnection implements PacketConnection {
 }
 
 /** Heap cost of a buffered packet, without its bytes. */
-const heldCost = 256;
+const packetHeapCost = 256;
 const heldMax = 1000;
-const heldBytesMax = 262_144;
+const bufferedBytesMax = 262_144;

@@ -43,9 +43,9 @@ export class ChangedAccounts {
    * node's version may then be outdated, and must not end a session.
    */
   findPermissions([user, permissionsHash]: ChangedAccount): SessionRights | undefined {
-    const isKnown = this.#access.accounts.has(user) && this.#hashOf(user) === permissionsHash;
+    const isSameVersion = this.#access.accounts.has(user) && this.#hashOf(user) === permissionsHash;
     // `translates-tenants` states that the caller maps a tenant's names itself, so accounts of tenants are accepted.
-    return isKnown ? this.#access.principalOf(user, 'translates-tenants') : undefined;
+    return isSameVersion ? this.#access.principalOf(user, 'translates-tenants') : undefined;
   }
 
   #hashOf(user: string): number {

@@ -134,7 +134,7 @@ export class ClientGate {
   authenticate(attempt: ConnectAttempt): Verdict | Promise<Verdict> {
     if (this.#isDenied(attempt)) return banned;
     if (this.verifiesUsers && attempt.password !== undefined) {
-      return this.#guard(attempt, () => this.#runLogins(attempt));
+      return this.#limitFailures(attempt, () => this.#runLogins(attempt));
     }
     return this.verifiesUsers ? this.#runLogins(attempt) : this.#complete(admitted, attempt, this.revocations.count);
   }
@@ -145,16 +145,16 @@ export class ClientGate {
     const begin = Object.hasOwn(authMethods, method) ? authMethods[method] : undefined;
     if (begin === undefined) return undefined;
     let exchange: BrokerAuthExchange | undefined;
-    const since = this.revocations.count;
+    const revocationCount = this.revocations.count;
     return async (data) => {
       if (this.#isDenied(attempt)) return banned;
       // The limit recognises a repeated attempt by its password. Here the secret is in the exchange, so omit the
       // password.
-      const step = await this.#guard({ ...attempt, password: undefined }, () =>
+      const step = await this.#limitFailures({ ...attempt, password: undefined }, () =>
         callExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log),
       );
       if (step.kind === 'continue') return step;
-      return { ...this.#completeHook(step, attempt, since), ...('data' in step && { data: step.data }) };
+      return { ...this.#completeHook(step, attempt, revocationCount), ...('data' in step && { data: step.data }) };
     };
   }
 
@@ -170,7 +170,7 @@ export class ClientGate {
   }
 
   /** Runs a credential check under the limit for failed attempts. */
-  #guard<Result>(attempt: ConnectAttempt, check: () => Promise<Result>): Promise<Result | ThrottledLogin> {
+  #limitFailures<Result>(attempt: ConnectAttempt, check: () => Promise<Result>): Promise<Result | ThrottledLogin> {
     const { guesses, mayBeToken, findsSecretsByUser = false } = this.#deps;
     if (guesses === undefined) return check();
     const hidesAccount = mayBeToken?.(attempt.user ?? '');
@@ -178,30 +178,36 @@ export class ClientGate {
   }
 
   async #runLogins(attempt: ConnectAttempt): Promise<Verdict> {
-    const since = this.revocations.count;
+    const revocationCount = this.revocations.count;
     for (const login of this.#deps.logins ?? []) {
       const result = await callLogin(login, attempt, this.#log);
       if (result.kind === 'next') continue;
       const isHook = this.#deps.hooks?.has(login) === true;
-      return isHook ? this.#completeHook(result, attempt, since) : this.#complete(result, attempt, since);
+      return isHook
+        ? this.#completeHook(result, attempt, revocationCount)
+        : this.#complete(result, attempt, revocationCount);
     }
-    return unknown;
+    return badCredentials;
   }
 
   /**
    * Like `#complete`, but ignores revocations that the application itself made during the login. Otherwise a hook that
    * renews the secret at each login would admit nobody.
    */
-  #completeHook(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, since: number): Verdict {
+  #completeHook(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, revocationCount: number): Verdict {
     if (admission.kind === 'refused') return admission;
-    return this.#complete(admission, attempt, this.revocations.afterHook(admission.user ?? attempt.user ?? '', since));
+    return this.#complete(
+      admission,
+      attempt,
+      this.revocations.afterHook(admission.user ?? attempt.user ?? '', revocationCount),
+    );
   }
 
   /**
-   * Turns the result of a login into the verdict. `since` is `revocations.count` from before the login began, so that a
+   * Turns the result of a login into the verdict. `revocationCount` is `revocations.count` from before the login began, so that a
    * revocation during the check is noticed.
    */
-  #complete(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, since: number): Verdict {
+  #complete(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, revocationCount: number): Verdict {
     if (admission.kind === 'refused') return admission;
     const { clientId, remote, user: claimed } = attempt;
     const { user = claimed, untilMs } = admission;
@@ -209,13 +215,13 @@ export class ClientGate {
     const tenant = 'principal' in admission ? admission.principal.scope.tenant?.name : undefined;
     if (this.denyList.denies({ clientId: toClusterName(tenant, clientId), user, remote })) return banned;
     // The login has already expired. `majorityMs` is the wall time on which most nodes agree.
-    if (untilMs !== undefined && untilMs <= majorityMs(this.#deps.clock)) return unknown;
+    if (untilMs !== undefined && untilMs <= majorityMs(this.#deps.clock)) return badCredentials;
     const names = { clientId, user, remote };
     const permissions = 'principal' in admission ? undefined : this.#findAuthorizerPermissions(admission, names);
     const principal =
       'principal' in admission
         ? admission.principal
-        : this.#toPrincipal({ ...permissions?.permissions, ...admission }, names, since);
+        : this.#toPrincipal({ ...permissions?.permissions, ...admission }, names, revocationCount);
     // The login was changed during the check. The client's next attempt is checked against the new one.
     if (principal.revoked.cancelled) return { kind: 'refused', reason: 'unavailable' };
     // Fast path: most logins add nothing, and the spread below is slow when thousands of clients connect together.
@@ -233,10 +239,10 @@ export class ClientGate {
   ): AuthorizerPermissions | undefined {
     const { authorizer, clock, defaultPermissions } = this.#deps;
     if (authorizer === undefined || (mayPublish !== undefined && maySubscribe !== undefined)) return undefined;
-    return new AuthorizerPermissions({ clock, authorizer, client, rest: defaultPermissions?.(client) });
+    return new AuthorizerPermissions({ clock, authorizer, client, aclPermissions: defaultPermissions?.(client) });
   }
 
-  #toPrincipal(grant: BrokerGrant, names: ClientNames, since: number): Principal {
+  #toPrincipal(grant: BrokerGrant, names: ClientNames, revocationCount: number): Principal {
     const { packetsPerSecondMax, bytesPerSecondMax, pass } = grant;
     const { user } = names;
     const principal = new Principal({
@@ -246,7 +252,7 @@ export class ClientGate {
         quotas: { packetsPerSecondMax, bytesPerSecondMax },
       }),
       ...(user !== undefined &&
-        this.verifiesUsers && { revoked: this.revocations.signalOf(user, since, pass?.secretSinceMs) }),
+        this.verifiesUsers && { revoked: this.revocations.signalOf(user, revocationCount, pass?.secretSinceMs) }),
     });
     return attachPass(principal, pass);
   }
@@ -263,7 +269,7 @@ function findClaimedTenant(user = ''): string | undefined {
 
 const admitted: BrokerAdmission = { kind: 'admitted' };
 const banned: Verdict = { kind: 'refused', reason: 'banned' };
-const unknown: Verdict = { kind: 'refused', reason: 'bad-credentials' };
+const badCredentials: Verdict = { kind: 'refused', reason: 'bad-credentials' };
 
 /**
  * Delays clients that reconnect in a loop. It counts by client id and host, so nobody can slow down a client from
@@ -273,7 +279,7 @@ class ReconnectDelays {
   readonly #perMinuteMax: number;
   /** Attempts in the current minute. The key is a hash, because client ids can be long. */
   readonly #counts = new Map<number, number>();
-  #since = Number.NEGATIVE_INFINITY;
+  #windowStartMs = Number.NEGATIVE_INFINITY;
 
   /** A `perMinuteMax` of 0 disables the delays. */
   constructor(perMinuteMax: number) {
@@ -283,8 +289,8 @@ class ReconnectDelays {
   /** Counts an attempt. Returns how many milliseconds it has to wait. */
   take(clientId: string, remote: string, now: MonotonicMs): number {
     if (this.#perMinuteMax === 0) return 0;
-    if (now - this.#since >= 60_000 || this.#counts.size >= clientsMax) {
-      this.#since = now;
+    if (now - this.#windowStartMs >= 60_000 || this.#counts.size >= clientsMax) {
+      this.#windowStartMs = now;
       this.#counts.clear();
     }
     // The port is cut off the address. The shift keeps the key a small integer, which needs no heap allocation.

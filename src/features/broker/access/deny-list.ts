@@ -47,7 +47,7 @@ export class DenyList {
   readonly #clock: Pick<Clock, 'wallMs'>;
   readonly #records = new Map<string, DenyRecord>();
   /** Matchers for patterns and IP ranges, by key. They are tried one by one. */
-  readonly #tests = new Map<string, (client: DeniedClient, ip: bigint | undefined) => boolean>();
+  readonly #matchers = new Map<string, (client: DeniedClient, ip: bigint | undefined) => boolean>();
   #digest = 0;
 
   constructor(clock: Pick<Clock, 'wallMs'>) {
@@ -106,7 +106,7 @@ export class DenyList {
     const earlier = this.#records.get(denyKey(record));
     // The new record must win even if the earlier one came from a node whose clock is ahead.
     if (earlier !== undefined) return { ...record, changedMs: Math.max(record.changedMs, earlier.changedMs + 1) };
-    if (this.#records.size < recordsMax && (this.#tests.size < testsMax || findTest(record) === undefined)) {
+    if (this.#records.size < recordsMax && (this.#matchers.size < testsMax || createMatcher(record) === undefined)) {
       return record;
     }
     throw new ClusterError(
@@ -121,44 +121,44 @@ export class DenyList {
     const earlier = this.#records.get(key);
     if (earlier === undefined ? this.#isOutdated(record) : !isLater(record, earlier)) return false;
     this.#records.set(key, record);
-    if (earlier !== undefined) this.#toggle(earlier);
-    this.#toggle(record);
-    const test = this.#mayApply(record) ? findTest(record) : undefined;
-    if (test === undefined) this.#tests.delete(key);
-    else this.#tests.set(key, test);
+    if (earlier !== undefined) this.#toggleInDigest(earlier);
+    this.#toggleInDigest(record);
+    const test = this.#mayApply(record) ? createMatcher(record) : undefined;
+    if (test === undefined) this.#matchers.delete(key);
+    else this.#matchers.set(key, test);
     return true;
   }
 
   /** Removes rules that ended long ago, and returns their keys. */
   sweep(): readonly string[] {
     const keys: string[] = [];
-    for (const key of this.#tests.keys()) if (!this.#mayApply(this.#records.get(key))) this.#tests.delete(key);
+    for (const key of this.#matchers.keys()) if (!this.#mayApply(this.#records.get(key))) this.#matchers.delete(key);
     for (const [key, record] of this.#records) {
       if (!this.#isOutdated(record)) continue;
       this.#records.delete(key);
-      this.#toggle(record);
+      this.#toggleInDigest(record);
       keys.push(key);
     }
     return keys;
   }
 
   /**
-   * Whether a record for which `counts` is true matches the client. A single address is a range with 0 free bits, so
+   * Whether a record for which `isRelevant` is true matches the client. A single address is a range with 0 free bits, so
    * its key ends in `/0`.
    */
-  #matches(client: DeniedClient, counts: (record: DenyRecord | undefined) => boolean): boolean {
+  #matches(client: DeniedClient, isRelevant: (record: DenyRecord | undefined) => boolean): boolean {
     const { clientId, user, remote } = client;
-    const has = (key: string): boolean => counts(this.#records.get(key));
+    const has = (key: string): boolean => isRelevant(this.#records.get(key));
     if (has(denyKey({ by: 'client', value: clientId }))) return true;
     if (user !== undefined && has(denyKey({ by: 'user', value: user }))) return true;
     const ip = findRemoteIp(remote);
     if (has(`address ${ip}/0`)) return true;
-    for (const [key, test] of this.#tests) if (test(client, ip) && has(key)) return true;
+    for (const [key, test] of this.#matchers) if (test(client, ip) && has(key)) return true;
     return false;
   }
 
   /** Adds a record to the digest, or removes it again, by XOR. */
-  #toggle(record: DenyRecord): void {
+  #toggleInDigest(record: DenyRecord): void {
     this.#digest ^= hashText(JSON.stringify(record));
   }
 
@@ -194,11 +194,11 @@ export function denyKey({ by, value }: DenyTarget): string {
 }
 
 /** Validates an untrusted record. Throws `invalid-options`. */
-export function readDenyRecord(given: unknown): DenyRecord {
+export function readDenyRecord(input: unknown): DenyRecord {
   const [value, untilMs, reason, changedMs] = ['value', 'untilMs', 'reason', 'changedMs'].map((name) =>
-    readField(given, name),
+    readField(input, name),
   );
-  const by = kinds.find((kind) => kind === readField(given, 'by'));
+  const by = kinds.find((kind) => kind === readField(input, 'by'));
   if (by === undefined) throw entryError(`by is one of ${kinds.join(', ')}`);
   if (!isText(value)) throw entryError('the value is a string of 1 to 1024 characters');
   if (by === 'address' && findIpRange(value) === undefined) {
@@ -240,14 +240,17 @@ function isLater(record: DenyRecord, other: DenyRecord): boolean {
 /**
  * Creates the matcher for a pattern or an IP range. Returns `undefined` for an exact target, which is found by its key.
  */
-function findTest({ by, value }: DenyTarget): ((client: DeniedClient, ip: bigint | undefined) => boolean) | undefined {
+function createMatcher({
+  by,
+  value,
+}: DenyTarget): ((client: DeniedClient, ip: bigint | undefined) => boolean) | undefined {
   const parts = value.split('*');
   // A pattern matches the clients of a tenant only if it names that tenant.
-  const named = findTenant(value) ?? (by === 'user-pattern' ? readLoginName(value).tenant : undefined);
-  const reaches = (clientId: string): boolean => (findTenant(clientId) ?? named) === named;
-  if (by === 'client-pattern') return ({ clientId }) => reaches(clientId) && matchesParts(parts, clientId);
+  const patternTenant = findTenant(value) ?? (by === 'user-pattern' ? readLoginName(value).tenant : undefined);
+  const isInScope = (clientId: string): boolean => (findTenant(clientId) ?? patternTenant) === patternTenant;
+  if (by === 'client-pattern') return ({ clientId }) => isInScope(clientId) && matchesParts(parts, clientId);
   if (by === 'user-pattern') {
-    return ({ clientId, user }) => user !== undefined && reaches(clientId) && matchesParts(parts, user);
+    return ({ clientId, user }) => user !== undefined && isInScope(clientId) && matchesParts(parts, user);
   }
   const range = by === 'address' ? findIpRange(value) : undefined;
   return range === undefined || range.freeBits === 0n ? undefined : (_client, ip) => isInRange(ip, range);
@@ -257,11 +260,11 @@ function findTest({ by, value }: DenyTarget): ((client: DeniedClient, ip: bigint
  * Matches a wildcard pattern, split at its stars, in one pass. With a regular expression, a crafted client id could
  * take very long.
  */
-function matchesParts([first = '', ...rest]: readonly string[], text: string): boolean {
-  const last = rest.pop();
+function matchesParts([first = '', ...middle]: readonly string[], text: string): boolean {
+  const last = middle.pop();
   if (last === undefined || !text.startsWith(first)) return text === first;
   let at = first.length;
-  for (const part of rest) {
+  for (const part of middle) {
     const found = text.indexOf(part, at);
     if (found < 0) return false;
     at = found + part.length;

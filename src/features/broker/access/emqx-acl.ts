@@ -53,21 +53,24 @@ const actions: ReadonlyMap<string | undefined, TopicRule['action']> = new Map([
 
 function readRule(term: Term): EmqxRule {
   const items = term.kind === 'tuple' ? term.items : [];
-  const [permission = term, who, what, topics] = items;
+  const [permission = term, who, actionTerm, topics] = items;
   const allows = atomOf(permission) === 'allow';
   if (items.length > 0 && !allows && atomOf(permission) !== 'deny') throw termError(permission, 'allow or deny');
   if (items.length === 2 && atomOf(who) === 'all') {
     return { isFor: () => true, rules: [{ allows, action: 'all', levels: ['#'], match: 'any' }] };
   }
-  if (who === undefined || what === undefined || topics === undefined || items.length > 4) {
+  if (who === undefined || actionTerm === undefined || topics === undefined || items.length > 4) {
     throw lineError(term.line, '{PERMISSION, WHO, ACTION, [TOPICS]}, {allow, all} or {deny, all}');
   }
-  const action = actions.get(atomOf(what));
+  const action = actions.get(atomOf(actionTerm));
   if (action === undefined) {
-    throw termError(what, `publish, subscribe or all${what.kind === 'tuple' ? ' without qos and retain' : ''}`);
+    throw termError(
+      actionTerm,
+      `publish, subscribe or all${actionTerm.kind === 'tuple' ? ' without qos and retain' : ''}`,
+    );
   }
   const rules = (topics.kind === 'list' ? topics.items : [topics]).map((topic) => readTopic(topic, allows, action));
-  return { isFor: readWho(who), rules };
+  return { isFor: readClientCondition(who), rules };
 }
 
 function readTopic(term: Term, allows: boolean, action: TopicRule['action']): TopicRule {
@@ -86,7 +89,7 @@ function readTopic(term: Term, allows: boolean, action: TopicRule['action']): To
   return { allows, action, levels, match: isExact ? 'exact' : 'whole' };
 }
 
-function readWho(term: Term): EmqxRule['isFor'] {
+function readClientCondition(term: Term): EmqxRule['isFor'] {
   if (atomOf(term) === 'all') return () => true;
   const [tag, value] = pairOf(term);
   if (tag === 'user' || tag === 'username') {
@@ -100,7 +103,7 @@ function readWho(term: Term): EmqxRule['isFor'] {
   if (tag === 'ipaddr') return readAddresses([value]);
   if (tag === 'ipaddrs' && value.kind === 'list') return readAddresses(value.items);
   if ((tag === 'and' || tag === 'or') && value.kind === 'list') {
-    const parts = value.items.map(readWho);
+    const parts = value.items.map(readClientCondition);
     return (client) => parts[tag === 'and' ? 'every' : 'some']((isFor) => isFor(client));
   }
   throw termError(term, "all, or a pair with username, clientid, ipaddr, ipaddrs, 'and' or 'or'");

@@ -54,7 +54,7 @@ class GroupsCheck {
   readonly #broker: LabelReaders;
   readonly #slices: SliceQueue;
   /** Counts steps (one by default), and returns true when the current time slice is used up. */
-  readonly #isFull = countSteps(stepsPerSlice);
+  readonly #isSliceUsedUp = countSteps(stepsPerSlice);
   /** Cancels the scheduled pass. It stays set until the pass has ended. */
   #cancel: CancelTimer | undefined;
   #changes = 0;
@@ -79,7 +79,7 @@ class GroupsCheck {
   async #pass(): Promise<void> {
     const changes = this.#changes;
     for (const client of this.#broker.clients) {
-      if (this.#isFull()) await this.#slices.awaitTurn();
+      if (this.#isSliceUsedUp()) await this.#slices.awaitTurn();
       if (this.#isStopped) return;
       const { member } = client;
       if (member?.principal.scope.devices?.selectors.some(isLabelSelector) === true) await this.#check(client, member);
@@ -89,21 +89,21 @@ class GroupsCheck {
   }
 
   async #check(client: CheckedClient, { principal, subscriptions, unsubscribe }: GroupMember): Promise<void> {
-    const waits: Promise<unknown>[] = [];
-    let hasLost = false;
-    for (const one of subscriptions.values()) {
-      if (one.group !== undefined && !principal.allows('mqtt-subscribe', one)) {
-        hasLost = true;
-        waits.push(unsubscribe(one.text) ?? Promise.resolve());
+    const unsubscribes: Promise<unknown>[] = [];
+    let hasLostFilter = false;
+    for (const subscription of subscriptions.values()) {
+      if (subscription.group !== undefined && !principal.allows('mqtt-subscribe', subscription)) {
+        hasLostFilter = true;
+        unsubscribes.push(unsubscribe(subscription.text) ?? Promise.resolve());
       }
       // Wait in between, because many outstanding requests would fill the node's outbox.
-      if (waits.length >= stepsPerSlice) await Promise.all(waits.splice(0));
-      if (this.#isFull()) await this.#slices.awaitTurn();
+      if (unsubscribes.length >= stepsPerSlice) await Promise.all(unsubscribes.splice(0));
+      if (this.#isSliceUsedUp()) await this.#slices.awaitTurn();
       if (this.#isStopped) return;
     }
-    if (!hasLost) return;
+    if (!hasLostFilter) return;
     const steps = stepsPerClose + subscriptions.size;
     client.close(codes.notAuthorized, 'the device of its shared subscription has lost a label');
-    if (this.#isFull(steps)) await this.#slices.awaitTurn();
+    if (this.#isSliceUsedUp(steps)) await this.#slices.awaitTurn();
   }
 }

@@ -31,11 +31,11 @@ export async function openHttpAuthorizer(options: AuthorizerOptions, deps: Login
     });
     try {
       const signal = AbortSignal.timeout(timeoutMs);
-      const ruling = readDecision(
+      const decision = readDecision(
         await http.request({ ...urlToRequest(url, headers, tls()), method: 'POST', body, signal }),
       );
-      count(ruling);
-      return ruling;
+      count(decision);
+      return decision;
     } catch (error) {
       count('failed');
       log.error('the authorizer failed, so an MQTT client is disconnected', { clientId, remote, error });

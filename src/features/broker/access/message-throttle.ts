@@ -16,13 +16,14 @@ export interface ThrottleDeps {
 
 /** Minimum wait for a tenant's time slice that is reported as throttling. Shorter waits occur in every burst. */
 const reportedWaitMs = 200;
-const behindReason = 'its tenant sends more than its rules, streams and bridges take; its rules may lack steps';
+const tenantThrottledReason =
+  'its tenant sends more than its rules, streams and bridges take; its rules may lack steps';
 /** Number of short pauses that are combined into one, because a timer for each would be too expensive. */
 const joinedPausesMax = 16;
 /** A pause of at least this length is never combined with later ones. */
 const joinedPauseMs = 100;
 /** Minimum interval between pings that bypass the throttle. It is half of the shortest keep-alive period. */
-const freePingMs = 500;
+const pingBypassIntervalMs = 500;
 /**
  * Maximum wait for the messages of a closed connection. Backpressure cannot slow down clients that publish and close
  * immediately, so they need this limit.
@@ -48,7 +49,7 @@ export class MessageThrottle {
    */
   #skippedDeliveriesMax = 0;
   /** Number of short pauses that were skipped since the last real one. */
-  #pausesOwed = 0;
+  #skippedPauses = 0;
   #pingAtMs = -Infinity;
 
   constructor(deps: ThrottleDeps) {
@@ -78,7 +79,9 @@ export class MessageThrottle {
   findPingResponse(packet: Uint8Array): Uint8Array | undefined {
     const { clock, traffic } = this.#deps.context;
     // 0xc0 is the first byte of a PINGREQ.
-    if (packet[0] !== 0xc0 || packet.length !== 2 || clock.now() - this.#pingAtMs < freePingMs) return undefined;
+    if (packet[0] !== 0xc0 || packet.length !== 2 || clock.now() - this.#pingAtMs < pingBypassIntervalMs) {
+      return undefined;
+    }
     this.#pingAtMs = clock.now();
     traffic.bytesIn += packet.length;
     traffic.bytesOut += pingresp.length;
@@ -95,8 +98,8 @@ export class MessageThrottle {
     const waitMs = isCounted ? holding.usage.spendMessage(holding.payer) : 0;
     if (waitMs === 0) return type !== 3 || this.#takeTurn(onDue);
     // A timer for each message would cost more than the message, so only every 16th short pause is actually made.
-    this.#pausesOwed = waitMs < joinedPauseMs ? (this.#pausesOwed + 1) % joinedPausesMax : 0;
-    if (this.#pausesOwed > 0) return type !== 3 || this.#takeTurn(onDue);
+    this.#skippedPauses = waitMs < joinedPauseMs ? (this.#skippedPauses + 1) % joinedPausesMax : 0;
+    if (this.#skippedPauses > 0) return type !== 3 || this.#takeTurn(onDue);
     this.#wait(waitMs, onDue);
     return false;
   }
@@ -139,19 +142,21 @@ export class MessageThrottle {
     const { context, tenant, clientId } = this.#deps;
     if (tenant === undefined) return true;
     const turns = tenantTurnsOf(context.clock);
-    if (!turns.isUsedUp(tenant) || turns.countOf(tenant) < this.#skippedDeliveriesMax) {
+    if (!turns.mustWait(tenant) || turns.countOf(tenant) < this.#skippedDeliveriesMax) {
       // Count a message even if it has no receivers. Otherwise all waiting messages would pass in one time slice.
       turns.count(tenant, 1);
       return true;
     }
     const sinceMs = context.clock.now();
-    const pass = (): void => {
+    const resume = (): void => {
       this.#pause = undefined;
-      if (context.clock.now() - sinceMs >= reportedWaitMs) context.reports.add('throttled', clientId, behindReason);
+      if (context.clock.now() - sinceMs >= reportedWaitMs) {
+        context.reports.add('throttled', clientId, tenantThrottledReason);
+      }
       turns.count(tenant, 1);
       onDue();
     };
-    this.#pause = { untilMs: sinceMs, cancel: turns.wait(tenant, pass), pass };
+    this.#pause = { untilMs: sinceMs, cancel: turns.wait(tenant, resume), pass: resume };
     return false;
   }
 }

@@ -62,8 +62,8 @@ export async function openGates(
     const kinds = access.logins.flatMap((login) => (typeof login === 'function' ? [] : login.kind));
     for (const login of access.logins) {
       // A token login is not shared, because its permissions depend on the listener's other logins.
-      const isOwn = typeof login !== 'function' && tokenKinds.includes(login.kind);
-      if (isOwn || !logins.has(login)) logins.set(login, await openLogin(login, deps, kinds));
+      const isTokenLogin = typeof login !== 'function' && tokenKinds.includes(login.kind);
+      if (isTokenLogin || !logins.has(login)) logins.set(login, await openLogin(login, deps, kinds));
     }
     if (authorizer !== undefined && !authorizers.has(authorizer)) {
       authorizers.set(authorizer, await openHttpAuthorizer(authorizer, deps));
@@ -107,8 +107,11 @@ function createTokenTest(
 ): Pick<LoginDeps, 'addUsers'> & Pick<ClientGateDeps, 'mayBeToken'> {
   const logins = listeners.flatMap((listener) => listener.access.logins);
   if (!logins.some((login) => typeof login !== 'function' && tokenKinds.includes(login.kind))) return {};
-  const lists = [(user: string): boolean => access.accounts.has(user)];
-  return { addUsers: (has) => void lists.push(has), mayBeToken: (user) => !lists.some((has) => has(user)) };
+  const knownUserTests = [(user: string): boolean => access.accounts.has(user)];
+  return {
+    addUsers: (has) => void knownUserTests.push(has),
+    mayBeToken: (user) => !knownUserTests.some((has) => has(user)),
+  };
 }
 
 function warnOfLoginsWithoutRules(listeners: BrokerSettings['listeners'], logger: Logger): void {

@@ -11,7 +11,7 @@ import { findTenant, readLoginName, toOwnName } from '../../../base/tenant-names
  */
 export class OwnedNames {
   readonly #byUser: ReadonlyMap<string, readonly string[]>;
-  readonly #others: readonly string[] | undefined;
+  readonly #unreservedPatterns: readonly string[] | undefined;
   readonly #isTenant: (name: string) => boolean;
 
   constructor(
@@ -20,7 +20,7 @@ export class OwnedNames {
   ) {
     this.#isTenant = isTenant;
     this.#byUser = new Map(Object.entries(byUser));
-    this.#others = others;
+    this.#unreservedPatterns = others;
   }
 
   allows(user: string | undefined, name: string): boolean {
@@ -28,7 +28,7 @@ export class OwnedNames {
     for (const [owner, patterns] of this.#byUser) {
       if (matchesSome(patterns, owner, name) && this.#tenantOf(owner) === this.#tenantOf(user)) return false;
     }
-    return this.#others === undefined || matchesSome(this.#others, user, name);
+    return this.#unreservedPatterns === undefined || matchesSome(this.#unreservedPatterns, user, name);
   }
 
   #tenantOf(user = ''): string | undefined {
@@ -54,12 +54,12 @@ function matchesSome(patterns: readonly string[] | undefined, user: string | und
 }
 
 /** Matches a name against a wildcard pattern that was split at its stars. */
-export function matchesWildcardParts([first = '', ...rest]: readonly string[], name: string): boolean {
-  const last = rest.pop();
+export function matchesWildcardParts([first = '', ...middle]: readonly string[], name: string): boolean {
+  const last = middle.pop();
   if (last === undefined) return name === first;
   // The position up to which the name is matched, or -1 after a mismatch.
   let at = name.startsWith(first) ? first.length : -1;
-  for (const part of rest) {
+  for (const part of middle) {
     const found = at < 0 ? -1 : name.indexOf(part, at);
     at = found < 0 ? -1 : found + part.length;
   }

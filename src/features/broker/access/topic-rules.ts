@@ -54,18 +54,18 @@ export function rulesToPermissions(rules: () => readonly TopicRule[]): Required<
  */
 type Use = 'publish' | 'subscribe' | 'share' | 'read';
 
-function applies({ allows, match, levels: own }: TopicRule, use: Use, levels: readonly string[]): boolean {
+function applies({ allows, match, levels: ruleLevels }: TopicRule, use: Use, levels: readonly string[]): boolean {
   if (match === 'any') return true;
   if (match === 'exact') {
     // A client that was allowed to subscribe to this exact filter may read its topics.
-    if (allows && use === 'read') return levelsCover(own, levels);
-    return own.length === levels.length && own.every((level, index) => level === levels[index]);
+    if (allows && use === 'read') return levelsCover(ruleLevels, levels);
+    return ruleLevels.length === levels.length && ruleLevels.every((level, index) => level === levels[index]);
   }
   // An ordinary subscription is granted if some of its topics are allowed, because `mayRead` withholds the others. So
   // an allow rule needs only to overlap the filter, while a deny rule must cover it. For a shared subscription it is
   // the reverse, because a member must be able to read every message that it takes from the group.
-  const needsAll = use === 'share' ? allows : !allows || match === 'whole';
-  return needsAll ? levelsCover(own, levels) : levelsOverlap(own, levels);
+  const mustCover = use === 'share' ? allows : !allows || match === 'whole';
+  return mustCover ? levelsCover(ruleLevels, levels) : levelsOverlap(ruleLevels, levels);
 }
 
 /**
@@ -109,8 +109,9 @@ function listsToRows(acl: unknown): readonly unknown[] {
 function rowToRule(row: unknown): TopicRule {
   const [permission, action, topic] = ['permission', 'action', 'topic'].map((name) => readField(row, name));
   // Reject EMQX's `qos` and `retain` conditions, because ignoring them would allow more than the rule says.
-  const isPlain = (readField(row, 'qos') ?? readField(row, 'retain') ?? undefined) === undefined;
-  const levels = isPlain && typeof topic === 'string' && !topic.startsWith('eq ') ? findLevels(topic) : undefined;
+  const hasNoConditions = (readField(row, 'qos') ?? readField(row, 'retain') ?? undefined) === undefined;
+  const levels =
+    hasNoConditions && typeof topic === 'string' && !topic.startsWith('eq ') ? findLevels(topic) : undefined;
   const isAction = action === 'publish' || action === 'subscribe' || action === 'all';
   if (levels !== undefined && isAction && (permission === 'allow' || permission === 'deny')) {
     return { allows: permission === 'allow', action, levels };

@@ -42,8 +42,8 @@ export class WatchedAcls {
 
   /** Loads a file, once for all listeners that use it. Rejects with `invalid-options`. */
   async open(path: string): Promise<AclPermissions> {
-    const known = this.#byPath.get(path);
-    if (known !== undefined) return known;
+    const cached = this.#byPath.get(path);
+    if (cached !== undefined) return cached;
     const { files, findBroker } = this.#deps;
     let file = readAclFile('');
     const current = (): AclFile => file;
@@ -61,11 +61,11 @@ export class WatchedAcls {
     };
     // `read` runs on every change. Ending a session deletes its messages, so the second callback does that only once
     // the file has stopped changing.
-    let settled = file;
+    let stableFile = file;
     await files.watch([path], read, () => {
-      const hasLost = findLostFilters(settled, file);
+      const hasLost = findLostFilters(stableFile, file);
       findBroker()?.endStored('session', (session) => hasLost(session) && !this.#fitsSomeListener(session));
-      settled = file;
+      stableFile = file;
     });
     this.#byPath.set(path, permissions);
     return permissions;

@@ -28,16 +28,18 @@ export function createAdmissionLayer(
   logins: Pick<LoginQueue, 'isCrowded' | 'createHandshakeQueue'>,
 ): Layer {
   const waiting = logins.createHandshakeQueue();
-  let passed = 0;
+  let startedInRotation = 0;
   const schedule = (): void => alarm.set(clock.now() + (logins.isCrowded ? crowdedCheckMs : handshakeRotationMs));
-  const mayPass = (): boolean => passed < passesPerRotation && !logins.isCrowded;
+  const mayPass = (): boolean => startedInRotation < passesPerRotation && !logins.isCrowded;
   const alarm = new Alarm(clock, () => {
-    for (passed = 0; waiting.size > 0 && mayPass(); passed += 1) waiting.take(clock.now())?.begin();
-    if (waiting.size + passed > 0) schedule();
+    for (startedInRotation = 0; waiting.size > 0 && mayPass(); startedInRotation += 1) {
+      waiting.take(clock.now())?.begin();
+    }
+    if (waiting.size + startedInRotation > 0) schedule();
   });
   return (arrival, { pass }) => {
     if (waiting.size === 0 && mayPass()) {
-      passed += 1;
+      startedInRotation += 1;
       schedule();
       return pass(arrival);
     }
@@ -54,12 +56,12 @@ export function createAdmissionLayer(
       waiting.add(client, clock.now());
       schedule();
     };
-    const forget = (): void => void waiting.delete(client);
+    const dequeue = (): void => void waiting.delete(client);
     const begin = (): void => {
-      stream.off('data', onData).off('end', forget).off('close', forget).pause().unshift(hello.view());
+      stream.off('data', onData).off('end', dequeue).off('close', dequeue).pause().unshift(hello.view());
       pass(arrival);
     };
     const client: PendingLogin = { remote, begin };
-    stream.on('data', onData).on('end', forget).on('close', forget).resume();
+    stream.on('data', onData).on('end', dequeue).on('close', dequeue).resume();
   };
 }

@@ -25,24 +25,24 @@ export class ClientQueue<Client extends { readonly remote: string }> {
   }
 
   add(client: Client, nowMs: number): void {
-    (this.#count(client, 1) > lightClientsPerSourceMax ? this.#heavy : this.#light).add(client, nowMs);
+    (this.#adjustCount(client, 1) > lightClientsPerSourceMax ? this.#heavy : this.#light).add(client, nowMs);
   }
 
   /** Removes a client, and returns whether it was in the queue. */
   delete(client: Client): boolean {
-    const wasThere = this.#light.delete(client) || this.#heavy.delete(client);
-    if (wasThere) this.#count(client, -1);
-    return wasThere;
+    const wasQueued = this.#light.delete(client) || this.#heavy.delete(client);
+    if (wasQueued) this.#adjustCount(client, -1);
+    return wasQueued;
   }
 
   take(nowMs: number): Client | undefined {
     this.#isLightTurn = this.#heavy.size === 0 || (this.#light.size > 0 && !this.#isLightTurn);
     const client = (this.#isLightTurn ? this.#light : this.#heavy).take(nowMs);
-    if (client !== undefined) this.#count(client, -1);
+    if (client !== undefined) this.#adjustCount(client, -1);
     return client;
   }
 
-  #count({ remote }: Client, change: 1 | -1): number {
+  #adjustCount({ remote }: Client, change: 1 | -1): number {
     const source = remoteToSource(remote);
     const count = (this.#countBySource.get(source) ?? 0) + change;
     if (count === 0) this.#countBySource.delete(source);

@@ -25,7 +25,7 @@ const beginsPerTurn = 64;
  */
 const probeMs = 250;
 /** After this time without a waiting login, the limit learned in the last overload is reset. */
-const forgetMs = 10_000;
+const limitResetMs = 10_000;
 /** Messages that wait longer than this indicate a backlog, to which each new client would add. */
 const messageWaitMsMax = 1500;
 /** Approximate number of late messages that it takes to detect a backlog. */
@@ -72,7 +72,7 @@ export class LoginQueue {
   constructor(clock: Clock, timeoutMs = Infinity) {
     this.#timeoutMs = timeoutMs;
     this.#clock = clock;
-    this.#alarm = new Alarm(clock, () => this.#proceed());
+    this.#alarm = new Alarm(clock, () => this.#startWaitingLogins());
   }
 
   get waitingCount(): number {
@@ -110,7 +110,7 @@ export class LoginQueue {
   add(login: PendingLogin): void {
     const now = this.#clock.now();
     if (this.#waiting.size === 0) {
-      if (now - this.#lastDequeuedMs > forgetMs) [this.#limit, this.#lastDequeuedMs] = [new LoginLimit(), Infinity];
+      if (now - this.#lastDequeuedMs > limitResetMs) [this.#limit, this.#lastDequeuedMs] = [new LoginLimit(), Infinity];
       if (this.#hasPermit) return this.#begin(login);
     }
     this.#waiting.add(login, now);
@@ -156,9 +156,9 @@ export class LoginQueue {
    * Records the outcome of a connected client's message. Connected clients have priority, so only a few logins run
    * while their messages are late.
    */
-  noteOutcome(cameAtMs: number): void {
+  noteOutcome(arrivedAtMs: number): void {
     const now = this.#clock.now();
-    this.#messageWaitMs += (now - cameAtMs - this.#messageWaitMs) / messageSample;
+    this.#messageWaitMs += (now - arrivedAtMs - this.#messageWaitMs) / messageSample;
     this.#arrivalCount = 0;
     if (this.#messageWaitMs > messageWaitMsMax) this.#backlogUntilMs = now + messageWaitMsMax / 2;
   }
@@ -193,13 +193,13 @@ export class LoginQueue {
    * Drops waiting logins that would time out before they finish. Their work would be wasted, and would delay the
    * others.
    */
-  #skipHopeless(now: number): void {
+  #dropDoomedLogins(now: number): void {
     const waitMsMax = Math.max(this.#timeoutMs - this.#lastDurationMs, this.#timeoutMs / 2);
     const queue = this.#waiting;
     while (queue.oldest !== undefined && now - queue.oldest.sinceMs > waitMsMax) this.cancel(queue.oldest.item);
   }
 
-  #proceed(): void {
+  #startWaitingLogins(): void {
     if (this.#waiting.size === 0) return;
     const now = this.#clock.now();
     // Take the permits from overdue logins, which continue without one. If a later login has already succeeded, an
@@ -213,7 +213,7 @@ export class LoginQueue {
       }
       this.#running.delete(login);
     }
-    this.#skipHopeless(now);
+    this.#dropDoomedLogins(now);
     for (let count = 0; count < beginsPerTurn && this.#hasPermit; count += 1) {
       const login = this.#waiting.take(now);
       if (login === undefined) break;

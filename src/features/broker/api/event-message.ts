@@ -176,20 +176,21 @@ function hasProperties(headers: Readonly<Record<string, string>>): boolean {
 
 /** Converts event headers to the properties of a message. */
 export function headersToProperties(headers: Readonly<Record<string, string>>): MessageProperties | undefined {
-  const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = {};
+  const properties: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = {};
   const user: UserProperty[] = [];
   for (const [name, value] of Object.entries(headers)) {
     // The trace header may name a topic that the client must not see.
     if (name === traceTopicHeader) continue;
     if (!name.startsWith('mqtt-')) user.push([name, value]);
-    else if (name === 'mqtt-payload-format' && (value === '0' || value === '1')) found.payloadFormat = Number(value);
-    else if (name === 'mqtt-content-type') found.contentType = value;
-    else if (name === 'mqtt-response-topic') found.responseTopic = value;
-    else if (name === 'mqtt-correlation-data') found.correlationData = hexToBytes(value);
+    else if (name === 'mqtt-payload-format' && (value === '0' || value === '1')) {
+      properties.payloadFormat = Number(value);
+    } else if (name === 'mqtt-content-type') properties.contentType = value;
+    else if (name === 'mqtt-response-topic') properties.responseTopic = value;
+    else if (name === 'mqtt-correlation-data') properties.correlationData = hexToBytes(value);
   }
   const ordered = parseUserProperties(headers['mqtt-user-properties']) ?? user;
-  if (ordered.length > 0) found.userProperties = ordered;
-  return Object.keys(found).length === 0 ? undefined : found;
+  if (ordered.length > 0) properties.userProperties = ordered;
+  return Object.keys(properties).length === 0 ? undefined : properties;
 }
 
 /** Parses the header `mqtt-user-properties`. It is validated, because a program can set it to anything. */

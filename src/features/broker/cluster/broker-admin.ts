@@ -28,12 +28,12 @@ export class BrokerAdmin {
   async *clients(clientId?: string, after = ''): AsyncGenerator<ClientSummary, void> {
     if (clientId !== undefined) {
       const { items } = toClients(await this.#cluster.request(clientId, { kind: 'list', clientId }));
-      if (clientId > after) yield* await this.#describe(items);
+      if (clientId > after) yield* await this.#addSessionDetails(items);
       return;
     }
     const request = { kind: 'sessions', after } as const;
     for await (const page of readSorted(this.#cluster, { request, keyOf: (one) => one.clientId, toPage: toClients })) {
-      yield* await this.#describe(page);
+      yield* await this.#addSessionDetails(page);
     }
   }
 
@@ -51,7 +51,7 @@ export class BrokerAdmin {
   }
 
   /** Adds the subscriptions and queue sizes of clean sessions, which only the node of each connection knows. */
-  async #describe(all: readonly ClientSummary[]): Promise<readonly ClientSummary[]> {
+  async #addSessionDetails(all: readonly ClientSummary[]): Promise<readonly ClientSummary[]> {
     const clean = all.filter(({ isStored }) => !isStored);
     const requests = Array.from(new Set(clean.map(({ connection }) => connection.node)), async (node) => {
       const clients = clean.filter(({ connection }) => connection.node === node);

@@ -122,21 +122,21 @@ export class BrokerCluster {
    * The last route that was broadcast for each slot, so that callers share one broadcast. `stamp` is the route's
    * version, and `known` resolves when every broker has it.
    */
-  readonly #spread = new Map<number, { readonly stamp: number; readonly known: Promise<void> }>();
+  readonly #broadcasts = new Map<number, { readonly stamp: number; readonly known: Promise<void> }>();
   readonly #ticker: Ticker;
   #tickedAt: number;
   /** Time of the first tick of the current stall, in which no client can get its session. */
   #stalledAt: number | undefined;
-  /** True if the ticker is idle and waits `restMs`, so that the next tick stands for several. */
-  #hasRested = false;
-  #count = 0;
+  /** True if the ticker is idle and waits `idleTickMs`, so that the next tick stands for several. */
+  #wasIdle = false;
+  #idCounter = 0;
 
   constructor(deps: BrokerClusterDeps, handlers: ClusterHandlers) {
     const { clock, random, links, counters, placement, limits } = deps;
     this.#deps = deps;
     this.#handlers = handlers;
     this.#tickedAt = clock.now();
-    this.#ticker = new Ticker(clock, { tickMs, tick: () => this.#tick(), rest: () => this.#rest() });
+    this.#ticker = new Ticker(clock, { tickMs, tick: () => this.#tick(), idlePeriodMs: () => this.#findIdleDelay() });
     const wake = (): void => this.#ticker.wake();
     const source = `${random.below(0x1_0000_0000).toString(36)}${random.below(0x1_0000_0000).toString(36)}`;
     this.#source = source;
@@ -234,8 +234,8 @@ export class BrokerCluster {
 
   /** Returns an id that is unique in the cluster. */
   nextId(): string {
-    this.#count += 1;
-    return `${this.#source}-${this.#count.toString(36)}`;
+    this.#idCounter += 1;
+    return `${this.#source}-${this.#idCounter.toString(36)}`;
   }
 
   /** Returns the slots that must get a QoS 1 or 2 message on this topic. */
@@ -245,11 +245,11 @@ export class BrokerCluster {
   }
 
   /** Broadcasts a route, and resolves when every broker knows it. */
-  spread(route: SlotRoute): Promise<void> {
-    const last = this.#spread.get(route.slot);
+  broadcastRoute(route: SlotRoute): Promise<void> {
+    const last = this.#broadcasts.get(route.slot);
     if (last?.stamp === route.stamp) return last.known;
     const known = this.notices.sendToAll({ kind: 'route', route });
-    this.#spread.set(route.slot, { stamp: route.stamp, known });
+    this.#broadcasts.set(route.slot, { stamp: route.stamp, known });
     return known;
   }
 
@@ -296,7 +296,7 @@ export class BrokerCluster {
       counters,
       subscribers: new StoredSubscribers(this.#deps.clock),
       writtenBytes: 0,
-      nameJob: (slot) => ({ source: `${this.#source}.${slot}`, number: (this.#count += 1) }),
+      nameJob: (slot) => ({ source: `${this.#source}.${slot}`, number: (this.#idCounter += 1) }),
       isStoreFull: (slot) => this.#slots.role.findRoomFault?.(slot) !== undefined,
       isStrict: () => this.#slots.role.isStrict,
       isWillRevoked: (clientId, record) => this.revoked.isWillRevoked({ clientId, record, session: undefined }),
@@ -335,8 +335,8 @@ export class BrokerCluster {
     this.#stalledAt = this.#isStalled() ? (this.#stalledAt ?? now) : undefined;
     if (now - this.#tickedAt > pauseMs) this.#onPause(now);
     this.#tickedAt = now;
-    this.#slots.tick(this.#hasRested ? restMs / tickMs : 1);
-    this.#hasRested = false;
+    this.#slots.tick(this.#wasIdle ? idleTickMs / tickMs : 1);
+    this.#wasIdle = false;
     this.held.review();
     this.outbox.tick();
     this.notices.tick();
@@ -353,10 +353,10 @@ export class BrokerCluster {
   }
 
   /** Returns the longer delay until the next tick if there is nothing to do, or else `undefined`. */
-  #rest(): number | undefined {
+  #findIdleDelay(): number | undefined {
     const isIdle = this.outbox.isEmpty && this.held.isIdle && this.revoked.isIdle;
-    this.#hasRested = isIdle && this.#slots.dueMs > this.#deps.clock.wallMs() + restMs;
-    return this.#hasRested ? restMs : undefined;
+    this.#wasIdle = isIdle && this.#slots.dueMs > this.#deps.clock.wallMs() + idleTickMs;
+    return this.#wasIdle ? idleTickMs : undefined;
   }
 
   /**
@@ -430,6 +430,6 @@ export class BrokerCluster {
 }
 
 const tickMs = 100;
-const restMs = 500;
+const idleTickMs = 500;
 /** A gap between ticks above this counts as a pause. A shorter one never gets a node removed from the cluster. */
 const pauseMs = 2000;

@@ -35,13 +35,13 @@ export class BrokerPeers {
   readonly #clock: Clock;
   readonly #serve: ServePeer;
   readonly #onRequest: () => void;
-  readonly #open = new LiveList<OpenRequest>();
+  readonly #openRequests = new LiveList<OpenRequest>();
   /** One timer for all open requests, because a timer per request costs more than a small request. */
   #cancelTimer: CancelTimer | undefined;
   #unlisten: Unlisten | undefined;
   #isStopped = false;
-  readonly #forget = (pending: OpenRequest): void => {
-    this.#open.delete(pending);
+  readonly #removeRequest = (pending: OpenRequest): void => {
+    this.#openRequests.delete(pending);
     this.#dropUnusedTimer();
   };
 
@@ -76,9 +76,9 @@ export class BrokerPeers {
     if (node === this.self) return this.#serve(request, node);
     this.#onRequest();
     return new Promise((resolve) => {
-      const pending = new OpenRequest(request, after(this.#clock.now(), replyMsMax), this.#forget, resolve);
-      this.#open.add(pending);
-      this.#watch(pending);
+      const pending = new OpenRequest(request, after(this.#clock.now(), replyMsMax), this.#removeRequest, resolve);
+      this.#openRequests.add(pending);
+      this.#armTimer(pending);
       const data = encode(requestLayout, request);
       const stream = this.#links
         .findLink(node)
@@ -92,7 +92,7 @@ export class BrokerPeers {
    * Starts the timer unless it is running. All requests have the same timeout, so a running timer is never too late for
    * a newer one.
    */
-  #watch({ deadlineAt }: OpenRequest): void {
+  #armTimer({ deadlineAt }: OpenRequest): void {
     this.#cancelTimer ??= this.#clock.setTimer(deadlineAt, () => this.#endLateRequests());
   }
 
@@ -101,7 +101,7 @@ export class BrokerPeers {
    * next request.
    */
   #dropUnusedTimer(): void {
-    if (!this.#isStopped || this.#open.size > 0) return;
+    if (!this.#isStopped || this.#openRequests.size > 0) return;
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
   }
@@ -109,8 +109,8 @@ export class BrokerPeers {
   #endLateRequests(): void {
     const now = this.#clock.now();
     this.#cancelTimer = undefined;
-    for (const pending of this.#open.all()) {
-      if (pending.deadlineAt > now) return this.#watch(pending);
+    for (const pending of this.#openRequests.all()) {
+      if (pending.deadlineAt > now) return this.#armTimer(pending);
       pending.stream?.cancel();
       pending.end(undefined);
     }

@@ -37,15 +37,15 @@ export class DirectTopics {
       !/^(?:\$tenant\/[^/]+\/)?\$p2p\//.test(topic) &&
       (retain || this.#hasSubscriberCached(topic))
     ) {
-      this.#deps.reports.add('hidden', publisher, why, topic);
+      this.#deps.reports.add('hidden', publisher, hiddenReason, topic);
     }
     return recipient;
   }
 
   #hasSubscriberCached(topic: string): boolean {
     const now = this.#deps.clock.now();
-    const known = this.#cache.get(topic);
-    if (known !== undefined && now < known.until) return known.isWanted;
+    const cached = this.#cache.get(topic);
+    if (cached !== undefined && now < cached.until) return cached.isWanted;
     const hasSubscriber = this.#hasSubscriber(topic);
     this.#cache.set(topic, { isWanted: hasSubscriber, until: after(now, cacheMs) });
     return hasSubscriber;
@@ -67,4 +67,5 @@ export class DirectTopics {
 }
 
 const cacheMs = 1000;
-const why = 'a message on {parent}/p2p/{clientId} goes only to that client and is not retained; p2p: false ends this';
+const hiddenReason =
+  'a message on {parent}/p2p/{clientId} goes only to that client and is not retained; p2p: false ends this';

@@ -67,7 +67,7 @@ export class EffectWaits {
     const byOwner = new Map<string, Wait[]>();
     for (const wait of this.#due.splice(0)) {
       const owner = this.#deps.findOwner(wait.clientId);
-      if (owner === undefined) this.#pause(wait);
+      if (owner === undefined) this.#retryLater(wait);
       else if (byOwner.get(owner)?.push(wait) === undefined) byOwner.set(owner, [wait]);
     }
     for (const [owner, waits] of byOwner) void this.#poll(owner, waits);
@@ -81,12 +81,13 @@ export class EffectWaits {
     for (const [at, wait] of waits.entries()) {
       const response = reply?.answers[at];
       // An older broker does not know this request and sends an empty reply, which counts as done.
-      if (reply === undefined || (response !== undefined && responseToCode(response) === codes.busy)) this.#pause(wait);
-      else end(wait, true);
+      if (reply === undefined || (response !== undefined && responseToCode(response) === codes.busy)) {
+        this.#retryLater(wait);
+      } else end(wait, true);
     }
   }
 
-  #pause(wait: Wait): void {
+  #retryLater(wait: Wait): void {
     const { clock } = this.#deps;
     if (clock.now() >= wait.deadlineAt) end(wait, false);
     if (wait.onEnd === undefined) return;

@@ -48,7 +48,7 @@ export class HeldTopics {
   /** The active holds by node, including this node's. */
   readonly #holds = new Map<string, Hold & { readonly untilMs: number }>();
   /** The hold that this node announced last. */
-  #own = noHold;
+  #announcedHold = noHold;
   /** How much of this node's heap the queues used at the last review. `light` needs no backpressure. */
   #state: QueueState = 'light';
   #renewAtMs = 0;
@@ -61,7 +61,7 @@ export class HeldTopics {
 
   /** True while no node has a hold, and the heap of this one has capacity. */
   get isIdle(): boolean {
-    return this.#own === noHold && this.#holds.size === 0 && this.#state === 'light';
+    return this.#announcedHold === noHold && this.#holds.size === 0 && this.#state === 'light';
   }
 
   /** True if a slot with missing sessions, on any node, cannot retain more messages for them. */
@@ -97,15 +97,15 @@ export class HeldTopics {
     const isCrowded = this.#deps.isCrowded();
     this.#checkStores();
     const state = users?.usage.findQueueState() ?? 'light';
-    const isShort = state !== 'light' || this.#hasFullStore;
-    if (!isCrowded && !isShort && this.isIdle) return;
+    const isShortOfSpace = state !== 'light' || this.#hasFullStore;
+    if (!isCrowded && !isShortOfSpace && this.isIdle) return;
     const nowMs = clock.now();
-    const isSame = isCrowded === this.#own.isCrowded && state === this.#state;
+    const isSame = isCrowded === this.#announcedHold.isCrowded && state === this.#state;
     if (isSame && nowMs < this.#renewAtMs) return;
     this.#renewAtMs = nowMs + renewMs;
     this.#state = state;
     for (const [node, { untilMs }] of this.#holds) if (untilMs <= nowMs) this.#holds.delete(node);
-    this.#announce({ ...(isShort ? this.#findHeavyQueues() : noHold), isCrowded });
+    this.#announce({ ...(isShortOfSpace ? this.#findHeavyQueues() : noHold), isCrowded });
   }
 
   #checkStores(): void {
@@ -122,8 +122,8 @@ export class HeldTopics {
   #announce(found: Hold): void {
     const { peers } = this.#deps;
     const hold = found.isCrowded || found.filters.length > 0 ? found : noHold;
-    if (hold === this.#own) return;
-    this.#own = hold;
+    if (hold === this.#announcedHold) return;
+    this.#announcedHold = hold;
     for (const node of [peers.self, ...peers.others.keys()]) void peers.request(node, { kind: 'held', ...hold });
   }
 
@@ -141,7 +141,10 @@ export class HeldTopics {
       }
     }
     const isForAll = this.#hasFullStore || (owners.size > 0 && this.#holdsOtherOwners());
-    return { filters: [...shorten(filters), ...shorten(recipients)], owners: isForAll ? undefined : [...owners] };
+    return {
+      filters: [...widenFilters(filters), ...widenFilters(recipients)],
+      owners: isForAll ? undefined : [...owners],
+    };
   }
 
   /**
@@ -150,7 +153,7 @@ export class HeldTopics {
    */
   #holdsOtherOwners(): boolean {
     const { users, limits, isStrict } = this.#deps;
-    return this.#state === 'full' && users?.usage.holdsOtherOwners(isStrict() || isLossless(limits)) === true;
+    return this.#state === 'full' && users?.usage.mustOtherPublishersWait(isStrict() || isLossless(limits)) === true;
   }
 }
 
@@ -163,12 +166,12 @@ function recipientToTopic(clientId: string): string {
  * Truncates the filters until there are few enough. The result matches at least the same topics, except for some that
  * begin with `$`. The root of a tenant is preserved, so that its queues do not block other tenants.
  */
-function shorten(filters: ReadonlySet<string>, levels = 3): ReadonlySet<string> {
+function widenFilters(filters: ReadonlySet<string>, levels = 3): ReadonlySet<string> {
   if (filters.size <= filtersMax || levels < 0) return filters;
   const cut = (filter: string): string => {
     const parts = filter.split('/');
     const levelsMax = isTenantMqttTopic(filter) ? levels + 2 : levels;
     return parts.length > levelsMax ? [...parts.slice(0, levelsMax), '#'].join('/') : filter;
   };
-  return shorten(new Set(Array.from(filters, cut)), levels - 1);
+  return widenFilters(new Set(Array.from(filters, cut)), levels - 1);
 }

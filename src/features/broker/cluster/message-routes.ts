@@ -61,9 +61,9 @@ export class MessageRoutes {
   async takeFromBus(message: Message): Promise<void> {
     const recipient = this.#deps.direct.findRecipient(message);
     const code = await (recipient === undefined
-      ? this.#toSlots(message, undefined)
-      : this.#toClient(recipient, message, undefined));
-    this.#report('a message of a program was not stored for MQTT clients', message, code);
+      ? this.#routeToSlots(message, undefined)
+      : this.#routeToClient(recipient, message, undefined));
+    this.#warnIfFailed('a message of a program was not stored for MQTT clients', message, code);
   }
 
   async runJob({ serial, job }: JobRecord): Promise<void> {
@@ -78,7 +78,9 @@ export class MessageRoutes {
     const begun = this.#beginJob(job, serial);
     if (begun === undefined) return;
     const code = await begun.outcome;
-    if (job.kind === 'publish') this.#report('a will or a QoS 2 message did not reach all of its sinks', begun, code);
+    if (job.kind === 'publish') {
+      this.#warnIfFailed('a will or a QoS 2 message did not reach all of its sinks', begun, code);
+    }
   }
 
   /**
@@ -98,7 +100,7 @@ export class MessageRoutes {
     return { topic, publisher, outcome: this.#route(message, serial, job.willId) };
   }
 
-  #report(text: string, { topic, publisher }: Pick<Message, 'topic' | 'publisher'>, code: number): void {
+  #warnIfFailed(text: string, { topic, publisher }: Pick<Message, 'topic' | 'publisher'>, code: number): void {
     // Reason codes from 0x80 on are errors.
     if (code < 0x80) return;
     this.#deps.counters.messagesRefused += 1;
@@ -108,32 +110,32 @@ export class MessageRoutes {
   /** Routes a message. `job` is undefined if a client waits for the outcome, and `willId` is set for a will. */
   #route(message: Message, job: Serial | undefined, willId: string | undefined): Outcome {
     const recipient = this.#deps.direct.findRecipient(message);
-    if (recipient !== undefined) return this.#toClient(recipient, message, job);
+    if (recipient !== undefined) return this.#routeToClient(recipient, message, job);
     // A will is not retried, because it must not arrive after the next connection of its client.
     const onBus =
       job === undefined || willId !== undefined
         ? this.#deps.busRoutes.publish(message, willId)
-        : this.#repeat(message, job);
+        : this.#publishWithRetries(message, job);
     if (typeof onBus === 'number' && onBus >= 0x80) return onBus;
     // No client resends a job, so its outcome must wait until the slots have the message.
-    return joinOutcomes(onBus, this.#toSlots(message, job), job === undefined);
+    return joinOutcomes(onBus, this.#routeToSlots(message, job), job === undefined);
   }
 
   /**
    * Publishes the message of a job with retries. The client already has its acknowledgement, so the broker must do the
    * resending.
    */
-  #repeat(message: Message, job: Serial): Outcome {
+  #publishWithRetries(message: Message, job: Serial): Outcome {
     const { resends, busRoutes } = this.#deps;
     return resends.repeat(message, () => busRoutes.publish(message, serialToText(job), jobWaitMs));
   }
 
-  #toSlots(message: Message, job: Serial | undefined): Outcome {
+  #routeToSlots(message: Message, job: Serial | undefined): Outcome {
     const { cluster, shared, clock, queueQos0 } = this.#deps;
     const slots = message.qos === 0 && !queueQos0 ? none : cluster.findSlots(message.topic, clock.now());
     let outcome = slots.length > 0 || message.retain ? this.#store(message, slots, job) : codes.noSubscribers;
     const groups = cluster.routes.findGroups(message.topic);
-    if (slots.length > 0 && typeof outcome !== 'number') outcome = this.#toLateGroups(message, groups, outcome);
+    if (slots.length > 0 && typeof outcome !== 'number') outcome = this.#routeToLateGroups(message, groups, outcome);
     for (const group of groups) {
       outcome = joinOutcomes(
         outcome,
@@ -148,7 +150,7 @@ export class MessageRoutes {
    * the sessions of absent nodes only until those nodes are back, and this node knows their shared subscriptions by the
    * time that the slot confirms. `served` are the shared subscriptions that already have the message.
    */
-  async #toLateGroups(message: Message, served: readonly SharedGroup[], stored: Promise<number>): Promise<number> {
+  async #routeToLateGroups(message: Message, served: readonly SharedGroup[], stored: Promise<number>): Promise<number> {
     const { cluster, shared } = this.#deps;
     let outcome: Outcome = await stored;
     for (const { text } of cluster.routes.findGroups(message.topic)) {
@@ -168,8 +170,8 @@ export class MessageRoutes {
         : cluster.outbox.request(slots, { kind: 'publish', message: bytes, job }).then(responseToCode);
     if (!message.retain) return queued;
     // One slot may get both commands of this job, so the second needs its own serial, or it would count as a duplicate.
-    const own = job && { source: `${job.source} retain`, number: job.number };
-    const retained = cluster.request(message.topic, { kind: 'retain', message: bytes, job: own });
+    const retainSerial = job && { source: `${job.source} retain`, number: job.number };
+    const retained = cluster.request(message.topic, { kind: 'retain', message: bytes, job: retainSerial });
     cluster.retainedWrites.add(cluster.slotOf(message.topic), retained);
     // Storing a retained message does not mean that it has a subscriber, so `success` (0) is raised to `noSubscribers`.
     return joinOutcomes(
@@ -178,7 +180,7 @@ export class MessageRoutes {
     );
   }
 
-  #toClient(clientId: string, message: Message, job: Serial | undefined): Outcome {
+  #routeToClient(clientId: string, message: Message, job: Serial | undefined): Outcome {
     const { cluster } = this.#deps;
     if (job === undefined && cluster.outbox.isFull) return codes.busy;
     const terms = { qos: message.qos, retain: false, subscriptionIds: undefined, shared: undefined };

@@ -41,11 +41,11 @@ export class MissingNodes {
   readonly #joinedAt = new Map<string, number>();
   /** When each recently departed broker left. */
   readonly #leftAt = new Map<string, number>();
-  #raised: { readonly message: string; readonly clear: () => void } | undefined;
+  #activeWarning: { readonly message: string; readonly clear: () => void } | undefined;
   /** True while the current overflow of a gap has been reported as lost messages. */
-  #hasLost = false;
+  #hasReportedLoss = false;
   /** The nodes that an operator has declared lost. */
-  #lost: ReadonlySet<string> = new Set();
+  #lostNodes: ReadonlySet<string> = new Set();
   /** The lost nodes for which a warning has been raised. */
   readonly #reportedLost = new Set<string>();
   readonly #unwatch: Unlisten;
@@ -55,7 +55,7 @@ export class MissingNodes {
   constructor(deps: MissingNodesDeps) {
     this.#deps = deps;
     this.#startedAt = deps.clock.now();
-    this.#unwatch = deps.otherNodes.watchLost((lost) => (this.#lost = lost));
+    this.#unwatch = deps.otherNodes.watchLost((lost) => (this.#lostNodes = lost));
   }
 
   stop(): void {
@@ -64,7 +64,7 @@ export class MissingNodes {
   }
 
   isLost(node: string): boolean {
-    return this.#lost.has(node);
+    return this.#lostNodes.has(node);
   }
 
   /**
@@ -96,7 +96,7 @@ export class MissingNodes {
    */
   findPresentMs(node: string): number {
     const now = this.#deps.clock.now();
-    if (node === unknownSeeds) return this.#findMetMs(now);
+    if (node === unknownSeeds) return this.#findSeedsPresentMs(now);
     return now - (node === this.#deps.peers.self ? this.#startedAt : (this.#joinedAt.get(node) ?? now));
   }
 
@@ -108,19 +108,19 @@ export class MissingNodes {
     // A strict slot gets an owner only with all its records.
     if (role.isStrict) return undefined;
     const { clock, limits } = this.#deps;
-    const runMs = clock.now() - this.#startedAt;
+    const uptimeMs = clock.now() - this.#startedAt;
     // Nodes that had records before this node restarted, and have not returned. They are given up after `gapMsMax`.
-    const notBack = runMs < gapMsMax ? role.missingNodes : [];
+    const absentSinceStart = uptimeMs < gapMsMax ? role.missingNodes : [];
     this.onBrokers();
     // The slot may lack records of a departed node. Placement, which assigns the slots, may know of that departure
     // before the list of brokers does, so the present brokers are candidates too.
     const recent = role.isPartial(slot) ? [...this.#leftAt.keys(), ...this.#joinedAt.keys()] : [];
-    const nodes = [...new Set([...notBack, ...recent])];
+    const nodes = [...new Set([...absentSinceStart, ...recent])];
     this.#beganEmpty ??= nodes.length === 0 && this.#joinedAt.size === 0 && isEmpty(role);
     // A node that starts without records cannot know whether the seed nodes that it has not met have some.
-    if (this.#beganEmpty && runMs < takeoverMs && this.#deps.otherNodes.hasMissingSeeds()) nodes.push(unknownSeeds);
+    if (this.#beganEmpty && uptimeMs < takeoverMs && this.#deps.otherNodes.hasMissingSeeds()) nodes.push(unknownSeeds);
     if (nodes.length === 0) return undefined;
-    const waitMs = notBack.length === 0 && !nodes.includes(unknownSeeds) ? 0 : limits.restoreWaitMs - runMs;
+    const waitMs = absentSinceStart.length === 0 && !nodes.includes(unknownSeeds) ? 0 : limits.restoreWaitMs - uptimeMs;
     return { nodes, waitsUntil: waitMs > 0 ? Math.floor(clock.wallMs() + waitMs) : 0 };
   }
 
@@ -135,17 +135,17 @@ export class MissingNodes {
     const cause = `sessions may be on ${nodes.join(', ')} only`;
     const mayMissReplicas = this.mayMissReplicas(nodes.length);
     const warning = nodes.length === 0 ? undefined : this.#findWarning(slots, cause, mayMissReplicas);
-    if (warning?.message !== this.#raised?.message) {
-      this.#raised?.clear();
-      this.#raised = warning && { message: warning.message, clear: this.#raise(warning) };
+    if (warning?.message !== this.#activeWarning?.message) {
+      this.#activeWarning?.clear();
+      this.#activeWarning = warning && { message: warning.message, clear: this.#raise(warning) };
     }
-    const hasLost = mayMissReplicas && slots.some(({ hasOverflowed }) => hasOverflowed);
+    const hasLostMessages = mayMissReplicas && slots.some(({ hasOverflowed }) => hasOverflowed);
     // A warning about a loss is never cleared, because it stays true when the nodes return.
-    if (hasLost && !this.#hasLost) {
+    if (hasLostMessages && !this.#hasReportedLoss) {
       const message = `${cause}; if so, they lack the acknowledged messages beyond missingQueueMax`;
       this.#raise({ subject, kind: 'lost', message, remedy: 'bring these nodes back; raise missingQueueMax' });
     }
-    this.#hasLost = hasLost;
+    this.#hasReportedLoss = hasLostMessages;
   }
 
   #reportLost(away: readonly string[], slots: readonly SlotGaps[]): void {
@@ -162,7 +162,7 @@ export class MissingNodes {
   }
 
   /** Returns the time since the last broker joined, or 0 while seeds are missing. */
-  #findMetMs(now: number): number {
+  #findSeedsPresentMs(now: number): number {
     return this.#deps.otherNodes.hasMissingSeeds() ? 0 : now - Math.max(this.#startedAt, ...this.#joinedAt.values());
   }
 

@@ -165,7 +165,7 @@ export class OwnedSlots {
       loaded: (index) => {
         this.#unload(index);
         this.#arrived.add(index);
-        clock.afterTurn(() => this.#find(index));
+        clock.afterTurn(() => this.#findServable(index));
       },
       released: (index, reason) => {
         this.#unload(index);
@@ -178,7 +178,7 @@ export class OwnedSlots {
   serve(request: CommandsRequest, node: string): Promise<PeerReply> {
     return serveInParts(request, {
       serve: (part) => this.#servePart(part, node),
-      isCurrent: (owned) => this.#find(owned.index) === owned,
+      isCurrent: (owned) => this.#findServable(owned.index) === owned,
       awaitTurn: () => this.#turns.awaitTurn(),
     });
   }
@@ -188,7 +188,7 @@ export class OwnedSlots {
     const served: OwnedSlot[] = [];
     const slots = new Map<number, BrokerSlot>();
     for (const index of request.slots) {
-      const owned = this.#find(index);
+      const owned = this.#findServable(index);
       if (owned === undefined) continue;
       owned.slot.setTime(wallMs);
       served.push(owned);
@@ -234,14 +234,14 @@ export class OwnedSlots {
    */
   async #commitLater(served: readonly OwnedSlot[]): Promise<number[]> {
     await this.#turns.awaitTurn();
-    const remaining = served.filter((owned) => this.#find(owned.index) === owned);
+    const remaining = served.filter((owned) => this.#findServable(owned.index) === owned);
     for (const owned of remaining) this.#commit(owned);
     return whenConfirmed(remaining);
   }
 
   /** The slots that this node may serve now. */
   served(): readonly BrokerSlot[] {
-    return [...this.role.owned()].flatMap((index) => this.#find(index)?.slot ?? []);
+    return [...this.role.owned()].flatMap((index) => this.#findServable(index)?.slot ?? []);
   }
 
   /**
@@ -256,14 +256,14 @@ export class OwnedSlots {
 
   /** True if this node owns the client id, and the client has no pending effect of the given kind. */
   isDone(effect: Effect, clientId: string): boolean {
-    const owned = this.#find(this.role.slotOf(clientId));
+    const owned = this.#findServable(this.role.slotOf(clientId));
     if (owned?.hasBegun !== true) return false;
     return !(effect === 'wills' ? owned.endings : owned.receipts).has(clientId);
   }
 
   /** Applies `edit` to a slot and commits the change. Does nothing unless this node serves the slot now. */
   change(index: number, edit: (slot: BrokerSlot) => void): void {
-    const owned = this.#find(index);
+    const owned = this.#findServable(index);
     if (owned === undefined) return;
     owned.slot.setTime(this.#deps.clock.wallMs());
     edit(owned.slot);
@@ -281,13 +281,13 @@ export class OwnedSlots {
     revoked.tick();
     const [now, wallMs] = [clock.now(), clock.wallMs()];
     const missingSince = new Map<string, number>();
-    const isGone = (node: string): boolean => {
+    const isNodeLost = (node: string): boolean => {
       if (host.isBroker(node)) return false;
       const since = this.#missingSince.get(node) ?? now;
       missingSince.set(node, since);
       return now - since >= missingGraceMs;
     };
-    for (const index of [...this.#arrived, ...this.#loaded.keys()]) this.#find(index);
+    for (const index of [...this.#arrived, ...this.#loaded.keys()]) this.#findServable(index);
     const { slots } = this.role;
     this.#sweepIndex = (this.#sweepIndex + sweeps) % slots;
     let dueMs = Number.POSITIVE_INFINITY;
@@ -299,7 +299,7 @@ export class OwnedSlots {
       const isSwept = (this.#sweepIndex - owned.index + slots) % slots < sweeps;
       if (visitsAll || isSwept || mayHaveWork(owned, wallMs, revoked.version)) {
         if (owned.slot.gaps.state !== 'closed') gaps.push(owned.slot.gaps);
-        owned.dueMs = this.role.isServing(owned.index) ? this.#visit(owned, wallMs, isGone, isSwept) : 0;
+        owned.dueMs = this.role.isServing(owned.index) ? this.#visit(owned, wallMs, isNodeLost, isSwept) : 0;
       }
       dueMs = Math.min(dueMs, owned.dueMs);
     }
@@ -338,24 +338,24 @@ export class OwnedSlots {
   #checkRevoked({ commands }: CommandsRequest): void {
     for (const { slot, command } of commands) {
       if (command.kind !== 'open' && command.kind !== 'close') continue;
-      const clients = this.#find(slot)?.slot.clients;
+      const clients = this.#findServable(slot)?.slot.clients;
       if (clients !== undefined) this.#deps.revoked.check(clients, command.clientId);
     }
   }
 
   /** Returns the slot if this node can serve it now. Starts to load a slot that has just arrived. */
-  #find(index: number): OwnedSlot | undefined {
+  #findServable(index: number): OwnedSlot | undefined {
     const { host, clock, missing } = this.#deps;
     if (index >= this.role.slots || !this.role.isServing(index)) return undefined;
-    if (!this.#arrived.delete(index)) return this.#owned.get(index) ?? this.#ownLoaded(index);
+    if (!this.#arrived.delete(index)) return this.#owned.get(index) ?? this.#startServingLoaded(index);
     const start = { records: this.role.records(index), absence: missing.findAbsence(this.role, index) };
     const slot = new BrokerSlot(index, host, clock.wallMs());
     // The load yields when the callback reports that this turn's budget is spent.
     const work = slot.load(start, (steps = 1) => !this.#loadBudget.take(steps));
-    if (work.next().done === true) return this.#own(index, slot);
-    const drop = this.#slices.add(this.#loadRest(index, slot, work));
+    if (work.next().done === true) return this.#startServing(index, slot);
+    const cancelLoad = this.#slices.add(this.#loadRest(index, slot, work));
     this.#loading.set(index, () => {
-      drop();
+      cancelLoad();
       slot.unload();
     });
     return undefined;
@@ -364,19 +364,19 @@ export class OwnedSlots {
   *#loadRest(index: number, slot: BrokerSlot, work: Sliced<void>): Sliced<void> {
     yield* work;
     this.#loaded.set(index, slot);
-    this.#find(index);
+    this.#findServable(index);
   }
 
-  #ownLoaded(index: number): OwnedSlot | undefined {
+  #startServingLoaded(index: number): OwnedSlot | undefined {
     const slot = this.#loaded.get(index);
     if (slot === undefined) return undefined;
     this.#loaded.delete(index);
     this.#loading.delete(index);
     slot.setTime(this.#deps.clock.wallMs());
-    return this.#own(index, slot);
+    return this.#startServing(index, slot);
   }
 
-  #own(index: number, slot: BrokerSlot): OwnedSlot {
+  #startServing(index: number, slot: BrokerSlot): OwnedSlot {
     const owned = {
       index,
       slot,
@@ -417,8 +417,8 @@ export class OwnedSlots {
     if (finished !== undefined) for (const { job } of finished) journal.finishJob(job);
     const { route } = clients.subscriptions;
     const effects = journal.take();
-    const earlier = owned.route;
-    if (effects === undefined && route === earlier) return;
+    const previousRoute = owned.route;
+    if (effects === undefined && route === previousRoute) return;
     owned.route = route;
     const changes = effects?.changes ?? new Map<string, Uint8Array>();
     const writes = changesToWrites(changes).map((write) => this.role.writeSlot(owned.index, write));
@@ -429,8 +429,8 @@ export class OwnedSlots {
         const copies = receipts.at(-1)?.copies ?? 1;
         if (owned.writing === writing) owned.writing = undefined;
         if (changes.size > 0 && copies === 1 && this.#deps.keeping.copies > 1) this.#deps.counters.storedOnOneNode += 1;
-        if (route !== earlier) void this.#announce(owned, route, earlier === undefined);
-        if (earlier === undefined && owned.slot.gaps.hasReturnedMembers) {
+        if (route !== previousRoute) void this.#announce(owned, route, previousRoute === undefined);
+        if (previousRoute === undefined && owned.slot.gaps.hasReturnedMembers) {
           owned.membersKnown = this.#deps.notices.sendToAll({ kind: 'route', route });
         }
         owned.hasBegun = true;
@@ -477,16 +477,16 @@ export class OwnedSlots {
       }
     }
     // If the slot has moved away, its next owner runs the jobs.
-    if (this.#owned.get(owned.index) === owned) for (const job of jobs) void this.#run(owned, job);
+    if (this.#owned.get(owned.index) === owned) for (const job of jobs) void this.#runJob(owned, job);
   }
 
-  async #run(owned: OwnedSlot, job: JobRecord): Promise<void> {
+  async #runJob(owned: OwnedSlot, job: JobRecord): Promise<void> {
     const clientId = findEndedClient(job.job);
     const sender = findSender(job.job);
     if (sender !== undefined) addCount(owned.receipts, sender, 1);
     const ended = this.#deps.runJob(job).then(() => {
       if (sender !== undefined) addCount(owned.receipts, sender, -1);
-      return this.#finish(owned, job);
+      return this.#finishJob(owned, job);
     });
     // The wait includes the deletion of the job's record, because until then the next owner would publish the will
     // again.
@@ -499,13 +499,13 @@ export class OwnedSlots {
   }
 
   /** Schedules the deletion of a finished job's record. Jobs that finish in the same turn share one commit. */
-  #finish(owned: OwnedSlot, job: JobRecord): Promise<void> | undefined {
+  #finishJob(owned: OwnedSlot, job: JobRecord): Promise<void> | undefined {
     if (this.#owned.get(owned.index) !== owned) return undefined;
     owned.dueMs = 0;
     return new Promise((onEnd) => {
       if (owned.finishedJobs.push({ job, onEnd }) > 1) return;
       this.#deps.clock.afterTurn(() => {
-        if (this.#find(owned.index) === owned) this.#commit(owned);
+        if (this.#findServable(owned.index) === owned) this.#commit(owned);
       });
     });
   }

@@ -43,14 +43,16 @@ export class Resends {
    */
   repeat(message: Message, publish: () => Outcome): Outcome {
     const outcome = this.mapOutcome(message, publish());
-    return typeof outcome === 'number' && outcome !== codes.busy ? outcome : this.#repeat(message, publish, outcome);
+    return typeof outcome === 'number' && outcome !== codes.busy
+      ? outcome
+      : this.#retryWhileBusy(message, publish, outcome);
   }
 
   stop(): void {
     this.#isStopped = true;
   }
 
-  async #repeat(message: Message, publish: () => Outcome, first: Outcome): Promise<number> {
+  async #retryWhileBusy(message: Message, publish: () => Outcome, first: Outcome): Promise<number> {
     let code = await first;
     for (let attempt = 1; code === codes.busy; attempt += 1) {
       await sleep(this.#clock, retryPauseMs(this.#clock, { budget: 'resends', pause: delays }, busyError, attempt));
@@ -75,9 +77,10 @@ export class Resends {
   #recordFailure(key: number): boolean {
     const { resendMaxMs } = this.#limits;
     const now = this.#clock.now();
-    const known = this.#failures.get(key);
+    const previous = this.#failures.get(key);
     // After a long pause, the same content counts as a new message.
-    const failure = known !== undefined && now - known.lastAt < resendMaxMs ? known : { firstAt: now, lastAt: now };
+    const failure =
+      previous !== undefined && now - previous.lastAt < resendMaxMs ? previous : { firstAt: now, lastAt: now };
     failure.lastAt = now;
     this.#failures.set(key, failure);
     return now - failure.firstAt < resendMaxMs;

@@ -36,7 +36,7 @@ export type SessionTest = (session: SessionInfo) => boolean;
 export class RevokedSessions {
   readonly #clock: Pick<Clock, 'wallMs'>;
   /** Revocations that end whole sessions, and revocations that end only wills and delayed messages. */
-  readonly #marks: Readonly<Record<'session' | 'will', Marks>>;
+  readonly #revocations: Readonly<Record<'session' | 'will', RevocationTable>>;
   /**
    * Users that have lost a permission, with the wall time at which their sessions are checked. Ordered by that time.
    */
@@ -51,7 +51,7 @@ export class RevokedSessions {
 
   constructor(self: string, clock: Pick<Clock, 'wallMs'>, onChange: () => void = () => undefined) {
     this.#clock = clock;
-    this.#marks = { session: new Marks(self), will: new Marks(self) };
+    this.#revocations = { session: new RevocationTable(self), will: new RevocationTable(self) };
     this.#onChange = onChange;
   }
 
@@ -61,7 +61,7 @@ export class RevokedSessions {
   }
 
   get isEmpty(): boolean {
-    return this.#marks.session.isEmpty && this.#marks.will.isEmpty;
+    return this.#revocations.session.isEmpty && this.#revocations.will.isEmpty;
   }
 
   /** Changes when the slots must be checked again. */
@@ -92,7 +92,7 @@ export class RevokedSessions {
    */
   add(what: 'session' | 'will', target: string | SessionTest, late?: LateChange): void {
     const nowMs = this.#clock.wallMs();
-    this.#marks[what].add(target, nowMs, late);
+    this.#revocations[what].add(target, nowMs, late);
     this.#version += 1;
     this.#dueMs = nowMs + closeGraceMs;
     this.#onChange();
@@ -106,8 +106,8 @@ export class RevokedSessions {
       this.#version += 1;
     }
     if (this.#pendingChecks.size > 0) this.#runDueChecks(nowMs);
-    this.#marks.session.forgetBefore(nowMs - retentionMs);
-    this.#marks.will.forgetBefore(nowMs - retentionMs);
+    this.#revocations.session.forgetBefore(nowMs - retentionMs);
+    this.#revocations.will.forgetBefore(nowMs - retentionMs);
   }
 
   /**
@@ -116,14 +116,15 @@ export class RevokedSessions {
    */
   sweep({ clients, delayed }: Pick<BrokerSlot, 'clients' | 'delayed'>): void {
     if (this.isEmpty) return;
-    const { session, will } = this.#marks;
-    delayed.revoke((account) => Math.max(session.findUserAt(account), will.findUserAt(account)));
-    const settledMs = this.#clock.wallMs() - closeGraceMs;
+    const { session, will } = this.#revocations;
+    delayed.revoke((account) => Math.max(session.findUserCutoffMs(account), will.findUserCutoffMs(account)));
+    const graceCutoffMs = this.#clock.wallMs() - closeGraceMs;
     for (const client of clients.all.values()) {
       const isConnected = client.record.state === 'connected';
       // The time is `Infinity` if the client is not revoked, so `MAX_VALUE` admits every actual revocation.
-      if (this.#marks.session.findAt(client) <= (isConnected ? settledMs : Number.MAX_VALUE)) clients.revoke(client);
-      else if (!isConnected) this.#checkWill(clients, client);
+      if (this.#revocations.session.findReceivedMs(client) <= (isConnected ? graceCutoffMs : Number.MAX_VALUE)) {
+        clients.revoke(client);
+      } else if (!isConnected) this.#checkWill(clients, client);
     }
   }
 
@@ -131,17 +132,22 @@ export class RevokedSessions {
   check(clients: SlotClients, clientId: string): void {
     const client = clients.all.get(clientId);
     if (client === undefined) return;
-    if (Number.isFinite(this.#marks.session.findAt(client))) clients.revoke(client);
+    if (Number.isFinite(this.#revocations.session.findReceivedMs(client))) clients.revoke(client);
     else this.#checkWill(clients, client);
   }
 
   isWillRevoked(client: CheckedClient): boolean {
-    const { session, will } = this.#marks;
-    return client.record.will !== undefined && Number.isFinite(Math.min(will.findAt(client), session.findAt(client)));
+    const { session, will } = this.#revocations;
+    return (
+      client.record.will !== undefined &&
+      Number.isFinite(Math.min(will.findReceivedMs(client), session.findReceivedMs(client)))
+    );
   }
 
   #checkWill(clients: SlotClients, client: SlotClient): void {
-    if (client.record.will !== undefined && Number.isFinite(this.#marks.will.findAt(client))) clients.dropWill(client);
+    if (client.record.will !== undefined && Number.isFinite(this.#revocations.will.findReceivedMs(client))) {
+      clients.dropWill(client);
+    }
   }
 
   /**
@@ -172,7 +178,7 @@ function isRefused({ clientId, filters }: SessionInfo, permissions: SessionRight
 }
 
 /** The wall times of a revocation. */
-interface Mark {
+interface RevocationTimes {
   /** When this node received the revocation. */
   readonly heardMs: number;
   /** A login on this node is revoked if it began before this time. */
@@ -182,10 +188,10 @@ interface Mark {
 }
 
 /** Revocations by user and by test, each map in the order in which they were received. */
-class Marks {
+class RevocationTable {
   readonly #self: string;
-  readonly #users = new Map<string, Mark>();
-  readonly #tests = new Map<SessionTest, Mark>();
+  readonly #users = new Map<string, RevocationTimes>();
+  readonly #tests = new Map<SessionTest, RevocationTimes>();
 
   constructor(self: string) {
     this.#self = self;
@@ -196,7 +202,7 @@ class Marks {
   }
 
   add(target: string | SessionTest, nowMs: number, late: LateChange | undefined): void {
-    const all: Map<string | SessionTest, Mark> = typeof target === 'string' ? this.#users : this.#tests;
+    const all: Map<string | SessionTest, RevocationTimes> = typeof target === 'string' ? this.#users : this.#tests;
     const changedMs = Math.min(late?.atMs ?? nowMs, nowMs);
     // An earlier change may be received after a later one, so the cutoff times never decrease.
     const { hereMs = 0, elsewhereMs = 0 } = all.get(target) ?? {};
@@ -219,7 +225,7 @@ class Marks {
    * Returns the cutoff time of a user, or 0 if the user is not revoked. Used for delayed messages, which do not record
    * the node that accepted them.
    */
-  findUserAt(account: string): number {
+  findUserCutoffMs(account: string): number {
     return this.#users.get(account)?.hereMs ?? 0;
   }
 
@@ -227,11 +233,11 @@ class Marks {
    * Returns when the client's revocation was received, or `Infinity` if there is none. A connection that began after a
    * revocation has passed the new login, and is not affected.
    */
-  findAt({ clientId, record, session }: CheckedClient): number {
+  findReceivedMs({ clientId, record, session }: CheckedClient): number {
     const { account, connection, will } = record;
-    const mark = account === undefined ? undefined : this.#users.get(account);
+    const times = account === undefined ? undefined : this.#users.get(account);
     const isHere = connection.node === this.#self;
-    if (mark !== undefined && connection.at < (isHere ? mark.hereMs : mark.elsewhereMs)) return mark.heardMs;
+    if (times !== undefined && connection.at < (isHere ? times.hereMs : times.elsewhereMs)) return times.heardMs;
     for (const [test, { heardMs }] of this.#tests) {
       const info: SessionInfo = {
         clientId,
@@ -254,7 +260,7 @@ const closeGraceMs = 500;
 /** How long a revocation is remembered. */
 const retentionMs = 60_000;
 
-function forgetBefore<Key>(marks: Map<Key, Mark>, oldestMs: number): void {
+function forgetBefore<Key>(marks: Map<Key, RevocationTimes>, oldestMs: number): void {
   for (const [key, { heardMs }] of marks) {
     if (heardMs >= oldestMs) return;
     marks.delete(key);

@@ -171,7 +171,7 @@ export class SlotOutbox {
         if (posted.deadlineAt === Number.POSITIVE_INFINITY || posted.onAnswer === undefined) continue;
         if (posted.deadlineAt > now) break;
         this.#deps.counters.slotTimeouts += 1;
-        response(posted, done(codes.busy));
+        respond(posted, done(codes.busy));
       }
     }
   }
@@ -179,7 +179,7 @@ export class SlotOutbox {
   stop(): void {
     this.#isStopped = true;
     for (const queue of this.#queues.values()) {
-      for (const posted of queue.posted.splice(0)) response(posted, done(codes.busy));
+      for (const posted of queue.posted.splice(0)) respond(posted, done(codes.busy));
     }
   }
 
@@ -203,11 +203,11 @@ export class SlotOutbox {
 
   #scheduleDelayed(queue: SlotQueue): void {
     const { clock } = this.#deps;
-    if (this.#waiting.size === 0) clock.setTimer(after(clock.now(), batchDelayMs), this.#endWaits);
+    if (this.#waiting.size === 0) clock.setTimer(after(clock.now(), batchDelayMs), this.#endBatchDelays);
     this.#waiting.add(queue);
   }
 
-  readonly #endWaits = (): void => {
+  readonly #endBatchDelays = (): void => {
     for (const queue of this.#waiting) this.#schedule(queue);
     this.#waiting.clear();
   };
@@ -241,8 +241,8 @@ export class SlotOutbox {
       slots: queues.map(({ slot }) => slot),
       commands,
     });
-    // The owner may apply only the first commands. `last` is the number of the last one that it has responded to, or 0.
-    const last = commands[(reply?.answers.length ?? 0) - 1]?.number ?? 0;
+    // The owner may apply only the first commands. `lastApplied` is the number of the last one that it has responded to, or 0.
+    const lastApplied = commands[(reply?.answers.length ?? 0) - 1]?.number ?? 0;
     const confirmed = new Set(reply?.confirmed);
     if (confirmed.size < queues.length) counters.slotRetries += 1;
     for (const queue of queues) {
@@ -252,7 +252,7 @@ export class SlotOutbox {
         queue.retryAt = clock.now() + commands.length / retriesPerMs;
         continue;
       }
-      queue.lookedAt = Math.max(0, queue.lookedAt - removeUpTo(queue.posted, last));
+      queue.lookedAt = Math.max(0, queue.lookedAt - removeUpTo(queue.posted, lastApplied));
       this.#scheduleRemaining(queue);
     }
     let index = 0;
@@ -263,7 +263,7 @@ export class SlotOutbox {
       posted.answer = combine(posted, next);
       if (posted.slotsLeft > 0) continue;
       this.#bytes -= sizeOf(posted.command);
-      response(posted, posted.answer);
+      respond(posted, posted.answer);
     }
   }
 }
@@ -287,10 +287,10 @@ function firstCommands(queues: readonly SlotQueue[]): PostedCommand[] {
   let isSorted = true;
   let last = 0;
   for (const queue of queues) {
-    let left = requestBytes / itemBytes;
+    let remaining = requestBytes / itemBytes;
     for (const posted of queue.posted) {
-      if (left === 0) break;
-      left -= 1;
+      if (remaining === 0) break;
+      remaining -= 1;
       if (posted.listedIn === queues) continue;
       posted.listedIn = queues;
       all.push(posted);
@@ -305,18 +305,18 @@ function firstCommands(queues: readonly SlotQueue[]): PostedCommand[] {
 }
 
 /** Merges the responses to a command for several slots, which gets one from each owner. */
-function combine({ command, answer: known }: PostedCommand, next: SlotResponse): SlotResponse {
-  if (known?.kind === 'slots' && next.kind === 'slots') {
-    return { kind: 'slots', slots: [...new Set([...known.slots, ...next.slots])] };
+function combine({ command, answer: previous }: PostedCommand, next: SlotResponse): SlotResponse {
+  if (previous?.kind === 'slots' && next.kind === 'slots') {
+    return { kind: 'slots', slots: [...new Set([...previous.slots, ...next.slots])] };
   }
-  if (command.kind !== 'publish' || known?.kind !== 'done' || responseToCode(next) === codes.busy) return next;
+  if (command.kind !== 'publish' || previous?.kind !== 'done' || responseToCode(next) === codes.busy) return next;
   // One `busy` slot is enough to withhold the acknowledgement. Otherwise one `success` means that there was a
   // subscriber.
-  return known.code === codes.success || known.code === codes.busy ? known : next;
+  return previous.code === codes.success || previous.code === codes.busy ? previous : next;
 }
 
 /** Calls the callback of a command, unless it has been called already. */
-function response(posted: PostedCommand, value: SlotResponse): void {
+function respond(posted: PostedCommand, value: SlotResponse): void {
   const { onAnswer } = posted;
   posted.onAnswer = undefined;
   onAnswer?.(value);

@@ -32,8 +32,12 @@ export async function* readSorted<T>(
       request.kind === 'sessions'
         ? ({ kind: 'list', clientId: undefined } as const)
         : ({ kind: 'read', filter: request.filter, after } as const);
-    const rest = allSlots.filter((slot) => !covered.has(slot)).map((slot) => outbox.request([slot], command));
-    const pages = [...replies.flatMap((reply) => reply?.answers ?? []), ...(await Promise.all(rest))].map(toPage);
+    const uncoveredRequests = allSlots
+      .filter((slot) => !covered.has(slot))
+      .map((slot) => outbox.request([slot], command));
+    const pages = [...replies.flatMap((reply) => reply?.answers ?? []), ...(await Promise.all(uncoveredRequests))].map(
+      toPage,
+    );
     const page: SortedPage<T> = mergePages(pages, keyOf);
     yield page.items.filter((item) => keyOf(item) > after);
     next = page.next;

@@ -57,9 +57,9 @@ export class StoredSubscribers {
       for (const { slot, session, subscription, isEnded } of subscribers) {
         if (isEnded) continue;
         count += 1;
-        const known = found.get(session);
-        if (known === undefined) found.set(session, { slot, session, subscriptions: [subscription] });
-        else known.subscriptions.push(subscription);
+        const match = found.get(session);
+        if (match === undefined) found.set(session, { slot, session, subscriptions: [subscription] });
+        else match.subscriptions.push(subscription);
       }
     });
     const sessions = [...found.values()];
@@ -70,10 +70,10 @@ export class StoredSubscribers {
   }
 
   *#sweep(): Sliced<void> {
-    const isFull = countSteps(deletesPerSlice);
+    const isSliceUsedUp = countSteps(deletesPerSlice);
     for (let last = this.#ended.pop(); last !== undefined; last = this.#ended.pop()) {
       this.#tree.delete(...last);
-      if (isFull() && this.#ended.length > 0) yield;
+      if (isSliceUsedUp() && this.#ended.length > 0) yield;
     }
   }
 }

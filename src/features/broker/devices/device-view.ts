@@ -189,11 +189,11 @@ export class DeviceView implements DeviceClient {
   }
 
   mayTakeOver(device: DeviceRef, filter: string): boolean {
-    const own = `${toOwnName(device.product)}/${device.id}`;
+    const deviceName = `${toOwnName(device.product)}/${device.id}`;
     // A takeover needs the permission to publish as the device. Those topics are known only for the JSON protocol, so
     // for other protocols a sample topic of the command filter is checked instead.
-    const topics = filter.startsWith(`${own}/`)
-      ? [`${own}/report`, `${own}/reply`]
+    const topics = filter.startsWith(`${deviceName}/`)
+      ? [`${deviceName}/report`, `${deviceName}/reply`]
       : [filter.replaceAll(/[+#]/g, 'any')];
     return this.#principal.allows('take-over', { device, topics });
   }
@@ -256,10 +256,12 @@ export class DeviceView implements DeviceClient {
   mayOffer(topic: string): boolean {
     const principal = this.#principal;
     if (this.speaksOnlyJson || !topic.startsWith(this.#root)) return false;
-    const own = this.#stripRoot(topic);
-    if (this.#findChild?.(own) !== undefined) return !principal.revoked.cancelled && !isSystemMqttTopic(own);
+    const localTopic = this.#stripRoot(topic);
+    if (this.#findChild?.(localTopic) !== undefined) {
+      return !principal.revoked.cancelled && !isSystemMqttTopic(localTopic);
+    }
     const { devices } = principal.scope;
-    const isShared = devices !== undefined && this.#devices.owners?.isSharedWith((one) => devices.has(one), own);
+    const isShared = devices !== undefined && this.#devices.owners?.isSharedWith((one) => devices.has(one), localTopic);
     return isShared === true && principal.allowsAtGateway('mqtt-publish', topic);
   }
 
@@ -351,10 +353,12 @@ export class DeviceView implements DeviceClient {
     // does not identify it, because devices set that on live messages too, and bridges forward it.
     const isCopy = message.retain && toOwnName(this.clientId).startsWith(copierIdPrefix);
     // If the gateway has not accepted this client, nobody has checked that it may publish for the child.
-    const unchecked = live.child === undefined ? 'retry' : 'not-authorized';
-    const outcome = this.#open()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ?? unchecked;
+    const outcomeWithoutGateway = live.child === undefined ? 'retry' : 'not-authorized';
+    const outcome =
+      this.#attachToGateway()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ??
+      outcomeWithoutGateway;
     if (outcome === 'topic-invalid' || outcome === 'payload-invalid') return outcome;
-    if (this.#filters !== undefined) this.#onOwnTopic(topic);
+    if (this.#filters !== undefined) this.#onDeviceMessage(topic);
     if (userProperties?.some(([name]) => !Object.hasOwn(headers, name)) === true) {
       this.#reports.add('headersDropped', this.clientId, headersLimitMessage, topic);
     }
@@ -375,7 +379,7 @@ export class DeviceView implements DeviceClient {
     const request = { filter: this.#root + (commands ?? filter), group: undefined };
     if (!this.#principal.allows('mqtt-subscribe', request)) return;
     const mayOnlyWatch = commands !== undefined;
-    if (this.#open()?.onSubscribe(filter, mayOnlyWatch) !== 'granted') return;
+    if (this.#attachToGateway()?.onSubscribe(filter, mayOnlyWatch) !== 'granted') return;
     (this.#filters ??= new SmallMap()).set(filter, { filter, isShared: false, qos, mayOnlyWatch });
   }
 
@@ -387,7 +391,7 @@ export class DeviceView implements DeviceClient {
     const request = parseFilter(text);
     if (request?.group === undefined || !this.#principal.allows('mqtt-subscribe', request)) return;
     const filter = this.#stripRoot(request.filter);
-    if (this.#open()?.onSharedSubscribe?.(filter) !== 'granted') return;
+    if (this.#attachToGateway()?.onSharedSubscribe?.(filter) !== 'granted') return;
     (this.#filters ??= new SmallMap()).set(text, { filter, isShared: true, qos, mayOnlyWatch: true });
   }
 
@@ -429,7 +433,7 @@ export class DeviceView implements DeviceClient {
   }
 
   /** Returns the gateway's handlers. The gateway learns of a client here, when it first publishes or subscribes. */
-  #open(): DeviceClientHandlers | undefined {
+  #attachToGateway(): DeviceClientHandlers | undefined {
     if (this.#handlers === undefined) this.#devices.accept(this);
     return this.#handlers;
   }
@@ -443,7 +447,7 @@ export class DeviceView implements DeviceClient {
    * Called for a device message. If the client has subscribed to all topics of that device, it no longer counts as a
    * watcher, and the topic is added to `#echoes`.
    */
-  #onOwnTopic(topic: string): void {
+  #onDeviceMessage(topic: string): void {
     const [product = '', id = '', kind] = topic.split('/', 3);
     const filter = this.#filters?.get(`${product}/${id}/#`);
     if (filter === undefined) return;

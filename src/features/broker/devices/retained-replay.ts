@@ -24,15 +24,15 @@ interface SharedRead {
  */
 export class RetainedReplay {
   /** The reads that have not started, which more clients can still join. */
-  readonly #next = new Map<RetainedWish, SharedRead>();
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #pendingReads = new Map<RetainedWish, SharedRead>();
+  #lastRead: Promise<unknown> = Promise.resolve();
 
   /**
    * Returns the retained messages for a client. Clients with the same query share a read. Rejects with `unavailable` if
    * a part of the broker does not respond.
    */
   async find(query: RetainedWish, clientId: string, read: ReadRetained): Promise<readonly Message[]> {
-    const sharedRead = this.#next.get(query) ?? this.#schedule(query, read);
+    const sharedRead = this.#pendingReads.get(query) ?? this.#schedule(query, read);
     const publisher = query.parent === undefined ? clientId : '';
     sharedRead.publishers.add(publisher);
     return (await sharedRead.found).get(publisher) ?? [];
@@ -40,13 +40,13 @@ export class RetainedReplay {
 
   #schedule(query: RetainedWish, read: ReadRetained): SharedRead {
     const publishers = new Set<string>();
-    const found = this.#last.then(() => {
-      this.#next.delete(query);
+    const found = this.#lastRead.then(() => {
+      this.#pendingReads.delete(query);
       return readByPublisher(query, publishers, read);
     });
     // A failure reaches the waiting clients through `found`, and must not stop the next read.
-    this.#last = Promise.allSettled([found]).then(() => undefined);
-    this.#next.set(query, { publishers, found });
+    this.#lastRead = Promise.allSettled([found]).then(() => undefined);
+    this.#pendingReads.set(query, { publishers, found });
     return { publishers, found };
   }
 }
@@ -62,8 +62,8 @@ async function readByPublisher(
       for (const message of page) {
         // The broker also retains messages that the gateway has refused, so a client gets only the announcements that
         // it has published itself.
-        const own = found.get(parent === undefined ? message.publisher : '');
-        if (own !== undefined && entry.match(message.topic) !== undefined) own.push(message);
+        const collected = found.get(parent === undefined ? message.publisher : '');
+        if (collected !== undefined && entry.match(message.topic) !== undefined) collected.push(message);
       }
     }
   }

@@ -151,8 +151,8 @@ export class GatewayServer implements NetworkComponent {
     const { level, user } = connect;
     const clientId = connect.clientId === '' ? this.#generateClientId() : connect.clientId;
     // A client that has only the secret of a product must not block a device's client id.
-    const holdsId = pass?.enrol === undefined;
-    if (holdsId && !this.#takeOver(clientId, user)) return this.#refuse(port, level, 'client-id-invalid', clientId);
+    const reservesId = pass?.enrol === undefined;
+    if (reservesId && !this.#takeOver(clientId, user)) return this.#refuse(port, level, 'client-id-invalid', clientId);
     const terms = findTerms(connect, this.#preset.limits);
     const client = new MqttClient({
       connection: port,
@@ -169,7 +169,7 @@ export class GatewayServer implements NetworkComponent {
       will: connect.lastMessage,
       onEnded: this.#onEnded,
     });
-    if (holdsId) this.#byId.set(clientId, client);
+    if (reservesId) this.#byId.set(clientId, client);
     this.#clients.add(client);
     counters.clients = this.#clients.size;
     // Before MQTT 5, a client cannot know the size limit, so an oversized packet does not close its connection.

@@ -74,7 +74,7 @@ const backlogMs = 30_000;
 export class MqttChannel implements ConnectionHandlers {
   readonly #deps: ChannelDeps;
   readonly #framer: PacketFramer;
-  readonly #take = (packet: Uint8Array): FrameAction => this.#onFrame(packet);
+  readonly #handleFrame = (packet: Uint8Array): FrameAction => this.#onFrame(packet);
   /**
    * The time budget for socket writes that all channels of the node share. While it is behind, channels defer reading,
    * so that no new messages add to the pending writes.
@@ -89,8 +89,8 @@ export class MqttChannel implements ConnectionHandlers {
    * Packets for the next write. The array is allocated for each write, because a long-lived one would be promoted to
    * V8's old generation together with its packets.
    */
-  #waiting: Uint8Array[] | undefined;
-  #waitingBytes = 0;
+  #outgoing: Uint8Array[] | undefined;
+  #outgoingBytes = 0;
   #flushDue = false;
   #hasFirstByte = false;
   /** True from the owner's `wait` until its `proceed`. */
@@ -98,7 +98,7 @@ export class MqttChannel implements ConnectionHandlers {
   /** True while reading is deferred until the messages for other clients are written. */
   #isReadDeferred = false;
   /** Cancels the `backlogMs` timer. Defined if and only if the connection has ended while there was a backlog. */
-  #cancelDeadline: CancelTimer | undefined;
+  #cancelBacklogTimer: CancelTimer | undefined;
   /** A chunk that arrived while reading had to be deferred, and has not been passed to the framer. */
   #unread: Uint8Array | undefined;
   /** When the current run of packet processing began. The time slice is measured from it. */
@@ -109,10 +109,10 @@ export class MqttChannel implements ConnectionHandlers {
   /** In `ending`, nothing more is sent or delivered, and the connection closes once its buffered bytes are sent. */
   #state: 'open' | 'ending' | 'closed' = 'open';
   #silenceMs = 0;
-  #isExcused = false;
+  #isSilenceSuspended = false;
   /** When the silence timeout last restarted: on received bytes, or after a period in which silence did not count. */
   #lastSeenAt: MonotonicMs;
-  #cancelWatch: CancelTimer | undefined;
+  #cancelSilenceTimer: CancelTimer | undefined;
   /** The client's MQTT version. The owner sets it. */
   version: MqttVersion = 4;
 
@@ -145,7 +145,7 @@ export class MqttChannel implements ConnectionHandlers {
 
   /** Bytes that wait to be sent. */
   get bufferedBytes(): number {
-    return this.#waitingBytes + this.#deps.connection.bufferedBytes;
+    return this.#outgoingBytes + this.#deps.connection.bufferedBytes;
   }
 
   /**
@@ -179,10 +179,10 @@ export class MqttChannel implements ConnectionHandlers {
   /** Calls `onSilence` when nothing has arrived for `silenceMs`. 0 disables the timeout. */
   watch(silenceMs: number): void {
     this.#silenceMs = silenceMs;
-    this.#cancelWatch?.();
-    this.#cancelWatch = undefined;
+    this.#cancelSilenceTimer?.();
+    this.#cancelSilenceTimer = undefined;
     this.#lastSeenAt = this.#deps.clock.now();
-    if (silenceMs > 0 && this.#state !== 'closed') this.#arm();
+    if (silenceMs > 0 && this.#state !== 'closed') this.#armSilenceTimer();
   }
 
   /**
@@ -190,7 +190,7 @@ export class MqttChannel implements ConnectionHandlers {
    * many clients schedule their next ping only when they get the response.
    */
   excuseSilence(isExcused: boolean): void {
-    this.#isExcused = isExcused;
+    this.#isSilenceSuspended = isExcused;
     this.#lastSeenAt = this.#deps.clock.now();
   }
 
@@ -201,16 +201,16 @@ export class MqttChannel implements ConnectionHandlers {
     this.#isOwnerWaiting = false;
     if (hasBacklog && this.#timeSlice.isBehind) return this.#deferRead();
     this.#readStartedAt = this.#deps.clock.now();
-    this.#settle(this.#framer.proceed(this.#take));
+    this.#applyFramerOutcome(this.#framer.resume(this.#handleFrame));
     if (hasBacklog) this.#timeSlice.countBacklog(this.#deps.clock.now() - this.#readStartedAt);
   }
 
   /** Sends a packet, or its next part. The caller MUST NOT change the bytes later. */
   send(bytes: Uint8Array): void {
     if (this.closed) return;
-    if (this.#waiting === undefined) this.#waiting = [bytes];
-    else this.#waiting.push(bytes);
-    this.#waitingBytes += bytes.length;
+    if (this.#outgoing === undefined) this.#outgoing = [bytes];
+    else this.#outgoing.push(bytes);
+    this.#outgoingBytes += bytes.length;
     this.#timeSlice.countChunk(bytes);
     if (this.#flushDue) return;
     this.#flushDue = true;
@@ -239,14 +239,14 @@ export class MqttChannel implements ConnectionHandlers {
     if (!this.hasBacklog) return;
     const disconnect = this.#dropPackets();
     if (disconnect !== undefined) this.#owner?.onFrame(disconnect);
-    if (this.#cancelDeadline !== undefined) this.#close();
+    if (this.#cancelBacklogTimer !== undefined) this.#close();
   }
 
   #beginEnd(): void {
     this.#dropPackets();
     this.#state = 'ending';
     // The connection has already reported its end, and will not call `onClosed` again.
-    if (this.#cancelDeadline !== undefined) this.#deps.clock.afterTurn(() => this.#close());
+    if (this.#cancelBacklogTimer !== undefined) this.#deps.clock.afterTurn(() => this.#close());
   }
 
   /**
@@ -267,10 +267,10 @@ export class MqttChannel implements ConnectionHandlers {
     return disconnect;
   }
 
-  #parseBacklog(take: (packet: Uint8Array) => FrameAction): FrameOutcome {
+  #parseBacklog(handle: (packet: Uint8Array) => FrameAction): FrameOutcome {
     const bytes = this.#unread;
     this.#unread = undefined;
-    return bytes === undefined ? this.#framer.proceed(take) : this.#framer.push(bytes, take);
+    return bytes === undefined ? this.#framer.resume(handle) : this.#framer.push(bytes, handle);
   }
 
   onBytes(bytes: Uint8Array): void {
@@ -285,7 +285,7 @@ export class MqttChannel implements ConnectionHandlers {
       }
     }
     this.#readStartedAt = this.#lastSeenAt;
-    if (!this.#timeSlice.isBehind) return this.#settle(this.#framer.push(bytes, this.#take));
+    if (!this.#timeSlice.isBehind) return this.#applyFramerOutcome(this.#framer.push(bytes, this.#handleFrame));
     this.#unread = new Uint8Array(bytes);
     this.#deferRead();
     this.#updatePause();
@@ -300,7 +300,7 @@ export class MqttChannel implements ConnectionHandlers {
     this.#isReadDeferred = false;
     this.#lastSeenAt = this.#deps.clock.now();
     this.#readStartedAt = this.#lastSeenAt;
-    if (!this.closed) this.#settle(this.#parseBacklog(this.#take));
+    if (!this.closed) this.#applyFramerOutcome(this.#parseBacklog(this.#handleFrame));
   }
 
   #onFrame(bytes: Uint8Array): FrameAction {
@@ -312,7 +312,7 @@ export class MqttChannel implements ConnectionHandlers {
   }
 
   /** Updates the state after a run of the framer, and pauses, resumes or closes the channel accordingly. */
-  #settle(outcome: FrameOutcome): void {
+  #applyFramerOutcome(outcome: FrameOutcome): void {
     if (outcome === 'malformed' || outcome === 'too-large') this.#owner?.onGarbage(outcome);
     if (this.closed) return;
     this.#isOwnerWaiting = outcome === 'waiting' && !this.#isReadDeferred;
@@ -320,7 +320,7 @@ export class MqttChannel implements ConnectionHandlers {
     // reading.
     this.#isFull = this.holdsMoreThan(this.#deps.bufferedBytesMax);
     this.#updatePause();
-    if (this.#cancelDeadline !== undefined && !this.hasBacklog) this.#close();
+    if (this.#cancelBacklogTimer !== undefined && !this.hasBacklog) this.#close();
   }
 
   /**
@@ -328,10 +328,10 @@ export class MqttChannel implements ConnectionHandlers {
    * unread bytes.
    */
   #updatePause(): void {
-    const isDue = !this.closed && (this.#isOwnerWaiting || this.#isFull || this.#isReadDeferred);
-    if (isDue === this.#isPaused) return;
-    this.#isPaused = isDue;
-    if (isDue) this.#deps.connection.pause();
+    const shouldPause = !this.closed && (this.#isOwnerWaiting || this.#isFull || this.#isReadDeferred);
+    if (shouldPause === this.#isPaused) return;
+    this.#isPaused = shouldPause;
+    if (shouldPause) this.#deps.connection.pause();
     else this.#deps.connection.resume();
   }
 
@@ -347,11 +347,11 @@ export class MqttChannel implements ConnectionHandlers {
 
   #write(): void {
     this.#flushDue = false;
-    const chunks = this.#waiting;
+    const chunks = this.#outgoing;
     if (chunks === undefined || this.closed) return;
-    const length = this.#waitingBytes;
-    this.#waiting = undefined;
-    this.#waitingBytes = 0;
+    const length = this.#outgoingBytes;
+    this.#outgoing = undefined;
+    this.#outgoingBytes = 0;
     writeJoined(this.#deps.connection, chunks, length);
   }
 
@@ -359,28 +359,28 @@ export class MqttChannel implements ConnectionHandlers {
     if (!this.hasBacklog) return this.#close();
     // Many clients publish and then close immediately, so the backlog is still processed.
     const { clock } = this.#deps;
-    this.#cancelDeadline = clock.setTimer(after(clock.now(), backlogMs), () => this.dropBacklog());
+    this.#cancelBacklogTimer = clock.setTimer(after(clock.now(), backlogMs), () => this.dropBacklog());
     this.#owner?.onHangUp?.();
   }
 
   #close(): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
-    this.#cancelDeadline?.();
-    this.#waiting = undefined;
+    this.#cancelBacklogTimer?.();
+    this.#outgoing = undefined;
     this.#preAuthEntry?.leave();
-    this.#cancelWatch?.();
+    this.#cancelSilenceTimer?.();
     this.#owner?.onClosed();
     this.#deps.onGone(this);
   }
 
-  #arm(): void {
+  #armSilenceTimer(): void {
     const at = after(this.#lastSeenAt, this.#silenceMs);
     const { clock } = this.#deps;
     // Nearly every client sends something in time. So connections share a timer that fires shortly before the deadline,
     // and only a silent one needs its own.
-    this.#cancelWatch =
-      atGridBefore(clock, silenceCheckGridMs, at, () => this.#arm()) ??
+    this.#cancelSilenceTimer =
+      atGridBefore(clock, silenceCheckGridMs, at, () => this.#armSilenceTimer()) ??
       whenOverdue(clock, at, () => this.#checkSilence());
   }
 
@@ -388,8 +388,10 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.closed) return;
     // Silence does not count while the channel itself defers reading. A client that does not read its messages does
     // count as silent.
-    if (this.#isOwnerWaiting || this.#isExcused || this.#isReadDeferred) this.#lastSeenAt = this.#deps.clock.now();
+    if (this.#isOwnerWaiting || this.#isSilenceSuspended || this.#isReadDeferred) {
+      this.#lastSeenAt = this.#deps.clock.now();
+    }
     if (this.#deps.clock.now() - this.#lastSeenAt >= this.#silenceMs) this.#owner?.onSilence();
-    else this.#arm();
+    else this.#armSilenceTimer();
   }
 }

@@ -77,7 +77,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
   #handlers: DeviceClientHandlers | undefined;
   #hasEnded = false;
   /** True once an ignored part of a message has been logged. */
-  #hasIgnored = false;
+  #hasLoggedIgnoredPart = false;
 
   constructor(deps: MqttClientDeps) {
     const { connection, options, counters, terms } = deps;
@@ -221,7 +221,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     const { terms, connection, options } = this.#deps;
     if (properties.subscriptionIds !== undefined) return this.#violate('identifier-unsupported');
     if (filters.length > options.filtersMax) return this.#violate('quota');
-    const granted = filters.map(({ filter, qos: requested }) => {
+    const resultCodes = filters.map(({ filter, qos: requested }) => {
       const qos = requested === 0 ? 0 : 1;
       const refusal = this.#grant(filter, qos);
       if (refusal === undefined) return qos;
@@ -231,7 +231,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
       }
       return reasonCodes[refusal];
     });
-    connection.send(writeSuback(terms.level, packetId, granted));
+    connection.send(writeSuback(terms.level, packetId, resultCodes));
   }
 
   /** Adds a subscription. Returns the reason if it is refused, or else `undefined`. */
@@ -247,12 +247,12 @@ export class MqttClient implements DeviceClient, PortHandlers {
   }
 
   #onUnsubscribe({ packetId, filters }: UnsubscribePacket): void {
-    const granted = filters.map((filter) => {
+    const resultCodes = filters.map((filter) => {
       if (!this.#filters.delete(filter)) return codes.noSubscription;
       this.#handlers?.onUnsubscribe(filter);
       return codes.success;
     });
-    this.#deps.connection.send(writeUnsuback(this.#deps.terms.level, packetId, granted));
+    this.#deps.connection.send(writeUnsuback(this.#deps.terms.level, packetId, resultCodes));
   }
 
   #onDisconnect(code: number): void {
@@ -306,8 +306,8 @@ export class MqttClient implements DeviceClient, PortHandlers {
 
   /** Logs only once per connection, because a device sends all its messages in the same way. */
   #onIgnored(topic: string, part: string): void {
-    if (this.#hasIgnored) return;
-    this.#hasIgnored = true;
+    if (this.#hasLoggedIgnoredPart) return;
+    this.#hasLoggedIgnoredPart = true;
     this.#warn('a part of an MQTT message was ignored', { topic: topic.slice(0, 200), part });
   }
 
@@ -321,25 +321,25 @@ export class MqttClient implements DeviceClient, PortHandlers {
   }
 
   /** Closes the connection from this side. An MQTT 5 client gets `reason`, and the handlers get `end`. */
-  #disconnect(reason: MqttReason, end: DisconnectReason): void {
+  #disconnect(reason: MqttReason, endReason: DisconnectReason): void {
     if (this.#hasEnded) return;
     const { connection, terms } = this.#deps;
     if (terms.level === 5) connection.send(writeReason('disconnect', reasonCodes[reason]));
-    this.#end(end);
+    this.#end(endReason);
     // A client that does not read would delay a graceful close.
-    if (end === 'silent') connection.destroy();
+    if (endReason === 'silent') connection.destroy();
     else connection.end();
   }
 
-  #end(end: DisconnectReason): void {
+  #end(endReason: DisconnectReason): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#deps.onEnded(this);
     this.#cancelAckTimer?.();
     this.#window.end();
     // `left` is a normal DISCONNECT, which discards the will.
-    if (end !== 'left') this.#deliverWill();
-    this.#handlers?.onClosed(end);
+    if (endReason !== 'left') this.#deliverWill();
+    this.#handlers?.onClosed(endReason);
   }
 
   #deliverWill(): void {

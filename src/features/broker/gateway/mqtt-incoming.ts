@@ -107,16 +107,16 @@ export class MqttIncoming {
     const outcome = deliver({ topic, payload: bytesToPayload(packet.payload), qos, headers });
     if (typeof outcome === 'string') return this.#acknowledgeInOrder(packetId, qos, outcome);
     const waiting = { packetId, qos, outcome: undefined };
-    void this.#settle(waiting, outcome);
-    return this.#wait(waiting);
+    void this.#acknowledgeWhenResolved(waiting, outcome);
+    return this.#queueAck(waiting);
   }
 
   #acknowledgeInOrder(packetId: number, qos: 0 | 1 | 2, outcome: MessageOutcome): FrameAction {
-    const isNext = qos === 0 || this.#waiting.length === 0;
-    return isNext ? this.#acknowledge(packetId, qos, outcome) : this.#wait({ packetId, qos, outcome });
+    const canSendNow = qos === 0 || this.#waiting.length === 0;
+    return canSendNow ? this.#acknowledge(packetId, qos, outcome) : this.#queueAck({ packetId, qos, outcome });
   }
 
-  #wait(waiting: PendingAck): FrameAction {
+  #queueAck(waiting: PendingAck): FrameAction {
     const { version, inFlightMax } = this.#deps;
     this.#waiting.push(waiting);
     // MQTT 3.1.1 has no Receive Maximum, so reading pauses at the limit instead. An MQTT 5 client is held to it by
@@ -131,11 +131,11 @@ export class MqttIncoming {
     if (qos === 0) return undefined;
     // Only MQTT 5 clients know the maximum. QoS 2 messages count until PUBCOMP.
     if (version === 4) return undefined;
-    const open = this.#waiting.filter((waiting) => waiting.qos === 1).length + this.#unreleased.size;
-    return open >= inFlightMax ? 'receive-maximum' : undefined;
+    const inFlight = this.#waiting.filter((waiting) => waiting.qos === 1).length + this.#unreleased.size;
+    return inFlight >= inFlightMax ? 'receive-maximum' : undefined;
   }
 
-  async #settle(waiting: PendingAck, outcome: Promise<MessageOutcome>): Promise<void> {
+  async #acknowledgeWhenResolved(waiting: PendingAck, outcome: Promise<MessageOutcome>): Promise<void> {
     let settled: MessageOutcome = 'retry';
     try {
       settled = await outcome;

@@ -52,7 +52,7 @@ export function isPublishTopic(topic: string): boolean {
 
 /** Whether a topic filter is well formed (MQTT 5, 4.7.1) and within the limits of our topics. */
 export function isTopicFilter(filter: string): boolean {
-  return isBounded(filter) && isCleanString(filter) && isWellFormedFilter(filter);
+  return isWithinTopicLimits(filter) && isCleanString(filter) && isWellFormedFilter(filter);
 }
 
 /**
@@ -85,7 +85,7 @@ const noProperties = { headers: Object.freeze({}), dropped: 0 };
 /** Largest size of the header that a rule adds. */
 const reservedBytes = 64;
 
-function isBounded(topic: string): boolean {
+function isWithinTopicLimits(topic: string): boolean {
   if (topic.length === 0 || topic.length > topicLengthMax) return false;
   let levels = 1;
   for (let index = 0; index < topic.length; index += 1) if (topic.charCodeAt(index) === 0x2f) levels += 1;

@@ -113,7 +113,7 @@ export class MqttServer {
     const hasCapacity = this.#stopping === undefined && (!isFull || this.#preAuthLimit.makeSpace(remote));
     // A connection may skip the queue if another address fills it.
     const maySkipQueue = this.#connecting >= connectingMax && this.#preAuthLimit.isOutnumbered(remote);
-    const drop = (): void => this.#drop(connection);
+    const drop = (): void => this.#evict(connection);
     const preAuthEntry = hasCapacity ? this.#preAuthLimit.enter({ remote, drop, countBytes }) : undefined;
     if (preAuthEntry === undefined) {
       this.counters.overLimit += 1;
@@ -130,7 +130,7 @@ export class MqttServer {
   }
 
   /** Closes an unauthenticated connection for which `#preAuthLimit` no longer has space. */
-  #drop(connection: Connection): void {
+  #evict(connection: Connection): void {
     this.counters.overLimit += 1;
     if (this.#queue.delete(connection)) this.#discard(connection);
     else connection.destroy();
@@ -148,16 +148,16 @@ export class MqttServer {
     const { connectBytesMax, bufferedBytesMax } = this.#options;
     const preAuthEntry = must(this.#preAuthEntries.get(connection), 'a place for each new connection');
     this.#preAuthEntries.delete(connection);
-    const parts = { connection, clock, bufferedBytesMax, onGone: this.#onGone };
+    const parts = { connection, clock, bufferedBytesMax, onGone: this.#onChannelClosed };
     const channel = new MqttChannel(parts, connectBytesMax, preAuthEntry);
     this.#channels.add(channel);
     this.#connecting += 1;
     this.counters.accepted += 1;
     this.counters.connections += 1;
-    channel.open(this.#open(channel, connection));
+    channel.open(this.#createPort(channel, connection));
   }
 
-  #open(channel: MqttChannel, { remote, certificate }: Connection): PacketPort {
+  #createPort(channel: MqttChannel, { remote, certificate }: Connection): PacketPort {
     const owner = this.#owner;
     assert(owner !== undefined, 'an owner for the packets of a started listener');
     const { connectTimeoutMs: timeoutMs, packetBytesMax, bufferedBytesMax } = this.#options;
@@ -173,23 +173,23 @@ export class MqttServer {
       timeoutMs,
       packetBytesMax,
       bufferedBytesMax,
-      onDone: this.#onConnected,
-      count: this.#count,
+      onDone: this.#onHandshakeEnded,
+      count: this.#countClient,
     });
   }
 
-  readonly #count = (change: 1 | -1): void => {
+  readonly #countClient = (change: 1 | -1): void => {
     this.counters.clients += change;
   };
 
   /** Called when a client is admitted or has disconnected, so that the next queued connection can start. */
-  readonly #onConnected = (): void => {
+  readonly #onHandshakeEnded = (): void => {
     this.#connecting -= 1;
     const next = this.#connecting < this.#options.connectingMax ? this.#queue.take() : undefined;
     if (next !== undefined) this.#begin(next);
   };
 
-  readonly #onGone = (channel: MqttChannel): void => {
+  readonly #onChannelClosed = (channel: MqttChannel): void => {
     this.#channels.delete(channel);
     this.counters.connections = this.#channels.size;
     if (this.#channels.size === 0) this.#onEmpty?.();

@@ -126,7 +126,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     this.#deps.channel.proceed();
   }
 
-  excuseSilence(isExcused: boolean): void {
+  suspendIdleTimeout(isExcused: boolean): void {
     this.#deps.channel.excuseSilence(isExcused);
   }
 

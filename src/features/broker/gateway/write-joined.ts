@@ -1,12 +1,12 @@
 import type { Connection } from '../../../io/transport/connections.js';
 
-const sharedBytes = 65_536;
-let shared = new ArrayBuffer(sharedBytes);
+const sharedBufferBytes = 65_536;
+let shared = new ArrayBuffer(sharedBufferBytes);
 /** Start of the free part of `shared`. The bytes before it belong to writes that could not be sent immediately. */
-let used = 0;
+let freeOffset = 0;
 /** Largest typed array that V8 keeps on its heap. It must move such an array off the heap before the OS can read it. */
 const inHeapBytesMax = 64;
-/** Cached views for short writes that start at `used`, by length. Creating a view costs more than filling it. */
+/** Cached views for short writes that start at `freeOffset`, by length. Creating a view costs more than filling it. */
 let views: (Buffer | undefined)[] = [];
 
 /**
@@ -16,13 +16,15 @@ let views: (Buffer | undefined)[] = [];
  */
 export function writeJoined(connection: Connection, packets: readonly Uint8Array[], length: number): void {
   const [first] = packets;
-  const isLarge = length > sharedBytes / 4;
+  const isLarge = length > sharedBufferBytes / 4;
   // A client that does not read must not keep many shared blocks in memory.
-  const isShared = !isLarge && connection.bufferedBytes < 1;
+  const usesSharedBuffer = !isLarge && connection.bufferedBytes < 1;
   // A single packet is written without copying, unless it is so small that the shared buffer is cheaper, or the write
   // will wait and the packet could keep a larger buffer alive.
-  if (first?.length === length && (isLarge || (isShared && length > inHeapBytesMax))) return connection.write(first);
-  const joined = isShared ? viewOfShared(length) : Buffer.allocUnsafeSlow(length);
+  if (first?.length === length && (isLarge || (usesSharedBuffer && length > inHeapBytesMax))) {
+    return connection.write(first);
+  }
+  const joined = usesSharedBuffer ? viewOfShared(length) : Buffer.allocUnsafeSlow(length);
   let at = 0;
   for (const packet of packets) {
     joined.set(packet, at);
@@ -30,19 +32,19 @@ export function writeJoined(connection: Connection, packets: readonly Uint8Array
   }
   connection.write(joined);
   // The connection still needs these bytes, so later writes must not overwrite them.
-  if (isShared && connection.bufferedBytes > 0) beginAt(used + length);
+  if (usesSharedBuffer && connection.bufferedBytes > 0) setFreeOffset(freeOffset + length);
 }
 
 function viewOfShared(length: number): Buffer {
-  if (used + length > sharedBytes) {
-    shared = new ArrayBuffer(sharedBytes);
-    beginAt(0);
+  if (freeOffset + length > sharedBufferBytes) {
+    shared = new ArrayBuffer(sharedBufferBytes);
+    setFreeOffset(0);
   }
-  if (length > inHeapBytesMax) return Buffer.from(shared, used, length);
-  return (views[length] ??= Buffer.from(shared, used, length));
+  if (length > inHeapBytesMax) return Buffer.from(shared, freeOffset, length);
+  return (views[length] ??= Buffer.from(shared, freeOffset, length));
 }
 
-function beginAt(offset: number): void {
-  used = offset;
+function setFreeOffset(offset: number): void {
+  freeOffset = offset;
   views = [];
 }

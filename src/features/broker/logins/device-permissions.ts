@@ -72,14 +72,14 @@ export class DevicePermissions {
    */
   of(device: string, pass: LoginPass | undefined, shared?: Required<BrokerRights>): DeviceGrant {
     // Topics use the name of the device without its tenant.
-    const [owners, own] = [this.#ownersOf(device), toOwnName(device)];
-    const root = hasOwnTopics(device) ? `${own}/` : undefined;
+    const [owners, localName] = [this.#ownersOf(device), toOwnName(device)];
+    const root = hasOwnTopics(device) ? `${localName}/` : undefined;
     const isBelow = (topic: string): boolean => root !== undefined && topic.startsWith(root);
     // Caches the last allowed topic, because most devices reuse one topic.
     let lastAllowedTopic: string | undefined;
     const findChild =
-      owners?.mayBeParent(own) === true
-        ? (topic: string): string | undefined => (isBelow(topic) ? undefined : owners.findChild(own, topic))
+      owners?.mayBeParent(localName) === true
+        ? (topic: string): string | undefined => (isBelow(topic) ? undefined : owners.findChild(localName, topic))
         : undefined;
     return {
       // With a protocol, the gateway knows the command topics, so `readsCommands` lets it send them without a further
@@ -87,7 +87,7 @@ export class DevicePermissions {
       pass: owners === undefined ? pass : { ...pass, readsCommands: true, findChild },
       mayPublish: (topic) => {
         if (topic === lastAllowedTopic || isBelow(topic) || shared?.mayPublish(topic) === true) return true;
-        if (owners?.mayPublish(own, topic) === true) {
+        if (owners?.mayPublish(localName, topic) === true) {
           lastAllowedTopic = topic;
           return true;
         }
@@ -98,9 +98,10 @@ export class DevicePermissions {
         isBelow(filter) ||
         shared?.maySubscribe(filter, group) === true ||
         // Shared subscriptions are excluded, because a group member would take the messages of other devices.
-        (group === undefined && owners?.maySubscribe(own, filter) === true) ||
+        (group === undefined && owners?.maySubscribe(localName, filter) === true) ||
         this.#refuseTopic(device, 'subscribe to', filter, owners),
-      mayRead: (topic) => isBelow(topic) || shared?.mayRead(topic) === true || owners?.mayRead(own, topic) === true,
+      mayRead: (topic) =>
+        isBelow(topic) || shared?.mayRead(topic) === true || owners?.mayRead(localName, topic) === true,
     };
   }
 
@@ -113,7 +114,8 @@ export class DevicePermissions {
       const { product, id } = nameToRef(device);
       const patterns = device.includes('/') ? productsOf(this.#node).find(product)?.model.clientIds : undefined;
       // The id is substituted after the split, so that a `*` in it is not a wildcard.
-      const toLiterals = (pattern: string): string[] => pattern.split('*').map((one) => one.split('{device}').join(id));
+      const toLiterals = (pattern: string): string[] =>
+        pattern.split('*').map((part) => part.split('{device}').join(id));
       // A product without patterns allows every client id.
       if (patterns?.some((pattern) => matchesWildcardParts(toLiterals(pattern), attempt.clientId)) !== false) {
         return admission;
@@ -124,16 +126,16 @@ export class DevicePermissions {
     };
   }
 
-  #refuseTopic(device: string, use: string, topic: string, owners: TopicOwners | undefined): false {
-    const other =
+  #refuseTopic(device: string, action: string, topic: string, owners: TopicOwners | undefined): false {
+    const alternative =
       findTenant(device) === undefined
         ? ', or map this one to it in a profile'
         : ', or ask the operator for a profile and for deviceProtocols: true in the tenant';
     const remedy =
       owners?.claims(topic) === true
         ? 'it is for another device, and a parent needs viaProduct in the profile'
-        : `use a topic below its product/id${other}`;
-    this.#log(device, use, `it may not ${use} ${topic.slice(0, loggedLengthMax)}; ${remedy}`);
+        : `use a topic below its product/id${alternative}`;
+    this.#log(device, action, `it may not ${action} ${topic.slice(0, loggedLengthMax)}; ${remedy}`);
     return false;
   }
 

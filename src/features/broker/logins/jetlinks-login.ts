@@ -24,9 +24,11 @@ export function createJetLinksLogin(node: HostNode): BrokerAuthenticate {
       node.parts.logger.warn('a device of JetLinks cannot log in; give its product login: jetlinks', { id });
     }
     const entries = await Promise.all(names.map((product) => devicesOf(node).get({ product, id })));
-    const known = names.filter((_name, index) => entries[index]?.secretNames?.includes('secureKey') === true);
+    const candidateProducts = names.filter(
+      (_name, index) => entries[index]?.secretNames?.includes('secureKey') === true,
+    );
     const { host } = await loadDevices(node);
-    for (const product of known) {
+    for (const product of candidateProducts) {
       // If the product requires no secret, `login` admits the device without calling this callback. So record whether
       // the signature was really verified.
       const proof = { isGiven: false };
@@ -38,7 +40,7 @@ export function createJetLinksLogin(node: HostNode): BrokerAuthenticate {
       if (verdict === 'admitted' && proof.isGiven) return admit({ product, id }, products);
       if (verdict === 'unavailable') return { kind: 'refused', reason: verdict };
     }
-    return known.length === 0 ? nextLogin : badCredentials;
+    return candidateProducts.length === 0 ? nextLogin : badCredentials;
   };
 }
 

@@ -35,17 +35,17 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
   const log = new LimitedLog(logger, clock);
   const checks = {
     ...withoutUndefined({ issuer, audience }),
-    algorithms: login.secret === undefined ? signatures : hmacs,
+    algorithms: login.secret === undefined ? publicKeyAlgorithms : hmacAlgorithms,
     clockTolerance: earlyMs / 1000,
   };
   return async ({ clientId, password }) => {
     const token = password === undefined ? '' : bytesToText(password);
     if (!/^[\w-]+\.[\w-]+\.[\w-]+$/.test(token)) return nextLogin;
     // The client learns only that its password is wrong, so the reason is logged.
-    const explain = (reason: string): void =>
+    const logReason = (reason: string): void =>
       log.warn('a token has a valid signature, but is not accepted', { clientId: clientId.slice(0, 200), reason });
     const refuse = (reason: string): BrokerAdmission => {
-      explain(reason);
+      logReason(reason);
       return badCredentials;
     };
     let claims: JWTPayload;
@@ -54,7 +54,7 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
       claims = await verify(token, key, { ...checks, currentDate: timeToDate(majorityMs(clock)) });
     } catch (error) {
       if (error instanceof errors.JWTExpired) return refuse(expired);
-      if (isEarly(error)) explain('it is not valid yet; check the clocks, or raise clockTolerance');
+      if (isEarly(error)) logReason('it is not valid yet; check the clocks, or raise clockTolerance');
       // Only with a JWKS server can an error have a cause other than the token.
       if (login.jwksUrl === undefined || tokenErrors.some((errorClass) => error instanceof errorClass)) {
         return nextLogin;
@@ -112,8 +112,8 @@ function findName(claims: JWTPayload, name: string): string | undefined {
   return typeof value === 'string' ? value : undefined;
 }
 
-const hmacs = ['HS256', 'HS384', 'HS512'];
-const signatures = [
+const hmacAlgorithms = ['HS256', 'HS384', 'HS512'];
+const publicKeyAlgorithms = [
   'EdDSA',
   'Ed25519',
   ...['RS', 'PS', 'ES'].flatMap((kind) => [256, 384, 512].map((bits) => kind + bits)),

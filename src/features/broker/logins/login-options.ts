@@ -14,7 +14,7 @@ import {
   text,
   union,
 } from '../../../config/kinds.js';
-import { standIn } from '../../../config/read-leaf.js';
+import { dummyVariableValue } from '../../../config/read-leaf.js';
 import { database } from '../../../io/sql/database-field.js';
 import { clientTls } from '../../../io/tls/tls-fields.js';
 import type { BrokerAuthenticate } from '../access.js';
@@ -22,7 +22,7 @@ import type { BrokerAuthenticate } from '../access.js';
 /** An HTTP URL. It is treated as a secret, because its path or query may contain a token. */
 export const httpUrl = converted(secret({ isUrl: true }), (url) => {
   // When a file is only validated, a placeholder may stand for any part of the URL.
-  if (url.includes(standIn)) return url;
+  if (url.includes(dummyVariableValue)) return url;
   if (/^https?:\/\/[^@/]+(?:\/|$)/.test(url) && URL.canParse(url)) return url;
   throw new Error('give a URL with http:// or https://, without a password');
 });

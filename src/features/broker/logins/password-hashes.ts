@@ -34,11 +34,11 @@ export function findPasswordCheck(hash: string): CheckPassword | undefined {
   if (saltText === undefined || expected === undefined || saltText.length % 4 !== 0) return undefined;
   return async (password) => {
     const salt = Uint8Array.from(atob(saltText), (letter) => letter.charCodeAt(0));
-    const found =
+    const actual =
       rounds === undefined
         ? createHash('sha512').update(password).update(salt).digest()
         : await promisify(pbkdf2)(password, salt, Number(rounds), 64, 'sha512');
-    return isSameSecret(found.toString('base64'), expected);
+    return isSameSecret(actual.toString('base64'), expected);
   };
 }
 
@@ -70,8 +70,8 @@ async function checkBcrypt(password: Uint8Array, hash: string): Promise<boolean>
   const { compare } = await import('bcryptjs');
   cacheHmacKey ??= randomBytes(32);
   const cacheKey = createHmac('sha256', cacheHmacKey).update(hash).update(password).digest('base64');
-  const known = bcryptChecks.get(cacheKey);
-  if (known !== undefined) return known;
+  const cached = bcryptChecks.get(cacheKey);
+  if (cached !== undefined) return cached;
   if (waiting >= waitingMax) throw new ClusterError('overloaded', 'too many clients wait for a bcrypt check');
   waiting += 1;
   const check = lastBcrypt.then(() => compare(bytesToText(password), hash));

@@ -15,7 +15,7 @@ import { type LoginDeps, watchLoginTls } from './login-deps.js';
 interface Database {
   readonly run: RunQuery;
   /** Returns the placeholder for the parameter with this 1-based number. */
-  readonly mark: (number: number) => string;
+  readonly placeholder: (number: number) => string;
 }
 
 /**
@@ -24,12 +24,12 @@ interface Database {
  * the client's topic rules. Rejects with `invalid-options` if the database driver is not installed.
  */
 export async function createSqlLogin(login: SqlLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
-  const { run, mark } = await openDatabase(login, deps);
+  const { run, placeholder } = await openDatabase(login, deps);
   const select = async (query: string, { clientId, user = '' }: ClientNames): Promise<readonly unknown[]> => {
     const values: string[] = [];
     // Replace each placeholder, with any quotes around it, by a parameter. `push` returns its 1-based number.
     const sql = query.replaceAll(/('?)\$\{(username|clientid)\}\1/g, (_all, _quote, name) =>
-      mark(values.push(name === 'username' ? user : clientId)),
+      placeholder(values.push(name === 'username' ? user : clientId)),
     );
     return run(sql, values);
   };
@@ -77,11 +77,11 @@ async function isCorrectPassword(
 }
 
 async function openDatabase({ database, tls, timeoutMs }: SqlLogin, deps: LoginDeps): Promise<Database> {
-  if (typeof database === 'function') return { run: database, mark: () => '?' };
+  if (typeof database === 'function') return { run: database, placeholder: () => '?' };
   const { clock, logger } = deps.parts;
   const address = readPoolUrl(database, tls);
   if (address.unused.length > 0) logger.warn(unusedWarning, { parameters: address.unused.join(', ') });
-  const current = address.tls && (await watchLoginTls(address.tls, deps));
+  const currentTls = address.tls && (await watchLoginTls(address.tls, deps));
   const kind = must(findDatabaseKind(database), 'a checked address');
   const connect = await loadPoolDriver(kind, 'an SQL login');
   const onCancelError = (error: unknown): void => logger.debug('a query of an SQL login was not cancelled', { error });
@@ -90,12 +90,15 @@ async function openDatabase({ database, tls, timeoutMs }: SqlLogin, deps: LoginD
     timeoutMs,
     connectionsMax: readConnectionsMax(address),
     connect: (handle) =>
-      connect({ ...address, tls: current && current(), onCancelError }, handle, (error) => {
+      connect({ ...address, tls: currentTls && currentTls(), onCancelError }, handle, (error) => {
         if (!handle.destroyed) logger.warn('a connection to the database of an SQL login was lost', { error });
       }),
   });
   deps.onStop(() => pool.close());
-  return { run: (sql, values) => pool.run(sql, values), mark: (number) => (kind === 'mysql' ? '?' : `$${number}`) };
+  return {
+    run: (sql, values) => pool.run(sql, values),
+    placeholder: (number) => (kind === 'mysql' ? '?' : `$${number}`),
+  };
 }
 
 /**

@@ -32,22 +32,30 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
   // All ThingsBoard devices use the same topics, so they may read only the topics on which the broker forwards nothing
   // between clients.
   const isPrivate = (topic: string): boolean => isThingsBoard && protocol?.isPrivateTopic?.(topic) === true;
-  const shared = { mayPublish: isThingsBoardTopic, maySubscribe: isThingsBoardTopic, mayRead: isPrivate };
+  const thingsBoardPermissions = {
+    mayPublish: isThingsBoardTopic,
+    maySubscribe: isThingsBoardTopic,
+    mayRead: isPrivate,
+  };
   const permissions = new DevicePermissions({ node, protocol });
   const byToken = permissions.withClientIds(
     checkTokens(node, {
       isDevice: (user) => permissions.isDevice(user) && (givesOwnTopics || permissions.hasProtocols(user)),
       of: (device, pass) =>
         givesOwnTopics
-          ? permissions.of(device, pass, isThingsBoard && permissions.hasProtocols(device) ? shared : undefined)
-          : shared,
+          ? permissions.of(
+              device,
+              pass,
+              isThingsBoard && permissions.hasProtocols(device) ? thingsBoardPermissions : undefined,
+            )
+          : thingsBoardPermissions,
     }),
   );
   return (attempt) => {
     const { user = '', clientId, password } = attempt;
-    const isNew = (user === '' ? clientId : user) === provisionUser && (password?.length ?? 0) === 0;
+    const requestsToken = (user === '' ? clientId : user) === provisionUser && (password?.length ?? 0) === 0;
     // Provisioning needs a private response topic, because otherwise other clients could read the new token.
-    if (!isNew || !isPrivate(provisionTopics.answer) || !hasProvisioning(node)) return byToken(attempt);
+    if (!requestsToken || !isPrivate(provisionTopics.answer) || !hasProvisioning(node)) return byToken(attempt);
     return admitEnrolling({ name: provisionUser }, provisionTopics, {
       untilMs: majorityMs(node.parts.clock) + enrolMs,
     });

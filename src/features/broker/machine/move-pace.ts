@@ -27,12 +27,12 @@ const stepMsMax = 500;
  */
 export class MovePace {
   #rate = firstRate;
-  #credit = 0;
-  #takenMs: number;
+  #fractionalClients = 0;
+  #lastTakeMs: number;
   #reducedMs = -Infinity;
 
   constructor(nowMs: number) {
-    this.#takenMs = nowMs;
+    this.#lastTakeMs = nowMs;
   }
 
   /**
@@ -40,17 +40,20 @@ export class MovePace {
    * deadline requires, and applies under any pressure.
    */
   take(nowMs: number, pressure: Pressure, neededRate = 0): number {
-    const passedMs = nowMs - this.#takenMs;
+    const passedMs = nowMs - this.#lastTakeMs;
     const seconds = Math.min(passedMs, stepMsMax) / 1000;
-    this.#takenMs = nowMs;
+    this.#lastTakeMs = nowMs;
     if (pressure === 'free') this.#rate *= growth ** seconds;
     else if (pressure === 'queued' && nowMs - this.#reducedMs >= feedbackMs) {
       this.#rate = Math.max(rateMin, this.#rate / 2);
       this.#reducedMs = nowMs;
     }
-    this.#credit += Math.max(pressure === 'queued' ? 0 : this.#rate * seconds, (neededRate * passedMs) / 1000);
-    const count = Math.floor(this.#credit);
-    this.#credit -= count;
+    this.#fractionalClients += Math.max(
+      pressure === 'queued' ? 0 : this.#rate * seconds,
+      (neededRate * passedMs) / 1000,
+    );
+    const count = Math.floor(this.#fractionalClients);
+    this.#fractionalClients -= count;
     return count;
   }
 }

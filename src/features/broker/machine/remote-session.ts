@@ -44,7 +44,7 @@ export class RemoteSession implements ClientSession {
    * Packets from the slot that wait for capacity of the client. The slot sends at most four times the client's Receive
    * Maximum.
    */
-  readonly #held: { readonly notice: SendNotice; readonly message: Message | undefined }[] = [];
+  readonly #buffered: { readonly notice: SendNotice; readonly message: Message | undefined }[] = [];
   /** Packet identifiers of the client's QoS 2 messages that await PUBREL. */
   #incoming: Set<number> | undefined;
   /** The highest `place` received from the slot. A notice at or below it is a duplicate or a PUBREL. */
@@ -53,7 +53,7 @@ export class RemoteSession implements ClientSession {
    * Number of acknowledgements sent with `mayWait` since the last urgent one. The slot may still count their messages
    * as in flight.
    */
-  #waitingCount = 0;
+  #delayedAckCount = 0;
   #link: SessionLink | undefined;
 
   constructor(clientId: string, effects: RemoteSessionEffects) {
@@ -70,7 +70,7 @@ export class RemoteSession implements ClientSession {
   }
 
   get queuedCount(): number {
-    return this.#held.length + this.givenCount;
+    return this.#buffered.length + this.givenCount;
   }
 
   attach(link: SessionLink): void {
@@ -100,7 +100,7 @@ export class RemoteSession implements ClientSession {
     if (notice.previous > this.#lastPlace) return;
     if (notice.place > this.#lastPlace) {
       this.#lastPlace = notice.place;
-      this.#held.push({ notice, message });
+      this.#buffered.push({ notice, message });
       this.proceed();
       return;
     }
@@ -113,7 +113,7 @@ export class RemoteSession implements ClientSession {
 
   proceed(): void {
     while (this.#link?.isFull === false && this.#expectedAcks.size < this.#link.receiveMax) {
-      const next = this.#held.shift();
+      const next = this.#buffered.shift();
       if (next === undefined) return;
       this.#send(next.notice, next.message, this.#link);
     }
@@ -182,9 +182,9 @@ export class RemoteSession implements ClientSession {
     else this.#expectedAcks.delete(packetId);
     if (code >= 0x80) this.#effects.onDropped('refused');
     // A PUBACK may be delayed for batching while at most half of the client's Receive Maximum is in use.
-    const inFlightCount = this.#waitingCount + this.#expectedAcks.size + this.#held.length + 1;
+    const inFlightCount = this.#delayedAckCount + this.#expectedAcks.size + this.#buffered.length + 1;
     const mayWait = packet === 'puback' && 2 * inFlightCount <= (this.#link?.receiveMax ?? 0);
-    this.#waitingCount = mayWait ? this.#waitingCount + 1 : 0;
+    this.#delayedAckCount = mayWait ? this.#delayedAckCount + 1 : 0;
     this.#effects.acknowledge(packet, packetId, code, mayWait);
     this.proceed();
     return true;

@@ -17,7 +17,7 @@ interface Client {
    * Number of the last search that found this client. `place` is its index in that result. A `Map` of thousands of
    * clients would cost more than the search.
    */
-  search: number;
+  lastSearch: number;
   place: number;
 }
 
@@ -78,11 +78,11 @@ export class Router {
   }
 
   delete(session: ClientSession, filter: string): void {
-    const own = this.#clients.get(session)?.subscribers;
-    const subscriber = own?.get(filter);
-    if (own === undefined || subscriber === undefined) return;
-    own.delete(filter);
-    if (own.size === 0) this.#clients.delete(session);
+    const subscribers = this.#clients.get(session)?.subscribers;
+    const subscriber = subscribers?.get(filter);
+    if (subscribers === undefined || subscriber === undefined) return;
+    subscribers.delete(filter);
+    if (subscribers.size === 0) this.#clients.delete(session);
     this.#tree.delete(filter, subscriber);
     this.invalidateCache();
   }
@@ -116,10 +116,10 @@ export class Router {
     for (const target of targets) {
       const { session } = target;
       if (target.hasNoLocal && session.clientId === message.publisher) {
-        const rest = target.subscriptions.filter(
-          (one) => !one.noLocal && one.mayRead?.(message.topic, message.publisher) !== false,
+        const allowed = target.subscriptions.filter(
+          (subscription) => !subscription.noLocal && subscription.mayRead?.(message.topic, message.publisher) !== false,
         );
-        if (rest.length > 0) deliver(toTarget(session, rest), message, now);
+        if (allowed.length > 0) deliver(toTarget(session, allowed), message, now);
       } else if (target.plain === defaultOptions && (message.qos === 0 || target.qos === 0) && !message.retain) {
         // A delivery at QoS 0 has no state, so all clients can share one object.
         shared ??= new Delivery(message, 0, defaultOptions);
@@ -138,22 +138,25 @@ export class Router {
     const search = (this.#searches += 1);
     const targets: Target[] = [];
     /** All matching subscriptions of the clients that have more than one, by index in `targets`. */
-    const several = new Map<number, Subscription[]>();
+    const multipleMatches = new Map<number, Subscription[]>();
     this.#tree.match(topic, (subscribers) => {
       for (const { client, subscription } of subscribers) {
         if (client.isRetired || subscription.mayRead?.(topic) === false) continue;
-        if (client.search === search) {
-          const all = several.get(client.place) ?? must(targets[client.place], 'a found client').subscriptions.slice();
+        if (client.lastSearch === search) {
+          const all =
+            multipleMatches.get(client.place) ?? must(targets[client.place], 'a found client').subscriptions.slice();
           all.push(subscription);
-          several.set(client.place, all);
+          multipleMatches.set(client.place, all);
           continue;
         }
-        client.search = search;
+        client.lastSearch = search;
         client.place = targets.length;
         targets.push(toTarget(client.session, [subscription]));
       }
     });
-    for (const [place, all] of several) targets[place] = toTarget(must(targets[place], 'a found client').session, all);
+    for (const [targetIndex, all] of multipleMatches) {
+      targets[targetIndex] = toTarget(must(targets[targetIndex], 'a found client').session, all);
+    }
     if (this.#cache.size >= cachedTopicsMax) this.#cache.clear();
     this.#cache.set(topic, targets);
     return targets;
@@ -173,16 +176,16 @@ const cachedTopicsMax = 10_000;
 const defaultOptions: DeliveryOptions = { retain: false, subscriptionIds: undefined, shared: undefined };
 
 function createClient(session: ClientSession): Client {
-  return { session, subscribers: new SmallMap(), isRetired: false, search: 0, place: 0 };
+  return { session, subscribers: new SmallMap(), isRetired: false, lastSearch: 0, place: 0 };
 }
 
 function toTarget(session: ClientSession, subscriptions: readonly Subscription[]): Target {
   let ids: number[] | undefined;
-  let seesRetain = false;
+  let keepsRetainFlag = false;
   let hasNoLocal = false;
   for (const { id, retainAsPublished, noLocal, mayRead, filter } of subscriptions) {
     if (id !== undefined) (ids ??= []).push(id);
-    seesRetain ||= retainAsPublished;
+    keepsRetainFlag ||= retainAsPublished;
     hasNoLocal ||= noLocal || (mayRead !== undefined && filter.endsWith('/#'));
   }
   const options =
@@ -195,7 +198,7 @@ function toTarget(session: ClientSession, subscriptions: readonly Subscription[]
     qos: highestQos(subscriptions),
     hasNoLocal,
     plain: options,
-    retained: seesRetain ? { ...options, retain: true } : options,
+    retained: keepsRetainFlag ? { ...options, retain: true } : options,
   };
 }
 

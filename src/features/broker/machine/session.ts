@@ -137,7 +137,7 @@ export class Session {
   #queueBytes = 0;
   /**
    * Deliveries that appear expired by an uncertain clock (`isExpiryUncertain`), and so are neither sent nor dropped.
-   * `#takeWaiting` puts them back into the queue.
+   * `#removeUnsent` puts them back into the queue.
    */
   #maybeExpired: Delivery[] | undefined;
   /** Deliveries of `#sent` that were sent on an earlier connection and still have to be resent. */
@@ -274,7 +274,7 @@ export class Session {
 
   /** Remembers a QoS 2 message of the client until PUBREL. */
   openIncoming(packetId: number): void {
-    if (!this.hasIncoming(packetId)) this.#countIncoming(1);
+    if (!this.hasIncoming(packetId)) this.#chargeIncoming(1);
     (this.#incoming ??= new Set()).add(packetId);
     this.#observer.onIncoming(this, packetId, true);
   }
@@ -282,26 +282,26 @@ export class Session {
   /** Forgets a QoS 2 message after its PUBREL or its refusal. Returns false for an unknown packet identifier. */
   closeIncoming(packetId: number): boolean {
     if (this.#incoming?.delete(packetId) !== true) return false;
-    this.#countIncoming(-1);
+    this.#chargeIncoming(-1);
     this.#observer.onIncoming(this, packetId, false);
     return true;
   }
 
   /**
-   * Removes and returns the messages of the shared subscriptions for which `isGone` is true, so that another member can
+   * Removes and returns the messages of the shared subscriptions for which `shouldRemove` is true, so that another member can
    * get them. A QoS 2 message that was sent stays, because the client may have it (4.8.2).
    */
-  takeShared(isGone: (shared: string) => boolean): Delivery[] {
-    const taken: Delivery[] = [];
-    const take = (delivery: Delivery): boolean => {
+  takeShared(shouldRemove: (shared: string) => boolean): Delivery[] {
+    const removed: Delivery[] = [];
+    const collect = (delivery: Delivery): boolean => {
       const { shared, qos, packetId } = delivery;
-      if (shared === undefined || (qos === 2 && packetId > 0) || !isGone(shared)) return false;
-      taken.push(delivery);
+      if (shared === undefined || (qos === 2 && packetId > 0) || !shouldRemove(shared)) return false;
+      removed.push(delivery);
       return true;
     };
-    for (const delivery of this.#sent.values()) if (take(delivery)) this.#forget(delivery);
-    for (const delivery of this.#takeWaiting(take)) this.#observer.onEnded(this, delivery);
-    return taken;
+    for (const delivery of this.#sent.values()) if (collect(delivery)) this.#removeSent(delivery);
+    for (const delivery of this.#removeUnsent(collect)) this.#observer.onEnded(this, delivery);
+    return removed;
   }
 
   /**
@@ -310,7 +310,7 @@ export class Session {
    */
   dropWaiting(isOld: (delivery: Delivery) => boolean): void {
     if (this.queuedCount === 0 && this.#maybeExpired === undefined) return;
-    for (const delivery of this.#takeWaiting(isOld)) this.#drop(delivery, 'expired');
+    for (const delivery of this.#removeUnsent(isOld)) this.#drop(delivery, 'expired');
   }
 
   findSent(packetId: number): Delivery | undefined {
@@ -337,31 +337,31 @@ export class Session {
     for (const delivery of deliveries) {
       if (delivery.packetId === 0) {
         this.#queue.push(delivery);
-        this.#countQueued(delivery, 1);
+        this.#chargeQueued(delivery, 1);
       } else {
         this.#sent.set(delivery.packetId, delivery);
-        this.#countProperties(delivery, 1);
+        this.#chargeProperties(delivery, 1);
         this.#lastId = delivery.packetId;
       }
     }
     if (incomingIds.length === 0) return;
-    this.#countIncoming(incomingIds.length - this.incomingCount);
+    this.#chargeIncoming(incomingIds.length - this.incomingCount);
     this.#incoming = new Set(incomingIds);
   }
 
-  #countIncoming(change: number): void {
+  #chargeIncoming(change: number): void {
     this.#holding?.add('sessions', 0, change * heapCosts.packetId);
   }
 
-  #takeWaiting(matches: (delivery: Delivery) => boolean): readonly Delivery[] {
-    const taken: Delivery[] = [];
+  #removeUnsent(matches: (delivery: Delivery) => boolean): readonly Delivery[] {
+    const removed: Delivery[] = [];
     const waiting = (this.#maybeExpired ?? []).concat(this.#queue.slice(this.#queueHead));
     this.#maybeExpired = undefined;
     this.#queueHead = 0;
     this.#queue = [];
-    for (const delivery of waiting) (matches(delivery) ? taken : this.#queue).push(delivery);
-    for (const delivery of taken) this.#countQueued(delivery, -1);
-    return taken;
+    for (const delivery of waiting) (matches(delivery) ? removed : this.#queue).push(delivery);
+    for (const delivery of removed) this.#chargeQueued(delivery, -1);
+    return removed;
   }
 
   /**
@@ -375,7 +375,7 @@ export class Session {
     if (!fits || this.#observer.isExpiryUncertain?.(delivery) !== true) return false;
     if (this.#findRefusal(delivery) !== undefined) return false;
     (this.#maybeExpired ??= []).push(delivery);
-    this.#countQueued(delivery, 1);
+    this.#chargeQueued(delivery, 1);
     return true;
   }
 
@@ -396,11 +396,11 @@ export class Session {
   #send(delivery: Delivery, link: SessionLink): void {
     delivery.packetId = this.#nextId();
     this.#sent.set(delivery.packetId, delivery);
-    this.#countProperties(delivery, 1);
-    this.#count(delivery);
+    this.#chargeProperties(delivery, 1);
+    this.#countUnacknowledged(delivery);
     this.#observer.onDelivery(this, delivery);
     if (link.publish(delivery, false)) return;
-    this.#forget(delivery);
+    this.#removeSent(delivery);
     this.#observer.onDropped(this, delivery, 'too-large');
   }
 
@@ -413,25 +413,25 @@ export class Session {
       link.release(delivery.packetId);
       return;
     }
-    this.#count(delivery);
+    this.#countUnacknowledged(delivery);
     if (link.publish(delivery, true)) return;
-    this.#forget(delivery);
+    this.#removeSent(delivery);
     this.#observer.onDropped(this, delivery, 'too-large');
   }
 
-  #count(delivery: Delivery): void {
+  #countUnacknowledged(delivery: Delivery): void {
     delivery.isCounted = true;
     this.#unacknowledged += 1;
   }
 
   #finish(delivery: Delivery, code: number): void {
-    this.#forget(delivery);
+    this.#removeSent(delivery);
     if (code >= 0x80) this.#observer.onDropped(this, delivery, 'refused');
   }
 
-  #forget(delivery: Delivery): void {
+  #removeSent(delivery: Delivery): void {
     this.#sent.delete(delivery.packetId);
-    this.#countProperties(delivery, -1);
+    this.#chargeProperties(delivery, -1);
     if (delivery.isCounted && this.#link !== undefined) this.#unacknowledged -= 1;
     delivery.isCounted = false;
     this.#observer.onEnded(this, delivery);
@@ -471,7 +471,7 @@ export class Session {
       return;
     }
     this.#queue.push(delivery);
-    this.#countQueued(delivery, 1);
+    this.#chargeQueued(delivery, 1);
     // Nothing is held behind a stored message, because live QoS 0 messages bypass a stored session, or behind a shared
     // one, which may go to another member.
     if (delivery.message.retain && delivery.stored === undefined && delivery.shared === undefined) {
@@ -492,7 +492,7 @@ export class Session {
     if (qos > 0 && this.#observer.isStrict === true) {
       return holding?.usage.findStrictRefusal(holding.payer, keptBytes);
     }
-    return holding?.usage.findLastRefusal(holding.payer, keptBytes, isLossless(this.#limits));
+    return holding?.usage.findQueueingRefusal(holding.payer, keptBytes, isLossless(this.#limits));
   }
 
   /**
@@ -509,7 +509,7 @@ export class Session {
    */
   #shiftMaybeExpired({ qos }: Delivery): Delivery | undefined {
     const oldest = qos > 0 && this.queuedCount < this.#limits.queueMax ? this.#maybeExpired?.shift() : undefined;
-    if (oldest !== undefined) this.#countQueued(oldest, -1);
+    if (oldest !== undefined) this.#chargeQueued(oldest, -1);
     return oldest;
   }
 
@@ -517,30 +517,30 @@ export class Session {
     const next = this.#queue[this.#queueHead];
     if (next === undefined) return undefined;
     this.#queueHead += 1;
-    this.#countQueued(next, -1);
+    this.#chargeQueued(next, -1);
     // The consumed prefix is removed only occasionally, so that each message is copied once on average.
-    if (this.#queueHead === this.#queue.length || this.#queueHead > 64) this.#trim();
+    if (this.#queueHead === this.#queue.length || this.#queueHead > 64) this.#compactQueue();
     return next;
   }
 
-  #countQueued(delivery: Delivery, sign: 1 | -1): void {
+  #chargeQueued(delivery: Delivery, sign: 1 | -1): void {
     const { message } = delivery;
     this.#queueBytes += sign * message.payload.length;
     this.#holding?.add('queued', sign * message.keptBytes, sign * heapCosts.message);
-    this.#countProperties(delivery, sign);
+    this.#chargeProperties(delivery, sign);
   }
 
   /**
    * Charges the memory of a message's properties and topic. Many sessions can share a message, so `share` counts it
    * only once for each user or tenant.
    */
-  #countProperties({ message }: Delivery, sign: 1 | -1): void {
+  #chargeProperties({ message }: Delivery, sign: 1 | -1): void {
     const textBytes = message.propertyBytes + 2 * message.topic.length;
     const bytes = findPropertiesCost(textBytes, message.properties?.userProperties?.length ?? 0);
     if (bytes > 0) this.#holding?.share(message, sign, bytes);
   }
 
-  #trim(): void {
+  #compactQueue(): void {
     if (this.#queueHead * 2 < this.#queue.length) return;
     this.#queue = this.#queue.slice(this.#queueHead);
     this.#queueHead = 0;

@@ -30,7 +30,7 @@ export class SharedGroup {
   readonly text: string;
   readonly #members = new Set<SharedMember>();
   #connected: readonly SharedMember[] | undefined;
-  #turn = 0;
+  #nextIndex = 0;
 
   constructor(text: string) {
     this.text = text;
@@ -89,7 +89,7 @@ export class SharedGroup {
     let best = 0;
     let minLoad = Number.POSITIVE_INFINITY;
     for (let step = 0; step < members.length && minLoad > 0; step += 1) {
-      const at = (this.#turn + step) % members.length;
+      const at = (this.#nextIndex + step) % members.length;
       const member = members[at];
       if (member === undefined) break;
       const load = view.strategy === 'least-pending' || view.isBusy(member) ? view.countPending(member) : 0;
@@ -97,7 +97,7 @@ export class SharedGroup {
       best = at;
       minLoad = load;
     }
-    this.#turn = best + 1;
+    this.#nextIndex = best + 1;
     return members[best];
   }
 }

@@ -17,7 +17,7 @@ export class ClientMover {
   readonly #peers: Pick<BrokerPeers, 'others'>;
   readonly #clients: ReadonlySet<ConnectedClient>;
   /** For each moved client id, a function that ends the grace period in which its devices stay online. */
-  readonly #graces = new Map<string, () => void>();
+  readonly #endGraceByClientId = new Map<string, () => void>();
   /** Round-robin position among the addresses to which clients are referred. */
   #nextAddressIndex = 0;
 
@@ -55,11 +55,11 @@ export class ClientMover {
 
   /** Ends the grace period of a client that has reconnected, so that its previous connection releases its devices. */
   onConnected(clientId: string): void {
-    this.#graces.get(clientId)?.();
+    this.#endGraceByClientId.get(clientId)?.();
   }
 
   stop(): void {
-    for (const end of this.#graces.values()) end();
+    for (const end of this.#endGraceByClientId.values()) end();
   }
 
   #beginGrace(client: ConnectedClient): void {
@@ -68,12 +68,12 @@ export class ClientMover {
     if (release === undefined) return;
     const end = (): void => {
       cancel();
-      this.#graces.delete(clientId);
+      this.#endGraceByClientId.delete(clientId);
       release();
     };
     const cancel = this.#clock.setTimer(after(this.#clock.now(), reconnectGraceMs), end);
-    this.#graces.get(clientId)?.();
-    this.#graces.set(clientId, end);
+    this.#endGraceByClientId.get(clientId)?.();
+    this.#endGraceByClientId.set(clientId, end);
   }
 
   /** Picks the next address among the nodes `to`, for the MQTT 5 property Server Reference. */

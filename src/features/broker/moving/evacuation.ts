@@ -53,13 +53,13 @@ export class Evacuation {
     const pace = new MovePace(clock.now());
     while (clients.size > remainingClientsMax) {
       const { nodes, pressure } = await readLoads(this.#node);
-      const to = nodes.filter((node) => node !== this.#node.name);
+      const targetNodes = nodes.filter((node) => node !== this.#node.name);
       const leftMs = this.#untilMs - clock.now();
-      if (to.length === 0 || leftMs <= 0) return;
+      if (targetNodes.length === 0 || leftMs <= 0) return;
       // `pace` adapts the number of clients per step to the login queues of the other brokers (`pressure`). The last
       // argument is the rate, in clients per second, that is needed to meet the deadline.
       const count = pace.take(clock.now(), pressure, (1000 * clients.size) / (leftMs + moveStepMs));
-      mover.move({ count, to, withWills: true }, 'stop');
+      mover.move({ count, to: targetNodes, withWills: true }, 'stop');
       await sleep(clock, Math.min(moveStepMs, leftMs));
     }
   }

@@ -10,7 +10,7 @@ import { reconnectGraceMs } from './client-mover.js';
 type Outcome = RebalanceReport['outcome'];
 
 /** The number of clients of one broker, at the start and now. */
-interface NodeShare {
+interface NodeClientCount {
   readonly node: string;
   readonly before: number;
   clients: number;
@@ -22,7 +22,7 @@ interface NodeShare {
 }
 
 /** A node may exceed the mean by this fraction, or by `toleratedClients`. */
-const toleratedShare = 0.1;
+const toleratedFraction = 0.1;
 const toleratedClients = 5;
 /** Clients to move per node in the first round. That round is small, because it tests whether clients move at all. */
 const firstRoundSize = 50;
@@ -45,7 +45,7 @@ export class Rebalance {
   readonly #signal: AbortSignal;
   readonly #untilMs: number;
   readonly #pace: MovePace;
-  #shares: readonly NodeShare[] = [];
+  #brokers: readonly NodeClientCount[] = [];
   #disconnected = 0;
   /** Set when a broker has failed, joined or left during the run. */
   #isInterrupted = false;
@@ -62,7 +62,7 @@ export class Rebalance {
   /** Rejects with `unavailable` unless all brokers respond to the first query. */
   async run(): Promise<RebalanceReport> {
     const { nodes, loads } = await readLoads(this.#node, 5000);
-    this.#shares = nodes.map((node) => {
+    this.#brokers = nodes.map((node) => {
       const load = loads.get(node);
       if (load === undefined) {
         throw new ClusterError('unavailable', `the broker of ${node} does not respond; try again`);
@@ -72,17 +72,17 @@ export class Rebalance {
     });
     let outcome: Outcome | undefined = this.#isBalanced ? 'balanced' : undefined;
     for (let size = firstRoundSize; outcome === undefined; size *= roundGrowth) outcome = await this.#runRound(size);
-    const rows = this.#shares.map(({ node, before, clients }) => ({ node, before, after: clients }));
+    const rows = this.#brokers.map(({ node, before, clients }) => ({ node, before, after: clients }));
     return { outcome, disconnected: this.#disconnected, nodes: rows };
   }
 
   get #mean(): number {
-    return countClients(this.#shares) / this.#shares.length;
+    return countClients(this.#brokers) / this.#brokers.length;
   }
 
   get #isBalanced(): boolean {
     const mean = this.#mean;
-    return this.#shares.every(({ clients }) => clients - mean <= Math.max(toleratedClients, mean * toleratedShare));
+    return this.#brokers.every(({ clients }) => clients - mean <= Math.max(toleratedClients, mean * toleratedFraction));
   }
 
   #findEarlyEnd(): Outcome | undefined {
@@ -93,32 +93,40 @@ export class Rebalance {
   /** Moves up to `size` clients from each broker above the mean. Returns `undefined` if another round is needed. */
   async #runRound(size: number): Promise<Outcome | undefined> {
     const mean = this.#mean;
-    const targets = this.#shares.filter(({ clients }) => clients < mean);
+    const targets = this.#brokers.filter(({ clients }) => clients < mean);
     const to = targets.map(({ node }) => node);
-    const [total, atTargets, earlier] = [countClients(this.#shares), countClients(targets), this.#disconnected];
-    const plan = this.#shares.map((one) => [one, Math.min(size, one.budget, Math.floor(one.clients - mean))] as const);
-    for (const [share, count] of plan) await this.#shed(share, count, to);
-    const count = this.#disconnected - earlier;
+    const [totalBefore, targetClientsBefore, disconnectedBefore] = [
+      countClients(this.#brokers),
+      countClients(targets),
+      this.#disconnected,
+    ];
+    const plan = this.#brokers.map(
+      (broker) => [broker, Math.min(size, broker.budget, Math.floor(broker.clients - mean))] as const,
+    );
+    for (const [broker, count] of plan) await this.#shed(broker, count, to);
+    const count = this.#disconnected - disconnectedBefore;
     if (count === 0) return this.#findEarlyEnd() ?? 'unmovable';
-    await this.#awaitReturn(total);
+    await this.#awaitReturn(totalBefore);
     // Stop if more than half of the disconnected clients have not come back.
-    if (total - countClients(this.#shares) > count / 2) return this.#findEarlyEnd() ?? 'not-reconnected';
+    if (totalBefore - countClients(this.#brokers) > count / 2) return this.#findEarlyEnd() ?? 'not-reconnected';
     if (this.#isBalanced) return 'balanced';
-    return this.#findEarlyEnd() ?? (countClients(targets) - atTargets < count * progressMin ? 'sticky' : undefined);
+    return (
+      this.#findEarlyEnd() ?? (countClients(targets) - targetClientsBefore < count * progressMin ? 'sticky' : undefined)
+    );
   }
 
   /**
    * Makes one broker disconnect up to `requested` clients and refer them to the nodes `to`, as fast as the logins
    * allow.
    */
-  async #shed(share: NodeShare, requested: number, to: readonly string[]): Promise<void> {
+  async #shed(broker: NodeClientCount, requested: number, to: readonly string[]): Promise<void> {
     for (let left = requested; left > 0;) {
       const pressure = await this.#poll();
       if (this.#findEarlyEnd() !== undefined) return;
       const count = Math.min(left, this.#pace.take(this.#node.parts.clock.now(), pressure));
-      const moved = count === 0 ? 0 : await this.#requestMove(share.node, { count, to, withWills: this.#withWills });
+      const moved = count === 0 ? 0 : await this.#requestMove(broker.node, { count, to, withWills: this.#withWills });
       this.#disconnected += moved;
-      share.budget -= moved;
+      broker.budget -= moved;
       // A broker that moves fewer clients than requested has no more that it can move.
       left = moved < count ? 0 : left - moved;
     }
@@ -140,7 +148,7 @@ export class Rebalance {
     const untilMs = clock.now() + reconnectGraceMs;
     let isBack = false;
     // `queued` can mean that a broker did not respond, and then its count is stale.
-    do isBack = (await this.#poll()) !== 'queued' && countClients(this.#shares) >= total;
+    do isBack = (await this.#poll()) !== 'queued' && countClients(this.#brokers) >= total;
     while (!isBack && clock.now() < untilMs && this.#findEarlyEnd() === undefined);
   }
 
@@ -148,12 +156,12 @@ export class Rebalance {
   async #poll(): Promise<Pressure> {
     await sleep(this.#node.parts.clock, moveStepMs);
     const { nodes, loads, pressure } = await readLoads(this.#node);
-    for (const share of this.#shares) share.clients = loads.get(share.node)?.clients ?? share.clients;
-    this.#isInterrupted ||= nodes.join() !== this.#shares.map(({ node }) => node).join();
+    for (const broker of this.#brokers) broker.clients = loads.get(broker.node)?.clients ?? broker.clients;
+    this.#isInterrupted ||= nodes.join() !== this.#brokers.map(({ node }) => node).join();
     return pressure;
   }
 }
 
-function countClients(shares: readonly NodeShare[]): number {
-  return shares.reduce((sum, { clients }) => sum + clients, 0);
+function countClients(brokers: readonly NodeClientCount[]): number {
+  return brokers.reduce((sum, { clients }) => sum + clients, 0);
 }

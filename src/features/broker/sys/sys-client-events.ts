@@ -39,7 +39,11 @@ export class SysClientEvents {
 
   /** Called when a client of this node adds or removes a filter. */
   onFilter(filter: string, change: 1 | -1): void {
-    if (!this.#deps.isOn || !filter.startsWith('$SYS/') || !clientFilters.some((own) => filtersOverlap(filter, own))) {
+    if (
+      !this.#deps.isOn ||
+      !filter.startsWith('$SYS/') ||
+      !clientFilters.some((clientFilter) => filtersOverlap(filter, clientFilter))
+    ) {
       return;
     }
     this.#filterCount += change;

@@ -99,10 +99,12 @@ export class SysValues {
       const last = this.#loads.get(name);
       const rate = minutes > 0 ? (total - (last?.total ?? 0)) / minutes : 0;
       const averages = loadMinutes.map(
-        (span, at) => rate + Math.exp(-minutes / span) * ((last?.averages[at] ?? 0) - rate),
+        (span, index) => rate + Math.exp(-minutes / span) * ((last?.averages[index] ?? 0) - rate),
       );
       this.#loads.set(name, { total, averages });
-      for (const [at, average] of averages.entries()) values[`${name}/${loadMinutes[at]}min`] = average.toFixed(2);
+      for (const [index, average] of averages.entries()) {
+        values[`${name}/${loadMinutes[index]}min`] = average.toFixed(2);
+      }
     }
     return values;
   }

@@ -41,7 +41,7 @@ export function showDeviceListener(
 ): Unlisten {
   const listeners = deviceListenersOf(node);
   // The name of a combined protocol is the names of its parts, joined by `+`.
-  const shown = { ...listener, protocols: name.split('+') };
-  listeners.add(shown);
-  return () => void listeners.delete(shown);
+  const listenerInfo = { ...listener, protocols: name.split('+') };
+  listeners.add(listenerInfo);
+  return () => void listeners.delete(listenerInfo);
 }

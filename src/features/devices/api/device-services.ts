@@ -37,7 +37,7 @@ export interface DeviceServices {
 export const deviceServices: ExtensionPoint<Partial<DeviceServices>> = { name: 'services for devices' };
 
 /** Takes the services of this cluster, and returns the services that replace them. */
-export type OverrideServices = (own: Partial<DeviceServices>) => Partial<DeviceServices>;
+export type OverrideServices = (localServices: Partial<DeviceServices>) => Partial<DeviceServices>;
 
 /** Extension point at which an edge, a cluster that is connected to a central hub, adds the services of that hub. */
 export const serviceOverrides: ExtensionPoint<OverrideServices> = { name: 'answers of other clusters for devices' };

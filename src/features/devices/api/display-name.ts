@@ -10,7 +10,7 @@ const otherSpelling = /^(?:display|device)?[ _-]?name$/i;
 export function toNameLabel(labels: Labels = {}): string {
   return Object.hasOwn(labels, 'name')
     ? 'name'
-    : (Object.keys(labels).find((one) => otherSpelling.test(one)) ?? 'name');
+    : (Object.keys(labels).find((label) => otherSpelling.test(label)) ?? 'name');
 }
 
 /** The human-readable name of a device. */
@@ -20,6 +20,6 @@ export function findDisplayName(labels: Labels = {}): string | undefined {
 
 /** All labels except the display name. */
 export function listOtherLabels(labels: Labels = {}): readonly (readonly [name: string, text: string])[] {
-  const own = toNameLabel(labels);
-  return Object.entries(labels).filter(([name]) => name !== own);
+  const nameLabel = toNameLabel(labels);
+  return Object.entries(labels).filter(([name]) => name !== nameLabel);
 }

@@ -31,8 +31,8 @@ export async function protocolOfDocument(
   const key = findSpelling('protocol', Object.keys(document.texts));
   if (key === undefined) return undefined;
   if (key !== 'protocol') throw new ClusterError('invalid-options', `${key}: write this field as protocol`);
-  const typed = document.texts[key];
-  if (typeof typed !== 'string' || !isModuleName(typed)) {
+  const fieldValue = document.texts[key];
+  if (typeof fieldValue !== 'string' || !isModuleName(fieldValue)) {
     return (await import('../products/open-protocols.js')).openProtocolField(document, clock);
   }
   const protocol = findExportedProtocol(await importCode(document, 'protocol', codeKey));

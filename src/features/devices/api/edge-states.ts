@@ -64,21 +64,21 @@ export function receiveEdgeStates(
   node: HostNode,
 ): (states: AsyncIterable<unknown>, edge: Principal) => AsyncIterable<true | ValuesRequest> {
   // An edge may reconnect before its old stream has ended. The old stream must then not end its devices.
-  const newest = new Map<string, unknown>();
+  const latestStreamByEdge = new Map<string, unknown>();
   return async function* (states, edge) {
     const { name } = edge;
     let devices: EdgeDevices | undefined;
     // Charges what this stream uses to the quotas of the edge's account.
     const holding = usageOf(node).open(edge);
-    const admits = createHeapCheck(holding);
-    newest.set(name, states);
+    const hasMemoryFor = createHeapCheck(holding);
+    latestStreamByEdge.set(name, states);
     try {
       yield true;
       for await (const state of states) {
         devices ??= (await loadDevices(node)).openEdge({
           name,
           prefix: edge.scope.prefix ?? '',
-          mayReportState: (device) => mayReportState(edge, device) && admits(device),
+          mayReportState: (device) => mayReportState(edge, device) && hasMemoryFor(device),
           quota: edge.quotas.devicesMax === undefined ? undefined : holding,
           mayReport: (device) => edge.allows('edge-publish', reportTopic(device)),
           // `answer` is the permission to handle requests on a topic.
@@ -89,8 +89,8 @@ export function receiveEdgeStates(
       }
     } finally {
       holding.close();
-      if (newest.get(name) === states) newest.delete(name);
-      await devices?.end(() => newest.has(name));
+      if (latestStreamByEdge.get(name) === states) latestStreamByEdge.delete(name);
+      await devices?.end(() => latestStreamByEdge.has(name));
     }
   };
 }
@@ -99,10 +99,10 @@ export function receiveEdgeStates(
  * Maps a device that an edge has named to its name at the hub. Returns `undefined` if the hub would never send it this
  * command through that edge.
  */
-export function findCommandedDevice(edge: Principal, given: unknown, command: string): DeviceRef | undefined {
-  const own = findName(given);
-  if (own === undefined) return undefined;
-  const [atEdge, atHub] = [nameToRef(own), toRefAtHub(edge.scope.prefix ?? '', own)];
+export function findCommandedDevice(edge: Principal, nameAtEdge: unknown, command: string): DeviceRef | undefined {
+  const validName = findName(nameAtEdge);
+  if (validName === undefined) return undefined;
+  const [atEdge, atHub] = [nameToRef(validName), toRefAtHub(edge.scope.prefix ?? '', validName)];
   const isAllowed = mayReportState(edge, atEdge) && edge.allows('answer', commandTopic(atEdge, command));
   return isAllowed && findName(atHub) !== undefined ? atHub : undefined;
 }
@@ -128,15 +128,15 @@ const edgeDeviceBytes = 1024;
  */
 function createHeapCheck(holding: Holding): (device: DeviceRef) => boolean {
   const { usage, payer } = holding;
-  const known = new Set<string>();
+  const chargedDevices = new Set<string>();
   return ({ product, id }) => {
     const name = `${product}/${id}`;
-    if (known.has(name)) return true;
+    if (chargedDevices.has(name)) return true;
     if (usage.isShortOfHeap(payer.owner)) {
       usage.refuseByHeap(payer);
       return false;
     }
-    known.add(name);
+    chargedDevices.add(name);
     holding.add('devices', 0, edgeDeviceBytes);
     // The directory record stays after the edge has disconnected, so it is charged separately.
     holding.chargeLeftover(name, heapCosts.record);

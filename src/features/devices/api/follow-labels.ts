@@ -30,7 +30,7 @@ export async function followLabels(node: HostNode): Promise<void> {
  * permission for a device.
  */
 export function knowsLabels(node: HostNode): boolean {
-  return followerOf(node).isRead;
+  return followerOf(node).hasReadLabels;
 }
 
 /**
@@ -50,7 +50,7 @@ function followerOf(node: HostNode): LabelFollower {
  */
 class LabelFollower {
   /** False until the labels for the current selectors have been read once. */
-  isRead = true;
+  hasReadLabels = true;
   readonly #node: HostNode;
   /** The label selectors of each account that has any, with cluster-wide names. */
   readonly #byAccount = new Map<string, readonly string[]>();
@@ -77,8 +77,10 @@ class LabelFollower {
     // `devices` selects the devices that the account may use, and `speak` those that it may send messages for.
     const { devices, speak = [] } = this.#node.parts.access.rightsOf(account);
     const { tenant } = readLoginName(account);
-    const own = [...devices, ...speak].filter(isLabelSelector).map((selector) => toClusterName(tenant, selector));
-    if (own.length > 0) this.#byAccount.set(account, own);
+    const accountSelectors = [...devices, ...speak]
+      .filter(isLabelSelector)
+      .map((selector) => toClusterName(tenant, selector));
+    if (accountSelectors.length > 0) this.#byAccount.set(account, accountSelectors);
     else if (!this.#byAccount.delete(account)) return;
     const selectors = [...new Set([...this.#byAccount.values()].flat())].toSorted();
     if (selectors.join('\n') !== this.#selectors.join('\n')) this.#follow(selectors);
@@ -92,7 +94,7 @@ class LabelFollower {
     for (const stop of this.#stops.splice(0)) stop();
     this.#selectors = selectors;
     this.#changedDuringRead = undefined;
-    this.isRead = selectors.length === 0;
+    this.hasReadLabels = selectors.length === 0;
     if (selectors.length === 0) return;
     const read = (): void => {
       this.#read().catch((error: unknown) => {
@@ -110,11 +112,11 @@ class LabelFollower {
   #onEvent(event: BusEvent): void {
     const device = findStateName(event);
     if (device === undefined) return;
-    const given = Object.entries(readField(event.value, 'labels') ?? {});
-    const labels: Labels = Object.fromEntries(given.map(([name, text]) => [name, String(text)]));
-    const known = this.#node.parts.access.labels;
-    if (this.#selectors.some((selector) => selects(selector, device, labels))) known.set(device, labels);
-    else known.delete(device);
+    const labelEntries = Object.entries(readField(event.value, 'labels') ?? {});
+    const labels: Labels = Object.fromEntries(labelEntries.map(([name, text]) => [name, String(text)]));
+    const labelCache = this.#node.parts.access.labels;
+    if (this.#selectors.some((selector) => selects(selector, device, labels))) labelCache.set(device, labels);
+    else labelCache.delete(device);
     this.#changedDuringRead?.add(device);
   }
 
@@ -139,10 +141,10 @@ class LabelFollower {
       if (this.#changedDuringRead !== changed) return;
       for (const { device, labels = {} } of devices) found.set(device, labels);
     }
-    const known = parts.access.labels;
-    for (const device of known.keys()) if (!found.has(device) && !changed.has(device)) known.delete(device);
-    for (const [device, labels] of found) if (!changed.has(device)) known.set(device, labels);
-    this.isRead = true;
+    const labelCache = parts.access.labels;
+    for (const device of labelCache.keys()) if (!found.has(device) && !changed.has(device)) labelCache.delete(device);
+    for (const [device, labels] of found) if (!changed.has(device)) labelCache.set(device, labels);
+    this.hasReadLabels = true;
   }
 }
 

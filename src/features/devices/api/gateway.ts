@@ -89,7 +89,7 @@ export class GatewayOnNode implements NodeGateway {
   #removeStopHook: Unlisten | undefined;
   readonly #publishAddress: ((local: Address) => Unlisten) | undefined;
   #unpublishAddress: Unlisten | undefined;
-  #unwatch: Unlisten | undefined;
+  #removeRefusalListener: Unlisten | undefined;
 
   /** @param publishAddress - Publishes the listening address to operators, until the function that it returns is called. */
   constructor(
@@ -141,14 +141,14 @@ export class GatewayOnNode implements NodeGateway {
       // A node must not serve devices if its acknowledgements would guarantee less than those of the cluster that it
       // has joined. Check that now, and stop if it becomes true later.
       checkMayAcknowledge(this.#node);
-      this.#unwatch = onClientsRefused(this.#node, () => {
+      this.#removeRefusalListener = onClientsRefused(this.#node, () => {
         this.stop().catch((error: unknown) => this.#node.parts.logger.error('a gateway failed to stop', { error }));
       });
       await this.#open.start();
       this.#unpublishAddress = this.#publishAddress?.(this.#open.component.local);
     } catch (error) {
       this.#removeStopHook();
-      this.#unwatch?.();
+      this.#removeRefusalListener?.();
       throw error;
     }
   }
@@ -157,7 +157,7 @@ export class GatewayOnNode implements NodeGateway {
     // A failed start is ignored here, because the caller of `start` has received the error.
     await Promise.allSettled([this.#starting]);
     this.#removeStopHook?.();
-    this.#unwatch?.();
+    this.#removeRefusalListener?.();
     this.#unpublishAddress?.();
     await this.#open?.stop();
   }
@@ -187,18 +187,18 @@ export async function openGateway(
     import('../session/session-table.js'),
     import('../gateway/request-handlers.js'),
   ]);
-  const { component: given, protocol = new JsonProtocol(), ...rest } = options;
+  const { component: componentOrFactory, protocol = new JsonProtocol(), ...gatewayOptions } = options;
   const { parts, bus } = node;
   const devices = await loadDevices(node);
-  const login: CheckLogin = async (claimed, { remote }) => {
-    const { device, secret, verify } = claimed;
+  const login: CheckLogin = async (deviceLogin, { remote }) => {
+    const { device, secret, verify } = deviceLogin;
     const account = `${device.product}/${device.id}`;
     const bytes = secret === undefined || verify !== undefined ? undefined : textToBytes(secret);
     // A login with a secret or a signature is subject to the limit on wrong guesses. `isRight` says whether the secret
     // was correct (`undefined` if unknown), and `held` is the verdict for a throttled attempt.
     const verdict = await ((secret ?? verify) === undefined
-      ? devices.login(claimed)
-      : guessesOf(node).guard({ way: 'devices', remote, account, secret: bytes }, () => devices.login(claimed), {
+      ? devices.login(deviceLogin)
+      : guessesOf(node).guard({ way: 'devices', remote, account, secret: bytes }, () => devices.login(deviceLogin), {
           isRight: (result) => (result === 'unavailable' ? undefined : result === 'admitted'),
           held: () => 'unavailable' as const,
         }));
@@ -206,7 +206,8 @@ export async function openGateway(
     return verdict === 'admitted' ? undefined : verdict;
   };
   const { clock, random, logger } = parts;
-  const component = typeof given === 'function' ? await given(partsOf(node)) : given;
+  const component =
+    typeof componentOrFactory === 'function' ? await componentOrFactory(partsOf(node)) : componentOrFactory;
   // All gateways of a node share one table, so that a device has one session, whatever transport it uses.
   const sessions = hostOf(node).keep('sessions of devices', (): Sessions => new SessionTable());
   const gateway = new Gateway(
@@ -229,7 +230,7 @@ export async function openGateway(
       acknowledgements: gatewayMetrics.acknowledgementDuration.in(parts.metrics, { transport: component.kind }),
       payerOf,
     },
-    rest,
+    gatewayOptions,
   );
   offerTimedProducts(node, options.protocol?.timedProducts);
   let metrics: CounterMetrics | undefined;
@@ -253,15 +254,15 @@ function exportGatewayMetrics(parts: HostParts, component: NetworkComponent, gat
     const { counters, network } = gateway.stats();
     const { devices, commandsPending, ...events } = counters;
     const { connections = 0, clients = 0, ...networkEvents } = network;
-    const own = [
+    const gatewayReadings = [
       gatewayMetrics.events.reading(events, labels),
       gatewayMetrics.devices.reading(devices, labels),
       gatewayMetrics.commandsPending.reading(commandsPending, labels),
     ];
     // A broker exports the metrics of its listeners itself.
-    if (component.isShared === true) return own;
+    if (component.isShared === true) return gatewayReadings;
     return [
-      ...own,
+      ...gatewayReadings,
       networkMetrics.events.reading(networkEvents, labels),
       networkMetrics.connections.reading(connections, labels),
       networkMetrics.clients.reading(clients, labels),

@@ -73,8 +73,8 @@ export class HistoryNotes {
    */
   async add({ kind, product, device, id, ...value }: HistoryNote): Promise<boolean> {
     const { bus, durablePublisher, log } = this.#deps;
-    const below = device === undefined ? '' : `/${topicSegment(toOwnName(product))}/${topicSegment(device)}`;
-    const topic = `${busRootOf(findTenant(product))}/scalebus/history${below}/${kind}`;
+    const devicePath = device === undefined ? '' : `/${topicSegment(toOwnName(product))}/${topicSegment(device)}`;
+    const topic = `${busRootOf(findTenant(product))}/scalebus/history${devicePath}/${kind}`;
     const warn = (error: unknown): void => log.warn('the history is missing a command or an alarm', { topic, error });
     try {
       if (durablePublisher === undefined) {

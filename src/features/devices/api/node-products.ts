@@ -38,9 +38,9 @@ export class Products {
     this.added.tell();
     return () => {
       this.#changes += 1;
-      const rest = this.#versions.get(name)?.filter((other) => other !== product) ?? [];
-      if (rest.length === 0) this.#versions.delete(name);
-      else this.#versions.set(name, rest);
+      const remainingVersions = this.#versions.get(name)?.filter((other) => other !== product) ?? [];
+      if (remainingVersions.length === 0) this.#versions.delete(name);
+      else this.#versions.set(name, remainingVersions);
     };
   }
 }

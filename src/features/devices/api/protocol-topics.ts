@@ -19,9 +19,11 @@ import type { DeviceProtocol } from './device.js';
  */
 export function listBrokerTopics(protocol: DeviceProtocol | undefined): readonly TopicOwner[] {
   if (protocol === undefined || protocol.name === 'json') return [];
-  const shared = new Set(protocol.forTenants?.flatMap(({ topics = [] }) => topics));
+  const tenantTopics = new Set(protocol.forTenants?.flatMap(({ topics = [] }) => topics));
   // A topic that tenants cannot use is marked as belonging to the operator, who runs the cluster.
-  return Array.from(protocol.topics ?? [], (owner) => (shared.has(owner) ? owner : { ...owner, isOfOperator: true }));
+  return Array.from(protocol.topics ?? [], (owner) =>
+    tenantTopics.has(owner) ? owner : { ...owner, isOfOperator: true },
+  );
 }
 
 /**
@@ -38,13 +40,13 @@ export function offerTopics(node: HostNode, protocol: DeviceProtocol | undefined
   // Some protocols let devices announce further topics at run time. Accept only those that no protocol uses already.
   // Otherwise a device could claim the topics of other devices, and hide them from the accounts that may access those.
   // `deviceLevels` has the third topic levels of the built-in JSON protocol.
-  const isFree = ({ topic }: TopicOwner): boolean =>
+  const isUnclaimed = ({ topic }: TopicOwner): boolean =>
     declared.findDevice(topic) === undefined && !deviceLevels.has(topic.split('/', 3)[2] ?? '');
   let offered: readonly TopicOwner[] | undefined;
   const stopPolling = every(node.parts.clock, announcePollIntervalMs, () => {
     if (offered === listAnnounced()) return;
     offered = listAnnounced();
-    offer.replace([...owners, ...offered.filter(isFree)]);
+    offer.replace([...owners, ...offered.filter(isUnclaimed)]);
   });
   return () => {
     stopPolling();
@@ -92,32 +94,32 @@ class TopicFollower {
   /** Resolves when the brokers that were already running have responded or failed to respond. */
   readonly firstRound: Promise<unknown>;
   readonly #node: HostNode;
-  readonly #own = new Set<{ owners: readonly TopicOwner[] }>();
+  readonly #localOffers = new Set<{ owners: readonly TopicOwner[] }>();
   /**
    * Compiled topics by hash. The entry of a stopped broker stays until the next broker starts, because its messages may
    * still be in flight.
    */
-  readonly #known = new Map<string, readonly TopicOwners[]>();
+  readonly #topicsByHash = new Map<string, readonly TopicOwners[]>();
   /** Hashes whose topics could not be fetched from their node. */
-  readonly #failed = new Set<string>();
+  readonly #failedHashes = new Set<string>();
   #registration: { readonly id: string; stop(): void } | undefined;
   #stopRetries: Unlisten | undefined;
 
   constructor(node: HostNode) {
     this.#node = node;
     const unlisten = hostOf(node).clusterParts.rpc.listen(({ kind, instance }) => {
-      if (kind === 'added' && instance.service.name === contract.name) void this.#follow();
+      if (kind === 'added' && instance.service.name === contract.name) void this.#refresh();
     });
     node.parts.onStop('topics of protocols', async () => {
       unlisten();
       this.#stopRetries?.();
     });
-    this.firstRound = this.#follow();
+    this.firstRound = this.#refresh();
   }
 
   offer(owners: readonly TopicOwner[]): Offer {
     const offered = { owners };
-    this.#own.add(offered);
+    this.#localOffers.add(offered);
     this.#register();
     // A stopping node cannot register services, and its existing ones end with it.
     const register = (): void => (this.#node.state === 'running' ? this.#register() : undefined);
@@ -127,7 +129,7 @@ class TopicFollower {
         register();
       },
       end: () => {
-        this.#own.delete(offered);
+        this.#localOffers.delete(offered);
         register();
       },
     };
@@ -135,38 +137,40 @@ class TopicFollower {
 
   /** Replaces this node's service instance with one whose id is the hash of the current topics. */
   #register(): void {
-    const topics = Array.from(this.#own, ({ owners }) => owners);
-    const [id, earlier] = [toHash(topics), this.#registration];
-    if (id === earlier?.id) return;
+    const topics = Array.from(this.#localOffers, ({ owners }) => owners);
+    const [id, previousRegistration] = [toHash(topics), this.#registration];
+    if (id === previousRegistration?.id) return;
     this.#registration = undefined;
     if (topics.length > 0) {
-      this.#known.set(id, compile(topics));
+      this.#topicsByHash.set(id, compile(topics));
       const registration = this.#node.rpc.register(contract, { read: () => topics }, { id });
       this.#registration = { id, stop: () => registration.stop() };
     }
-    earlier?.stop();
-    void this.#follow();
+    previousRegistration?.stop();
+    void this.#refresh();
   }
 
   /** Fetches the topics of all instances with an unknown hash, and schedules retries. Never rejects. */
-  #follow(): Promise<unknown> {
+  #refresh(): Promise<unknown> {
     const { rpc } = hostOf(this.#node).clusterParts;
     const instances = rpc.instances(contract);
     const ids = new Set([...instances.map(({ id }) => id), this.#registration?.id]);
-    const missing = instances.filter(({ id }) => !this.#known.has(id));
+    const missing = instances.filter(({ id }) => !this.#topicsByHash.has(id));
     // Topics that a broker has replaced stay in effect until their replacements have been fetched.
-    if (missing.length === 0) for (const id of this.#known.keys()) if (!ids.has(id)) this.#known.delete(id);
-    for (const id of this.#failed) if (!ids.has(id)) this.#failed.delete(id);
+    if (missing.length === 0) {
+      for (const id of this.#topicsByHash.keys()) if (!ids.has(id)) this.#topicsByHash.delete(id);
+    }
+    for (const id of this.#failedHashes) if (!ids.has(id)) this.#failedHashes.delete(id);
     this.#apply();
     const { clock, logger } = this.#node.parts;
     this.#stopRetries?.();
-    this.#stopRetries = missing.length > 0 ? every(clock, retryMs, () => void this.#follow()) : undefined;
+    this.#stopRetries = missing.length > 0 ? every(clock, retryMs, () => void this.#refresh()) : undefined;
     const reads = missing.map(async ({ id, node }) => {
       try {
         const topics = await rpc.client(contract).read(undefined, { node, timeoutMs: retryMs });
-        this.#known.set(toHash(topics), compile(topics));
+        this.#topicsByHash.set(toHash(topics), compile(topics));
       } catch (error) {
-        this.#failed.add(id);
+        this.#failedHashes.add(id);
         logger.info('the topics of a broker were not read; a later round retries', { node, error });
       }
       this.#apply();
@@ -175,8 +179,11 @@ class TopicFollower {
   }
 
   #apply(): void {
-    const isUnread = [...this.#failed].some((id) => !this.#known.has(id));
-    this.#node.parts.access.topics.set([...[...this.#known.values()].flat(), ...(isUnread ? fallbackTopics : [])]);
+    const hasUnfetchedTopics = [...this.#failedHashes].some((id) => !this.#topicsByHash.has(id));
+    this.#node.parts.access.topics.set([
+      ...[...this.#topicsByHash.values()].flat(),
+      ...(hasUnfetchedTopics ? fallbackTopics : []),
+    ]);
   }
 }
 
@@ -185,6 +192,8 @@ function compile(topics: NodeTopics): readonly TopicOwners[] {
 }
 
 function toHash(topics: NodeTopics): string {
-  const fields = topics.map((owners) => owners.map((one) => [one.topic, one.device, one.senders, one.parentProduct]));
+  const fields = topics.map((owners) =>
+    owners.map((owner) => [owner.topic, owner.device, owner.senders, owner.parentProduct]),
+  );
   return (hashText(JSON.stringify(fields)) >>> 0).toString(16);
 }

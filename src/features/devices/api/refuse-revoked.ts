@@ -10,7 +10,7 @@ import { deviceRevocationsOf, isHook } from './directory.js';
  */
 export function refuseRevoked(node: HostNode, authenticate: Authenticate): Authenticate {
   const revocations = deviceRevocationsOf(node);
-  const mayRenew = isHook(node, authenticate);
+  const isCustomHook = isHook(node, authenticate);
   return async (attempt) => {
     // The counter grows with each revocation, so later ones can be told from earlier ones.
     const countAtStart = revocations.count;
@@ -18,7 +18,7 @@ export function refuseRevoked(node: HostNode, authenticate: Authenticate): Authe
     const user = readField(admission, 'user') ?? attempt.user;
     if (typeof user !== 'string' || readField(admission, 'kind') !== 'admitted') return admission;
     // A custom hook may itself store a new secret for the device. `afterHook` skips the revocation that this causes.
-    const since = mayRenew ? revocations.afterHook(user, countAtStart) : countAtStart;
+    const since = isCustomHook ? revocations.afterHook(user, countAtStart) : countAtStart;
     const secretSinceMs = admission.kind === 'admitted' ? admission.pass?.secretSinceMs : undefined;
     return revocations.find(user, since, secretSinceMs) === undefined
       ? admission

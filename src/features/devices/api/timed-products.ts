@@ -15,12 +15,12 @@ const contract = defineService('scalebus.timed-products', {
   methods: { read: call<undefined, string>({ idempotent: true }) },
 });
 
-const offeredOf = perNode('products with the time of a profile', () => new Set<string>());
+const advertisedProductsOf = perNode('products with the time of a profile', () => new Set<string>());
 
 /** Advertises the `timedProducts` of a protocol to all nodes, until this node stops. */
 export function offerTimedProducts(node: HostNode, products: readonly string[] = []): void {
   for (const product of products) {
-    const offered = offeredOf(node);
+    const offered = advertisedProductsOf(node);
     if (offered.has(product)) continue;
     offered.add(product);
     node.rpc.register(contract, { read: () => product }, { id: `product-${offered.size}`, tags: { product } });

@@ -51,7 +51,7 @@ const contract = defineService('scalebus.uptime', {
 /** Where the spans are saved in the node's state store. */
 const [table, key] = ['uptime-1', 'spans'];
 const tickMs = 1000;
-const saveMs = 10_000;
+const saveIntervalMs = 10_000;
 /** A process that has missed its ticks for this long was suspended, and was not listening for devices. */
 const stallMs = 10_000;
 /**
@@ -76,14 +76,14 @@ class NodeUptime implements Uptime {
   readonly #uptimeSpans: UptimeSpans;
   readonly #overloadChecks = new Set<() => boolean>();
   /** This node's instance of the uptime service, or `undefined` while the node is not ready. */
-  #offer: { readonly id: string; stop(): void } | undefined;
+  #registration: { readonly id: string; stop(): void } | undefined;
   /**
    * Nodes whose spans were requested since the last outage. A node is removed if its request fails, so that it is
    * retried.
    */
   #queriedNodes: ReadonlySet<string> = new Set();
   /** Number of requests for the spans of peers that are in flight. */
-  #openCalls = 0;
+  #pendingFetchCount = 0;
   #gatewayCount = 0;
   #gatewaySeenAt = -Infinity;
   /** True if some node counted as listening for devices at the last update. */
@@ -130,30 +130,35 @@ class NodeUptime implements Uptime {
     const dueAt = now - overdueMs;
     // The deadline of the timeout when the outages since its start are not counted.
     const endAt = this.#uptimeSpans.findEndMs(dueAt - waitMs, dueAt, this.#updatedAt, needsLogin);
-    const isGatewayMissing = !this.#isUp && this.#offer !== undefined && now - this.#gatewaySeenAt > restartMs;
+    const isGatewayMissing = !this.#isUp && this.#registration !== undefined && now - this.#gatewaySeenAt > restartMs;
     if (isGatewayMissing && endAt > now) this.#errorLog.warn(noGatewayMessage, '', {});
     // During an outage or a pending request, check again soon: a peer may still report that it was listening.
-    const recheckMs = this.#isUp && this.#openCalls === 0 ? Infinity : reconnectGraceMs;
+    const recheckMs = this.#isUp && this.#pendingFetchCount === 0 ? Infinity : reconnectGraceMs;
     return Math.ceil(Math.min(endAt, now + recheckMs) - dueAt);
   }
 
   awaitsDevices(): boolean {
-    const upAt = this.#uptimeSpans.spans.at(-1)?.[0] ?? 0;
-    const backAt = this.#uptimeSpans.findEndMs(upAt, upAt + reconnectGraceMs, this.#updatedAt, true);
-    return !this.#isUp || this.#host.parts.clock.now() < backAt;
+    const lastSpanStartAt = this.#uptimeSpans.spans.at(-1)?.[0] ?? 0;
+    const graceEndAt = this.#uptimeSpans.findEndMs(
+      lastSpanStartAt,
+      lastSpanStartAt + reconnectGraceMs,
+      this.#updatedAt,
+      true,
+    );
+    return !this.#isUp || this.#host.parts.clock.now() < graceEndAt;
   }
 
   #update(): void {
     const { name, parts, clusterParts } = this.#host;
     const now = parts.clock.now();
     this.#advertise();
-    const offers = clusterParts.rpc.instances(contract);
-    const gateways = offers.filter(({ id }) => id.startsWith('gateway'));
+    const instances = clusterParts.rpc.instances(contract);
+    const gateways = instances.filter(({ id }) => id.startsWith('gateway'));
     const hasStalled = now - this.#updatedAt > stallMs;
     // After an outage or a stall, forget who was queried, so that the spans of all peers are fetched again.
     const queriedNodes = this.#isUp && !hasStalled ? this.#queriedNodes : undefined;
     if (gateways.length > 0) this.#gatewaySeenAt = now;
-    const listening = now - this.#gatewaySeenAt < gatewayAwaitedMs ? gateways : offers;
+    const listening = now - this.#gatewaySeenAt < gatewayAwaitedMs ? gateways : instances;
     this.#isUp = listening.length > 0;
     if (this.#isUp) {
       const fromAt = hasStalled ? now : this.#updatedAt;
@@ -161,7 +166,7 @@ class NodeUptime implements Uptime {
       // If all listening nodes are busy, record a period of queueing logins. It extends beyond the next tick, because
       // otherwise a timer could expire between two ticks.
       if (listening.every(({ id }) => id.endsWith('-busy'))) this.#uptimeSpans.addQueue([fromAt, now + 2 * tickMs]);
-      this.#queriedNodes = new Set(offers.map(({ node }) => node));
+      this.#queriedNodes = new Set(instances.map(({ node }) => node));
       for (const node of this.#queriedNodes) {
         if (node !== name && queriedNodes?.has(node) !== true) void this.#fetchSpans(node);
       }
@@ -174,12 +179,12 @@ class NodeUptime implements Uptime {
     const role = this.#gatewayCount > 0 ? 'gateway' : 'node';
     const load = [...this.#overloadChecks].some((check) => check()) ? '-busy' : '';
     const id = readinessOf(this.#host).isReady ? role + load : undefined;
-    const earlier = this.#offer;
-    if (id === earlier?.id) return;
-    this.#offer = undefined;
+    const previousRegistration = this.#registration;
+    if (id === previousRegistration?.id) return;
+    this.#registration = undefined;
     // Register the new instance before stopping the old one, because a peer would interpret a gap as an outage.
     if (id !== undefined) this.#register(id);
-    earlier?.stop();
+    previousRegistration?.stop();
   }
 
   #register(id: string): void {
@@ -188,21 +193,21 @@ class NodeUptime implements Uptime {
       return shift(this.#uptimeSpans.spans, -this.#updatedAt);
     };
     const registration = this.#host.rpc.register(contract, { read }, { id });
-    this.#offer = { id, stop: () => registration.stop() };
+    this.#registration = { id, stop: () => registration.stop() };
   }
 
   async #fetchSpans(node: string): Promise<void> {
     const { rpc, parts } = this.#host;
-    this.#openCalls += 1;
+    this.#pendingFetchCount += 1;
     try {
       // `outsideCalls` detaches this request from the context of any RPC call that has triggered it.
       const spans = await outsideCalls(() => rpc.client(contract).read(undefined, { node, timeoutMs: 5000 }));
       this.#uptimeSpans.add(shift(spans, parts.clock.now()));
     } catch (error) {
-      this.#queriedNodes = new Set([...this.#queriedNodes].filter((one) => one !== node));
+      this.#queriedNodes = new Set([...this.#queriedNodes].filter((queried) => queried !== node));
       parts.logger.debug('a node has not reported its uptime, and is asked again', { peer: node, error });
     }
-    this.#openCalls -= 1;
+    this.#pendingFetchCount -= 1;
   }
 
   #load(): void {
@@ -224,7 +229,7 @@ class NodeUptime implements Uptime {
     const { storage, parts } = this.#host;
     const now = parts.clock.now();
     const spans = shift(this.#uptimeSpans.spans, parts.clock.wallMs() - now).map((span) => span.map(Math.floor));
-    this.#saveAt = now + saveMs;
+    this.#saveAt = now + saveIntervalMs;
     try {
       // `exempt` allows the write even if the store is over its size limit.
       storage?.state.write([{ table, key, value: textToBytes(JSON.stringify(spans)) }], 'exempt');

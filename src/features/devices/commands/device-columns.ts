@@ -85,21 +85,21 @@ const passwordTitles: ReadonlySet<string> = new Set([
  * visible to every reader.
  */
 export function findColumns(titles: readonly string[], hasProduct = false): readonly Column[] {
-  const words = titles.map((title) =>
+  const normalizedTitles = titles.map((title) =>
     title
       .normalize('NFKC')
       .toLowerCase()
       .replaceAll(/\((?:required|optional)\)|[\s_.*#-]/g, ''),
   );
-  const usable = hasProduct ? words.filter((word) => !ambiguousProductTitles.has(word)) : words;
+  const usable = hasProduct ? normalizedTitles.filter((word) => !ambiguousProductTitles.has(word)) : normalizedTitles;
   // For each field, the first of its aliases that the file has.
-  const fields = new Map(aliases.map(([field, names]) => [names.find((name) => usable.includes(name)), field]));
+  const fieldByTitle = new Map(aliases.map(([field, names]) => [names.find((name) => usable.includes(name)), field]));
   return titles.map((title, index): Column => {
-    const word = words[index] ?? '';
-    const field = fields.get(word);
+    const word = normalizedTitles[index] ?? '';
+    const field = fieldByTitle.get(word);
     if (field !== undefined) return { title, field, key: '' };
-    const named = findNamedColumn(title);
-    if (named !== undefined) return named;
+    const explicitColumn = findNamedColumn(title);
+    if (explicitColumn !== undefined) return explicitColumn;
     // ThingsBoard's files use this title. Its devices log in with the token alone and others with a password, so the
     // column sets both.
     if (word === 'accesstoken') return { title, field: 'secret', key: 'password', secondKey: 'accessToken' };
@@ -126,9 +126,11 @@ export function columnsToText(columns: readonly Column[]): string {
 function findNamedColumn(title: string): Column | undefined {
   if (findJsonName(title)?.toLowerCase() === 'more') return { title, field: 'rest', key: '' };
   const [, prefix = '', key = title] = /^(label|setting|secret)s?[.:](.+)$/i.exec(title) ?? [];
-  const named = (['label', 'setting', 'secret'] as const).find((kind) => kind === prefix.toLowerCase());
-  if (named === 'secret' && key.toLowerCase() === 'password') return { title, field: named, key: 'password' };
-  const jsonKey = named === 'setting' ? findJsonName(key) : undefined;
+  const prefixField = (['label', 'setting', 'secret'] as const).find((kind) => kind === prefix.toLowerCase());
+  if (prefixField === 'secret' && key.toLowerCase() === 'password') {
+    return { title, field: prefixField, key: 'password' };
+  }
+  const jsonKey = prefixField === 'setting' ? findJsonName(key) : undefined;
   if (jsonKey !== undefined) return { title, field: 'setting', key: jsonKey, isJson: true };
-  return named && { title, field: named, key };
+  return prefixField && { title, field: prefixField, key };
 }

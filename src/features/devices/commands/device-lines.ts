@@ -82,7 +82,7 @@ export function productToLine({
   settings,
 }: ProductModel): string {
   const counts = Object.entries({ properties, events, commands, ...(settings && { settings }) }).map(
-    ([part, own]) => `${part} ${Object.keys(own).length}`,
+    ([part, models]) => `${part} ${Object.keys(models).length}`,
   );
   return escapeControls([name, ...counts, title].join('  ').trimEnd());
 }

@@ -7,7 +7,7 @@ import { isRounded, jsonSuffix, protectCell, restTitle } from './device-cells.js
 import { findColumns } from './device-columns.js';
 
 /** Maximum number of label columns, and of setting columns. Further names go into the last column, as JSON. */
-const namesMax = 200;
+const columnsMax = 200;
 
 type Fields<Value> = Readonly<Record<string, Value>>;
 
@@ -22,11 +22,13 @@ export class DeviceTable {
 
   add({ entry: { labels = {}, settings = {} } }: ExportedDevice): void {
     for (const name of Object.keys(labels)) {
-      if (!this.#labels.has(name) && this.#labels.size < namesMax && isTitle('label', name)) this.#labels.add(name);
+      if (!this.#labels.has(name) && this.#labels.size < columnsMax && canBeColumnTitle('label', name)) {
+        this.#labels.add(name);
+      }
     }
     for (const [name, value] of Object.entries(settings)) {
       const isJson = this.#settings.get(name);
-      if (isJson === undefined && (this.#settings.size >= namesMax || !isTitle('setting', name))) continue;
+      if (isJson === undefined && (this.#settings.size >= columnsMax || !canBeColumnTitle('setting', name))) continue;
       this.#settings.set(name, isJson === true || typeof value !== 'string');
     }
   }
@@ -46,25 +48,25 @@ export class DeviceTable {
     // product, or looks like a number that a spreadsheet has rounded.
     const isPlainName =
       isPlain(product) && isPlain(id) && !product.startsWith('# ') && !id.startsWith(`${product}/`) && !isRounded(id);
-    const [ownLabels, moreLabels] = split(labels, (name, value) => this.#labels.has(name) && isPlain(value));
-    const [ownSettings, moreSettings] = split(settings, (name, value) => {
+    const [labelCells, extraLabels] = split(labels, (name, value) => this.#labels.has(name) && isPlain(value));
+    const [settingCells, extraSettings] = split(settings, (name, value) => {
       const isJson = this.#settings.get(name);
       return isJson === true || (isJson === false && isPlain(value));
     });
-    const more = { parent: isPlain(parent) ? undefined : parent, labels: moreLabels, settings: moreSettings };
-    const entry = Object.values(more).some((part) => part !== undefined) ? more : undefined;
-    const rest = withoutUndefined({ device: isPlainName ? undefined : device, entry });
+    const extraFields = { parent: isPlain(parent) ? undefined : parent, labels: extraLabels, settings: extraSettings };
+    const entry = Object.values(extraFields).some((part) => part !== undefined) ? extraFields : undefined;
+    const jsonColumn = withoutUndefined({ device: isPlainName ? undefined : device, entry });
     return toLine([
       ...(isPlainName ? [product, id] : ['', '']),
       isPlain(parent) ? parent : '',
       disabled === true ? 'true' : '',
-      ...Array.from(this.#labels, (name) => ownLabels.get(name) ?? ''),
+      ...Array.from(this.#labels, (name) => labelCells.get(name) ?? ''),
       ...Array.from(this.#settings, ([name, isJson]) => {
-        const value = ownSettings.get(name);
+        const value = settingCells.get(name);
         if (value === undefined) return '';
         return isJson || typeof value !== 'string' ? toJsonLine(value) : value;
       }),
-      Object.keys(rest).length === 0 ? '' : toJsonLine(rest),
+      Object.keys(jsonColumn).length === 0 ? '' : toJsonLine(jsonColumn),
     ]);
   }
 }
@@ -88,7 +90,7 @@ function isPlain(value: unknown): value is string {
 }
 
 /** Whether the import would read a column with this title back as the same label or setting. */
-function isTitle(field: 'label' | 'setting', name: string): boolean {
+function canBeColumnTitle(field: 'label' | 'setting', name: string): boolean {
   const [column] = findColumns([`${field}.${name}`]);
   return /^[\p{L}\p{N}_. -]+$/u.test(name) && isPlain(name) && column?.field === field && column.key === name;
 }
@@ -98,9 +100,9 @@ function split<Value>(
   fields: Fields<Value>,
   hasCell: (name: string, value: Value) => boolean,
 ): [ReadonlyMap<string, Value>, Fields<Value> | undefined] {
-  const own = new Map(Object.entries(fields).filter(([name, value]) => hasCell(name, value)));
-  const more = Object.entries(fields).filter(([name]) => !own.has(name));
-  return [own, more.length === 0 ? undefined : Object.fromEntries(more)];
+  const withCell = new Map(Object.entries(fields).filter(([name, value]) => hasCell(name, value)));
+  const withoutCell = Object.entries(fields).filter(([name]) => !withCell.has(name));
+  return [withCell, withoutCell.length === 0 ? undefined : Object.fromEntries(withoutCell)];
 }
 
 /**

@@ -18,11 +18,11 @@ type ReadDevices = () => AsyncIterable<ExportedDevice>;
 /** Writes the devices to a file or to the terminal. For CSV they are read twice, first to find the columns. */
 export async function exportDevices(
   work: CommandRuntime,
-  { format: given, out }: ExportFlags,
+  { format: requestedFormat, out }: ExportFlags,
   read: ReadDevices,
 ): Promise<void> {
   const isJson = out === undefined ? work.json : /\.(?:jsonl?|ndjson)$/i.test(out);
-  const format = given ?? (isJson ? 'jsonl' : 'csv');
+  const format = requestedFormat ?? (isJson ? 'jsonl' : 'csv');
   const noteProgress = createProgress(work.terminal);
   let count = 0;
   const describeCount = (): string => `${count} devices so far`;

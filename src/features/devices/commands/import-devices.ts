@@ -36,7 +36,7 @@ type Result = DevicePutTrial['result'];
 type Counts = Record<Result | 'bad', number>;
 type Put<PutResult> = (row: { device: string; entry: DeviceEntry }) => Promise<PutResult>;
 /** The outcome of one row: the directory's response (`answer`), or an error. */
-type Settled<PutResult> = { readonly line: number; readonly device?: string } & (
+type RowOutcome<PutResult> = { readonly line: number; readonly device?: string } & (
   | { readonly answer: PutResult }
   | { readonly error: ClusterError }
 );
@@ -85,8 +85,8 @@ export async function importDevices(
       work.terminal.note(text);
     }
   }
-  const sums = Object.entries(counts).map(([what, count]) => `${count} ${what}`);
-  work.print(counts, sums.join(', '));
+  const totals = Object.entries(counts).map(([what, count]) => `${count} ${what}`);
+  work.print(counts, totals.join(', '));
   if (counts.bad > 0) throw new ClusterError('invalid-value', 'correct the bad rows and import the file again');
 }
 
@@ -98,7 +98,7 @@ export async function dryRunImport(
   dryRunPut: Put<DevicePutTrial>,
 ): Promise<void> {
   const counts: Counts = { added: 0, changed: 0, unchanged: 0, bad: 0 };
-  const refuse = ({ line, device }: Settled<unknown>, why: string): void => {
+  const refuse = ({ line, device }: RowOutcome<unknown>, why: string): void => {
     counts.bad += 1;
     work.print({ line, device, result: 'refused', why }, escapeControls(`refuse  ${path}:${line}: ${why}`));
   };
@@ -123,8 +123,8 @@ export async function dryRunImport(
       if (result !== 'unchanged') work.print({ line, device, result, changes }, escapeControls(text));
     }
   }
-  const sums = `${counts.added} to add, ${counts.changed} to change, ${counts.unchanged} unchanged, ${counts.bad} to refuse`;
-  work.print({ ...counts, dryRun: true }, `${sums}; nothing was changed`);
+  const totals = `${counts.added} to add, ${counts.changed} to change, ${counts.unchanged} unchanged, ${counts.bad} to refuse`;
+  work.print({ ...counts, dryRun: true }, `${totals}; nothing was changed`);
   if (counts.bad > 0) throw new ClusterError('invalid-value', 'the import would refuse rows');
 }
 
@@ -134,7 +134,7 @@ async function* putRows<PutResult>(
   path: string,
   flags: ImportFlags,
   put: Put<PutResult>,
-): AsyncGenerator<Settled<PutResult>> {
+): AsyncGenerator<RowOutcome<PutResult>> {
   const { products = [] } = flags;
   const { columns, delimiter, rows, notes } = await openDeviceFile(path, flags);
   if (columns.length > 0) terminal.note(`columns: ${columnsToText(columns)}`);
@@ -142,19 +142,19 @@ async function* putRows<PutResult>(
     for (const note of notes.splice(0)) terminal.note(escapeControls(`${path}: ${note}`));
   };
   printNotes();
-  const strays = new SettingTypoDetector(products, delimiter);
+  const typoDetector = new SettingTypoDetector(products, delimiter);
   // Warns of products and label values that differ from an earlier one only in details such as letter case.
   const spellings = new Spellings();
   for (const { name } of products) spellings.add('product', name);
   const noteProgress = createProgress(terminal);
-  const settle = async (row: DeviceRow): Promise<Settled<PutResult>> => {
+  const putRow = async (row: DeviceRow): Promise<RowOutcome<PutResult>> => {
     if ('fault' in row) return { line: row.line, error: new ClusterError('invalid-value', row.fault) };
     const { line, device, entry } = row;
     for (const [what, text] of Object.entries({ ...entry.labels, product: device.slice(0, device.indexOf('/')) })) {
       const warning = spellings.add(what, text);
       if (warning !== undefined) terminal.note(escapeControls(`${path}:${line}: ${warning}`));
     }
-    strays.add(row);
+    typoDetector.add(row);
     try {
       return { line, device, answer: await put({ device, entry }) };
     } catch (cause) {
@@ -164,10 +164,10 @@ async function* putRows<PutResult>(
   const batch: DeviceRow[] = [];
   for await (const row of rows) {
     if (batch.push(row) < rowsPerBatch) continue;
-    yield* await Promise.all(batch.splice(0).map(settle));
+    yield* await Promise.all(batch.splice(0).map(putRow));
     noteProgress(() => `${path}: at line ${row.line}`);
   }
   printNotes();
-  yield* await Promise.all(batch.map(settle));
-  for (const { line, text } of strays.list()) terminal.note(escapeControls(`${path}:${line}: warning: ${text}`));
+  yield* await Promise.all(batch.map(putRow));
+  for (const { line, text } of typoDetector.list()) terminal.note(escapeControls(`${path}:${line}: warning: ${text}`));
 }

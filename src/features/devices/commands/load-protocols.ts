@@ -6,10 +6,10 @@ import { importModule } from '../../../host/commands/import-module.js';
 
 /** Combines the built-in protocols, profiles and modules named on a command line into one protocol. */
 export async function loadProtocols(
-  given: readonly ProtocolSource[],
+  sourceNames: readonly ProtocolSource[],
   warn?: (warning: string) => void,
 ): Promise<DeviceProtocol> {
-  const sources = given.map(async (source) => {
+  const sources = sourceNames.map(async (source) => {
     if (typeof source !== 'string' || !isModuleName(source)) return source;
     const protocol = findExportedProtocol(await importModule(source));
     if (protocol !== undefined) return protocol;

@@ -78,8 +78,8 @@ interface Table extends Header {
 const titleLinesMax = 20;
 /** Minimum number of characters that the CSV parser gets at a time. */
 const chunkLength = 16_384;
-/** Range of the entry hashes that `isFirst` packs together with a line number. */
-const hashRange = 2 ** 28;
+/** Range of the entry hashes that `registerFirstRow` packs together with a line number. */
+const entryHashRange = 2 ** 28;
 /** Matches an empty line or a comment among JSON lines. */
 const noJsonRow = /^\s*(?:$|#|\/\/)/;
 /** Matches a cell in a row of units below the header, such as `°C`, `kWh` or `(mm)`. */
@@ -92,7 +92,7 @@ const lenientCsvOptions = { relax_column_count: true, relax_quotes: true, record
  * Reads devices from CSV or JSON lines. Cells stay strings, unless their title marks them as JSON. Throws
  * `invalid-value` if the file as a whole cannot be read.
  */
-export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {}): DeviceFile {
+export function readDeviceFile(bytes: Uint8Array, options: DeviceFileOptions = {}): DeviceFile {
   // The signature of a ZIP file, which includes XLSX.
   if (bytes[0] === 0x50 && bytes[1] === 0x4b && bytes[2] === 3) {
     throw invalid('this is a workbook or an archive: save it as CSV');
@@ -104,28 +104,31 @@ export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {})
   }
   const lines = text.split('\n', titleLinesMax);
   const isJson = /^\s*\{\s*"/.test(lines.find((line) => !noJsonRow.test(line)) ?? '');
-  if (isJson) return { columns: [], notes: [], rows: readJsonLines(text, given) };
-  const header = checkHeader(findHeader(lines, given));
+  if (isJson) return { columns: [], notes: [], rows: readJsonLines(text, options) };
+  const header = checkHeader(findHeader(lines, options));
   const start = lines.slice(0, header.index + 1).join('\n').length + 1;
-  const { product, products = [], exact } = given;
-  const typed = new Map<string, TypedColumns>();
+  const { product, products = [], exact } = options;
+  const columnsByProduct = new Map<string, TypedColumns>();
   for (const model of products) {
     const { name, settings } = model;
-    if (settings !== undefined) typed.set(name, { settings, columns: withSettings(header.columns, model) });
+    if (settings !== undefined) columnsByProduct.set(name, { settings, columns: withSettings(header.columns, model) });
   }
   // For the list of columns that the user sees: a column counts as a setting if any possible product declares it.
-  const candidateColumns = [...typed].flatMap(([name, { columns }]) => (name === (product ?? name) ? [columns] : []));
+  const candidateColumns = [...columnsByProduct].flatMap(([name, { columns }]) =>
+    name === (product ?? name) ? [columns] : [],
+  );
   const columns = header.columns.map(
-    (one, at) => candidateColumns.find((own) => own[at]?.field === 'setting')?.[at] ?? one,
+    (column, index) =>
+      candidateColumns.find((productColumns) => productColumns[index]?.field === 'setting')?.[index] ?? column,
   );
   const formats = new SettingFormats(exact === undefined ? { delimiter: header.delimiter } : { exact });
-  const table: Table = { ...header, product, typed, formats, notes: [] };
+  const table: Table = { ...header, product, typed: columnsByProduct, formats, notes: [] };
   return { columns, delimiter: header.delimiter, notes: table.notes, rows: readRows(text.slice(start), table) };
 }
 
 /** Checks whether CSV has a header with an id column. */
-export function hasDeviceHeader(text: string, given: DeviceFileOptions): boolean {
-  return text.split('\n', titleLinesMax).some((line, index) => findHeaderIn(line, index, given) !== undefined);
+export function hasDeviceHeader(text: string, options: DeviceFileOptions): boolean {
+  return text.split('\n', titleLinesMax).some((line, index) => findHeaderIn(line, index, options) !== undefined);
 }
 
 async function* readJsonLines(
@@ -135,11 +138,11 @@ async function* readJsonLines(
   const seen = new Map<string, number>();
   const findRow = (json: string, line: number): DeviceRow | undefined => {
     try {
-      const { device: given, entry } = readJsonRow(json, 'the line');
-      const isId = typeof given === 'string' && !given.includes('/');
-      const device = isId ? readName(product, given) : toName(given);
+      const { device: rawName, entry } = readJsonRow(json, 'the line');
+      const isId = typeof rawName === 'string' && !rawName.includes('/');
+      const device = isId ? readName(product, rawName) : toName(rawName);
       checkEntry(device, entry);
-      return takesRepeats || isFirst(seen, device, entry, line) ? { line, device, entry } : undefined;
+      return takesRepeats || registerFirstRow(seen, device, entry, line) ? { line, device, entry } : undefined;
     } catch (error) {
       return { line, fault: withoutCode(errorText(error)) };
     }
@@ -158,7 +161,7 @@ async function* readRows(body: string, table: Table): AsyncGenerator<DeviceRow> 
   const findRow = (cells: readonly string[], line: number): DeviceRow | undefined => {
     try {
       const { device, entry } = readRow(table, cells);
-      return isFirst(seen, device, entry, line) ? { line, device, entry } : undefined;
+      return registerFirstRow(seen, device, entry, line) ? { line, device, entry } : undefined;
     } catch (error) {
       return { line, fault: withoutCode(errorText(error)) };
     }
@@ -184,9 +187,9 @@ function learnFormats(body: string, table: Table): void {
       cellOf(table, cells, 'product') || (table.product ?? cellOf(table, cells, 'id').replace(/\/.*/s, ''));
     const typed = table.typed.get(product);
     if (typed === undefined || skipped !== undefined) continue;
-    for (const [at, { field, key, title, isJson }] of typed.columns.entries()) {
+    for (const [index, { field, key, title, isJson }] of typed.columns.entries()) {
       if (field !== 'setting' || isJson === true) continue;
-      table.formats.learn(title, unprotectCell(cells[at] ?? ''), typed.settings?.[key]?.type);
+      table.formats.learn(title, unprotectCell(cells[index] ?? ''), typed.settings?.[key]?.type);
     }
   }
 }
@@ -198,21 +201,21 @@ function* readRecords(
 ): Generator<{ readonly line: number; readonly cells?: readonly string[]; readonly skipped?: string | undefined }> {
   const titles = header.columns.map(({ title }) => title);
   // Line numbers begin at 1, and the body begins after the header.
-  let [line, count] = [header.index + 2, 0];
+  let [line, deviceRowCount] = [header.index + 2, 0];
   for (let start = 0; start < body.length;) {
-    const { records, end, isOpen } = readChunk(body, start, header.delimiter);
+    const { records, end, isOpen: hasUnclosedQuote } = readChunk(body, start, header.delimiter);
     for (const record of records) {
       // Spreadsheets write ="007" to preserve leading zeros.
       const cells = record.map((cell) => cell.trim().replace(/^="(.*)"$/, '$1'));
       // Skip rows without data, such as blank ones and repetitions of the header.
       if (!isFillerRow(cells, titles)) {
-        const skipped = findSkipped(header, cells, count);
+        const skipped = findSkipped(header, cells, deviceRowCount);
         yield { line, cells, skipped };
-        count += Number(skipped === undefined);
+        deviceRowCount += Number(skipped === undefined);
       }
       line += record.join('').split('\n').length;
     }
-    if (isOpen) yield { line };
+    if (hasUnclosedQuote) yield { line };
     start = end;
   }
 }
@@ -266,12 +269,12 @@ function readChunk(
  * Returns true for the first row of a device, and false for an identical duplicate. Throws if an earlier row has other
  * values. The line and the hash are packed into one number, so that millions of devices fit in memory.
  */
-function isFirst(seen: Map<string, number>, device: string, entry: DeviceEntry, line: number): boolean {
-  const hash = (hashText(JSON.stringify(entry)) >>> 0) % hashRange;
+function registerFirstRow(seen: Map<string, number>, device: string, entry: DeviceEntry, line: number): boolean {
+  const hash = (hashText(JSON.stringify(entry)) >>> 0) % entryHashRange;
   const first = seen.get(device);
-  if (first === undefined) seen.set(device, line * hashRange + hash);
-  else if (first % hashRange !== hash) {
-    throw invalid(`${device} is also in line ${Math.floor(first / hashRange)}, with other values`);
+  if (first === undefined) seen.set(device, line * entryHashRange + hash);
+  else if (first % entryHashRange !== hash) {
+    throw invalid(`${device} is also in line ${Math.floor(first / entryHashRange)}, with other values`);
   }
   return first === undefined;
 }
@@ -280,8 +283,8 @@ function isFirst(seen: Map<string, number>, device: string, entry: DeviceEntry, 
  * Finds the first line that has an id column. A single word such as `Device` is treated as a caption if a header with
  * more columns follows.
  */
-function findHeader(lines: readonly string[], given: DeviceFileOptions): Header {
-  const headers = lines.flatMap((text, index) => findHeaderIn(text, index, given) ?? []);
+function findHeader(lines: readonly string[], options: DeviceFileOptions): Header {
+  const headers = lines.flatMap((text, index) => findHeaderIn(text, index, options) ?? []);
   const header = headers.find(({ columns }) => columns.filter(({ title }) => title !== '').length > 1) ?? headers[0];
   if (header !== undefined) return header;
   throw invalid('no header with a column id was found; begin the file with a line such as product,id,password');
@@ -291,12 +294,14 @@ function findHeader(lines: readonly string[], given: DeviceFileOptions): Header 
 function findHeaderIn(
   text: string,
   index: number,
-  { delimiter: given, product }: DeviceFileOptions,
+  { delimiter: requestedDelimiter, product }: DeviceFileOptions,
 ): Header | undefined {
   // After the first line, `:` and `/` are not delimiters: `sn:123` is an id, not a header.
-  const signs = index === 0 ? /[^\p{L}\p{N}"_. ()*#-]/gu : /[^\p{L}\p{N}"_. ()*#:/-]/gu;
+  const delimiterCandidates = index === 0 ? /[^\p{L}\p{N}"_. ()*#-]/gu : /[^\p{L}\p{N}"_. ()*#:/-]/gu;
   const delimiters =
-    given === undefined ? new Set([',', ...(text.match(signs) ?? [])]) : [given.replace(/^(?:\\t|tab)$/, '\t')];
+    requestedDelimiter === undefined
+      ? new Set([',', ...(text.match(delimiterCandidates) ?? [])])
+      : [requestedDelimiter.replace(/^(?:\\t|tab)$/, '\t')];
   return Array.from(delimiters, (delimiter) => {
     const [titles = []] = parse(text, {
       ...lenientCsvOptions,
@@ -333,10 +338,12 @@ function checkHeader(header: Header): Header {
 function readRow(table: Table, cells: readonly string[]): { device: string; entry: DeviceEntry } {
   checkCells(cells);
   let { columns } = table;
-  const stray = cells.findIndex((cell, index) => cell !== '' && (columns[index]?.title ?? '') === '');
-  if (stray > 0) throw invalid(`cell ${stray + 1} has no column; put text with a delimiter in quotes`);
+  const orphanCellIndex = cells.findIndex((cell, index) => cell !== '' && (columns[index]?.title ?? '') === '');
+  if (orphanCellIndex > 0) {
+    throw invalid(`cell ${orphanCellIndex + 1} has no column; put text with a delimiter in quotes`);
+  }
   // Returns `[key, value]` for each non-empty cell of a field.
-  const pairs = (requestedField: Column['field']): (readonly [string, string])[] =>
+  const cellsOf = (requestedField: Column['field']): (readonly [string, string])[] =>
     columns.flatMap(({ field, key, secondKey, title }, index) => {
       const cell = cells[index] ?? '';
       if (field !== requestedField || title === '' || cell === '') return [];
@@ -344,31 +351,33 @@ function readRow(table: Table, cells: readonly string[]): { device: string; entr
       const text = field === 'secret' ? cell : unprotectCell(cell);
       return (secondKey === undefined ? [key] : [key, secondKey]).map((name) => [name, text] as const);
     });
-  const one = (field: Column['field']): string | undefined => pairs(field)[0]?.[1];
+  const firstCellOf = (field: Column['field']): string | undefined => cellsOf(field)[0]?.[1];
   // The `rest` column has, as JSON, whatever an export could not put into the other cells.
-  const { device: named, entry: more } = readJsonRow(one('rest') ?? '{}', `the cell ${restTitle}`);
-  const isNamedInJson = named !== undefined && one('id') === undefined;
-  const device = isNamedInJson ? toName(named) : readName(one('product') ?? table.product, one('id'));
+  const { device: jsonDevice, entry: jsonEntry } = readJsonRow(firstCellOf('rest') ?? '{}', `the cell ${restTitle}`);
+  const isNamedInJson = jsonDevice !== undefined && firstCellOf('id') === undefined;
+  const device = isNamedInJson
+    ? toName(jsonDevice)
+    : readName(firstCellOf('product') ?? table.product, firstCellOf('id'));
   const product = device.slice(0, device.indexOf('/'));
   const typed = table.typed.get(product);
   // Now that the product is known, switch to its columns, in which its declared settings are recognized.
   if (typed !== undefined) ({ columns } = checkHeader({ ...table, columns: typed.columns }));
-  const parent = one('parent');
+  const parent = firstCellOf('parent');
   if (isRounded(parent)) throw roundedError(`the parent to ${parent}`);
-  for (const [name, secret] of pairs('secret')) checkSecret(name, secret);
-  const enabled = readFlag(one('enabled'));
-  const settings = pairs('setting').map(([name, text]) => {
+  for (const [name, secret] of cellsOf('secret')) checkSecret(name, secret);
+  const enabled = readFlag(firstCellOf('enabled'));
+  const settings = cellsOf('setting').map(([name, text]) => {
     const column = columns.find(({ field, key }) => field === 'setting' && key === name);
     return [name, column && readSettingCell(column, text, typed?.settings?.[name]?.type, table)] as const;
   });
-  const own = withoutUndefined({
+  const cellEntry = withoutUndefined({
     parent: parent === undefined || parent.includes('/') ? parent : `${product}/${parent}`,
-    labels: { ...more.labels, ...Object.fromEntries([...readLabels(one('labels')), ...pairs('label')]) },
-    settings: { ...more.settings, ...Object.fromEntries(settings) },
-    secrets: { ...more.secrets, ...Object.fromEntries(pairs('secret')) },
-    disabled: enabled === undefined ? readFlag(one('disabled')) : !enabled,
+    labels: { ...jsonEntry.labels, ...Object.fromEntries([...readLabels(firstCellOf('labels')), ...cellsOf('label')]) },
+    settings: { ...jsonEntry.settings, ...Object.fromEntries(settings) },
+    secrets: { ...jsonEntry.secrets, ...Object.fromEntries(cellsOf('secret')) },
+    disabled: enabled === undefined ? readFlag(firstCellOf('disabled')) : !enabled,
   });
-  const entry = { ...more, ...own };
+  const entry = { ...jsonEntry, ...cellEntry };
   checkEntry(device, entry);
   return { device, entry };
 }

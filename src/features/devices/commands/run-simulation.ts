@@ -31,16 +31,18 @@ type Passwords = ReadonlyMap<string, string | undefined>;
 
 /** Runs `scalebus simulate`. Fails if no device ever came online. */
 export async function runSimulation(work: NodeCommandRuntime, input: SimulateInput): Promise<void> {
-  const { product: given, forMs, devices, passwords, ca, ...flags } = input;
-  const product = await findProduct(work, given);
-  const listed = devices === undefined ? undefined : await readPasswords(devices, product.name);
-  if (listed?.size === 0) throw new ClusterError('invalid-options', `${devices} has no device of ${product.name}`);
+  const { product: productOrFile, forMs, devices, passwords, ca, ...flags } = input;
+  const product = await findProduct(work, productOrFile);
+  const listedPasswords = devices === undefined ? undefined : await readPasswords(devices, product.name);
+  if (listedPasswords?.size === 0) {
+    throw new ClusterError('invalid-options', `${devices} has no device of ${product.name}`);
+  }
   const file = passwords === undefined ? undefined : openPasswordFile(passwords);
   try {
-    const isUsed = passwords !== undefined && file !== undefined && fstatSync(file).size > 0;
-    if (isUsed) await prepareAppending(passwords, file, product.name);
-    const storedPasswords = isUsed ? await readPasswords(passwords, product.name) : undefined;
-    const shared = work.variable('SCALEBUS_DEVICE_PASSWORD');
+    const hasStoredPasswords = passwords !== undefined && file !== undefined && fstatSync(file).size > 0;
+    if (hasStoredPasswords) await prepareAppending(passwords, file, product.name);
+    const storedPasswords = hasStoredPasswords ? await readPasswords(passwords, product.name) : undefined;
+    const sharedPassword = work.variable('SCALEBUS_DEVICE_PASSWORD');
     const storePassword = (id: string, event: SimulatedEvent): void => {
       if (file === undefined || event.kind !== 'provisioned') return;
       const entry = { secrets: { password: event.password } };
@@ -50,8 +52,8 @@ export async function runSimulation(work: NodeCommandRuntime, input: SimulateInp
     const simulation = await startSimulation({
       ...flags,
       product,
-      devices: listed && [...listed.keys()],
-      password: (id) => storedPasswords?.get(id) ?? listed?.get(id) ?? shared,
+      devices: listedPasswords && [...listedPasswords.keys()],
+      password: (id) => storedPasswords?.get(id) ?? listedPasswords?.get(id) ?? sharedPassword,
       productSecret: work.variable('SCALEBUS_PRODUCT_SECRET'),
       tls: withoutUndefined({ ca }),
       onEvent: storePassword,
@@ -63,18 +65,24 @@ export async function runSimulation(work: NodeCommandRuntime, input: SimulateInp
 }
 
 /** Reads the model from a file if the argument looks like a path, and otherwise from the cluster. */
-async function findProduct(work: NodeCommandRuntime, given: string): Promise<ProductModel> {
-  if (/[/\\]|\.(?:ya?ml|json)$/i.test(given) || (existsSync(given) && statSync(given).isFile())) {
-    return readOneProduct(given);
+async function findProduct(work: NodeCommandRuntime, productOrFile: string): Promise<ProductModel> {
+  if (
+    /[/\\]|\.(?:ya?ml|json)$/i.test(productOrFile) ||
+    (existsSync(productOrFile) && statSync(productOrFile).isFile())
+  ) {
+    return readOneProduct(productOrFile);
   }
   const models = new Map<string, ProductModel>();
   await work.connect(async ({ call }) => {
     for (const model of await call(productsWire, undefined)) models.set(model.name, model);
   });
-  const model = models.get(given);
+  const model = models.get(productOrFile);
   if (model !== undefined) return model;
-  const known = listNames(Object.fromEntries(models));
-  throw new ClusterError('not-found', `the cluster has no product ${given}; ${known}. Apply it, or give its file`);
+  const productList = listNames(Object.fromEntries(models));
+  throw new ClusterError(
+    'not-found',
+    `the cluster has no product ${productOrFile}; ${productList}. Apply it, or give its file`,
+  );
 }
 
 function openPasswordFile(path: string): number {
@@ -115,21 +123,21 @@ async function watch(work: CommandRuntime, simulation: DeviceSimulation, forMs =
   const { terminal } = work;
   const clock = new NodeClock();
   const startedMs = clock.now();
-  const isLive = process.stdout.isTTY && !work.json;
+  const isInteractive = process.stdout.isTTY && !work.json;
   let last = { atMs: startedMs, stats: simulation.stats() };
   const showStatus = (): void => {
     const now = { atMs: clock.now(), stats: simulation.stats() };
     const perSecond = (1000 * (now.stats.reports - last.stats.reports)) / (now.atMs - last.atMs);
     const line = statsToStatus(now.stats, perSecond, countErrors(now.stats) > countErrors(last.stats));
     last = now;
-    if (isLive) void terminal.show([line]);
+    if (isInteractive) void terminal.show([line]);
     else terminal.note(line);
   };
-  let online: number | undefined;
-  const endStatus = every(clock, isLive ? 1000 : 5000, showStatus);
+  let onlineAtStop: number | undefined;
+  const endStatus = every(clock, isInteractive ? 1000 : 5000, showStatus);
   const stop = (): void => {
     endStatus();
-    online ??= simulation.stats().online;
+    onlineAtStop ??= simulation.stats().online;
     void simulation.stop();
   };
   const cleanups = [endStatus, clock.setTimer(after(startedMs, forMs), stop), onAbort(terminal.signal, stop)];
@@ -137,7 +145,7 @@ async function watch(work: CommandRuntime, simulation: DeviceSimulation, forMs =
     await simulation.ended();
   } finally {
     for (const cleanup of cleanups) cleanup();
-    const summary = { ...simulation.stats(), online: online ?? 0, tookMs: Math.round(clock.now() - startedMs) };
+    const summary = { ...simulation.stats(), online: onlineAtStop ?? 0, tookMs: Math.round(clock.now() - startedMs) };
     work.print(summary, summaryToLines(summary));
   }
   const { connects, lastProblem = 'the time was too short' } = simulation.stats();

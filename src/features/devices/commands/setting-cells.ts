@@ -25,22 +25,25 @@ export function withSettings(columns: readonly Column[], product: ProductModel |
     const isGuessed = key === title && (field === 'label' || (field === 'secret' && key !== 'password'));
     if (field !== 'setting' && !isGuessed) return column;
     if (models.some(([name]) => name === key)) return { ...column, field: 'setting' };
-    const word = toWord(key);
-    const found = word === '' ? undefined : models.find(([name, model]) => listWords(name, model).includes(word));
+    const word = normalizeTitle(key);
+    const found =
+      word === '' ? undefined : models.find(([name, model]) => listAcceptedTitles(name, model).includes(word));
     if (found !== undefined) return { ...column, field: 'setting', key: found[0] };
     // A column with a different unit would give a wrong value as that setting, and would be silently lost as a label.
     // It becomes an undeclared setting instead, which the product refuses.
-    const bare = toWord(key.normalize('NFKC').replace(/[([].*/s, ''));
-    const hasOtherUnit = bare !== '' && models.some(([name, model]) => listWords(name, model).includes(bare));
+    const titleWithoutUnit = normalizeTitle(key.normalize('NFKC').replace(/[([].*/s, ''));
+    const hasOtherUnit =
+      titleWithoutUnit !== '' &&
+      models.some(([name, model]) => listAcceptedTitles(name, model).includes(titleWithoutUnit));
     return hasOtherUnit ? { ...column, field: 'setting' } : column;
   });
 }
 
-function listWords(name: string, { title = name, unit = '' }: ValueModel): readonly string[] {
-  return [name, title].flatMap((text) => [text, text + unit, text + unitToText(unit)]).map(toWord);
+function listAcceptedTitles(name: string, { title = name, unit = '' }: ValueModel): readonly string[] {
+  return [name, title].flatMap((text) => [text, text + unit, text + unitToText(unit)]).map(normalizeTitle);
 }
 
-function toWord(title: string): string {
+function normalizeTitle(title: string): string {
   return title
     .normalize('NFKC')
     .toLowerCase()
@@ -53,14 +56,14 @@ function toWord(title: string): string {
  */
 export function checkOneNumber(title: string, cell: string, delimiter: string): void {
   if (!isAmbiguous(cell, delimiter)) return;
-  const [whole, rest] = cell.split(/[.,]/);
-  throw new ClusterError('invalid-value', `${title} is ${cell}: write ${whole}${rest} or ${whole}.${rest}0`);
+  const [whole, fraction] = cell.split(/[.,]/);
+  throw new ClusterError('invalid-value', `${title} is ${cell}: write ${whole}${fraction} or ${whole}.${fraction}0`);
 }
 
 /** Whether the separator in a number such as `1,250` could be either a decimal or a thousands separator. */
 function isAmbiguous(cell: string, delimiter: string | undefined): boolean {
-  const sign = /^[-\u2212]?[1-9]\d{0,2}([.,])\d{3}$/.exec(cell)?.[1];
-  return sign === ',' || (sign === '.' && delimiter === ';');
+  const separator = /^[-\u2212]?[1-9]\d{0,2}([.,])\d{3}$/.exec(cell)?.[1];
+  return separator === ',' || (separator === '.' && delimiter === ';');
 }
 
 /**
@@ -85,10 +88,10 @@ export class SettingFormats {
 
   /** Throws `invalid-value` if the cell is an ambiguous number. */
   readNumber(title: string, cell: string): string {
-    const meanings = this.#numbers.read(title, cell);
-    if (meanings.length < 2) return meanings[0] ?? cell;
+    const interpretations = this.#numbers.read(title, cell);
+    if (interpretations.length < 2) return interpretations[0] ?? cell;
     // The two readings are, for example, `1250` and `1.250`. A trailing zero makes the second one unambiguous.
-    const [whole, fraction] = meanings.toSorted((one, other) => one.length - other.length);
+    const [whole, fraction] = interpretations.toSorted((one, other) => one.length - other.length);
     throw new ClusterError('invalid-value', `${title} is ${cell}: write ${whole} or ${fraction}0`);
   }
 
@@ -122,18 +125,20 @@ const talliesMax = 1000;
 
 /** Detects likely typos in settings without a declared type, such as `9O` among `90` and `85`. */
 export class SettingTypoDetector {
-  readonly #typed: ReadonlySet<string>;
+  readonly #productsWithSettings: ReadonlySet<string>;
   readonly #delimiter: string | undefined;
   readonly #tallies = new Map<string, Tally>();
 
   constructor(products: readonly ProductModel[], delimiter?: string) {
-    this.#typed = new Set(products.filter(({ settings }) => settings !== undefined).map(({ name }) => name));
+    this.#productsWithSettings = new Set(
+      products.filter(({ settings }) => settings !== undefined).map(({ name }) => name),
+    );
     this.#delimiter = delimiter;
   }
 
   add({ line, device, entry }: { readonly line: number; readonly device: string; readonly entry: DeviceEntry }): void {
     const product = device.slice(0, device.indexOf('/'));
-    if (this.#typed.has(product)) return;
+    if (this.#productsWithSettings.has(product)) return;
     for (const [name, value] of Object.entries(entry.settings ?? {})) {
       const key = `setting ${name} of ${product}`;
       const tally = this.#tallies.get(key) ?? { numbers: 0, texts: 0 };
@@ -149,12 +154,12 @@ export class SettingTypoDetector {
    */
   list(): readonly Finding[] {
     return [...this.#tallies].flatMap(([key, { numbers, texts, firstText, firstDoubt }]) => {
-      const stray = numbers >= texts ? firstText : undefined;
-      const found = stray ?? firstDoubt;
+      const nonNumber = numbers >= texts ? firstText : undefined;
+      const found = nonNumber ?? firstDoubt;
       if (found === undefined) return [];
       const others = texts > 1 ? `, as are ${texts - 1} more` : '';
       const why =
-        stray === undefined ? ', which may not be read as the number that it means' : ` among numbers${others}`;
+        nonNumber === undefined ? ', which may not be read as the number that it means' : ` among numbers${others}`;
       const text = `${key} is the text ${describeGiven(found.text)}${why}; declare its type under settings in the product`;
       return [{ line: found.line, text }];
     });

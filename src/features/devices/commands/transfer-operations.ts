@@ -72,10 +72,10 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
           if (readField(error, 'code') === 'not-found') return [];
           throw error;
         });
-        const format = { ...flags, products };
+        const importOptions = { ...flags, products };
         const { importDevices, dryRunImport } = await import('./import-devices.js');
-        if (dryRun) await dryRunImport(work, file, format, (row) => work.call(tryPut, row));
-        else await importDevices(work, file, format, (row) => work.call(wires.put, row));
+        if (dryRun) await dryRunImport(work, file, importOptions, (row) => work.call(tryPut, row));
+        else await importDevices(work, file, importOptions, (row) => work.call(wires.put, row));
       },
     }),
     ...createExport(wires),
@@ -124,9 +124,9 @@ function createExport({ list }: TransferWires) {
         ),
         out: flag('--out <FILE>', 'write this file instead of the standard output', path()),
       }),
-      run: async (work, { format, out, ...chosen }) => {
+      run: async (work, { format, out, ...selection }) => {
         const { exportDevices } = await import('./export-devices.js');
-        await exportDevices(work, { format, out }, () => exportEntries((query) => work.call(list, query), chosen));
+        await exportDevices(work, { format, out }, () => exportEntries((query) => work.call(list, query), selection));
       },
     }),
   ];

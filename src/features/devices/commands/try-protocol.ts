@@ -115,10 +115,11 @@ class ProtocolDryRun {
   }
 
   /** Encodes a command for the named device, or else for the device of the last message. */
-  command(name: string, given: unknown, named: string | undefined): void {
+  command(name: string, input: unknown, deviceName: string | undefined): void {
     const { device, via } =
-      this.#seenOrigins.findLast((one) => named === undefined || toName(one.device) === named) ?? toOrigin(named);
-    const checked = this.#findProduct(device)?.checkCommand(name, given) ?? { value: given, why: undefined };
+      this.#seenOrigins.findLast((one) => deviceName === undefined || toName(one.device) === deviceName) ??
+      toOrigin(deviceName);
+    const checked = this.#findProduct(device)?.checkCommand(name, input) ?? { value: input, why: undefined };
     if (checked.why !== undefined) return this.#fail('refused', checked.why);
     const message = this.#protocol.encode(
       device,
@@ -146,8 +147,10 @@ class ProtocolDryRun {
     if (item.kind === 'send') return this.#send(item.message);
     // The protocol decodes a large message in parts.
     if (item.kind === 'more') {
-      const rest = this.#protocol.readMore(item.read, this.#client);
-      return 'fault' in rest ? this.#fail('refused', rest.why) : [rest].flat().forEach((next) => this.#show(next));
+      const remainingItems = this.#protocol.readMore(item.read, this.#client);
+      return 'fault' in remainingItems
+        ? this.#fail('refused', remainingItems.why)
+        : [remainingItems].flat().forEach((next) => this.#show(next));
     }
     if (item.kind === 'unreadable') return this.#fail('refused', item.why);
     this.#seenOrigins.push(item);

@@ -16,8 +16,8 @@ type Count = (filter: DeviceFilter) => Promise<Readonly<Record<DeviceState, numb
 const pauseMsMin = 500;
 
 /** Validates the `values` argument of `device want`. Throws `invalid-value`. */
-export function toValues(given: unknown): Values {
-  if (hasFields(given)) return given;
+export function toValues(values: unknown): Values {
+  if (hasFields(values)) return values;
   throw new ClusterError('invalid-value', `give the desired values as a JSON object, such as '{"limit":80}'`);
 }
 

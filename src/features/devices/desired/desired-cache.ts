@@ -65,8 +65,8 @@ export class DesiredCache {
       if (!rows.has(target) && this.#activeTargets.delete(target)) tenants.add(findTenant(target));
     }
     for (const [target, bytes] of rows) {
-      const earlier = this.#rows.get(target);
-      if (earlier !== undefined && sameBytes(earlier, bytes)) continue;
+      const oldBytes = this.#rows.get(target);
+      if (oldBytes !== undefined && sameBytes(oldBytes, bytes)) continue;
       tenants.add(findTenant(target));
       if (isRemoved(bytes, this.#wire)) this.#activeTargets.delete(target);
       else this.#activeTargets.add(target);
@@ -106,21 +106,23 @@ export class DesiredCache {
    */
   findGoal(name: string, { entry, wish }: DeviceRecord): Goal | undefined {
     const targets = this.#activeTargets.size === 0 ? [] : this.#listTargets(name, entry?.labels ?? {});
-    const own = hasValues(wish) ? wish : undefined;
-    if (targets.length === 0 && own === undefined) return undefined;
+    const deviceSpec = hasValues(wish) ? wish : undefined;
+    if (targets.length === 0 && deviceSpec === undefined) return undefined;
     const productName = nameToRef(name).product;
     const product = this.#products.find(productName);
-    const key = JSON.stringify([productName, targets, own && [name, own.changedMs]]);
+    const key = JSON.stringify([productName, targets, deviceSpec && [name, deviceSpec.changedMs]]);
     const cached = this.#goals.get(key);
     if (cached !== undefined && cached.product === product) return cached.goal;
     const labels = targets.filter(isLabelSelector);
-    const used = targets.filter((target, index) => index < labelsMax || !isLabelSelector(target));
+    const appliedTargets = targets.filter((target, index) => index < labelsMax || !isLabelSelector(target));
     // Charge the directory's CPU budget for decoding the rows. They can be far larger than the record, from which the
     // caller estimated the cost of this device.
-    this.#throttle.spend(used.reduce((sum, target) => sum + (this.#rows.get(target)?.length ?? 0), 0) / bytesPerDevice);
+    this.#throttle.spend(
+      appliedTargets.reduce((sum, target) => sum + (this.#rows.get(target)?.length ?? 0), 0) / bytesPerDevice,
+    );
     const layers = [
-      ...(own === undefined ? [] : [{ wish: own, isOfLabel: false }]),
-      ...used.map((target) => ({ wish: this.find(target), isOfLabel: isLabelSelector(target) })),
+      ...(deviceSpec === undefined ? [] : [{ wish: deviceSpec, isOfLabel: false }]),
+      ...appliedTargets.map((target) => ({ wish: this.find(target), isOfLabel: isLabelSelector(target) })),
     ];
     const error = labels.length > labelsMax ? `more than ${labelsMax} of its labels have desired values` : undefined;
     const goal = joinLayers(layers, product, error);
@@ -169,9 +171,9 @@ function joinLayers(
       break;
     }
     for (const [name, value] of added) {
-      const own = optionsOf(wish, name);
+      const propertyOptions = optionsOf(wish, name);
       values.set(name, value);
-      if (own !== undefined) options.set(name, own);
+      if (propertyOptions !== undefined) options.set(name, propertyOptions);
     }
   }
   return values.size === 0 && error === undefined ? undefined : toGoal(values, options, error);

@@ -26,13 +26,13 @@ const labelLengthMax = 256;
 const optionNames: ReadonlySet<string> = new Set(['tolerance', 'confirm']);
 
 /** Parses a target. Throws `invalid-value`. */
-export function toTarget(given: unknown): Target {
-  if (typeof given === 'string' && given.length <= labelLengthMax && isLabelSelector(given) && !given.endsWith('=')) {
-    return { kind: 'label', name: given };
+export function toTarget(input: unknown): Target {
+  if (typeof input === 'string' && input.length <= labelLengthMax && isLabelSelector(input) && !input.endsWith('=')) {
+    return { kind: 'label', name: input };
   }
-  const name = typeof given === 'string' && !isLabelSelector(given) ? findName(given) : undefined;
+  const name = typeof input === 'string' && !isLabelSelector(input) ? findName(input) : undefined;
   if (name !== undefined) return { kind: nameToRef(name).id === '*' ? 'product' : 'device', name };
-  const text = `name a target as product/id, product/* or label=value, such as site=north, not ${describeGiven(given)}`;
+  const text = `name a target as product/id, product/* or label=value, such as site=north, not ${describeGiven(input)}`;
   throw new ClusterError('invalid-value', text);
 }
 
@@ -40,7 +40,7 @@ export function toTarget(given: unknown): Target {
  * Throws `invalid-value` if a tenant's product or label itself begins with a tenant prefix. No resource can have such a
  * name.
  */
-export function checkOwnName({ kind, name }: Target): void {
+export function checkNoNestedTenant({ kind, name }: Target): void {
   if (kind === 'device' || findTenant(toOwnName(name)) === undefined) return;
   throw new ClusterError('invalid-value', 'give a product or a label that does not begin with tenant--');
 }
@@ -76,11 +76,14 @@ export function checkSize(values: DesiredSpec['values'], countMax: number = prop
  * model that accepts the value is enough.
  */
 export function checkByModels({ kind, name }: Target, values: Values, products: Products): void {
-  const own = kind === 'label' ? undefined : products.find(nameToRef(name).product);
-  const all = kind === 'label' ? listTenantProducts(name, products) : [];
+  const targetProduct = kind === 'label' ? undefined : products.find(nameToRef(name).product);
+  const tenantProducts = kind === 'label' ? listTenantProducts(name, products) : [];
   for (const [property, value] of Object.entries(values)) {
     if (value === null) continue;
-    const candidates = own === undefined ? all.filter((product) => hasProperty(product, property)) : [own];
+    const candidates =
+      targetProduct === undefined
+        ? tenantProducts.filter((product) => hasProperty(product, property))
+        : [targetProduct];
     let why: string | undefined;
     for (const product of candidates) {
       const checked = product.checkCommand('write', { [property]: value });
@@ -96,9 +99,11 @@ export function checkByModels({ kind, name }: Target, values: Values, products: 
  * gets them.
  */
 export function listUnlisted({ kind, name }: Target, values: Values, products: Products): readonly string[] {
-  const all = kind === 'label' ? listTenantProducts(name, products) : [];
-  if (all.every(({ model }) => model.properties === undefined)) return [];
-  return Object.keys(values).filter((one) => values[one] !== null && !all.some((product) => hasProperty(product, one)));
+  const tenantProducts = kind === 'label' ? listTenantProducts(name, products) : [];
+  if (tenantProducts.every(({ model }) => model.properties === undefined)) return [];
+  return Object.keys(values).filter(
+    (property) => values[property] !== null && !tenantProducts.some((product) => hasProperty(product, property)),
+  );
 }
 
 /** Lists the products of the tenant to which a label belongs. */

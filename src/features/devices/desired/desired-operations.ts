@@ -67,12 +67,12 @@ export const desiredOperations = [
       ...options,
       waitMs: flag('--wait <DURATION>', 'show progress until no device is pending, at most this long', duration()),
     }),
-    run: async (work, { target, values, waitMs, ...given }) => {
+    run: async (work, { target, values, waitMs, ...wantOptions }) => {
       const { toValues, awaitSync, unlistedToLine } = await import('./await-sync.js');
       const desired = await work.call(setWire, {
         target,
         values: toValues(work.toValue(values)),
-        ...withoutUndefined(given),
+        ...withoutUndefined(wantOptions),
       });
       work.print(desired, desiredValuesToLine(desired));
       for (const property of desired.unlisted ?? []) work.terminal.note(unlistedToLine(property));

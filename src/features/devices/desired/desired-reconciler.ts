@@ -20,7 +20,7 @@ import { type Reviewed, DesiredWriter } from './desired-writer.js';
  */
 export const reconcilerLimits = { writesMax: 512, readyMax: 8192, waitingMax: 50_000, lateMs: 300_000 };
 
-const walksMax = 16;
+const concurrentWalksMax = 16;
 const retryMs = 5000;
 const noValues: ReadonlyMap<string, unknown> = new Map();
 
@@ -50,36 +50,36 @@ export class DesiredReconciler implements RecordReviewer {
    * Slots that wait for a walk, each with the number of the first change of desired values that the slot has not seen.
    * The walk reviews only the records of tenants with that change or a later one. With 0, it reviews all records.
    */
-  readonly #toWalk = new Map<number, number>();
+  readonly #pendingWalks = new Map<number, number>();
   /** Number of the last change to each tenant's desired values. `undefined` stands for devices outside any tenant. */
   readonly #lastChanges = new Map<string | undefined, number>();
   /** Counter that numbers the changes of desired values, starting at 1. */
-  #changes = 0;
+  #changeCount = 0;
   /**
    * Slots whose stored sync states may be outdated, each with the number of the first change for which no walk has
    * started.
    */
-  readonly #stale = new Map<number, number>();
+  readonly #staleSlots = new Map<number, number>();
   /** Value of `products.changes` at the last `walkAll`. */
-  #modelChanges: number;
+  #seenProductChanges: number;
   /** Slots with a running walk. The value is true if the slot was stale when the walk began. */
   readonly #walking = new Map<number, boolean>();
-  /** Slots to walk when `#lateAlarm` fires: they have devices that did not fit into `#due`, or their walk failed. */
-  readonly #late = new Set<number>();
+  /** Slots to walk when `#deferredAlarm` fires: they have devices that did not fit into `#due`, or their walk failed. */
+  readonly #deferredSlots = new Set<number>();
   readonly #alarm: Alarm;
-  readonly #lateAlarm: Alarm;
+  readonly #deferredAlarm: Alarm;
   #isStopped = false;
 
   constructor(context: DirectoryContext, owner: DirectoryOwner, holders: Holders, cache: DesiredCache) {
     this.#context = context;
     this.#records = owner.records;
     this.#cache = cache;
-    this.#modelChanges = context.products.changes;
+    this.#seenProductChanges = context.products.changes;
     this.#writer = new DesiredWriter(context, owner, holders, (name, record) => this.#review(name, record));
-    this.#alarm = new Alarm(context.clock, () => this.#proceed());
-    this.#lateAlarm = new Alarm(context.clock, () => {
-      for (const slot of this.#late) this.#walkSoon(slot);
-      this.#late.clear();
+    this.#alarm = new Alarm(context.clock, () => this.#startDueWork());
+    this.#deferredAlarm = new Alarm(context.clock, () => {
+      for (const slot of this.#deferredSlots) this.#walkSoon(slot);
+      this.#deferredSlots.clear();
     });
   }
 
@@ -117,18 +117,18 @@ export class DesiredReconciler implements RecordReviewer {
   /** True if the stored sync states of a slot reflect the current desired values and models. */
   isCurrent(slot: number): boolean {
     this.followModels();
-    return !this.#stale.has(slot) && this.#walking.get(slot) !== true;
+    return !this.#staleSlots.has(slot) && this.#walking.get(slot) !== true;
   }
 
   onLoaded(slot: number): void {
-    this.#stale.set(slot, 0);
+    this.#staleSlots.set(slot, 0);
     this.#walkSoon(slot);
   }
 
   /** Reviews all records if a product has changed, because each goal depends on the product's model. */
   followModels(): void {
     const { changes } = this.#context.products;
-    if (changes !== this.#modelChanges) this.walkAll();
+    if (changes !== this.#seenProductChanges) this.walkAll();
   }
 
   /**
@@ -136,25 +136,25 @@ export class DesiredReconciler implements RecordReviewer {
    * tenant cannot keep the nodes busy with them.
    */
   walkTenants(tenants: ReadonlySet<string | undefined>): void {
-    this.#changes += 1;
-    for (const tenant of tenants) this.#lastChanges.set(tenant, this.#changes);
+    this.#changeCount += 1;
+    for (const tenant of tenants) this.#lastChanges.set(tenant, this.#changeCount);
     for (const slot of this.#records.role.owned()) {
-      if (!this.#toWalk.has(slot)) this.#toWalk.set(slot, this.#changes);
-      if (!this.#stale.has(slot)) this.#stale.set(slot, this.#changes);
+      if (!this.#pendingWalks.has(slot)) this.#pendingWalks.set(slot, this.#changeCount);
+      if (!this.#staleSlots.has(slot)) this.#staleSlots.set(slot, this.#changeCount);
     }
     this.#alarm.set(0);
   }
 
   /** Reviews all records that this node owns. */
   walkAll(): void {
-    this.#modelChanges = this.#context.products.changes;
+    this.#seenProductChanges = this.#context.products.changes;
     for (const slot of this.#records.role.owned()) this.onLoaded(slot);
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#alarm.stop();
-    this.#lateAlarm.stop();
+    this.#deferredAlarm.stop();
   }
 
   /**
@@ -194,16 +194,16 @@ export class DesiredReconciler implements RecordReviewer {
   }
 
   #walkSoon(slot: number): void {
-    this.#toWalk.set(slot, 0);
+    this.#pendingWalks.set(slot, 0);
     this.#alarm.set(0);
   }
 
   #walkLater(slot: number, delayMs: number): void {
-    this.#late.add(slot);
-    this.#lateAlarm.set(this.#context.clock.now() + delayMs);
+    this.#deferredSlots.add(slot);
+    this.#deferredAlarm.set(this.#context.clock.now() + delayMs);
   }
 
-  #proceed(): void {
+  #startDueWork(): void {
     if (this.#isStopped) return;
     const nowMs = this.#context.clock.wallMs();
     while (this.#writing.size < reconcilerLimits.writesMax) {
@@ -211,8 +211,8 @@ export class DesiredReconciler implements RecordReviewer {
       if (name === undefined) break;
       void this.#write(name);
     }
-    for (const [slot, change] of this.#toWalk) {
-      if (this.#walking.size >= walksMax || !this.#due.hasCapacity) break;
+    for (const [slot, change] of this.#pendingWalks) {
+      if (this.#walking.size >= concurrentWalksMax || !this.#due.hasCapacity) break;
       if (!this.#walking.has(slot)) void this.#walk(slot, change);
     }
     // Wait at least 1 ms, because the wall clock and the monotonic clock differ by fractions of a millisecond.
@@ -235,11 +235,11 @@ export class DesiredReconciler implements RecordReviewer {
     this.#wake(0);
   }
 
-  async #walk(slot: number, planned: number): Promise<void> {
+  async #walk(slot: number, firstPendingChange: number): Promise<void> {
     const { role } = this.#records;
-    const firstChange = Math.min(planned, this.#stale.get(slot) ?? planned);
-    this.#toWalk.delete(slot);
-    this.#walking.set(slot, this.#stale.delete(slot));
+    const firstChange = Math.min(firstPendingChange, this.#staleSlots.get(slot) ?? firstPendingChange);
+    this.#pendingWalks.delete(slot);
+    this.#walking.set(slot, this.#staleSlots.delete(slot));
     try {
       const names: string[] = [];
       await this.#records.walk(slot, (name) => {
@@ -248,7 +248,7 @@ export class DesiredReconciler implements RecordReviewer {
       while (names.length > 0 && !this.#isStopped) await this.#reviewSome(names);
     } catch (error) {
       reportRetry(this.#context, error);
-      this.#stale.set(slot, 0);
+      this.#staleSlots.set(slot, 0);
       if ([...role.owned()].includes(slot)) this.#walkLater(slot, retryMs);
     }
     this.#walking.delete(slot);
@@ -260,14 +260,14 @@ export class DesiredReconciler implements RecordReviewer {
    */
   async #reviewSome(names: string[]): Promise<void> {
     const records = this.#records;
-    const taken: string[] = [];
+    const batch: string[] = [];
     let weight = 0;
     for (let name = names.pop(); name !== undefined; name = weight < devicesPerTurn ? names.pop() : undefined) {
-      taken.push(name);
+      batch.push(name);
       weight += 1 + 2 * records.weigh(name);
     }
     await this.#context.throttle.awaitTurn(weight);
-    const updates = taken.flatMap((name) => {
+    const updates = batch.flatMap((name) => {
       const before = records.read(name);
       const after = this.revise(name, before);
       return after === before ? [] : [{ name, before, after }];

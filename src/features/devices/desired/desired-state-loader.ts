@@ -33,16 +33,16 @@ const firstReadTimeoutMs = 5000;
  */
 export class DesiredStateLoader {
   readonly #context: DirectoryContext;
-  readonly #load: () => Promise<() => RunningDesiredState>;
+  readonly #loadCode: () => Promise<() => RunningDesiredState>;
   #opening: Promise<RunningDesiredState> | undefined;
   #running: RunningDesiredState | undefined;
-  #starting: Promise<unknown> | undefined;
-  #isKnown = false;
+  #firstReadWait: Promise<unknown> | undefined;
+  #hasReadValues = false;
   #isStopped = false;
 
   constructor(context: DirectoryContext, load: () => Promise<() => RunningDesiredState>) {
     this.#context = context;
-    this.#load = load;
+    this.#loadCode = load;
   }
 
   /** False as long as the cluster has never used desired state. */
@@ -52,25 +52,25 @@ export class DesiredStateLoader {
 
   /** Whether the cluster uses desired state, but this node has not read the desired values yet. */
   get isBehind(): boolean {
-    return this.isOpen && !this.#isKnown;
+    return this.isOpen && !this.#hasReadValues;
   }
 
   /**
    * Defined until the first read has finished or timed out. Queries about devices should wait for it. Never rejects.
    */
   get starting(): Promise<unknown> | undefined {
-    return this.#starting;
+    return this.#firstReadWait;
   }
 
   open(): Promise<RunningDesiredState> {
     if (this.#opening !== undefined) return this.#opening;
     this.#opening = this.#start();
-    const known = this.#opening
+    const firstRead = this.#opening
       .then((running) => running.known)
-      .then(() => (this.#isKnown = true))
+      .then(() => (this.#hasReadValues = true))
       .catch((error: unknown) => reportRetry(this.#context, error));
-    this.#starting = endsInTime(this.#context.clock, firstReadTimeoutMs, known).then(
-      () => (this.#starting = undefined),
+    this.#firstReadWait = endsInTime(this.#context.clock, firstReadTimeoutMs, firstRead).then(
+      () => (this.#firstReadWait = undefined),
     );
     return this.#opening;
   }
@@ -85,7 +85,7 @@ export class DesiredStateLoader {
   }
 
   async #start(): Promise<RunningDesiredState> {
-    const start = await this.#load();
+    const start = await this.#loadCode();
     if (this.#isStopped) throw new ClusterError('unavailable', 'the node stops');
     this.#running = start();
     return this.#running;

@@ -70,7 +70,7 @@ export class DesiredTable {
   readonly #deps: OwnerDeps;
   readonly #role: PlacedRole;
   /** Notifies the nodes of a change, in case the caller that made it dies before doing so. */
-  readonly #rounds: Rounds;
+  readonly #notifyLoop: Rounds;
   /** False while some node may not have been notified of the last change. */
   #isNotified = true;
   /** Cached hash of all rows, or `undefined` after a change. */
@@ -86,7 +86,7 @@ export class DesiredTable {
   constructor(context: DirectoryContext, deps: OwnerDeps) {
     this.#context = context;
     this.#deps = deps;
-    this.#rounds = new Rounds(context, 500, async () => (this.#isNotified ? undefined : this.#notifyNodes()));
+    this.#notifyLoop = new Rounds(context, 500, async () => (this.#isNotified ? undefined : this.#notifyNodes()));
     this.#role = deps.placement.join({
       name: desiredRole,
       slots: 1,
@@ -112,7 +112,7 @@ export class DesiredTable {
   }
 
   stop(): void {
-    this.#rounds.stop();
+    this.#notifyLoop.stop();
   }
 
   /**
@@ -135,10 +135,10 @@ export class DesiredTable {
     return this.#handlers[kind](key, input);
   }
 
-  #change(target: string, { known, ...change }: KnownChange): Handled<'change'> {
+  #change(target: string, { known: cachedSpec, ...change }: KnownChange): Handled<'change'> {
     const stored = this.#decode(this.#role.read(target));
     // 0 is the only slot of the role.
-    const current = this.#role.isPartial(0) && known.changedMs > stored.changedMs ? known : stored;
+    const current = this.#role.isPartial(0) && cachedSpec.changedMs > stored.changedMs ? cachedSpec : stored;
     const spec = applyDesiredChange(current, change, this.#context.clock.wallMs());
     if (spec === stored) return { answer: { wish: spec, isChanged: false } };
     checkSize(spec.values);
@@ -148,13 +148,13 @@ export class DesiredTable {
     return { answer: { wish: spec, isChanged: spec !== current }, others: [...expired, { key: target, value }] };
   }
 
-  #read(known: number | undefined): TableCalls['read'][1] {
+  #read(callerDigest: number | undefined): TableCalls['read'][1] {
     const listRows = (): DesiredRows => [...this.#role.records(0)];
     this.#digest ??= listRows().reduce((sum, [target, bytes]) => sum + (hashBytes(bytes, hashText(target)) >>> 0), 0);
     return {
       digest: this.#digest,
       isPartial: this.#role.isPartial(0),
-      ...(known !== this.#digest && { rows: listRows() }),
+      ...(callerDigest !== this.#digest && { rows: listRows() }),
     };
   }
 
@@ -168,7 +168,7 @@ export class DesiredTable {
   #scheduleNotify(): void {
     this.#digest = undefined;
     this.#isNotified = false;
-    this.#rounds.restart();
+    this.#notifyLoop.restart();
   }
 
   async #notifyNodes(): Promise<void> {
@@ -208,12 +208,12 @@ export class DesiredTable {
   #listExpiredTombstones(target: string): readonly string[] {
     const tenant = findTenant(target);
     // `cautiousMs` is the wall time minus the uncertainty of the clock, and `forgetS` the lifetime of a tombstone.
-    const oldMs = cautiousMs(this.#context.clock) - 1000 * forgetS;
+    const expiredBeforeMs = cautiousMs(this.#context.clock) - 1000 * forgetS;
     return [...this.#role.records(0)]
       .filter(([other, bytes]) => other !== target && findTenant(other) === tenant && isRemoved(bytes, this.#deps.wire))
       .map(([other, bytes]) => ({ other, changedMs: this.#decode(bytes).changedMs }))
       .toSorted((left, right) => right.changedMs - left.changedMs)
-      .filter(({ changedMs }, index) => index >= tombstonesMax || changedMs < oldMs)
+      .filter(({ changedMs }, index) => index >= tombstonesMax || changedMs < expiredBeforeMs)
       .map(({ other }) => other);
   }
 

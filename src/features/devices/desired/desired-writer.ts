@@ -63,21 +63,24 @@ export class DesiredWriter {
     if (sync === undefined || write === undefined || write.dueMs > clock.wallMs() || claim?.session === undefined) {
       return;
     }
-    const begun = beginWrite(sync, claim.session, clock.wallMs(), random);
+    const syncAtStart = beginWrite(sync, claim.session, clock.wallMs(), random);
     // Store the attempt first: an owner that has lost the slot fails here, and so never sends outdated values.
-    await records.write([{ name, before, after: { ...before, sync: begun } }]);
+    await records.write([{ name, before, after: { ...before, sync: syncAtStart } }]);
     count('wanted-written');
     const outcome = await this.#sendAll(name, claim, write.values);
     await throttle.awaitTurn(recordCost + records.weigh(name));
-    const present = records.read(name);
-    const end = toWriteResult(
+    const currentRecord = records.read(name);
+    const writeResult = toWriteResult(
       name,
       outcome,
-      Object.keys(write.values).some((one) => optionsOf(goal ?? {}, one)?.confirm === 'delivery'),
+      Object.keys(write.values).some((property) => optionsOf(goal ?? {}, property)?.confirm === 'delivery'),
     );
-    if (end.kind === 'refused') count('wanted-refused');
-    const ended = present.sync && endWrite(present.sync, begun, end, { nowMs: clock.wallMs(), random });
-    if (ended !== present.sync) await records.write([{ name, before: present, after: { ...present, sync: ended } }]);
+    if (writeResult.kind === 'refused') count('wanted-refused');
+    const syncAtEnd =
+      currentRecord.sync && endWrite(currentRecord.sync, syncAtStart, writeResult, { nowMs: clock.wallMs(), random });
+    if (syncAtEnd !== currentRecord.sync) {
+      await records.write([{ name, before: currentRecord, after: { ...currentRecord, sync: syncAtEnd } }]);
+    }
   }
 
   /**
@@ -106,8 +109,8 @@ export class DesiredWriter {
    */
   async #sendAll(name: string, claim: Claim, values: Values): Promise<DeviceCommandOutcome> {
     if ((await this.#context.hold.isUpdating?.(name)) === true) return failure('overloaded', 'it updates its firmware');
-    const whole = await this.#send(name, claim, values);
-    if (!isInvalid(whole) || Object.keys(values).length === 1) return whole;
+    const combinedOutcome = await this.#send(name, claim, values);
+    if (!isInvalid(combinedOutcome) || Object.keys(values).length === 1) return combinedOutcome;
     let result: DeviceCommandOutcome | undefined;
     for (const [property, value] of Object.entries(values)) {
       await this.#context.throttle.awaitTurn(commandCost);
@@ -115,13 +118,17 @@ export class DesiredWriter {
       if (outcome.status === 'failed' && !isInvalid(outcome)) return outcome;
       if (result?.status !== 'failed') result = outcome;
     }
-    return result ?? whole;
+    return result ?? combinedOutcome;
   }
 
   async #send(name: string, claim: Claim, values: Values): Promise<DeviceCommandOutcome> {
     // Pass a deep copy, because a protocol may modify its input, and many devices share these values.
     const input: unknown = JSON.parse(JSON.stringify(values));
-    const note = beginNote(this.#context, name, { name: 'write', input: values, node: this.#context.self.name });
+    const recordInHistory = beginNote(this.#context, name, {
+      name: 'write',
+      input: values,
+      node: this.#context.self.name,
+    });
     const outcome = await this.#sender.send(name, claim, {
       name: 'write',
       input,
@@ -129,7 +136,7 @@ export class DesiredWriter {
       timeoutMs: replyTimeoutMs,
     });
     // Record the command in the device's history only if it may have been sent.
-    if (!canBeQueued(outcome) && !isInvalid(outcome)) note?.(outcome);
+    if (!canBeQueued(outcome) && !isInvalid(outcome)) recordInHistory?.(outcome);
     return outcome;
   }
 }

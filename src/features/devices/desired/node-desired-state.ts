@@ -20,7 +20,7 @@ import type { RunningDesiredState } from './desired-state-loader.js';
 import { DesiredReconciler } from './desired-reconciler.js';
 import {
   checkByModels,
-  checkOwnName,
+  checkNoNestedTenant,
   checkSize,
   listUnlisted,
   type Target,
@@ -52,15 +52,15 @@ class NodeDesiredState implements RunningDesiredState {
   readonly #products: Products;
   readonly #table: DesiredTable;
   readonly #cache: DesiredCache;
-  readonly #records: DesiredReconciler;
-  readonly #rounds: Rounds;
+  readonly #reconciler: DesiredReconciler;
+  readonly #refreshLoop: Rounds;
   readonly #metrics: CounterMetrics;
   readonly #serialize = createSerializer();
   /** A queued read of the table that has not started yet. All callers of `refresh` share it until it starts. */
   #queuedRead: Promise<void> | undefined;
   /** Digest of the table at the last read. The owner sends no rows while it still matches. */
   #digest: number | undefined;
-  #onKnown: () => void = () => undefined;
+  #onFirstRead: () => void = () => undefined;
 
   constructor(host: FeatureHost, parts: DesiredStateParts) {
     const { context, deps, owner } = parts;
@@ -68,24 +68,24 @@ class NodeDesiredState implements RunningDesiredState {
     this.#products = productsOf(host);
     this.#table = new DesiredTable(context, deps);
     this.#cache = new DesiredCache(context, deps.wire);
-    this.#records = new DesiredReconciler(context, owner, deps.holders, this.#cache);
+    this.#reconciler = new DesiredReconciler(context, owner, deps.holders, this.#cache);
     this.known = new Promise((resolve) => {
-      this.#onKnown = resolve;
+      this.#onFirstRead = resolve;
     });
-    this.#rounds = new Rounds(context, 500, () => this.#check());
-    this.#rounds.restart(0);
+    this.#refreshLoop = new Rounds(context, 500, () => this.#check());
+    this.#refreshLoop.restart(0);
     owner.changeDesiredValues = (name, change) => this.#changeOwned(name, change);
-    this.#metrics = new CounterMetrics(host.parts, () => [deviceMetrics.wantedWaiting.reading(this.#records.size)]);
+    this.#metrics = new CounterMetrics(host.parts, () => [deviceMetrics.wantedWaiting.reading(this.#reconciler.size)]);
   }
 
-  async setDesired(given: unknown, values: unknown, options: WantOptions): Promise<WantedValues> {
-    const target = toTarget(given);
-    checkOwnName(target);
+  async setDesired(rawTarget: unknown, values: unknown, options: WantOptions): Promise<WantedValues> {
+    const target = toTarget(rawTarget);
+    checkNoNestedTenant(target);
     const change = toChange(values, options);
     checkByModels(target, change.values, this.#products);
-    const older = this.#parts.deps.holders.listWithoutDesiredState();
-    if (older.length > 0) {
-      const text = `the devices of ${older.join(', ')} would not get desired values: upgrade these nodes first`;
+    const outdatedNodes = this.#parts.deps.holders.listWithoutDesiredState();
+    if (outdatedNodes.length > 0) {
+      const text = `the devices of ${outdatedNodes.join(', ')} would not get desired values: upgrade these nodes first`;
       throw new ClusterError('incompatible', text);
     }
     if (target.kind === 'device') await this.#register(target.name);
@@ -94,12 +94,12 @@ class NodeDesiredState implements RunningDesiredState {
     return { target: target.name, ...wish, ...(unlisted.length > 0 && { unlisted }) };
   }
 
-  async removeDesired(given: unknown): Promise<boolean> {
-    return (await this.#change(toTarget(given), {})).isChanged;
+  async removeDesired(rawTarget: unknown): Promise<boolean> {
+    return (await this.#change(toTarget(rawTarget), {})).isChanged;
   }
 
-  async list(given: unknown, tenant: string | undefined): Promise<readonly WantedValues[]> {
-    const target = given === undefined ? undefined : toTarget(given);
+  async list(rawTarget: unknown, tenant: string | undefined): Promise<readonly WantedValues[]> {
+    const target = rawTarget === undefined ? undefined : toTarget(rawTarget);
     if (target?.kind === 'device') {
       const { wish } = (await this.#parts.owner.call(target.name, 'get', {})).record;
       return hasValues(wish) ? [{ target: target.name, ...wish }] : [];
@@ -117,13 +117,13 @@ class NodeDesiredState implements RunningDesiredState {
   }
 
   onMembersChanged(): void {
-    this.#rounds.restart();
+    this.#refreshLoop.restart();
   }
 
   stop(): void {
-    this.#rounds.stop();
+    this.#refreshLoop.stop();
     this.#table.stop();
-    this.#records.stop();
+    this.#reconciler.stop();
     this.#metrics.stop();
   }
 
@@ -175,7 +175,7 @@ class NodeDesiredState implements RunningDesiredState {
 
   async #check(): Promise<void> {
     await this.refresh();
-    this.#records.followModels();
+    this.#reconciler.followModels();
   }
 
   async #read(): Promise<void> {
@@ -192,9 +192,9 @@ class NodeDesiredState implements RunningDesiredState {
     const { records } = this.#parts.owner;
     // The reconciler is connected to the records only after the first read. Before it, devices would have seemed to
     // have no desired values.
-    if (records.reviewer === undefined) this.#records.walkAll();
-    else this.#records.walkTenants(tenants);
-    records.reviewer = this.#records;
-    this.#onKnown();
+    if (records.reviewer === undefined) this.#reconciler.walkAll();
+    else this.#reconciler.walkTenants(tenants);
+    records.reviewer = this.#reconciler;
+    this.#onFirstRead();
   }
 }

@@ -82,11 +82,11 @@ const shortSize = 16;
 export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop): Activity {
   const byName = new Map(older.values.map((value) => [value[0], value]));
   for (const value of newer.values) byName.set(value[0], joinValues(byName.get(value[0]), value, onDrop));
-  let capacity = valuesSizeMax;
+  let sizeLeft = valuesSizeMax;
   // Keep the newest values that fit within the limits.
   const values = [...byName.values()]
     .toSorted((one, other) => other[1] - one[1])
-    .filter(([name, , value], index) => index < propertiesMax && (capacity -= name.length + sizeOf(value, 0)) >= 0);
+    .filter(([name, , value], index) => index < propertiesMax && (sizeLeft -= name.length + sizeOf(value, 0)) >= 0);
   if (values.length < byName.size) onDrop?.(tooManyValuesMessage);
   return { values, log: newer.log.reduce((log, line) => addLine(log, line), older.log) };
 }
@@ -96,14 +96,14 @@ export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop)
  * unless they are longer. Calls `onDrop` if other values are dropped.
  */
 export function withoutGrowth(stored: Activity, merged: Activity, onDrop: () => void): Activity {
-  const known = new Map(stored.values.map((value) => [value[0], value]));
+  const storedByName = new Map(stored.values.map((value) => [value[0], value]));
   const fitting = merged.values.filter(([name, , value]) => {
-    const last = known.get(name);
+    const last = storedByName.get(name);
     return last !== undefined && sizeOf(value, 0) <= Math.max(shortSize, sizeOf(last[2], 0));
   });
   if (fitting.length < merged.values.length) onDrop();
-  for (const value of fitting) known.set(value[0], value);
-  return { values: [...known.values()], log: stored.log };
+  for (const value of fitting) storedByName.set(value[0], value);
+  return { values: [...storedByName.values()], log: stored.log };
 }
 
 /** Checks whether all of these values fit within the limits of one device. */
@@ -149,9 +149,12 @@ export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?
  * Finds the last real value before a `null`, for index 5 of `LastValue`. Only a short value qualifies, so that it need
  * not count towards the size limits.
  */
-function findReplaced(earlier: LastValue, { 5: own }: LastValue): LastValue | undefined {
-  const other = earlier[2] === null ? earlier[5] : earlier;
-  const newest = other === undefined || own === undefined ? (other ?? own) : joinValues(other, own);
+function findReplaced(earlier: LastValue, { 5: replacedOfLater }: LastValue): LastValue | undefined {
+  const replacedOfEarlier = earlier[2] === null ? earlier[5] : earlier;
+  const newest =
+    replacedOfEarlier === undefined || replacedOfLater === undefined
+      ? (replacedOfEarlier ?? replacedOfLater)
+      : joinValues(replacedOfEarlier, replacedOfLater);
   return newest !== undefined && typeof newest[2] !== 'object' && sizeOf(newest[2], 0) <= shortSize
     ? newest
     : undefined;
@@ -161,8 +164,8 @@ function findReplaced(earlier: LastValue, { 5: own }: LastValue): LastValue | un
 export function addLine(log: readonly LogLine[], line: LogLine): readonly LogLine[] {
   if (log.some(([version, , node]) => version === line[0] && node === line[2])) return log;
   const all = [...log, line].toSorted((one, other) => one[0] - other[0]);
-  const alike = all.filter((other) => other[3] === line[3]);
-  return alike.length > linesPerKindMax ? all.filter((other) => other !== alike[0]) : all;
+  const sameKind = all.filter((other) => other[3] === line[3]);
+  return sameKind.length > linesPerKindMax ? all.filter((other) => other !== sameKind[0]) : all;
 }
 
 /** Checks whether a property is small enough to be stored. */

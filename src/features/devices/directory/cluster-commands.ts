@@ -52,7 +52,7 @@ const concurrentCommandsMax = 128;
 /** Validates a command and its options. Throws `invalid-options` or `invalid-value`. */
 export function planCommand(name: string, input: unknown, options: SignedOptions = {}): CommandPlan {
   checkOptionNames(options, optionNames, 'a command');
-  const { wait: until = 'replied', ifOffline = 'fail', signal } = options;
+  const { wait: waitMode = 'replied', ifOffline = 'fail', signal } = options;
   const timeoutMs = findGivenMs('timeout', options.timeout, options.timeoutMs) ?? 10_000;
   const keepMs = findGivenMs('keep', options.keep, options.keepMs) ?? 3_600_000;
   if (typeof name !== 'string' || name === '' || name.length > 128) {
@@ -60,7 +60,7 @@ export function planCommand(name: string, input: unknown, options: SignedOptions
   }
   checkInteger('timeoutMs', timeoutMs, 1, 3_600_000);
   checkInteger('keepMs', keepMs, 1, 30 * 86_400_000);
-  checkWord('wait', until, new Set(['replied', 'sent']));
+  checkWord('wait', waitMode, new Set(['replied', 'sent']));
   checkWord('ifOffline', ifOffline, new Set(['fail', 'keep']));
   const dataError = findDataError(input);
   if (dataError !== undefined) {
@@ -68,7 +68,7 @@ export function planCommand(name: string, input: unknown, options: SignedOptions
       details: { reason: 'invalid' },
     });
   }
-  const order = { name, input, wait: until, timeoutMs };
+  const order = { name, input, wait: waitMode, timeoutMs };
   return { order, keepMs: ifOffline === 'keep' ? keepMs : undefined, signal, by: options[commandedBy] };
 }
 
@@ -83,42 +83,42 @@ export class ClusterCommands {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #sources: ListSources;
-  readonly #held: HeldDevices;
+  readonly #localDevices: HeldDevices;
   readonly #sender: CommandSender;
 
   constructor(context: DirectoryContext, owners: Owners, holders: Holders, held: HeldDevices) {
     this.#context = context;
     this.#owners = owners;
     this.#sources = { context, owners, holders };
-    this.#held = held;
+    this.#localDevices = held;
     this.#sender = new CommandSender(context, holders);
   }
 
   /** Sends a command and records its outcome in the history. Never rejects. */
   send(name: string, plan: CommandPlan): Promise<DeviceCommandOutcome> {
     const { order, by } = plan;
-    const note = beginNote(this.#context, name, {
+    const recordInHistory = beginNote(this.#context, name, {
       name: order.name,
       input: order.input,
       by,
       node: this.#context.self.name,
     });
     const outcome = this.#checkAndSend(name, plan);
-    if (note !== undefined) void outcome.then(note);
+    if (recordInHistory !== undefined) void outcome.then(recordInHistory);
     return outcome;
   }
 
   async #checkAndSend(name: string, plan: CommandPlan): Promise<DeviceCommandOutcome> {
     const { products } = this.#context;
-    const given = plan.order;
-    const checked = products.find(nameToRef(name).product)?.checkCommand(given.name, given.input);
-    if (checked?.isRefused === true) return failure('invalid', checked.why ?? given.name);
-    const order = checked === undefined ? given : { ...given, input: checked.value };
+    const original = plan.order;
+    const checked = products.find(nameToRef(name).product)?.checkCommand(original.name, original.input);
+    if (checked?.isRefused === true) return failure('invalid', checked.why ?? original.name);
+    const order = checked === undefined ? original : { ...original, input: checked.value };
     return this.#send(name, { ...plan, order });
   }
 
   async #send(name: string, { order, keepMs, signal }: CommandPlan): Promise<DeviceCommandOutcome> {
-    const held = keepMs === undefined ? this.#held.find(name) : undefined;
+    const held = keepMs === undefined ? this.#localDevices.find(name) : undefined;
     const localOutcome = held && (await this.#sendLocally(held, order, signal));
     if (localOutcome !== undefined) return localOutcome;
     const [read] = await Promise.allSettled([this.#owners.call(name, 'get', {})]);
@@ -144,18 +144,18 @@ export class ClusterCommands {
     const outcome = await this.#sender.sendTo(this.#context.self.name, held.name, order, signal);
     // Such a device has no connection of its own, so it has `onlineForMs`, and a topic from which its command topic is
     // derived.
-    const mayRelay = held.onlineForMs !== undefined && held.port.topic !== undefined;
-    return outcome !== undefined && mayRelay && isUnreachable(outcome) ? undefined : outcome;
+    const isBehindServer = held.onlineForMs !== undefined && held.port.topic !== undefined;
+    return outcome !== undefined && isBehindServer && isUnreachable(outcome) ? undefined : outcome;
   }
 
   /** Sends a command to all matching devices with bounded concurrency, and yields the outcomes as they arrive. */
   async *sendAll(filter: ScopedFilter, plan: CommandPlan): AsyncGenerator<NamedOutcome, undefined> {
     checkFilter(filter);
     const outcomes = new PushQueue<NamedOutcome>();
-    let open = 0;
+    let inFlight = 0;
     // Yields outcomes until at most the given number of commands is in flight.
-    const drain = async function* (openMax: number): AsyncGenerator<NamedOutcome, undefined> {
-      for (; open > openMax; open -= 1) {
+    const drain = async function* (inFlightMax: number): AsyncGenerator<NamedOutcome, undefined> {
+      for (; inFlight > inFlightMax; inFlight -= 1) {
         const { value } = await outcomes.next();
         if (value !== undefined) yield value;
       }
@@ -163,7 +163,7 @@ export class ClusterCommands {
     try {
       for await (const device of this.#select(filter)) {
         checkNotAborted(plan.signal);
-        open += 1;
+        inFlight += 1;
         void this.send(device, plan).then((outcome) => outcomes.push({ device, ...outcome }));
         yield* drain(concurrentCommandsMax - 1);
       }
@@ -206,10 +206,10 @@ export class ClusterCommands {
     const { clock, self } = this.#context;
     const queuedMs = clock.wallMs();
     // `versions` yields increasing numbers, which makes the id unique.
-    const id = `${self.name}-${this.#held.versions.next(queuedMs).toString(36)}`;
+    const id = `${self.name}-${this.#localDevices.versions.next(queuedMs).toString(36)}`;
     try {
       await this.#owners.call(name, 'keep', { ...order, id, keptMs: queuedMs, untilMs: queuedMs + keepMs });
-      this.#held.log(name, 'command', `${order.name}: kept as ${id}`);
+      this.#localDevices.log(name, 'command', `${order.name}: kept as ${id}`);
       return { status: 'kept', id };
     } catch (error) {
       const code = readField(error, 'code');

@@ -3,7 +3,14 @@
  * `reason`, so that it can be stored and sent between nodes. The reason also shows whether the command may have reached
  * the device, which decides whether it can be queued or tried elsewhere.
  */
-import { ClusterError, type ErrorCode, mayHaveRun, notRun, readField, withoutCode } from '../../../base/errors.js';
+import {
+  ClusterError,
+  type ErrorCode,
+  mayHaveRun,
+  markAsNotRun,
+  readField,
+  withoutCode,
+} from '../../../base/errors.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import type { DeviceCommandFailure, DeviceCommandOutcome, DeviceCommandResult } from '../api.js';
 
@@ -96,6 +103,8 @@ const neverSent: ReadonlySet<unknown> = new Set<DeviceCommandFailure>([
  */
 export function markUnsent<Result>(calling: Promise<Result>): Promise<Result> {
   return calling.catch((error: unknown) => {
-    throw error instanceof ClusterError && neverSent.has(readField(error.details, 'reason')) ? notRun(error) : error;
+    throw error instanceof ClusterError && neverSent.has(readField(error.details, 'reason'))
+      ? markAsNotRun(error)
+      : error;
   });
 }

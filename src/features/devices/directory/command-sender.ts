@@ -33,16 +33,21 @@ export class CommandSender {
   ): Promise<DeviceCommandOutcome> {
     const holder = claim?.session === undefined ? undefined : claim.node;
     if (holder !== undefined && claim?.isOld === true) return this.#request(name, order, signal);
-    const first = holder === undefined ? undefined : await this.sendTo(holder, name, order, signal);
-    if (first !== undefined && !isUnreachable(first)) return first;
-    const relayed = first && (await this.#relay(name, claim, order, signal));
+    const holderOutcome = holder === undefined ? undefined : await this.sendTo(holder, name, order, signal);
+    if (holderOutcome !== undefined && !isUnreachable(holderOutcome)) return holderOutcome;
+    const relayed = holderOutcome && (await this.#relay(name, claim, order, signal));
     if (relayed !== undefined) return relayed;
     // The record may be slightly stale, so query the nodes themselves.
-    const found = await this.#holders.find(name);
-    const second = found === undefined ? undefined : await this.sendTo(found, name, order, signal);
+    const currentHolder = await this.#holders.find(name);
+    const retryOutcome =
+      currentHolder === undefined ? undefined : await this.sendTo(currentHolder, name, order, signal);
     // Without a claim, fall back to a request on the bus. The device may be at a node of an earlier release, which has
     // no claims for the devices that connected before the first upgraded node joined.
-    return second ?? first ?? (claim === undefined ? this.#request(name, order, signal) : explainAbsence(name, claim));
+    return (
+      retryOutcome ??
+      holderOutcome ??
+      (claim === undefined ? this.#request(name, order, signal) : explainAbsence(name, claim))
+    );
   }
 
   /** Sends a command through one node. Resolves with `undefined` if that node does not hold the device. */

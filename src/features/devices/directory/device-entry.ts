@@ -72,20 +72,20 @@ export function checkStringMap(option: string, strings: unknown = {}): void {
 }
 
 /**
- * Applies a change, merging labels, settings and secrets by name. An empty string removes one. Returns `present` itself
+ * Applies a change, merging labels, settings and secrets by name. An empty string removes one. Returns `current` itself
  * if nothing changes.
  */
-export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntry): DeviceEntry {
-  const secrets = present?.secrets;
-  const parent = change.parent ?? present?.parent;
+export function changeEntry(current: DeviceEntry | undefined, change: DeviceEntry): DeviceEntry {
+  const secrets = current?.secrets;
+  const parent = change.parent ?? current?.parent;
   const entry: DeviceEntry = withoutUndefined({
     parent: parent === '' ? undefined : parent,
-    labels: changeFields(present?.labels, change.labels),
-    settings: changeFields(present?.settings, change.settings),
+    labels: changeFields(current?.labels, change.labels),
+    settings: changeFields(current?.settings, change.settings),
     // A secret can have notes, such as data of a rotation, stored next to it. They are removed when that secret
     // changes.
     secrets: changeFields(secrets, withRemovedNotes(secrets, change.secrets)),
-    disabled: (change.disabled ?? present?.disabled) === true ? true : undefined,
+    disabled: (change.disabled ?? current?.disabled) === true ? true : undefined,
   });
   const text = JSON.stringify(entry);
   // Encrypted secrets do not count towards the limit, because they are longer than what was given. A device at the
@@ -95,7 +95,7 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
   if (utf8Length(counted) > entryBytesMax) {
     throw new ClusterError('too-large', `the entry of a device has at most ${entryBytesMax} bytes`);
   }
-  return present !== undefined && JSON.stringify(present) === text ? present : entry;
+  return current !== undefined && JSON.stringify(current) === text ? current : entry;
 }
 
 /**
@@ -114,10 +114,10 @@ export function invalidatesLogins(before: DeviceEntry | undefined, { secrets }: 
 }
 
 function changeFields<T>(
-  present?: Readonly<Record<string, T>>,
+  current?: Readonly<Record<string, T>>,
   change?: Readonly<Record<string, T>>,
 ): Record<string, T> | undefined {
-  const remaining = Object.entries({ ...present, ...change }).filter(([, value]) => value !== '');
+  const remaining = Object.entries({ ...current, ...change }).filter(([, value]) => value !== '');
   return remaining.length === 0 ? undefined : Object.fromEntries(remaining);
 }
 

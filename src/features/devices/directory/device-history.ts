@@ -29,7 +29,7 @@ export interface HistorySources {
 }
 
 const pointsMax = 10_000;
-const names: ReadonlySet<string> = new Set(['from', 'to', 'every', 'stream', 'bridge']);
+const optionNames: ReadonlySet<string> = new Set(['from', 'to', 'every', 'stream', 'bridge']);
 
 /** Reads past reports of a device. Rejects with `too-large` instead of omitting points. */
 export async function readHistory(
@@ -38,7 +38,7 @@ export async function readHistory(
   options: DeviceHistoryOptions,
   nowMs: number,
 ): Promise<readonly DevicePoint[]> {
-  checkOptionNames(options, names, 'history');
+  checkOptionNames(options, optionNames, 'history');
   const { from, to, every } = options;
   const toMs = toTime('to', to ?? nowMs + 1, nowMs);
   const fromMs = toTime('from', from ?? toMs - 3_600_000, nowMs);
@@ -86,7 +86,7 @@ async function chooseReader(
   const tenant = findTenant(product);
   const recording = await listRecording(streams, topic);
   const findRecorded = async (): Promise<ReadDeviceHistory | undefined> => (await loadRecorded()).findReader(product);
-  if (!recording.some((one) => findTenant(one.name) === tenant && retainsHistory(one))) {
+  if (!recording.some((info) => findTenant(info.name) === tenant && retainsHistory(info))) {
     return (await findRecorded()) ?? readStream(streams, chooseStream(recording, topic, tenant), topic);
   }
   // Read both the stream and the recorded history, because either can reach further back than the other.
@@ -95,10 +95,14 @@ async function chooseReader(
   // Each partition deletes its records independently.
   const logs = recording.find((one) => one.name === name)?.partitions ?? [{ name }];
   return async function* (device, range) {
-    const untilMs = Math.max(...(await Promise.all(logs.map((log) => findUncoveredUntilMs(streams, log.name)))));
-    const earlier = { fromMs: range.fromMs, toMs: Math.min(range.toMs, untilMs) };
-    const recorded = earlier.fromMs < earlier.toMs ? await findRecorded() : undefined;
-    if (recorded !== undefined) yield* withoutTimes(recorded(device, earlier), () => ofStream(device, earlier));
+    const uncoveredUntilMs = Math.max(
+      ...(await Promise.all(logs.map((log) => findUncoveredUntilMs(streams, log.name)))),
+    );
+    const uncoveredRange = { fromMs: range.fromMs, toMs: Math.min(range.toMs, uncoveredUntilMs) };
+    const recorded = uncoveredRange.fromMs < uncoveredRange.toMs ? await findRecorded() : undefined;
+    if (recorded !== undefined) {
+      yield* withoutTimes(recorded(device, uncoveredRange), () => ofStream(device, uncoveredRange));
+    }
     yield* ofStream(device, range);
   };
 }
@@ -158,8 +162,8 @@ async function listRecording(streams: Streams, topic: string): Promise<readonly 
 }
 
 function chooseStream(recording: readonly StreamInfo[], topic: string, tenant: string | undefined): string {
-  const own = preferred(recording, ({ name }) => findTenant(name) === tenant);
-  const [found, ...others] = preferred(own, retainsHistory).map(({ name }) => name);
+  const tenantStreams = filterOrAll(recording, ({ name }) => findTenant(name) === tenant);
+  const [found, ...others] = filterOrAll(tenantStreams, retainsHistory).map(({ name }) => name);
   if (found === undefined) {
     const remedy = 'enable the history, define a stream, or give the option stream or bridge';
     throw new ClusterError('not-found', `no stream records ${topic}: ${remedy}`);
@@ -181,21 +185,21 @@ function isHistoryStream(name: string): boolean {
 }
 
 /** Returns the items that pass a test, or all of them if none does. */
-function preferred<Item>(items: readonly Item[], isPreferred: (item: Item) => boolean): readonly Item[] {
+function filterOrAll<Item>(items: readonly Item[], isPreferred: (item: Item) => boolean): readonly Item[] {
   return items.some(isPreferred) ? items.filter(isPreferred) : items;
 }
 
 /** Parses milliseconds, or a string such as `5m`. Throws `invalid-options`. */
-function toDurationMs(option: string, given: number | string): number {
-  const durationMs = findDurationMs(String(given), 'ms') ?? 0;
+function toDurationMs(option: string, input: number | string): number {
+  const durationMs = findDurationMs(String(input), 'ms') ?? 0;
   if (durationMs >= 1) return durationMs;
-  throw optionError(option, 'give a duration, such as 30s, 5m, 2h or 7d', given);
+  throw optionError(option, 'give a duration, such as 30s, 5m, 2h or 7d', input);
 }
 
-function toTime(option: string, given: Date | number | string, nowMs: number): number {
-  const agoMs = typeof given === 'string' ? findDurationMs(given.replace(/^-/, '')) : undefined;
+function toTime(option: string, input: Date | number | string, nowMs: number): number {
+  const agoMs = typeof input === 'string' ? findDurationMs(input.replace(/^-/, '')) : undefined;
   if (agoMs !== undefined) return nowMs - agoMs;
-  const timeMs = typeof given === 'string' && /^\d{4}-/.test(given) ? (textToTime(given) ?? Number.NaN) : Number(given);
+  const timeMs = typeof input === 'string' && /^\d{4}-/.test(input) ? (textToTime(input) ?? Number.NaN) : Number(input);
   if (Number.isFinite(timeMs)) return timeMs;
-  throw optionError(option, 'give a time such as 2026-01-31T08:00Z, or a duration before now such as 2h', given);
+  throw optionError(option, 'give a time such as 2026-01-31T08:00Z, or a duration before now such as 2h', input);
 }

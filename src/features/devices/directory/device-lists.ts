@@ -36,10 +36,10 @@ const labelsMax = 100;
  * Throws `invalid-options` for an invalid filter. Unknown fields are rejected, because a misspelled one would select
  * every device.
  */
-export function checkFilter(filter: ScopedQuery, ...more: readonly string[]): void {
+export function checkFilter(filter: ScopedQuery, ...extraFields: readonly string[]): void {
   checkOptionNames(
     filter,
-    new Set(['product', 'labels', 'devices', 'parent', 'wanted', 'scope', ...more]),
+    new Set(['product', 'labels', 'devices', 'parent', 'wanted', 'scope', ...extraFields]),
     'a device filter',
   );
   // The number of labels is limited, because each is compared for each device.
@@ -68,9 +68,9 @@ function checkStates({ state, wanted }: ScopedQuery): void {
 /**
  * Reads a page of devices, sorted by name. Each node is queried once, unless its result ends before the page is full.
  */
-export async function listDevices(sources: ListSources, given: ScopedQuery): Promise<DevicePage> {
-  checkFilter(given, 'state', 'search', 'limit', 'after');
-  const { limit = 100, after: first = '', ...query } = toSentFilter(given);
+export async function listDevices(sources: ListSources, input: ScopedQuery): Promise<DevicePage> {
+  checkFilter(input, 'state', 'search', 'limit', 'after');
+  const { limit = 100, after: first = '', ...query } = toSentFilter(input);
   checkInteger('limit', limit, 1, 1000);
   // Read one device more than the limit, to learn whether there is a next page.
   const found: DeviceInfo[] = [];
@@ -92,8 +92,8 @@ async function readPage(sources: ListSources, input: OwnerCalls['list'][0]): Pro
     const read = (state: DeviceState): Promise<SortedPage<DeviceInfo>> =>
       readPage(sources, { ...input, query: { ...query, state } });
     const [offline, silent] = await Promise.all([read('offline'), read('silent')]);
-    const gone = silent.items.filter(({ reason }) => reason !== undefined);
-    return mergePages([offline, { items: gone, next: silent.next }], nameOf, limit);
+    const disconnectedSilent = silent.items.filter(({ reason }) => reason !== undefined);
+    return mergePages([offline, { items: disconnectedSilent, next: silent.next }], nameOf, limit);
   }
   const { answers, rest } = await collectResponses(sources, sources.holders.list(input));
   let page = mergePages(answers, nameOf, limit);

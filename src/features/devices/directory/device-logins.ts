@@ -49,14 +49,14 @@ export class DeviceLogins {
   readonly overlaps: OverlapTimers;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
-  readonly #held: HeldDevices;
+  readonly #localDevices: HeldDevices;
   readonly #register: Register;
 
   constructor(context: DirectoryContext, owners: Owners, held: HeldDevices, register: Register) {
     this.overlaps = new OverlapTimers(context.clock);
     this.#context = context;
     this.#owners = owners;
-    this.#held = held;
+    this.#localDevices = held;
     this.#register = register;
   }
 
@@ -66,14 +66,14 @@ export class DeviceLogins {
     if (name === undefined) return 'not-authorized';
     const refusal = await this.#findRefusal(name, applicant).catch((error: unknown) => {
       reportRetry(this.#context, error);
-      return this.#withoutRecord(applicant);
+      return this.#decideWithoutRecord(applicant);
     });
     if (refusal === undefined) return 'admitted';
     this.#context.count('refused');
-    this.#held.log(name, 'refused', refusal[1]);
+    this.#localDevices.log(name, 'refused', refusal[1]);
     // Also log the refusal at the parent, because a child without an entry has no log.
     const parent = findName(applicant.via);
-    if (parent !== undefined) this.#held.log(parent, 'refused', `its child ${name}: ${refusal[1]}`);
+    if (parent !== undefined) this.#localDevices.log(parent, 'refused', `its child ${name}: ${refusal[1]}`);
     return refusal[0];
   }
 
@@ -81,16 +81,18 @@ export class DeviceLogins {
     const { ifUnknown } = this.#policyFor(applicant);
     const { record, isPartial } = await this.#owners.call(name, 'get', {});
     if (record.entry !== undefined) {
-      const entry = applicant.verify === undefined ? record.entry : this.#open(name, record.entry);
+      const entry = applicant.verify === undefined ? record.entry : this.#decryptEntry(name, record.entry);
       // Always refuse here, even if the product accepts devices whose record is unreachable.
       if (entry === undefined) return ['unavailable', 'this node cannot decrypt its secrets'];
-      const found = this.#checkEntry(entry, applicant, ifUnknown !== 'refuse');
+      const refusalOrProof = this.#checkEntry(entry, applicant, ifUnknown !== 'refuse');
       // Only a `Proof` has `sinceMs`.
-      return found !== undefined && 'sinceMs' in found ? this.#accept(name, applicant, found) : found;
+      return refusalOrProof !== undefined && 'sinceMs' in refusalOrProof
+        ? this.#accept(name, applicant, refusalOrProof)
+        : refusalOrProof;
     }
     // The owner has started without its earlier records, so the missing entry proves nothing.
-    if (isPartial && record.entryRevision === undefined) return this.#withoutRecord(applicant);
-    const parent = mayRegister ? this.#findRegistrar(applicant) : undefined;
+    if (isPartial && record.entryRevision === undefined) return this.#decideWithoutRecord(applicant);
+    const parent = mayRegister ? this.#findRegisteringParent(applicant) : undefined;
     if (parent !== undefined) {
       if (!(await this.#register(name, parent))) return ['not-authorized', tenantFullMessage];
       // Check again, because another parent may have registered the device first.
@@ -102,7 +104,7 @@ export class DeviceLogins {
   }
 
   /** Returns the parent's name if its product may register this device as a child. */
-  #findRegistrar({ device, via }: LoginApplicant): string | undefined {
+  #findRegisteringParent({ device, via }: LoginApplicant): string | undefined {
     if (via === undefined) return undefined;
     const products = this.#context.products.find(via.product)?.model.registersChildren ?? [];
     const tenant = findTenant(via.product);
@@ -114,7 +116,7 @@ export class DeviceLogins {
    * product's secret can no longer provision the device. That fails if another client has just replaced the secret.
    */
   async #accept(device: string, { onProof }: LoginApplicant, proof: Proof): Promise<Refusal | undefined> {
-    const refusal = proof.use && (await this.#use(device, proof.use));
+    const refusal = proof.use && (await this.#markSecretUsed(device, proof.use));
     if (refusal !== undefined) return ['bad-credentials', refusal];
     // The overlap is the time in which an old secret stays valid after a rotation. Track its end here too, because this
     // node may have started after the rotation.
@@ -123,7 +125,7 @@ export class DeviceLogins {
     return undefined;
   }
 
-  async #use(device: string, change: SecretChange): Promise<string | undefined> {
+  async #markSecretUsed(device: string, change: SecretChange): Promise<string | undefined> {
     try {
       return (await this.#owners.call(device, 'secret', change)).refusal;
     } catch (error) {
@@ -135,7 +137,7 @@ export class DeviceLogins {
   }
 
   /** Decrypts the secrets of an entry. Returns `undefined` if that fails. */
-  #open(name: string, stored: DeviceEntry): DeviceEntry | undefined {
+  #decryptEntry(name: string, stored: DeviceEntry): DeviceEntry | undefined {
     const { dataKeys, onPlainSecret, logger } = this.#context;
     try {
       const entry = openEntry(dataKeys, name, stored);
@@ -150,21 +152,21 @@ export class DeviceLogins {
 
   /**
    * Returns a refusal, the proof of the secret that matched, or `undefined` to admit the device without a secret.
-   * `isOpen` is true if the product also admits unknown devices.
+   * `admitsUnknown` is true if the product also admits unknown devices.
    */
   #checkEntry(
     { disabled, parent, secrets }: DeviceEntry,
     { via, verify, isProofMissing, secretName }: LoginApplicant,
-    isOpen: boolean,
+    admitsUnknown: boolean,
   ): Refusal | Proof | undefined {
     if (disabled === true) return ['not-authorized', 'it is disabled'];
-    const isFree = isOpen && parent === undefined && secrets === undefined;
-    if (!isFree && via !== undefined && parent !== refToName(via)) {
+    const allowsAnyParent = admitsUnknown && parent === undefined && secrets === undefined;
+    if (!allowsAnyParent && via !== undefined && parent !== refToName(via)) {
       return ['not-authorized', `${refToName(via)} is not its parent; change that with device put --parent`];
     }
     if (isProofMissing === true && secrets !== undefined) return ['bad-credentials', 'it sent no secret'];
     if (verify === undefined) return undefined;
-    if (secrets === undefined) return isOpen ? undefined : ['not-authorized', noSecretMessage];
+    if (secrets === undefined) return admitsUnknown ? undefined : ['not-authorized', noSecretMessage];
     try {
       const proof = findProof(secrets, (some) => isTrue(verify(some)), secretName, this.#context.clock.wallMs());
       return proof ?? ['bad-credentials', 'its secret is wrong; correct it in the device, or with device put --secret'];
@@ -182,11 +184,11 @@ export class DeviceLogins {
     if (needsParent === true) return { ifUnknown: 'refuse' };
     const policy = this.#context.products.find(device.product)?.model;
     const ifUnknown = policy?.ifUnknown ?? (verify === undefined ? 'accept' : 'refuse');
-    const isOpen = ifUnknown === 'accept' && verify === undefined;
-    return { ifUnknown, ifUnreachable: policy?.ifUnreachable ?? (isOpen ? 'accept' : 'refuse') };
+    const admitsUnknown = ifUnknown === 'accept' && verify === undefined;
+    return { ifUnknown, ifUnreachable: policy?.ifUnreachable ?? (admitsUnknown ? 'accept' : 'refuse') };
   }
 
-  #withoutRecord(applicant: LoginApplicant): Refusal | undefined {
+  #decideWithoutRecord(applicant: LoginApplicant): Refusal | undefined {
     const isAccepted = this.#policyFor(applicant).ifUnreachable === 'accept';
     return isAccepted ? undefined : ['unavailable', 'its record is out of reach'];
   }

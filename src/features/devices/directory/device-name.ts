@@ -23,8 +23,8 @@ export function nameToRef(name: string): DeviceRef {
 }
 
 /** Normalizes a device name or reference from a caller. Returns `undefined` if it is invalid. */
-export function findName(given: unknown): string | undefined {
-  const ref = typeof given === 'string' && given.includes('/') ? nameToRef(given) : given;
+export function findName(input: unknown): string | undefined {
+  const ref = typeof input === 'string' && input.includes('/') ? nameToRef(input) : input;
   const product = readField(ref, 'product');
   const id = readField(ref, 'id');
   const name = isPart(product) && isPart(id) ? refToName({ product, id }) : undefined;
@@ -32,12 +32,12 @@ export function findName(given: unknown): string | undefined {
 }
 
 /** Like `findName`, but throws `invalid-value`. */
-export function toName(given: unknown): string {
-  const name = findName(given);
+export function toName(input: unknown): string {
+  const name = findName(input);
   if (name !== undefined) return name;
   throw new ClusterError(
     'invalid-value',
-    `name a device as product/id, such as boiler/b1, with 1 to ${partLengthMax} characters each, not ${describeGiven(given)}`,
+    `name a device as product/id, such as boiler/b1, with 1 to ${partLengthMax} characters each, not ${describeGiven(input)}`,
   );
 }
 

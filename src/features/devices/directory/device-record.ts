@@ -157,13 +157,13 @@ function readWord(bytes: Uint8Array, at: number): number {
  */
 export class DirectoryWire {
   readonly #codec: Codec;
-  readonly #viewing: Codec;
+  readonly #zeroCopyCodec: Codec;
   /** Records share pooled buffers, because allocating a buffer during a garbage collection can cost V8 milliseconds. */
   readonly #pool = new BytePool();
 
-  /** @param viewing - Decodes the format of `codec` without copying bytes. */
-  constructor(codec: Codec, viewing: Codec) {
-    this.#viewing = viewing;
+  /** @param zeroCopyCodec - Decodes the format of `codec` without copying bytes. */
+  constructor(codec: Codec, zeroCopyCodec: Codec) {
+    this.#zeroCopyCodec = zeroCopyCodec;
     this.#codec = codec;
   }
 
@@ -198,7 +198,7 @@ export class DirectoryWire {
   readRecord(bytes: Uint8Array | undefined): DeviceRecord {
     if (bytes === undefined) return noRecord;
     // Decode queued commands with copies, because their input goes to protocol code, which may mutate it.
-    const codec = readHead(bytes).hasKept ? this.#codec : this.#viewing;
+    const codec = readHead(bytes).hasKept ? this.#codec : this.#zeroCopyCodec;
     if (bytes[0] === format) return this.#decodeRecord(bytes.subarray(headBytes), codec);
     throw new ClusterError('incompatible', `a device record has format ${bytes[0]}: update this node`);
   }
@@ -212,24 +212,26 @@ export class DirectoryWire {
     // The first byte gives the form of the encoding. Values can be cut out only from plain MessagePack (`plainByte`).
     if (body.length <= wholeBytesMax || body[0] !== plainByte) return this.decode(body, codec);
     const packed = new Map<string, PackedValue>();
-    const rest = replaceValues(body, (place, bytes) => {
-      packed.set(place, new PackedValue(bytes));
+    const bodyWithoutValues = replaceValues(body, (location, bytes) => {
+      packed.set(location, new PackedValue(bytes));
       return nilBytes;
     });
-    return mapValues(this.decode(rest, codec), (_nil, place) => packed.get(place));
+    return mapValues(this.decode(bodyWithoutValues, codec), (_nil, location) => packed.get(location));
   }
 
   #encodeRecord(record: DeviceRecord): Uint8Array {
     if ((record.kept ?? record.ended) === undefined) return this.encode(record);
     const packed = new Map<string, Uint8Array>();
-    const rest = this.encode(
-      mapValues(record, (value, place) => (value instanceof PackedValue ? void packed.set(place, value.bytes) : value)),
+    const bodyWithoutValues = this.encode(
+      mapValues(record, (value, location) =>
+        value instanceof PackedValue ? void packed.set(location, value.bytes) : value,
+      ),
     );
-    if (packed.size === 0) return rest;
+    if (packed.size === 0) return bodyWithoutValues;
     // A new value that contains a `Map` changes the encoding of the whole record, so packed values cannot be spliced
     // in.
-    if (rest[0] !== plainByte) return this.encode(mapValues(record, (value) => this.unpack(value)));
-    return replaceValues(rest, (place, bytes) => packed.get(place) ?? bytes);
+    if (bodyWithoutValues[0] !== plainByte) return this.encode(mapValues(record, (value) => this.unpack(value)));
+    return replaceValues(bodyWithoutValues, (location, bytes) => packed.get(location) ?? bytes);
   }
 
   activityOf({ activity }: DeviceRecord): Activity {
@@ -243,7 +245,7 @@ export class DirectoryWire {
    */
   merge(name: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array {
     const all = sides.map(({ value, isPartial = false }) => ({ record: this.readRecord(value), isPartial }));
-    const [kept, ...others] = all
+    const [winner, ...others] = all
       .filter(({ record }) => (record.entryRevision ?? record.entry) !== undefined)
       .toSorted(
         (left, right) =>
@@ -251,12 +253,12 @@ export class DirectoryWire {
           (right.record.entryRevision ?? 0) - (left.record.entryRevision ?? 0),
       )
       .map(({ record }) => record);
-    const { entry, entryRevision } = kept ?? noRecord;
+    const { entry, entryRevision } = winner ?? noRecord;
     if (others.some((other) => !sameBytes(this.encode([other.entry]), this.encode([entry])))) dropped?.();
     const joined = all.map(({ record }) => record).reduce((one, other) => this.#join(one, other));
-    const { wish, ...rest } = joined;
+    const { wish, ...otherFields } = joined;
     // Desired values are kept only if the device still has an entry.
-    return this.writeRecord(name, { ...rest, entry, entryRevision, ...(entry && wish && { wish }) });
+    return this.writeRecord(name, { ...otherFields, entry, entryRevision, ...(entry && wish && { wish }) });
   }
 
   #join(one: DeviceRecord, other: DeviceRecord): DeviceRecord {
@@ -273,10 +275,10 @@ export class DirectoryWire {
 }
 
 /**
- * Maps the input of each queued command, and the output of each finished one. `place` names the list and the index of
+ * Maps the input of each queued command, and the output of each finished one. `location` names the list and the index of
  * the value, such as `kept 0` or `ended 3`.
  */
-export function mapValues(record: DeviceRecord, change: (value: unknown, place: string) => unknown): DeviceRecord {
+export function mapValues(record: DeviceRecord, change: (value: unknown, location: string) => unknown): DeviceRecord {
   const kept = record.kept?.map((one, at) => ({ ...one, input: change(one.input, `kept ${at}`) }));
   const ended = record.ended?.map(
     ([id, one], at) => [id, 'output' in one ? { ...one, output: change(one.output, `ended ${at}`) } : one] as const,

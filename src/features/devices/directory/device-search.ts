@@ -35,7 +35,7 @@ export class DeviceSearch {
   readonly #deps: SearchDeps;
   readonly #tokenRate = new RateLimit(tokenQueriesPerSecond, 3);
   /** The next batch of tokens to query, which is waiting for the rate limit. */
-  #next: { readonly keys: Set<string>; readonly found: Promise<SearchResult> } | undefined;
+  #pendingBatch: { readonly keys: Set<string>; readonly found: Promise<SearchResult> } | undefined;
 
   constructor(context: DirectoryContext, deps: SearchDeps) {
     this.#context = context;
@@ -73,18 +73,18 @@ export class DeviceSearch {
    */
   async #queryToken(key: string): Promise<SearchResult> {
     const { clock } = this.#context;
-    if (this.#next === undefined) {
+    if (this.#pendingBatch === undefined) {
       this.#tokenRate.spend(1, clock.now());
       const waitMs = this.#tokenRate.waitMs(clock.now());
       if (waitMs === 0) return this.#queryNodes([key]);
       const keys = new Set<string>();
       const found = sleep(clock, waitMs).then(() => {
-        this.#next = undefined;
+        this.#pendingBatch = undefined;
         return this.#queryNodes([...keys]);
       });
-      this.#next = { keys, found };
+      this.#pendingBatch = { keys, found };
     }
-    const { keys, found } = this.#next;
+    const { keys, found } = this.#pendingBatch;
     if (keys.size >= tokensMax && !keys.has(key)) throw new ClusterError('unavailable', 'too many tokens wait');
     keys.add(key);
     const { hits, isFinal } = await found;
@@ -108,8 +108,8 @@ export class DeviceSearch {
   async #find(keys: readonly string[], query: () => Promise<SearchResult>): Promise<readonly IndexHit[]> {
     for (let round = 1; ; round += 1) {
       const { hits, isFinal } = await query();
-      const entered = new Set(hits.filter(({ isEntered }) => isEntered).map(({ key }) => key));
-      if (isFinal || keys.every((key) => entered.has(key))) return hits;
+      const registeredKeys = new Set(hits.filter(({ isEntered }) => isEntered).map(({ key }) => key));
+      if (isFinal || keys.every((key) => registeredKeys.has(key))) return hits;
       if (round === roundsMax) throw new ClusterError('unavailable', 'a part of the device directory is out of reach');
       await sleep(this.#context.clock, round * pauseMs);
     }

@@ -36,7 +36,7 @@ export interface Visit {
  * Result of a visit. `elsewhere`: a client at another node retains the device. `nowhere`: no node holds it. `here`: the
  * visitor gets it, regardless of the record.
  */
-export type Whereabouts = 'elsewhere' | 'nowhere' | 'here';
+export type VisitResult = 'elsewhere' | 'nowhere' | 'here';
 
 /** Requests to the nodes that hold devices. */
 export interface VisitPeers {
@@ -47,7 +47,7 @@ export interface VisitPeers {
 }
 
 /** A node that has retained a device against a visitor. */
-interface Incumbent {
+interface KnownHolder {
   readonly node: string;
   /** Until this time, further messages of the visitor need no new request. */
   readonly until: number;
@@ -60,14 +60,14 @@ interface Incumbent {
 export class DeviceVisits {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
-  readonly #held: HeldDevices;
+  readonly #localDevices: HeldDevices;
   readonly #peers: VisitPeers;
-  readonly #incumbents = new BoundedMap<string, Incumbent>(100_000);
+  readonly #knownHolders = new BoundedMap<string, KnownHolder>(100_000);
 
   constructor(context: DirectoryContext, owners: Owners, held: HeldDevices, peers: VisitPeers) {
     this.#context = context;
     this.#owners = owners;
-    this.#held = held;
+    this.#localDevices = held;
     this.#peers = peers;
   }
 
@@ -75,24 +75,24 @@ export class DeviceVisits {
    * Decides who gets the device. A new visitor gets it if no response arrives in time, because its node may be the only
    * one that still works. Never rejects.
    */
-  find(visit: Visit): Whereabouts | Promise<Whereabouts> {
+  find(visit: Visit): VisitResult | Promise<VisitResult> {
     const { members, clock } = this.#context;
-    if (members.size <= 1 || this.#held.find(visit.name) !== undefined) return 'here';
-    const incumbent = this.#incumbents.get(keyOf(visit));
-    if (incumbent === undefined || !members.has(incumbent.node)) return this.#search(visit);
-    return visit.reply === undefined && clock.now() < incumbent.until
+    if (members.size <= 1 || this.#localDevices.find(visit.name) !== undefined) return 'here';
+    const knownHolder = this.#knownHolders.get(keyOf(visit));
+    if (knownHolder === undefined || !members.has(knownHolder.node)) return this.#search(visit);
+    return visit.reply === undefined && clock.now() < knownHolder.until
       ? 'elsewhere'
-      : this.#recheckIncumbent(incumbent.node, visit);
+      : this.#recheckHolder(knownHolder.node, visit);
   }
 
   /** Handles a visit from another node's `find`, and returns whether this node retains the device. */
   receive({ name, clientId, hasConnection, isMessage, reply }: Visit): boolean {
-    const held = this.#held.find(name);
+    const held = this.#localDevices.find(name);
     if (held?.isConnected !== true || held.edge !== undefined) return false;
     // Give the device up if the same client has reconnected, or if a connectionless device, which is one with
     // `onlineForMs`, has a new address.
     if (hasConnection ? held.port.clientId === clientId : held.port.onlineForMs !== undefined) return false;
-    if (isMessage) this.#held.onMessage(held);
+    if (isMessage) this.#localDevices.onMessage(held);
     if (reply !== undefined) held.port.answer?.(reply);
     return true;
   }
@@ -101,7 +101,7 @@ export class DeviceVisits {
    * Checks again with the known holder. If it is only slow, it retains the device. Otherwise any pause of that node
    * would let a steadily reporting visitor disconnect the device.
    */
-  async #recheckIncumbent(node: string, visit: Visit): Promise<Whereabouts> {
+  async #recheckHolder(node: string, visit: Visit): Promise<VisitResult> {
     const retains = this.#peers.visit(node, visit).catch((error: unknown) => {
       reportRetry(this.#context, error);
       return false;
@@ -109,18 +109,18 @@ export class DeviceVisits {
     if (!(await endsInTime(this.#context.clock, responseTimeoutMs, retains)) || (await retains)) {
       return this.#remember(node, visit);
     }
-    this.#incumbents.delete(keyOf(visit));
+    this.#knownHolders.delete(keyOf(visit));
     return this.#search(visit);
   }
 
-  #search(visit: Visit): Promise<Whereabouts> {
+  #search(visit: Visit): Promise<VisitResult> {
     return this.#within(responseTimeoutMs, visit, this.#queryNodes(visit)).catch((error: unknown) => {
       reportRetry(this.#context, error);
       return 'here';
     });
   }
 
-  async #queryNodes(visit: Visit): Promise<Whereabouts> {
+  async #queryNodes(visit: Visit): Promise<VisitResult> {
     const holder = await this.#within(recordTimeoutMs, visit, this.#readHolder(visit)).catch(async (error: unknown) => {
       reportRetry(this.#context, error);
       const node = await this.#peers.findHolder(visit.name);
@@ -130,7 +130,7 @@ export class DeviceVisits {
     return (await this.#peers.visit(holder.node, visit)) ? this.#remember(holder.node, visit) : 'here';
   }
 
-  async #readHolder({ name }: Visit): Promise<Whereabouts | { readonly node: string }> {
+  async #readHolder({ name }: Visit): Promise<VisitResult | { readonly node: string }> {
     const { self, members } = this.#context;
     const { claim } = (await this.#owners.call(name, 'get', {})).record;
     if (claim?.session === undefined) return 'nowhere';
@@ -141,7 +141,7 @@ export class DeviceVisits {
 
   #remember(node: string, visit: Visit): 'elsewhere' {
     if (visit.isMessage) {
-      this.#incumbents.set(keyOf(visit), { node, until: after(this.#context.clock.now(), incumbentCacheMs) });
+      this.#knownHolders.set(keyOf(visit), { node, until: after(this.#context.clock.now(), holderCacheMs) });
     }
     return 'elsewhere';
   }
@@ -159,4 +159,4 @@ function keyOf({ name, clientId }: Visit): string {
 const responseTimeoutMs = 500;
 /** Timeout for reading the record. The rest of `responseTimeoutMs` is left for querying all nodes. */
 const recordTimeoutMs = 250;
-const incumbentCacheMs = 500;
+const holderCacheMs = 500;

@@ -15,7 +15,7 @@ interface Watched {
   event: StateEvent;
   /** The state that was last yielded to the reader. */
   told: DeviceState | undefined;
-  /** The value of `#arrivals` when the last event about this device arrived. */
+  /** The value of `#eventCount` when the last event about this device arrived. */
   arrival: number;
   /** When the owner was first found to have no record of the device. */
   missingAt: number | undefined;
@@ -34,7 +34,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #filter: ScopedFilter;
-  readonly #all: Set<DeviceWatch>;
+  readonly #activeWatches: Set<DeviceWatch>;
   /** The watched devices by slot, and then by name. */
   readonly #slots = new Map<number, Map<string, Watched>>();
   /**
@@ -46,17 +46,17 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   readonly #changed = new Set<Watched>();
   readonly #readers: (() => void)[] = [];
   readonly #subscription: BusSubscription;
-  readonly #rounds: Rounds;
+  readonly #compareLoop: Rounds;
   readonly #abort: AbortListener | undefined;
   /** Counts accepted events, so that a comparison can recognize those that arrived while it ran. */
-  #arrivals = 0;
+  #eventCount = 0;
 
-  /** @param all - The active watches. This one is a member until it stops. */
+  /** @param activeWatches - The active watches. This one is a member until it stops. */
   constructor(
     context: DirectoryContext,
     owners: Owners,
     { signal, ...filter }: ScopedFilter & { signal?: AbortSignal },
-    all: Set<DeviceWatch>,
+    activeWatches: Set<DeviceWatch>,
   ) {
     this.#context = context;
     this.#owners = owners;
@@ -70,9 +70,9 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     );
     const slots =
       filter.devices === undefined ? owners.slots : [...new Set(filter.devices.map((name) => owners.slotOf(name)))];
-    this.#rounds = new Rounds(context, 500, () => forEachConcurrently(slots, 8, (slot) => this.#compare(slot)));
-    this.#rounds.restart(0);
-    this.#all = all.add(this);
+    this.#compareLoop = new Rounds(context, 500, () => forEachConcurrently(slots, 8, (slot) => this.#compare(slot)));
+    this.#compareLoop.restart(0);
+    this.#activeWatches = activeWatches.add(this);
     this.#abort = signal && new AbortListener(signal);
     this.#abort?.start(() => this.stop());
   }
@@ -82,12 +82,12 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   }
 
   async next(): Promise<IteratorResult<DeviceStatus, undefined>> {
-    while (this.#all.has(this)) {
+    while (this.#activeWatches.has(this)) {
       for (const watched of this.#changed) {
         this.#changed.delete(watched);
         if (watched.told === watched.event.state) continue;
-        const { version: _version, epoch: _epoch, wanted: _desired, ...rest } = watched.event;
-        const { labels: _labels, parent: _parent, ...value } = rest;
+        const { version: _version, epoch: _epoch, wanted: _desired, ...eventFields } = watched.event;
+        const { labels: _labels, parent: _parent, ...value } = eventFields;
         watched.told = value.state;
         return { done: false, value };
       }
@@ -104,13 +104,13 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   }
 
   compareSoon(): void {
-    this.#rounds.restart();
+    this.#compareLoop.restart();
   }
 
   stop(): void {
-    this.#all.delete(this);
+    this.#activeWatches.delete(this);
     this.#subscription.stop();
-    this.#rounds.stop();
+    this.#compareLoop.stop();
     this.#abort?.stop();
     for (const wake of this.#readers.splice(0)) wake();
   }
@@ -118,24 +118,24 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   #onEvent(event: unknown): void {
     if (!isStateEvent(event)) return;
     const slot = this.#owners.slotOf(event.device);
-    const known = this.#slots.get(slot)?.get(event.device);
+    const watched = this.#slots.get(slot)?.get(event.device);
     const isSelected = matches(this.#filter, event);
-    if (!isSelected && known === undefined) return;
+    if (!isSelected && watched === undefined) return;
     this.#digests.delete(slot);
     // Verify a suspicious event with the owner. A lower version can be valid, if an owner with a slow clock has
     // recreated the record.
-    if (known !== undefined && (event.version < known.event.version || this.#isMistaken(event, known))) {
+    if (watched !== undefined && (event.version < watched.event.version || this.#isFalseNodeLoss(event, watched))) {
       return this.compareSoon();
     }
-    this.#arrivals += 1;
+    this.#eventCount += 1;
     // A device that no longer matches the filter is reported as `unknown`, without further details.
     this.#set(slot, isSelected ? event : { device: event.device, state: 'unknown', version: event.version }).arrival =
-      this.#arrivals;
+      this.#eventCount;
   }
 
   /** True if the owner considers a node lost that is still a member here. That node will correct the record. */
-  #isMistaken({ reason }: StateEvent, known: Watched | undefined): boolean {
-    const { node = '', epoch } = known?.event ?? {};
+  #isFalseNodeLoss({ reason }: StateEvent, watched: Watched | undefined): boolean {
+    const { node = '', epoch } = watched?.event ?? {};
     return reason === 'node-lost' && epoch !== undefined && this.#context.members.get(node) === epoch;
   }
 
@@ -152,16 +152,16 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   }
 
   async #compare(slot: number): Promise<void> {
-    const arrivalsAtStart = this.#arrivals;
+    const arrivalsAtStart = this.#eventCount;
     const found = new Set<string>();
     let digest: number | undefined;
     for (let after: string | undefined = ''; after !== undefined;) {
-      if (!this.#all.has(this)) return;
-      const known = after === '' ? this.#digests.get(slot) : undefined;
+      if (!this.#activeWatches.has(this)) return;
+      const lastDigest = after === '' ? this.#digests.get(slot) : undefined;
       const page: OwnerCalls['states'][1] = await this.#owners.call(slot, 'states', {
         filter: toSentFilter(this.#filter),
         after,
-        digest: known,
+        digest: lastDigest,
       });
       // The slot is unchanged.
       if (page.states === undefined) return;
@@ -169,7 +169,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
       await this.#context.throttle.awaitTurn(page.states.length / 8);
       for (const event of page.states) {
         const watched = this.#slots.get(slot)?.get(event.device);
-        if (this.#isMistaken(event, watched)) continue;
+        if (this.#isFalseNodeLoss(event, watched)) continue;
         found.add(event.device);
         // Do not overwrite an event that has arrived during this comparison, unless the owner's state is newer.
         if (watched === undefined || watched.arrival <= arrivalsAtStart || event.version > watched.event.version) {
@@ -179,26 +179,26 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
       // Only a full page can have a successor.
       after = page.states[statesPerPage - 1]?.device;
     }
-    if (this.#settle(slot, found, arrivalsAtStart) && digest !== undefined) this.#digests.set(slot, digest);
+    if (this.#reconcileUnlisted(slot, found, arrivalsAtStart) && digest !== undefined) this.#digests.set(slot, digest);
     else this.#digests.delete(slot);
   }
 
   /** Handles the watched devices that the owner did not list. Returns false if the slot must be read again. */
-  #settle(slot: number, found: ReadonlySet<string>, arrivalsAtStart: number): boolean {
-    let isSettled = true;
+  #reconcileUnlisted(slot: number, found: ReadonlySet<string>, arrivalsAtStart: number): boolean {
+    let isUpToDate = true;
     for (const [name, watched] of this.#slots.get(slot) ?? []) {
-      if (watched.arrival > arrivalsAtStart || (!found.has(name) && !this.#settleMissing(slot, watched))) {
-        isSettled = false;
+      if (watched.arrival > arrivalsAtStart || (!found.has(name) && !this.#handleMissingRecord(slot, watched))) {
+        isUpToDate = false;
       }
     }
-    return isSettled;
+    return isUpToDate;
   }
 
   /**
    * Handles a device whose record is lost, or on the other side of a partition. Returns false while a node may still
    * rewrite it.
    */
-  #settleMissing(slot: number, watched: Watched): boolean {
+  #handleMissingRecord(slot: number, watched: Watched): boolean {
     const { clock, members } = this.#context;
     const { epoch, ...event } = watched.event;
     // Without the `epoch` of a node, the device was not connected. Stop tracking it once its record would have been

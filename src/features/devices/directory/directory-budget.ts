@@ -27,10 +27,10 @@ export async function forEachConcurrently<T>(
   concurrency: number,
   work: (item: T) => Promise<void>,
 ): Promise<void> {
-  const rest = items.values();
+  const sharedIterator = items.values();
   const errors: unknown[] = [];
   const run = async (): Promise<void> => {
-    for (const item of rest) await work(item).catch((error: unknown) => errors.push(error));
+    for (const item of sharedIterator) await work(item).catch((error: unknown) => errors.push(error));
   };
   await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, run));
   if (errors.length > 0) throw errors[0];

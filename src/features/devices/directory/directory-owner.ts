@@ -75,7 +75,7 @@ export class DirectoryOwner implements Owners {
   changeDesiredValues: (name: string, change: OwnerCalls['want'][0]) => Promise<OwnerCalls['want'][1]> = () =>
     Promise.reject(desiredUnavailableError());
   /** Loads the code for desired state on first use. */
-  readonly #desiredGate: DesiredStateLoader;
+  readonly #desiredLoader: DesiredStateLoader;
   readonly #context: DirectoryContext;
   readonly #deps: OwnerDeps;
   readonly #records: OwnedRecords;
@@ -100,7 +100,7 @@ export class DirectoryOwner implements Owners {
       record: toGetResponse(this.#records.read(key), request, this.#deps.wire),
       isPartial: this.#records.role.isPartial(slot),
     }),
-    want: async ({ key }, change) => this.#desiredGate.open().then(() => this.changeDesiredValues(key, change)),
+    want: async ({ key }, change) => this.#desiredLoader.open().then(() => this.changeDesiredValues(key, change)),
     put: ({ key }, input) => this.#put(key, input),
     secret: ({ key }, change) => this.#secrets.change(key, change),
     tryPut: async ({ key }, change) => this.#tryPut(key, change),
@@ -120,7 +120,7 @@ export class DirectoryOwner implements Owners {
   };
 
   constructor(context: DirectoryContext, deps: OwnerDeps, desired: DesiredStateLoader) {
-    this.#desiredGate = desired;
+    this.#desiredLoader = desired;
     const { placement, wire, slots, holders } = deps;
     this.#context = context;
     this.#deps = deps;
@@ -222,9 +222,9 @@ export class DirectoryOwner implements Owners {
    */
   async #readDesiredState(name: string): Promise<Pick<OwnerCalls['get'][1], 'wanted'>> {
     const records = this.#records;
-    await this.#desiredGate.starting;
+    await this.#desiredLoader.starting;
     const { reviewer } = records;
-    if (reviewer === undefined) return this.#desiredGate.isOpen ? {} : { wanted: null };
+    if (reviewer === undefined) return this.#desiredLoader.isOpen ? {} : { wanted: null };
     const before = records.read(name);
     const { wanted = null, isStored } = reviewer.describe(name, before);
     if (isStored) return { wanted };
@@ -233,9 +233,9 @@ export class DirectoryOwner implements Owners {
     return { wanted: reviewer.describe(name, records.read(name)).wanted ?? null };
   }
 
-  async #put(name: string, { entry: given, bySelf }: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1]> {
+  async #put(name: string, { entry: markedChange, bySelf }: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1]> {
     // The secrets of a tenant arrive under marked names, which hide them from nodes without tenant support.
-    const change = unmarkChange(given);
+    const change = unmarkChange(markedChange);
     const before = this.#records.read(name);
     if (bySelf && before.entry !== undefined) return 'unchanged';
     const { present, entry, isAboutSecrets } = this.#applyChange(name, before.entry, change);
@@ -308,13 +308,13 @@ export class DirectoryOwner implements Owners {
   async #writeUpdates(incoming: readonly DirectoryUpdate[], evictions: Eviction[]): Promise<void> {
     // Updates restored from disk can have several parts for one name.
     const byName = new Map<string, RecordUpdate>();
-    for (const one of incoming) {
-      const { name, claim } = one;
+    for (const update of incoming) {
+      const { name, claim } = update;
       const earlier = byName.get(name);
       const before = earlier?.before ?? this.#records.read(name);
       if (claim !== undefined && this.#isFromBeforeRemoval(claim, before)) continue;
-      if (this.#isOutdated(one, before)) continue;
-      const after = this.#addUpdate(earlier?.after ?? before, one, evictions);
+      if (this.#isOutdated(update, before)) continue;
+      const after = this.#addUpdate(earlier?.after ?? before, update, evictions);
       if (after !== before) byName.set(name, { name, before, after });
     }
     const updates = [...byName.values()];
@@ -325,7 +325,7 @@ export class DirectoryOwner implements Owners {
   #addUpdate(record: DeviceRecord, update: DirectoryUpdate, evictions: Eviction[]): DeviceRecord {
     const { name, claim, activity, since, savedMs } = update;
     const { wire } = this.#deps;
-    const claimed = claim === undefined ? record : this.#claim(name, record, claim, evictions);
+    const claimed = claim === undefined ? record : this.#applyClaim(name, record, claim, evictions);
     if (savedMs !== undefined && isEmpty(claimed) && (activity?.values.length ?? 0) > 0) {
       this.onDrop(name, 'saved values have found no record of their device');
     }
@@ -333,7 +333,7 @@ export class DirectoryOwner implements Owners {
     // Activity does not create a record, or an unauthenticated client could fill the directory with refused names.
     if (activity === undefined || isEmpty(claimed)) return claimed;
     const stored = wire.activityOf(record);
-    evictions.push(...findOvertaken(name, claimed.claim, stored, activity));
+    evictions.push(...findConnectionNumberNotice(name, claimed.claim, stored, activity));
     const merged = mergeActivity(stored, activity, (why) => this.onDrop(name, why));
     const bytes = wire.encode(merged);
     // Values from a backup or a data directory do not count as growth: they are already stored, under their own limit.
@@ -361,19 +361,19 @@ export class DirectoryOwner implements Owners {
    * Returns the record with the claim applied if that wins, and adds the losing session to `evictions`. `isOld` marks a
    * claim for a node of an earlier release.
    */
-  #claim(name: string, record: DeviceRecord, claim: Claim, evictions: Eviction[]): DeviceRecord {
+  #applyClaim(name: string, record: DeviceRecord, claim: Claim, evictions: Eviction[]): DeviceRecord {
     const { session } = claim;
-    const present = record.claim;
-    const ruling = judgeClaim(present, claim, this.#isLive);
+    const currentClaim = record.claim;
+    const verdict = judgeClaim(currentClaim, claim, this.#isLive);
     const isDisabled = record.entry?.disabled === true;
-    if (session !== undefined && (isDisabled || ruling === 'superseded')) {
-      evictions.push({ name, session, version: present?.version ?? 0, reason: isDisabled ? 'kicked' : 'moved' });
+    if (session !== undefined && (isDisabled || verdict === 'superseded')) {
+      evictions.push({ name, session, version: currentClaim?.version ?? 0, reason: isDisabled ? 'kicked' : 'moved' });
       return record;
     }
-    if (ruling !== 'accepted') return record;
-    if (present?.node !== claim.node && claim.isOld !== true) this.#evict(name, present, 'moved');
+    if (verdict !== 'accepted') return record;
+    if (currentClaim?.node !== claim.node && claim.isOld !== true) this.#evict(name, currentClaim, 'moved');
     if (!this.#isLive(claim)) this.#sweeper.restart();
-    return { ...record, claim: applyClaim(present, claim) };
+    return { ...record, claim: applyClaim(currentClaim, claim) };
   }
 
   /**
@@ -415,15 +415,15 @@ function toGetResponse(record: DeviceRecord, request: OwnerCalls['get'][0], wire
  * Detects stored values from a connection with a higher number than the current one, next to which new values would
  * count as older. Returns a notice that evicts nothing (`stays`), and makes the holder raise its connection number.
  */
-function findOvertaken(
+function findConnectionNumberNotice(
   name: string,
   claim: Claim | undefined,
   stored: Activity,
   update: Activity,
 ): readonly Eviction[] {
   const [stays, version] = [claim?.session, findLastConnection(stored)];
-  const isOvertaken = stays !== undefined && version > Math.max(stays, findLastConnection(update));
-  return isOvertaken ? [{ name, session: -1, version, reason: 'moved', stays }] : [];
+  const storedIsFromLaterConnection = stays !== undefined && version > Math.max(stays, findLastConnection(update));
+  return storedIsFromLaterConnection ? [{ name, session: -1, version, reason: 'moved', stays }] : [];
 }
 
 function isEmpty({ entry, claim, kept = [] }: DeviceRecord): boolean {

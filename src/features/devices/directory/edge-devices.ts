@@ -43,7 +43,7 @@ const retryMs = 5000;
  */
 export class EdgeDevices {
   readonly #context: DirectoryContext;
-  readonly #held: HeldDevices;
+  readonly #localDevices: HeldDevices;
   readonly #edge: DeviceEdge;
   /** The edge's devices by their names at the hub. Only online devices have a handle. */
   readonly #devices = new Map<string, AttachedDevice | undefined>();
@@ -51,7 +51,7 @@ export class EdgeDevices {
    * Online devices that exceed the quota, oldest first. An edge reports each state only once, so they are attached
    * later, when there is capacity.
    */
-  readonly #waiting = new Map<string, () => void>();
+  readonly #overQuota = new Map<string, () => void>();
   /** Devices whose latest values have been requested, by their names at the edge. */
   readonly #requestedDevices = new Set<string>();
   readonly #reports: BusSubscription;
@@ -60,7 +60,7 @@ export class EdgeDevices {
 
   constructor(context: DirectoryContext, held: HeldDevices, edge: DeviceEdge) {
     this.#context = context;
-    this.#held = held;
+    this.#localDevices = held;
     this.#edge = edge;
     const pattern = `${edge.prefix}/device/{product}/{device}/message/property/report`;
     this.#reports = context.bus.subscribe(pattern, (event) => this.#onReport(event), { broker: false });
@@ -72,58 +72,69 @@ export class EdgeDevices {
    */
   async take(item: unknown): Promise<ValuesRequest | undefined> {
     await this.#context.throttle.awaitTurn(1);
-    const own = findName(readField(item, 'device'));
+    const edgeName = findName(readField(item, 'device'));
     // An item without a `device` field has latest values.
-    if (own === undefined) {
-      this.#takeValues(item);
+    if (edgeName === undefined) {
+      this.#receiveValues(item);
       return undefined;
     }
-    const name = findName(this.#atHub(own));
+    const name = findName(this.#toHubRef(edgeName));
     if (name === undefined) return undefined;
-    this.#takeState(name, own, item);
-    if (!this.#devices.has(name) || this.#requestedDevices.has(own) || !this.#edge.mayReport(nameToRef(own))) {
+    this.#receiveState(name, edgeName, item);
+    if (
+      !this.#devices.has(name) ||
+      this.#requestedDevices.has(edgeName) ||
+      !this.#edge.mayReport(nameToRef(edgeName))
+    ) {
       return undefined;
     }
-    this.#requestedDevices.add(own);
-    return { device: own, nowMs: this.#context.clock.wallMs() };
+    this.#requestedDevices.add(edgeName);
+    return { device: edgeName, nowMs: this.#context.clock.wallMs() };
   }
 
-  #takeValues(item: unknown): void {
-    const [own, values] = [findName(readField(item, 'valuesOf')), readField(item, 'values')];
-    const name = own !== undefined && this.#requestedDevices.has(own) ? findName(this.#atHub(own)) : undefined;
+  #receiveValues(item: unknown): void {
+    const [edgeName, values] = [findName(readField(item, 'valuesOf')), readField(item, 'values')];
+    const name =
+      edgeName !== undefined && this.#requestedDevices.has(edgeName) ? findName(this.#toHubRef(edgeName)) : undefined;
     if (name === undefined || !this.#devices.has(name) || !Array.isArray(values)) return;
     const nowMs = this.#context.clock.wallMs();
-    for (const one of values.slice(0, propertiesMax)) {
-      const [property, timeMs, value]: readonly unknown[] = Array.isArray(one) ? one : [];
+    for (const entry of values.slice(0, propertiesMax)) {
+      const [property, timeMs, value]: readonly unknown[] = Array.isArray(entry) ? entry : [];
       if (typeof property !== 'string' || typeof timeMs !== 'number' || !Number.isFinite(timeMs)) continue;
-      this.#held.outbox.report(name, Math.min(timeMs, nowMs), { [property]: value });
+      this.#localDevices.outbox.report(name, Math.min(timeMs, nowMs), { [property]: value });
     }
   }
 
-  #takeState(name: string, own: string, status: unknown): void {
-    if (this.#isEnded || !this.#edge.mayReportState(nameToRef(own))) return;
-    if (this.#devices.size + this.#waiting.size >= devicesMax && !this.#devices.has(name) && !this.#waiting.has(name)) {
-      return this.#held.reportDrop(name, `an edge has at most ${devicesMax} devices`);
+  #receiveState(name: string, edgeName: string, status: unknown): void {
+    if (this.#isEnded || !this.#edge.mayReportState(nameToRef(edgeName))) return;
+    if (
+      this.#devices.size + this.#overQuota.size >= devicesMax &&
+      !this.#devices.has(name) &&
+      !this.#overQuota.has(name)
+    ) {
+      return this.#localDevices.reportDrop(name, `an edge has at most ${devicesMax} devices`);
     }
     const state = readField(status, 'state');
-    if (state === 'online') return this.#admit(name, own, findName(readField(status, 'via')));
-    this.#waiting.delete(name);
-    const given = readField(status, 'reason');
-    const reason = typeof given === 'string' ? given.slice(0, 64) : undefined;
+    if (state === 'online') return this.#admit(name, edgeName, findName(readField(status, 'via')));
+    this.#overQuota.delete(name);
+    const rawReason = readField(status, 'reason');
+    const reason = typeof rawReason === 'string' ? rawReason.slice(0, 64) : undefined;
     this.#release(name, state === 'offline' || state === 'silent' ? state : 'unknown', reason);
     this.#admitNext();
   }
 
-  #admit(name: string, own: string, via: string | undefined): void {
+  #admit(name: string, edgeName: string, via: string | undefined): void {
     // An online device already counts towards the quota, even if an earlier connection of this edge reported it.
-    if (this.#held.find(name)?.edge === this.#edge.name || this.#hasCapacity()) return this.#attach(name, own, via);
-    this.#waiting.set(name, () => this.#attach(name, own, via));
+    if (this.#localDevices.find(name)?.edge === this.#edge.name || this.#hasCapacity()) {
+      return this.#attach(name, edgeName, via);
+    }
+    this.#overQuota.set(name, () => this.#attach(name, edgeName, via));
     this.#scheduleRetry();
   }
 
   /** Attaches the oldest waiting device. Returns false if none is waiting, or if there is no capacity. */
   #admitNext(): boolean {
-    const [attach] = this.#waiting.values();
+    const [attach] = this.#overQuota.values();
     if (attach === undefined || !this.#hasCapacity()) return false;
     attach();
     return true;
@@ -137,7 +148,7 @@ export class EdgeDevices {
   async #retry(): Promise<void> {
     while (this.#admitNext()) await this.#context.throttle.awaitTurn(1);
     this.#cancelRetry = undefined;
-    if (this.#waiting.size > 0) this.#scheduleRetry();
+    if (this.#overQuota.size > 0) this.#scheduleRetry();
   }
 
   #hasCapacity(): boolean {
@@ -156,7 +167,7 @@ export class EdgeDevices {
    */
   async end(isReplaced: () => boolean): Promise<void> {
     this.#isEnded = true;
-    this.#waiting.clear();
+    this.#overQuota.clear();
     this.#cancelRetry?.();
     this.#reports.stop();
     for (const [name, attached] of this.#devices) {
@@ -170,24 +181,24 @@ export class EdgeDevices {
   #release(name: string, state: 'offline' | 'silent' | 'unknown', reason: string | undefined): void {
     const edge = this.#edge.name;
     this.#set(name, undefined);
-    const held = this.#held.find(name);
+    const held = this.#localDevices.find(name);
     if (held !== undefined && held.edge !== edge) return;
-    if (held !== undefined) this.#held.end(held, reason ?? state);
-    this.#held.release(name, { state, reason, edge });
+    if (held !== undefined) this.#localDevices.end(held, reason ?? state);
+    this.#localDevices.release(name, { state, reason, edge });
   }
 
-  #attach(name: string, own: string, via: string | undefined): void {
+  #attach(name: string, edgeName: string, via: string | undefined): void {
     const { name: edge, prefix, mayCommand } = this.#edge;
-    if (this.#held.find(name)?.edge !== edge) {
+    if (this.#localDevices.find(name)?.edge !== edge) {
       // End any session that the device has at this node through another connection. `Infinity` matches every session.
-      this.#held.evict({ name, session: Infinity, version: 0, reason: 'moved' });
+      this.#localDevices.evict({ name, session: Infinity, version: 0, reason: 'moved' });
     }
     const port: DevicePort = {
       clientId: edge,
       remote: 'its edge link',
-      via: via === undefined ? undefined : this.#atHub(via),
+      via: via === undefined ? undefined : this.#toHubRef(via),
       command: async ({ name: command, input, wait, cancel }) => {
-        const topic = commandTopic(nameToRef(own), command);
+        const topic = commandTopic(nameToRef(edgeName), command);
         if (!mayCommand(topic)) {
           throw new ClusterError(
             'unavailable',
@@ -203,8 +214,8 @@ export class EdgeDevices {
         this.#devices.delete(name);
       },
     };
-    this.#waiting.delete(name);
-    this.#set(name, this.#held.attach(nameToRef(name), port, edge));
+    this.#overQuota.delete(name);
+    this.#set(name, this.#localDevices.attach(nameToRef(name), port, edge));
   }
 
   #onReport(event: BusEvent): void {
@@ -212,21 +223,28 @@ export class EdgeDevices {
     // The last name in the header is the edge through which the event has entered this cluster.
     if (event.headers[viaHeader]?.split(' ').at(-1) !== this.#edge.name || typeof properties !== 'object') return;
     // The device need not be known yet, because its first report arrives before its state.
-    const own = findCapturedName(event.captures);
-    const name = own === undefined ? undefined : findName(this.#atHub(own));
+    const edgeName = findCapturedName(event.captures);
+    const name = edgeName === undefined ? undefined : findName(this.#toHubRef(edgeName));
     if (name === undefined) return;
     const good = findGoodValues(event.value);
-    if (good === undefined) return this.#held.reportDrop(name, 'a report with quality is too large for latest values');
+    if (good === undefined) {
+      return this.#localDevices.reportDrop(name, 'a report with quality is too large for latest values');
+    }
     const isPartial = readField(event.value, 'partial') === true;
     const nowMs = this.#context.clock.wallMs();
     // Index 3 of the order is the device's own timestamp. An edge of an earlier release sends no order, so it is
     // unknown whether the report's timestamp is the device's own.
     const ownMs = event.headers[orderHeader] === undefined ? undefined : findOrder(event, nowMs)?.[3];
-    const order = this.#held.nextOrder(this.#held.find(name), ownMs);
-    this.#held.outbox.addReport(name, { properties: good, timeMs: Math.min(ownMs ?? nowMs, nowMs), isPartial, order });
+    const order = this.#localDevices.nextOrder(this.#localDevices.find(name), ownMs);
+    this.#localDevices.outbox.addReport(name, {
+      properties: good,
+      timeMs: Math.min(ownMs ?? nowMs, nowMs),
+      isPartial,
+      order,
+    });
   }
 
-  #atHub(name: string): DeviceRef {
+  #toHubRef(name: string): DeviceRef {
     return toRefAtHub(this.#edge.prefix, name);
   }
 }

@@ -23,9 +23,9 @@ export interface EndedLoginsDeps {
  */
 export class EndedLogins {
   readonly #deps: EndedLoginsDeps;
-  readonly #last = new BoundedMap<string, EndedLogin>(devicesMax);
+  readonly #latestByDevice = new BoundedMap<string, EndedLogin>(devicesMax);
   /** Nodes to query, each with the deadline for retries. */
-  readonly #due = new Map<string, MonotonicMs>();
+  readonly #nodesToQuery = new Map<string, MonotonicMs>();
   /** Start time of this node. None of its connections is older, so earlier revocations do not matter. */
   readonly #sinceMs: number;
   readonly #unlisten: Unlisten;
@@ -36,19 +36,19 @@ export class EndedLogins {
     this.#deps = deps;
     this.#sinceMs = deps.clock.wallMs();
     this.#unlisten = deps.links.listen(({ kind, link: { peer } }) => {
-      if (kind === 'up' && peer.role === 'peer') this.#schedule(peer.name, after(deps.clock.now(), tryMs));
+      if (kind === 'up' && peer.role === 'peer') this.#schedule(peer.name, after(deps.clock.now(), retryWindowMs));
     });
   }
 
   /** Records a revocation, and returns whether it is new to this node. */
   add(ended: EndedLogin): boolean {
-    const isNew = ended.atMs > (this.#last.get(ended.name)?.atMs ?? -Infinity);
-    if (isNew) this.#last.set(ended.name, ended);
+    const isNew = ended.atMs > (this.#latestByDevice.get(ended.name)?.atMs ?? -Infinity);
+    if (isNew) this.#latestByDevice.set(ended.name, ended);
     return isNew;
   }
 
   since(sinceMs: number): readonly EndedLogin[] {
-    return Array.from(this.#last, ([, ended]) => ended).filter(({ atMs }) => atMs >= sinceMs);
+    return Array.from(this.#latestByDevice, ([, ended]) => ended).filter(({ atMs }) => atMs >= sinceMs);
   }
 
   stop(): void {
@@ -59,13 +59,13 @@ export class EndedLogins {
 
   #schedule(node: string, until: MonotonicMs): void {
     if (this.#isStopped || this.#deps.clock.now() >= until) return;
-    this.#due.set(node, until);
+    this.#nodesToQuery.set(node, until);
     this.#cancel ??= every(this.#deps.clock, periodMs, () => this.#queryAll());
   }
 
   #queryAll(): void {
-    const due = [...this.#due];
-    this.#due.clear();
+    const due = [...this.#nodesToQuery];
+    this.#nodesToQuery.clear();
     this.#cancel?.();
     this.#cancel = undefined;
     for (const [node, until] of due) void this.#queryNode(node, until);
@@ -84,6 +84,6 @@ export class EndedLogins {
 
 const devicesMax = 100_000;
 const periodMs = 500;
-const tryMs = 60_000;
+const retryWindowMs = 60_000;
 /** Allowance for the difference between the clocks of two nodes. */
 const clockErrorMs = 60_000;

@@ -128,8 +128,8 @@ export class GatewayHost {
   admit(device: DeviceRef, via?: DeviceRef, check?: ChildCheck): DeviceVerdict | Promise<DeviceVerdict> {
     if (findName(device) === undefined) return 'not-authorized';
     const policy = this.#context.products.find(device.product)?.model;
-    const isOpen = policy === undefined || ((policy.ifUnknown ?? 'accept') === 'accept' && via === undefined);
-    return isOpen && check === undefined
+    const admitsAll = policy === undefined || ((policy.ifUnknown ?? 'accept') === 'accept' && via === undefined);
+    return admitsAll && check === undefined
       ? 'admitted'
       : this.#logins.decide({ device, via, needsParent: check === 'parent' });
   }
@@ -203,7 +203,7 @@ export class GatewayHost {
     const held = this.held.find(name);
     if (held === undefined) return undefined;
     if (held.state === 'silent') return failure('silent', `device ${name} has sent nothing for ${held.quietMs} ms`);
-    return this.#send(name, order, caller, (command) => this.#run(held, command));
+    return this.#send(name, order, caller, (command) => this.#deliver(held, command));
   }
 
   /**
@@ -222,7 +222,7 @@ export class GatewayHost {
   #relay(name: string, route: LastRoute, command: PortCommand): Promise<unknown> | undefined {
     for (const { relay } of this.#gateways) {
       const sending = relay?.(nameToRef(name), route, command);
-      if (sending !== undefined) return this.#logged(name, command, () => sending);
+      if (sending !== undefined) return this.#sendAndLog(name, command, () => sending);
     }
     return undefined;
   }
@@ -252,18 +252,18 @@ export class GatewayHost {
   }
 
   /** Delivers a command to a device that this node holds. If the device has no connection, a relay is tried. */
-  #run({ name, port, isConnected }: HeldDevice, command: PortCommand): Promise<unknown> {
+  #deliver({ name, port, isConnected }: HeldDevice, command: PortCommand): Promise<unknown> {
     const { topic, clientId, via } = port;
     const route = isConnected || topic === undefined ? undefined : { topic, clientId, via: via && refToName(via) };
     const relayed = route && this.#relay(name, route, command);
     if (relayed !== undefined) return relayed;
-    return this.#logged(name, command, () => {
+    return this.#sendAndLog(name, command, () => {
       if (!isConnected) throw new ClusterError('unavailable', `device ${name} has no connection at the moment`);
       return port.command(command);
     });
   }
 
-  async #logged(name: string, command: PortCommand, send: () => Promise<unknown>): Promise<unknown> {
+  async #sendAndLog(name: string, command: PortCommand, send: () => Promise<unknown>): Promise<unknown> {
     try {
       const output = await send();
       this.held.log(name, 'command', `${command.name}: ${command.wait}`);
@@ -295,14 +295,14 @@ export class GatewayHost {
     const name = segmentToText(event.captures['name'] ?? '');
     const { value: input, headers, source: node } = event;
     const wait = headers['wait'] === 'sent' ? 'sent' : 'replied';
-    const given = { name, input, by: headers[userHeader], node };
+    const issuedCommand = { name, input, by: headers[userHeader], node };
     // With `notedHeader`, the sender records the command in the history itself.
-    const note = notedHeader in headers ? undefined : beginNote(this.#context, held.name, given);
-    const running = this.#run(held, { name, input, wait, cancel });
-    if (note !== undefined) {
+    const recordInHistory = notedHeader in headers ? undefined : beginNote(this.#context, held.name, issuedCommand);
+    const running = this.#deliver(held, { name, input, wait, cancel });
+    if (recordInHistory !== undefined) {
       const toOutcome = (output: unknown): DeviceCommandOutcome =>
         wait === 'sent' ? { status: wait } : { status: wait, output };
-      void running.then(toOutcome, gatewayErrorToOutcome).then(note);
+      void running.then(toOutcome, gatewayErrorToOutcome).then(recordInHistory);
     }
     return running;
   }

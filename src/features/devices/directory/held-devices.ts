@@ -77,7 +77,7 @@ const concurrentMs = 1000;
  * The session of a client that has not subscribed to commands (`givesWay`) is backdated by this many microseconds, so
  * that it loses against a concurrent one.
  */
-const givesWayUs = 1_000_000;
+const backdateUs = 1_000_000;
 
 /** Time within which the record's owner is expected to respond to the first claim of a connection. */
 const firstResponseMs = 5000;
@@ -115,7 +115,7 @@ export class HeldDevices {
   readonly #slots = new Map<number, Map<string, HeldDevice>>();
   /** Children that go offline with their parent, by the parent's name. */
   readonly #children = new Map<string, Set<HeldDevice>>();
-  readonly #rounds: Rounds;
+  readonly #compareLoop: Rounds;
   readonly #log: LimitedLog;
   readonly #dropLimit = new KeyLimit(60_000, 10_000);
   /** Number of reports that this node has ordered. It orders the reports within one connection. */
@@ -127,7 +127,7 @@ export class HeldDevices {
     this.#owners = owners;
     this.outbox = new UpdateOutbox(context, owners, this);
     this.#log = new LimitedLog(context.logger, context.clock);
-    this.#rounds = new Rounds(context, 500, () =>
+    this.#compareLoop = new Rounds(context, 500, () =>
       forEachConcurrently([...this.#slots], 16, (slot) => this.#compare(...slot)),
     );
   }
@@ -140,22 +140,22 @@ export class HeldDevices {
     const held = this.#create(ref, port, edge);
     const { name } = held;
     const slot = this.#owners.slotOf(name);
-    const earlier = this.find(name);
+    const previous = this.find(name);
     // A device that opens a connection for each message counts as continuously online.
-    const continues =
-      earlier?.state === 'online' && earlier.onlineForMs !== undefined && parentOf(earlier) === parentOf(held);
-    if (earlier !== undefined) this.#remove(earlier);
-    held.lag = earlier?.lag;
+    const staysOnline =
+      previous?.state === 'online' && previous.onlineForMs !== undefined && parentOf(previous) === parentOf(held);
+    if (previous !== undefined) this.#remove(previous);
+    held.lag = previous?.lag;
     this.#add(held);
-    if (continues) {
-      const { session, connection, version, sinceMs } = earlier;
+    if (staysOnline) {
+      const { session, connection, version, sinceMs } = previous;
       // If a server carries the device's messages, commands go to the client in the claim, so another client needs a
       // new claim.
-      const isSame = port.onlineForMs !== undefined || earlier.port.clientId === port.clientId;
-      Object.assign(held, { session, connection, version, sinceMs, renewAt: isSame ? earlier.renewAt : 0 });
+      const keepsClaim = port.onlineForMs !== undefined || previous.port.clientId === port.clientId;
+      Object.assign(held, { session, connection, version, sinceMs, renewAt: keepsClaim ? previous.renewAt : 0 });
       // An adopted device starts a new session, because its first message here is newer than anything at its previous
       // node.
-      if (earlier.isAdopted === true) held.session = held.connection = held.renewAt = 0;
+      if (previous.isAdopted === true) held.session = held.connection = held.renewAt = 0;
       this.onMessage(held);
     } else {
       this.log(name, 'connected', `${port.clientId} from ${port.remote}`);
@@ -190,8 +190,8 @@ export class HeldDevices {
     held.connection = this.versions.next(clock.wallMs());
     // Renumber the pending values only if they merely look old, because the stored number comes from a clock that was
     // ahead. Otherwise they really are old, as after a pause of this node.
-    const isNew = clock.now() < after(held.openedAt, firstResponseMs);
-    if (isNew && version > 1000 * clock.wallMs()) this.outbox.renumber(name, connection, held.connection);
+    const isNewConnection = clock.now() < after(held.openedAt, firstResponseMs);
+    if (isNewConnection && version > 1000 * clock.wallMs()) this.outbox.renumber(name, connection, held.connection);
   }
 
   /**
@@ -227,7 +227,7 @@ export class HeldDevices {
     };
     this.versions.see(version);
     this.#add(held);
-    this.#claim(held, 0);
+    this.#sendClaim(held, 0);
   }
 
   log(name: string, kind: DeviceLogEntry['kind'], text: string): void {
@@ -256,7 +256,7 @@ export class HeldDevices {
   findSince(name: string): number {
     const held = this.find(name);
     if (held === undefined || held.session === 0) return this.versions.peek(this.#context.clock.wallMs());
-    return held.session + (held.port.givesWay === true ? givesWayUs : 0);
+    return held.session + (held.port.givesWay === true ? backdateUs : 0);
   }
 
   /**
@@ -322,11 +322,11 @@ export class HeldDevices {
   }
 
   onMembersChanged(): void {
-    this.#rounds.restart();
+    this.#compareLoop.restart();
   }
 
   stop(): Promise<void> {
-    this.#rounds.stop();
+    this.#compareLoop.stop();
     this.#isStopped = true;
     for (const devices of this.#slots.values()) {
       for (const held of devices.values()) {
@@ -342,7 +342,7 @@ export class HeldDevices {
    * gone.
    */
   #leaveOnline(held: HeldDevice): void {
-    this.#claim(held, 0);
+    this.#sendClaim(held, 0);
     this.#remove(held);
   }
 
@@ -376,8 +376,8 @@ export class HeldDevices {
     const slot = this.#owners.slotOf(held.name);
     this.#slots.set(slot, (this.#slots.get(slot) ?? new Map<string, HeldDevice>()).set(held.name, held));
     const parent = parentOf(held);
-    const follows = parent !== undefined && held.onlineForMs === undefined && held.edge === undefined;
-    if (follows) this.#children.set(parent, (this.#children.get(parent) ?? new Set<HeldDevice>()).add(held));
+    const endsWithParent = parent !== undefined && held.onlineForMs === undefined && held.edge === undefined;
+    if (endsWithParent) this.#children.set(parent, (this.#children.get(parent) ?? new Set<HeldDevice>()).add(held));
     this.#watchSilence(held);
   }
 
@@ -394,10 +394,10 @@ export class HeldDevices {
   onMessage(held: HeldDevice): void {
     if (held.quietMs === undefined || held.state === 'ended') return;
     held.heardAt = this.#context.clock.now();
-    if (held.heardAt >= held.renewAt) this.#claim(held);
+    if (held.heardAt >= held.renewAt) this.#sendClaim(held);
     if (held.state === 'online') return;
     this.#watchSilence(held);
-    this.#change(held, 'online');
+    this.#setState(held, 'online');
   }
 
   /** Sets the timer that marks a device as silent. Time in which the cluster was not listening extends the timeout. */
@@ -410,9 +410,9 @@ export class HeldDevices {
       if (held.state === 'ended') return;
       if (held.heardAt > heardAt) return this.#watchSilence(held);
       const overdueMs = Math.max(0, clock.now() - heardAt - quietMs);
-      const lostMs = uptime.findDelayMs(quietMs, overdueMs, !held.isConnected);
-      if (lostMs > overdueMs) this.#watchSilence(held, lostMs);
-      else if (held.onlineForMs === undefined) this.#change(held, 'silent');
+      const outageDelayMs = uptime.findDelayMs(quietMs, overdueMs, !held.isConnected);
+      if (outageDelayMs > overdueMs) this.#watchSilence(held, outageDelayMs);
+      else if (held.onlineForMs === undefined) this.#setState(held, 'silent');
       else this.#drop(held, 'silent');
     };
     held.cancelTimer = clock.setTimer(
@@ -422,16 +422,16 @@ export class HeldDevices {
   }
 
   /** Switches between online and silent. The device stays connected, so no `online` or `offline` event is published. */
-  #change(held: HeldDevice, state: 'online' | 'silent'): void {
+  #setState(held: HeldDevice, state: 'online' | 'silent'): void {
     held.state = state;
     held.sinceMs = this.#context.clock.wallMs();
-    this.#claim(held);
+    this.#sendClaim(held);
   }
 
-  #claim(held: HeldDevice, extensionShare = claimExtensionShare): void {
+  #sendClaim(held: HeldDevice, extensionShare = claimExtensionShare): void {
     const { clock, self } = this.#context;
     held.version = this.versions.next(clock.wallMs());
-    held.session ||= held.version - (held.port.givesWay === true ? givesWayUs : 0);
+    held.session ||= held.version - (held.port.givesWay === true ? backdateUs : 0);
     held.connection ||= held.version;
     const { session, version, sinceMs, edge, port, onlineForMs } = held;
     if (onlineForMs !== undefined) held.renewAt = held.heardAt + extensionShare * onlineForMs;
@@ -457,7 +457,7 @@ export class HeldDevices {
 
   /** Sends a new claim, and publishes `online`. */
   #claimAndAnnounce(held: HeldDevice): void {
-    this.#claim(held);
+    this.#sendClaim(held);
     const { version, session, port, ref } = held;
     this.#announce(held, onlineTopic(ref), {
       remote: port.remote,

@@ -109,13 +109,13 @@ const recentMs = 60_000;
  * call that node.
  *
  * Latest values reach the record with a delay, so reads merge the record with the values that are still pending at the
- * holder or in a backup. The desired state module is loaded lazily, through `desiredGate`.
+ * holder or in a backup. The desired state module is loaded lazily, through `desiredLoader`.
  */
 export class NodeDevices implements Devices {
   readonly host: GatewayHost;
   /** Serves the queries of other nodes about this node's records. */
   readonly queries: SlotQueries;
-  readonly desiredGate: DesiredStateLoader;
+  readonly desiredLoader: DesiredStateLoader;
   readonly #sources: ListSources;
   readonly index: RecordIndex;
   readonly secrets: SecretChanges;
@@ -126,16 +126,16 @@ export class NodeDevices implements Devices {
   readonly #owner: DirectoryOwner;
   readonly #commands: ClusterCommands;
   readonly #watches = new Set<DeviceWatch>();
-  readonly #oldNodes: BusSubscription;
+  readonly #oldNodeSubscription: BusSubscription;
 
   constructor(context: DirectoryContext, deps: NodeDevicesDeps) {
     this.#context = context;
     this.#deps = deps;
-    this.desiredGate = new DesiredStateLoader(context, async () => {
+    this.desiredLoader = new DesiredStateLoader(context, async () => {
       const start = await deps.loadDesiredState();
       return () => start({ context, deps, owner: this.#owner, put: (name) => this.put(name) });
     });
-    this.#owner = new DirectoryOwner(context, deps, this.desiredGate);
+    this.#owner = new DirectoryOwner(context, deps, this.desiredLoader);
     this.queries = this.#owner.queries;
     this.#sources = { context, owners: this.#owner, holders: deps.holders };
     this.#registrations = new Registrations({ ...this.#sources, owners: this.#owner }, deps.findRegisteredMax);
@@ -146,7 +146,7 @@ export class NodeDevices implements Devices {
       visit: (node, visit) => deps.holders.visit(node, visit),
       findHolder: (name) => deps.holders.find(name),
       isKnown: async (name) =>
-        (await this.#record(name)).entry !== undefined || (await this.#activity(name)).values.length > 0,
+        (await this.#readRecord(name)).entry !== undefined || (await this.#readActivity(name)).values.length > 0,
     });
     this.#commands = new ClusterCommands(context, this.#owner, deps.holders, this.host.held);
     this.#owner.onDrop = (name, why) => this.host.held.reportDrop(name, why);
@@ -165,7 +165,7 @@ export class NodeDevices implements Devices {
     this.index = this.#owner.index;
     this.secrets = new SecretChanges({ ...deps, context, owners: this.#owner, held: this.host.held, register });
     this.#search = new DeviceSearch(context, deps);
-    this.#oldNodes = followOldNodes(context, this.host.held);
+    this.#oldNodeSubscription = followOldNodes(context, this.host.held);
   }
 
   /** The records that this node owns. */
@@ -180,16 +180,16 @@ export class NodeDevices implements Devices {
   }
 
   async want(target: string, values: WantedValues['values'], options: WantOptions = {}): Promise<WantedValues> {
-    return (await this.desiredGate.open()).setDesired(target, values, options);
+    return (await this.desiredLoader.open()).setDesired(target, values, options);
   }
 
   async unwant(target: string): Promise<boolean> {
-    return this.desiredGate.isOpen && (await this.desiredGate.open()).removeDesired(target);
+    return this.desiredLoader.isOpen && (await this.desiredLoader.open()).removeDesired(target);
   }
 
   /** Lists desired values. Without a target, it lists those for the products and labels of `tenant`. */
   async wanted(target?: string, tenant?: string): Promise<readonly WantedValues[]> {
-    return this.desiredGate.isOpen ? (await this.desiredGate.open()).list(target, tenant) : [];
+    return this.desiredLoader.isOpen ? (await this.desiredLoader.open()).list(target, tenant) : [];
   }
 
   /**
@@ -198,7 +198,7 @@ export class NodeDevices implements Devices {
    */
   async readDesiredForDevice(device: DeviceName): Promise<Pick<DeviceWanted, 'version' | 'values'>> {
     const { wanted } = await this.#owner.call(toName(device), 'get', { withWanted: true });
-    if (wanted === undefined && this.desiredGate.isOpen) throw desiredUnavailableError();
+    if (wanted === undefined && this.desiredLoader.isOpen) throw desiredUnavailableError();
     return { version: wanted?.version ?? 0, values: wanted?.values ?? {} };
   }
 
@@ -236,21 +236,23 @@ export class NodeDevices implements Devices {
     return new DeviceWatch(this.#context, this.#owner, options, this.#watches);
   }
 
-  async put(device: DeviceName, given: DeviceEntry = {}): Promise<'added' | 'changed' | 'unchanged'> {
+  async put(device: DeviceName, change: DeviceEntry = {}): Promise<'added' | 'changed' | 'unchanged'> {
     const name = toName(device);
-    const entry = await this.#toChange(name, given);
+    const entry = await this.#toChange(name, change);
     const result = await this.#registrations.put(name, { entry, bySelf: false });
     if (result !== 'full') return result;
     this.#context.count('refused');
     throw new ClusterError('overloaded', `the device is not added: ${tenantFullMessage}`, { ran: false });
   }
 
-  async tryPut(device: DeviceName, given: DeviceEntry = {}): Promise<DevicePutTrial> {
+  async tryPut(device: DeviceName, change: DeviceEntry = {}): Promise<DevicePutTrial> {
     const name = toName(device);
-    const entry = await this.#toChange(name, given);
+    const entry = await this.#toChange(name, change);
     const dryRun = await this.#owner.call(name, 'tryPut', entry);
-    const room = dryRun.result === 'added' ? await this.#registrations.findCapacity(name) : undefined;
-    if (room === undefined || room > 0) return room === undefined ? dryRun : { ...dryRun, room };
+    const quotaLeft = dryRun.result === 'added' ? await this.#registrations.findCapacity(name) : undefined;
+    if (quotaLeft === undefined || quotaLeft > 0) {
+      return quotaLeft === undefined ? dryRun : { ...dryRun, room: quotaLeft };
+    }
     throw new ClusterError('overloaded', `the device is not added: ${tenantFullMessage}`, { ran: false });
   }
 
@@ -267,7 +269,7 @@ export class NodeDevices implements Devices {
 
   async kick(device: DeviceName): Promise<boolean> {
     const name = toName(device);
-    const { claim } = await this.#record(name);
+    const { claim } = await this.#readRecord(name);
     if (claim?.session === undefined) return false;
     if (claim.edge !== undefined) {
       throw new ClusterError('rejected', `device ${name} is behind edge ${claim.edge}: kick it there`);
@@ -329,7 +331,7 @@ export class NodeDevices implements Devices {
    * value is the tuple `[name, timeMs, value, isPartial, order, replaced]`.
    */
   async readOrdered(device: DeviceName): Promise<OrderedValues> {
-    const values = (await this.#activity(toName(device))).values.filter(([, , value]) => value !== undefined);
+    const values = (await this.#readActivity(toName(device))).values.filter(([, , value]) => value !== undefined);
     return {
       properties: Object.fromEntries(values.map(([name, , value]) => [name, value])),
       timesMs: Object.fromEntries(values.map(([name, timeMs]) => [name, timeMs])),
@@ -347,7 +349,7 @@ export class NodeDevices implements Devices {
     name: string,
     change: (latest: readonly LastValue[]) => Promise<readonly LastValue[]>,
   ): Promise<void> {
-    const values = await change((await this.#activity(name)).values);
+    const values = await change((await this.#readActivity(name)).values);
     if (values.length > 0) {
       await this.#owner.call(name, 'tell', [{ name, claim: undefined, activity: { values, log: [] } }]);
     }
@@ -358,7 +360,7 @@ export class NodeDevices implements Devices {
   }
 
   async log(device: DeviceName): Promise<readonly DeviceLogEntry[]> {
-    const { log } = await this.#activity(toName(device));
+    const { log } = await this.#readActivity(toName(device));
     return log.map(([, timeMs, node, kind, text]) => ({ timeMs, node, kind, text }));
   }
 
@@ -371,7 +373,7 @@ export class NodeDevices implements Devices {
       return this.host.login(device, (secrets) => verify(secrets, this.#context.clock.wallMs()));
     }
     if (secret === undefined) return this.host.identify(device);
-    return this.host.login(device, ({ password }) => this.#isSame(password, secret));
+    return this.host.login(device, ({ password }) => this.#isSameSecret(password, secret));
   }
 
   /** Handles a protocol's directory lookup. Rejects if records are unreachable. */
@@ -390,7 +392,7 @@ export class NodeDevices implements Devices {
     const name = findName(user);
     if (name === undefined) return { kind: 'refused', reason: 'not-authorized' };
     const secret = bytesToText(password);
-    const { verdict, proof } = await this.#prove(nameToRef(name), 'password', secret);
+    const { verdict, proof } = await this.#checkSecret(nameToRef(name), 'password', secret);
     return verdict === 'admitted' ? toAdmission(name, proof, secret) : { kind: 'refused', reason: verdict };
   }
 
@@ -410,16 +412,16 @@ export class NodeDevices implements Devices {
   /** Triggers reconciliation, because records and events may have been lost, or a partition may have healed. */
   onMembersChanged(): void {
     this.#owner.onMembersChanged();
-    this.desiredGate.onMembersChanged();
+    this.desiredLoader.onMembersChanged();
     this.host.held.onMembersChanged();
     this.host.held.outbox.backups?.onMembersChanged();
     for (const watch of this.#watches) watch.compareSoon();
   }
 
   async stop(): Promise<void> {
-    this.#oldNodes.stop();
+    this.#oldNodeSubscription.stop();
     this.host.overlaps.stop();
-    this.desiredGate.stop();
+    this.desiredLoader.stop();
     const { held } = this.host;
     const { backups } = held.outbox;
     await Promise.all([held.stop(), backups?.held.storeAll()]);
@@ -444,7 +446,7 @@ export class NodeDevices implements Devices {
       for (const one of found) this.host.log(one, 'refused', `another device has the same ${tokenSecret}`);
       return { kind: 'refused', reason: 'not-authorized' };
     }
-    const { verdict, proof } = await this.#prove(device, tokenSecret, token);
+    const { verdict, proof } = await this.#checkSecret(device, tokenSecret, token);
     if (verdict !== 'admitted') return { kind: 'refused', reason: verdict };
     const user = refToName(device);
     // Require a proof that the token has matched, because a product that accepts unknown devices would also admit a
@@ -455,23 +457,23 @@ export class NodeDevices implements Devices {
   }
 
   /** Validates a change of an entry, and converts it to its stored form. */
-  async #toChange(name: string, given: DeviceEntry): Promise<DeviceEntry> {
-    checkEntry(name, given);
-    const { displayName, ...entry } = given;
+  async #toChange(name: string, change: DeviceEntry): Promise<DeviceEntry> {
+    checkEntry(name, change);
+    const { displayName, ...entry } = change;
     const product = this.#context.products.find(nameToRef(name).product)?.model;
     if (entry.settings !== undefined) entry.settings = checkSettings(product, entry.settings);
     if (displayName === undefined) return entry;
-    const label = toNameLabel((await this.#record(name)).entry?.labels);
+    const label = toNameLabel((await this.#readRecord(name)).entry?.labels);
     return { ...entry, labels: { ...entry.labels, [label]: displayName } };
   }
 
-  async #prove(
+  async #checkSecret(
     device: DeviceRef,
     secretName: string,
-    given: string,
+    secret: string,
   ): Promise<{ verdict: DeviceVerdict; proof: Proof | undefined }> {
     let proof: Proof | undefined;
-    const verdict = await this.host.login(device, (secrets) => this.#isSame(secrets[secretName], given), {
+    const verdict = await this.host.login(device, (secrets) => this.#isSameSecret(secrets[secretName], secret), {
       secretName,
       onProof: (found) => void (proof = found),
     });
@@ -482,15 +484,15 @@ export class NodeDevices implements Devices {
    * Compares secrets in a time that depends only on the given string, so that it does not reveal the length of the
    * stored secret.
    */
-  #isSame(stored: string | undefined, given: string): boolean {
+  #isSameSecret(stored: string | undefined, presented: string): boolean {
     const { secrets } = this.#deps;
     if (stored === undefined) return false;
-    const [expected, sent] = [textToBytes(stored), textToBytes(given)];
-    const isAsLong = expected.length === sent.length;
-    return secrets.isEqual(isAsLong ? expected : sent, sent) && isAsLong;
+    const [expected, sent] = [textToBytes(stored), textToBytes(presented)];
+    const hasSameLength = expected.length === sent.length;
+    return secrets.isEqual(hasSameLength ? expected : sent, sent) && hasSameLength;
   }
 
-  async #record(name: string): Promise<DeviceRecord> {
+  async #readRecord(name: string): Promise<DeviceRecord> {
     return (await this.#owner.call(name, 'get', {})).record;
   }
 
@@ -499,31 +501,31 @@ export class NodeDevices implements Devices {
    * or a backup if the holder is gone. The record is read again afterwards, because both forget values once they are
    * stored in it.
    */
-  async #activity(name: string): Promise<Activity> {
+  async #readActivity(name: string): Promise<Activity> {
     const { holders, wire } = this.#deps;
     const { outbox } = this.host.held;
-    const record = await this.#record(name);
+    const record = await this.#readRecord(name);
     const { claim } = record;
-    const ofBackups = this.#isSettled(claim) ? undefined : outbox.backups?.findActivity(name, record);
+    const backupActivity = this.#holderHasAllValues(claim) ? undefined : outbox.backups?.findActivity(name, record);
     const node = claim?.session === undefined ? await holders.find(name) : claim.node;
     let unsent = outbox.activityOf(name);
     // `isOld` marks a node of an earlier release, which cannot be queried.
     if (node !== undefined && claim?.isOld !== true) {
       const newest = await holders.activity(node, name).catch((error: unknown) => {
         reportRetry(this.#context, error);
-        return ofBackups ?? outbox.backups?.findActivity(name, record, node) ?? noActivity;
+        return backupActivity ?? outbox.backups?.findActivity(name, record, node) ?? noActivity;
       });
       unsent = mergeActivity(unsent, newest);
     }
-    if (ofBackups !== undefined) unsent = mergeActivity(await ofBackups, unsent);
-    return mergeActivity(wire.activityOf(await this.#record(name)), unsent);
+    if (backupActivity !== undefined) unsent = mergeActivity(await backupActivity, unsent);
+    return mergeActivity(wire.activityOf(await this.#readRecord(name)), unsent);
   }
 
   /**
    * True if the node of the claim has all values that are missing from the record. No backup is then queried as long as
    * that node responds.
    */
-  #isSettled(claim: DeviceRecord['claim']): boolean {
+  #holderHasAllValues(claim: DeviceRecord['claim']): boolean {
     const { members, clock } = this.#context;
     if (claim?.session === undefined || members.get(claim.node) !== claim.epoch) return false;
     // Use the session, which is the connection time in microseconds, because `sinceMs` does not change when a device

@@ -8,7 +8,7 @@ import type { DirectoryContext } from './directory-context.js';
 export const notedHeader = 'scalebus-noted';
 
 /** A command as it was issued. */
-export interface GivenCommand {
+export interface IssuedCommand {
   readonly name: string;
   readonly input: unknown;
   /** The account that issued the command, unless a program did. */
@@ -26,7 +26,7 @@ export interface GivenCommand {
 export function beginNote(
   { notes, clock }: Pick<DirectoryContext, 'notes' | 'clock'>,
   device: string,
-  { name, ...given }: GivenCommand,
+  { name, ...details }: IssuedCommand,
 ): ((outcome: DeviceCommandOutcome) => void) | undefined {
   if (!notes.isOn) return undefined;
   const { product, id } = nameToRef(device);
@@ -34,9 +34,9 @@ export function beginNote(
   const timeMs = clock.wallMs();
   const tenant = findTenant(product);
   return (outcome) => {
-    const words = tenant !== undefined &&
+    const tenantMessage = tenant !== undefined &&
       outcome.status === 'failed' && { message: stripTenantPrefixes(tenant, outcome.message) };
-    const value = withoutUndefined({ ...given, ...outcome, ...words });
+    const value = withoutUndefined({ ...details, ...outcome, ...tenantMessage });
     void notes.add({ kind: 'command', product, device: id, timeMs, name, value });
   };
 }

@@ -134,9 +134,9 @@ export class OwnedRecords {
     for (const { name } of updates) this.names.add(slot, name);
     for (const update of updates) this.onWrite(update);
     // Measure the sizes before and after, because a failing write may or may not have changed the records.
-    this.#count(slot, updates, -1);
+    this.#accountSizes(slot, updates, -1);
     const writing = this.role.writeSlot(slot, changes);
-    this.#count(slot, updates, 1);
+    this.#accountSizes(slot, updates, 1);
     await writing;
     await context.throttle.awaitTurn(updates.length / 2);
     for (const { name, before, after } of revised) {
@@ -161,15 +161,17 @@ export class OwnedRecords {
     const { device: name } = event;
     announce(this.#context, stateTopic(nameToRef(name)), name, event);
     const tenant = findTenant(name);
-    const own = tenant === undefined ? undefined : findOwnRow(event, tenant);
-    if (own !== undefined) announce(this.#context, busRootOf(tenant) + stateTopic(nameToRef(own.device)), name, own);
+    const tenantEvent = tenant === undefined ? undefined : findOwnRow(event, tenant);
+    if (tenantEvent !== undefined) {
+      announce(this.#context, busRootOf(tenant) + stateTopic(nameToRef(tenantEvent.device)), name, tenantEvent);
+    }
   }
 
   #sizeOf(name: string): number {
     return this.role.owns(name) ? (this.role.read(name)?.length ?? 0) : 0;
   }
 
-  #count(slot: number, updates: readonly RecordUpdate[], sign: 1 | -1): void {
+  #accountSizes(slot: number, updates: readonly RecordUpdate[], sign: 1 | -1): void {
     for (const { name } of updates) this.#usage.records.add(slot, findTenant(name), sign * this.#sizeOf(name));
   }
 

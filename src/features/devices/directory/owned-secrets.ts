@@ -69,13 +69,13 @@ export class OwnedSecrets implements SecretHolder {
       this.#converted.add(slot);
       let isDone = false;
       try {
-        isDone = (await this.#findOld(slot, key)).length === 0;
+        isDone = (await this.#findUnconverted(slot, key)).length === 0;
       } finally {
         if (!isDone) this.#converted.delete(slot);
       }
       if (isDone) continue;
       // Notify the converter that there are values left to re-encrypt.
-      this.#keys.oldValues.tell();
+      this.#keys.oldValueListeners.tell();
       return false;
     }
     return this.#listUnconvertedSlots().length === 0;
@@ -87,11 +87,11 @@ export class OwnedSecrets implements SecretHolder {
     // An unreadable record must not prevent the others from being encrypted.
     const errors: unknown[] = [];
     await forEachConcurrently(this.#listUnconvertedSlots(), 32, async (slot) => {
-      const names = await this.#findOld(slot, key);
+      const names = await this.#findUnconverted(slot, key);
       while (names.length > 0) {
-        const some = names.splice(-recordsPerWrite);
-        await this.#context.throttle.awaitTurn(some.length);
-        const changes = some.flatMap((name) => this.#toChange(name, key, errors));
+        const batch = names.splice(-recordsPerWrite);
+        await this.#context.throttle.awaitTurn(batch.length);
+        const changes = batch.flatMap((name) => this.#toChange(name, key, errors));
         if (changes.length === 0) continue;
         hasWritten = true;
         await this.#records.role.writeSlot(slot, changes);
@@ -105,7 +105,7 @@ export class OwnedSecrets implements SecretHolder {
     return [...this.#records.role.owned()].filter((slot) => !this.#converted.has(slot));
   }
 
-  async #findOld(slot: number, key: string): Promise<string[]> {
+  async #findUnconverted(slot: number, key: string): Promise<string[]> {
     const names: string[] = [];
     await this.#context.throttle.awaitTurn(0.5);
     await this.#records.walk(slot, (name, { hasEntry }) => {

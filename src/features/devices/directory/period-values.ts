@@ -33,7 +33,7 @@ function addTo(total: Total | undefined, value: unknown): Total {
   if (isNumber(value)) return { kind: 'numbers', sum: value, count: 1 };
   // A single `null` from a sensor must not discard the means of its fields.
   if (value === null && total !== undefined && total.kind !== 'other') return total;
-  if (!hasFields(value) && !isChannels(value)) return { kind: 'other', value };
+  if (!hasFields(value) && !isNumberList(value)) return { kind: 'other', value };
   const kind = Array.isArray(value) ? 'list' : 'object';
   const inner = total?.kind === kind ? total.inner : new PeriodValues();
   inner.add(value);
@@ -48,7 +48,7 @@ function isNumber(value: unknown): value is number {
  * True for a short list of numbers, which is averaged by position. In other lists, such as the rows of a table,
  * positions have no fixed meaning.
  */
-function isChannels(value: unknown): value is readonly unknown[] {
+function isNumberList(value: unknown): value is readonly unknown[] {
   return isShortList(value) && value.length > 0 && value.every((item) => typeof item === 'number' || item === null);
 }
 

@@ -7,8 +7,8 @@ type Refusal = NonNullable<DeviceInfo['refused']>;
 
 /** How long a refusal is shown. A persistent error causes another refusal within this time. */
 const shownMs = 3_600_000;
-const knownMax = 5000;
-const unknownMax = 1000;
+const withRecordMax = 5000;
+const withoutRecordMax = 1000;
 
 /**
  * The last refused login or message of each device whose record this node owns, which `devices.get` and `devices.list`
@@ -16,12 +16,12 @@ const unknownMax = 1000;
  */
 export class RecentRefusals {
   readonly #clock: Pick<Clock, 'wallMs'>;
-  readonly #known = new BoundedMap<string, Refusal>(knownMax);
+  readonly #withRecord = new BoundedMap<string, Refusal>(withRecordMax);
   /**
    * Refusals of names without a record. They are separate, so that an unauthenticated client cannot evict the refusals
    * of real devices.
    */
-  readonly #unknown = new BoundedMap<string, Refusal>(unknownMax);
+  readonly #withoutRecord = new BoundedMap<string, Refusal>(withoutRecordMax);
 
   constructor(clock: Pick<Clock, 'wallMs'>) {
     this.#clock = clock;
@@ -35,20 +35,22 @@ export class RecentRefusals {
     const line = log.findLast((one) => one[3] === 'refused' || one[3] === 'unreadable');
     if (line === undefined) return;
     this.delete(name);
-    (hasRecord ? this.#known : this.#unknown).set(name, { timeMs: line[1], why: line[4] });
+    (hasRecord ? this.#withRecord : this.#withoutRecord).set(name, { timeMs: line[1], why: line[4] });
   }
 
   find(name: string): Refusal | undefined {
-    const found = this.#known.get(name) ?? this.#unknown.get(name);
+    const found = this.#withRecord.get(name) ?? this.#withoutRecord.get(name);
     return found !== undefined && this.#clock.wallMs() - found.timeMs < shownMs ? found : undefined;
   }
 
   delete(name: string): void {
-    this.#known.delete(name);
-    this.#unknown.delete(name);
+    this.#withRecord.delete(name);
+    this.#withoutRecord.delete(name);
   }
 
   listNames(): readonly string[] {
-    return [...this.#known, ...this.#unknown].map(([name]) => name).filter((name) => this.find(name) !== undefined);
+    return [...this.#withRecord, ...this.#withoutRecord]
+      .map(([name]) => name)
+      .filter((name) => this.find(name) !== undefined);
   }
 }

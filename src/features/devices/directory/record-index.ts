@@ -53,10 +53,10 @@ export class RecordIndex {
   readonly #records: OwnedRecords;
   /** Device names by key. A name may be stale, so each is checked against its record. */
   readonly #names = new Map<string, readonly string[]>();
-  /** The scan of each slot that was started. `#walked` has the slots whose scan has finished. */
-  readonly #walks = new Map<number, Promise<void>>();
-  readonly #walked = new Set<number>();
-  #changes = 0;
+  /** The scan of each slot that was started. `#scannedSlots` has the slots whose scan has finished. */
+  readonly #scans = new Map<number, Promise<void>>();
+  readonly #scannedSlots = new Set<number>();
+  #changesSinceReset = 0;
 
   constructor(context: DirectoryContext, secrets: Secrets, records: OwnedRecords) {
     this.#context = context;
@@ -67,30 +67,30 @@ export class RecordIndex {
 
   /** Invalidates the index of a slot whose records have been loaded or replaced. */
   onLoaded(slot: number): void {
-    this.#walks.delete(slot);
-    this.#walked.delete(slot);
+    this.#scans.delete(slot);
+    this.#scannedSlots.delete(slot);
   }
 
   /** Finds the records with these keys. Rejects with `unavailable` if a slot moves in the meantime. */
   async find(keys: readonly string[]): Promise<IndexResult> {
     const { role } = this.#records;
-    const open = [...role.owned()].filter((slot) => !this.#walked.has(slot));
-    await forEachConcurrently(open, 32, (slot) => this.#walk(slot));
+    const unscanned = [...role.owned()].filter((slot) => !this.#scannedSlots.has(slot));
+    await forEachConcurrently(unscanned, 32, (slot) => this.#ensureScanned(slot));
     const hits = keys.flatMap((key) => (this.#names.get(key) ?? []).flatMap((name) => this.#check(key, name)));
-    return { hits, slots: [...role.owned()].filter((slot) => this.#walked.has(slot)).length };
+    return { hits, slots: [...role.owned()].filter((slot) => this.#scannedSlots.has(slot)).length };
   }
 
   /** Indexes a changed record. Old keys are not removed here, because the write may fail. */
   #onWrite({ name, before, after }: RecordUpdate): void {
     const hasOtherKeys = before.entry !== after.entry || before.claim?.via !== after.claim?.via;
     // Without any scan, the index has not been built and needs no updates.
-    if (this.#walks.size === 0 || !hasOtherKeys) return;
+    if (this.#scans.size === 0 || !hasOtherKeys) return;
     this.#add(name, after);
-    this.#changes += 1;
+    this.#changesSinceReset += 1;
     // Stale keys accumulate, so the index is reset when they could make up half of it.
-    if (this.#changes < Math.max(changesMin, this.#names.size / 2)) return;
-    this.#changes = 0;
-    for (const all of [this.#names, this.#walks, this.#walked]) all.clear();
+    if (this.#changesSinceReset < Math.max(changesMin, this.#names.size / 2)) return;
+    this.#changesSinceReset = 0;
+    for (const all of [this.#names, this.#scans, this.#scannedSlots]) all.clear();
   }
 
   #check(key: string, name: string): readonly IndexHit[] {
@@ -100,14 +100,14 @@ export class RecordIndex {
     return isEntered === undefined ? [] : [{ key, name, isEntered, revision: record.revision }];
   }
 
-  async #walk(slot: number): Promise<void> {
-    const walk = this.#walks.get(slot) ?? this.#addAll(slot);
-    this.#walks.set(slot, walk);
+  async #ensureScanned(slot: number): Promise<void> {
+    const walk = this.#scans.get(slot) ?? this.#addAll(slot);
+    this.#scans.set(slot, walk);
     try {
       await walk;
-      if (this.#walks.get(slot) === walk) this.#walked.add(slot);
+      if (this.#scans.get(slot) === walk) this.#scannedSlots.add(slot);
     } catch (error) {
-      if (this.#walks.get(slot) === walk) this.#walks.delete(slot);
+      if (this.#scans.get(slot) === walk) this.#scans.delete(slot);
       throw error;
     }
   }

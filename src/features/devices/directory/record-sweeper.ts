@@ -50,7 +50,7 @@ export class RecordSweeper {
   readonly #context: DirectoryContext;
   readonly #records: OwnedRecords;
   readonly #handlers: SweepHandlers;
-  readonly #rounds: Rounds;
+  readonly #sweepLoop: Rounds;
   readonly #loadedAt = new Map<number, number>();
   /** The hash of each current member, as it appears in the headers of records. */
   #live: ReadonlySet<number> = new Set();
@@ -66,7 +66,7 @@ export class RecordSweeper {
     this.#context = context;
     this.#records = records;
     this.#handlers = handlers;
-    this.#rounds = new Rounds(context, claimGraceMs / 2, () => this.#sweepAll());
+    this.#sweepLoop = new Rounds(context, claimGraceMs / 2, () => this.#sweepAll());
   }
 
   onMembersChanged(): void {
@@ -84,7 +84,7 @@ export class RecordSweeper {
   }
 
   restart(): void {
-    this.#rounds.restart();
+    this.#sweepLoop.restart();
   }
 
   onLoaded(slot: number): void {
@@ -93,7 +93,7 @@ export class RecordSweeper {
   }
 
   stop(): void {
-    this.#rounds.stop();
+    this.#sweepLoop.stop();
   }
 
   #sweepAll(): Promise<void> {
@@ -105,13 +105,13 @@ export class RecordSweeper {
     await throttle.awaitTurn(slotCost);
     this.#records.recount(slot);
     const lost: string[] = [];
-    const old: string[] = [];
+    const unused: string[] = [];
     // `cautiousMs` is the wall time minus the uncertainty of the clock.
-    const oldS = cautiousMs(clock) / 1000 - forgetS;
+    const unusedBeforeS = cautiousMs(clock) / 1000 - forgetS;
     await this.#records.walk(slot, (name, head) => {
       if (head.hasKept) this.#handlers.onQueuedCommands(name);
       if (head.holder !== 0 && !this.#live.has(head.holder)) lost.push(name);
-      else if (isUnused(head, oldS)) old.push(name);
+      else if (isUnused(head, unusedBeforeS)) unused.push(name);
     });
     if (lost.length > 0 && clock.now() < Math.max(this.#pausedUntil, (this.#loadedAt.get(slot) ?? 0) + claimGraceMs)) {
       return this.restart();
@@ -119,12 +119,12 @@ export class RecordSweeper {
     while (lost.length > 0) {
       const names = lost.splice(-lostPerWrite);
       await throttle.awaitTurn(lostDeviceCost * names.length);
-      await this.#records.write(names.flatMap((name) => this.#lose(name)));
+      await this.#records.write(names.flatMap((name) => this.#markNodeLost(name)));
     }
-    for (const name of old) await throttle.awaitTurn(forgetCost).then(() => this.#forget(name, oldS));
+    for (const name of unused) await throttle.awaitTurn(forgetCost).then(() => this.#forget(name, unusedBeforeS));
   }
 
-  #lose(name: string): readonly RecordUpdate[] {
+  #markNodeLost(name: string): readonly RecordUpdate[] {
     const { members, clock, count } = this.#context;
     const { wire } = this.#records;
     const before = this.#records.read(name);
@@ -144,16 +144,16 @@ export class RecordSweeper {
     return [{ name, before, after: { ...before, claim, activity: wire.encode({ values, log: addLine(log, line) }) } }];
   }
 
-  #forget(name: string, oldS: number): void {
+  #forget(name: string, unusedBeforeS: number): void {
     const { role } = this.#records;
     const bytes = role.read(name);
-    if (bytes === undefined || !isUnused(readHead(bytes), oldS)) return;
+    if (bytes === undefined || !isUnused(readHead(bytes), unusedBeforeS)) return;
     this.#context.count('forgotten');
     this.#records.names.forget(role.slotOf(name));
     role.write(name, undefined).catch((error: unknown) => reportRetry(this.#context, error));
   }
 }
 
-function isUnused({ holder, hasEntry, hasKept, changedS }: RecordHead, oldS: number): boolean {
-  return holder === 0 && !hasEntry && !hasKept && changedS < oldS;
+function isUnused({ holder, hasEntry, hasKept, changedS }: RecordHead, unusedBeforeS: number): boolean {
+  return holder === 0 && !hasEntry && !hasKept && changedS < unusedBeforeS;
 }

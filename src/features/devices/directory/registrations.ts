@@ -49,11 +49,11 @@ export class Registrations {
    * Writes an entry. Resolves with `full` if the device is new and its tenant is at the limit. Rejects if records are
    * unreachable.
    */
-  async put(name: string, given: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1] | 'full'> {
+  async put(name: string, request: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1] | 'full'> {
     const { owners } = this.#sources;
     const tenant = findTenant(name);
     // The secrets of a tenant travel under marked names, so that a node without tenant support ignores them.
-    const input = tenant === undefined ? given : { ...given, entry: markEntry(given.entry, 'change') };
+    const input = tenant === undefined ? request : { ...request, entry: markEntry(request.entry, 'change') };
     const max = tenant === undefined ? undefined : this.#findMax(tenant);
     if (tenant === undefined || max === undefined) return owners.call(name, 'put', input);
     const { record } = await owners.call(name, 'get', {});

@@ -14,7 +14,7 @@ import { isNoteName } from '../machine/secret-notes.js';
 export const sealedMark = '\0';
 
 /** Prefix of a plain value under a marked name, in the position where an encrypted value has its key id. */
-const unsealed = 'unsealed:';
+const plainPrefix = 'unsealed:';
 
 /** The names of the secrets of a stored entry. */
 export function secretNamesOf(secrets: Readonly<Record<string, string>>): readonly string[] {
@@ -31,7 +31,9 @@ export function openEntry(keys: DataKeys, device: string, entry: DeviceEntry): D
     .filter(([name]) => name.startsWith(sealedMark))
     .map(([name, value]) => [
       name.slice(1),
-      value.startsWith(unsealed) ? value.slice(unsealed.length) : keys.open(value, placeOf(device, name.slice(1))),
+      value.startsWith(plainPrefix)
+        ? value.slice(plainPrefix.length)
+        : keys.open(value, placeOf(device, name.slice(1))),
     ]);
   // If a secret has both a plain and an encrypted value, the plain one is newer: an older node has written it.
   return { ...entry, secrets: Object.fromEntries([...opened, ...plain]) };
@@ -54,10 +56,10 @@ export function sealEntry(keys: DataKeys, key: string, device: string, entry: De
  */
 export function markEntry(entry: DeviceEntry, what: 'entry' | 'change'): DeviceEntry {
   if (entry.secrets === undefined) return entry;
-  const given = Object.entries(entry.secrets);
+  const plainSecrets = Object.entries(entry.secrets);
   // An empty string removes a secret.
-  const marked = given.map(([name, value]) => [sealedMark + name, value === '' ? '' : unsealed + value]);
-  const removed = what === 'change' ? given.map(([name]) => [name, '']) : [];
+  const marked = plainSecrets.map(([name, value]) => [sealedMark + name, value === '' ? '' : plainPrefix + value]);
+  const removed = what === 'change' ? plainSecrets.map(([name]) => [name, '']) : [];
   return { ...entry, secrets: Object.fromEntries([...marked, ...removed]) };
 }
 
@@ -65,13 +67,13 @@ export function markEntry(entry: DeviceEntry, what: 'entry' | 'change'): DeviceE
 export function unmarkChange(change: DeviceEntry): DeviceEntry {
   const marked = Object.entries(change.secrets ?? {}).filter(([name]) => name.startsWith(sealedMark));
   if (marked.length === 0) return change;
-  const given = marked.map(([name, value]) => [name.slice(1), value.slice(unsealed.length)]);
-  return { ...change, secrets: Object.fromEntries(given) };
+  const plainSecrets = marked.map(([name, value]) => [name.slice(1), value.slice(plainPrefix.length)]);
+  return { ...change, secrets: Object.fromEntries(plainSecrets) };
 }
 
 /** Checks whether a stored entry has an unencrypted secret. */
 export function hasPlainSecret({ secrets = {} }: DeviceEntry): boolean {
-  return Object.entries(secrets).some(([name, value]) => !name.startsWith(sealedMark) || value.startsWith(unsealed));
+  return Object.entries(secrets).some(([name, value]) => !name.startsWith(sealedMark) || value.startsWith(plainPrefix));
 }
 
 /** Checks whether every secret of a stored entry is encrypted with this key. */

@@ -30,14 +30,19 @@ export class SlotQueries {
   readonly #records: OwnedRecords;
   readonly #throttle: TurnBudget;
   /** Shows whether this node has read the desired values yet, which a filter by `wanted` needs. */
-  readonly #desiredGate: DesiredStateLoader;
+  readonly #desiredLoader: DesiredStateLoader;
   readonly #refusals: RecentRefusals;
   /** Running total of scanned names, used to enforce `visitedMax`. */
   #scanned = 0;
 
-  constructor(records: OwnedRecords, throttle: TurnBudget, desiredGate: DesiredStateLoader, refusals: RecentRefusals) {
+  constructor(
+    records: OwnedRecords,
+    throttle: TurnBudget,
+    desiredLoader: DesiredStateLoader,
+    refusals: RecentRefusals,
+  ) {
     this.#refusals = refusals;
-    this.#desiredGate = desiredGate;
+    this.#desiredLoader = desiredLoader;
     this.#records = records;
     this.#throttle = throttle;
   }
@@ -98,7 +103,7 @@ export class SlotQueries {
   }
 
   async listOwned({ query, after, limit }: NodeCalls['list'][0]): Promise<NodeCalls['list'][1]> {
-    if (this.#desiredGate.isBehind) await this.#awaitDesiredState(query);
+    if (this.#desiredLoader.isBehind) await this.#awaitDesiredState(query);
     const { role, reviewer } = this.#records;
     // Without a reviewer, which computes desired state, the cluster has no desired values, so no device matches.
     if (query.wanted !== undefined && reviewer === undefined) return { slots: this.#servedSlots(), items: [] };
@@ -136,9 +141,9 @@ export class SlotQueries {
     const endAt = this.#scanned + visitedMax;
     for (const slot of this.#servedSlots()) {
       if (this.#scanned >= endAt) break;
-      const own = await this.count(slot, query, sieve);
+      const slotCounts = await this.count(slot, query, sieve);
       slots.push(slot);
-      if (Object.values(own).some((count) => count > 0)) counts.push([slot, own]);
+      if (Object.values(slotCounts).some((count) => count > 0)) counts.push([slot, slotCounts]);
     }
     return { slots, counts };
   }
@@ -149,13 +154,13 @@ export class SlotQueries {
    */
   async states(
     slot: number,
-    { filter, after, digest: known }: OwnerCalls['states'][0],
+    { filter, after, digest: watcherDigest }: OwnerCalls['states'][0],
   ): Promise<OwnerCalls['states'][1]> {
     let digest = 0;
     await this.#records.walk(slot, (_name, { revision }) => {
       digest += revision;
     });
-    if (digest === known) return { digest };
+    if (digest === watcherDigest) return { digest };
     const states: StateEvent[] = [];
     await this.#select(slot, new RecordSieve(filter), after, (state) => states.push(state) < statesPerPage);
     return { digest, states };
@@ -207,8 +212,8 @@ export class SlotQueries {
   }
 
   async #awaitDesiredState({ wanted }: ScopedQuery): Promise<void> {
-    await this.#desiredGate.starting;
-    if (wanted !== undefined && this.#desiredGate.isBehind) throw desiredUnavailableError();
+    await this.#desiredLoader.starting;
+    if (wanted !== undefined && this.#desiredLoader.isBehind) throw desiredUnavailableError();
   }
 
   #servedSlots(): readonly number[] {
@@ -230,15 +235,15 @@ export class SlotQueries {
     }
   }
 
-  /** Passes the matching devices to `take` in name order, until it returns false. */
+  /** Passes the matching devices to `onMatch` in name order, until it returns false. */
   async #select(
     slot: number,
     sieve: RecordSieve,
     after: string,
-    take: (state: StateEvent, record: DeviceRecord) => boolean,
+    onMatch: (state: StateEvent, record: DeviceRecord) => boolean,
   ): Promise<void> {
     const { query } = sieve;
-    if (this.#desiredGate.isBehind) await this.#awaitDesiredState(query);
+    if (this.#desiredLoader.isBehind) await this.#awaitDesiredState(query);
     const isCurrent = query.wanted !== undefined && this.#records.reviewer?.isCurrent(slot) !== false;
     const names: string[] = [];
     const visit = (name: string, value: ValuePlace): boolean => {
@@ -259,7 +264,7 @@ export class SlotQueries {
       const record = this.#records.read(name);
       if (record.entry === undefined && record.claim === undefined) continue;
       const state = this.#findState(query, name, record);
-      if (state !== undefined && !take(state, record)) return;
+      if (state !== undefined && !onMatch(state, record)) return;
     }
   }
 }

@@ -33,7 +33,7 @@ import { devicesPerTurn } from './directory-budget.js';
 import type { ValueBackups } from './backups/value-backups.js';
 
 /** The updates of one device that the owner of its record has not confirmed yet. */
-interface Unsent extends Weighed {
+interface PendingUpdates extends Weighed {
   /**
    * A time in microseconds at which the device of these updates existed. If the device is removed later, the updates
    * are invalid, even if its name is reused.
@@ -63,7 +63,7 @@ interface Unsent extends Weighed {
 
 /** A device that reconnects within this time is never reported offline. */
 const reconnectMs = 1000;
-const activityMs = 1000;
+const activityDelayMs = 1000;
 /**
  * Interval between batches of up to 250 devices, so a node stores the values of 1,000 devices per second. Readers fetch
  * newer values from the node itself.
@@ -92,8 +92,8 @@ export interface OutboxHandlers {
  * group of records with one owner), and retried until the owner confirms them.
  *
  * When an entry is sent depends on what has changed:
- * - A claim is sent immediately, unless the device may reconnect. Then it waits in `#leaving`.
- * - Values and log lines wait in `#active` for at least `activityMs`, so that many reports share one write.
+ * - A claim is sent immediately, unless the device may reconnect. Then it waits in `#awaitingReconnect`.
+ * - Values and log lines wait in `#awaitingActivityWrite` for at least `activityDelayMs`, so that many reports share one write.
  * - Values that a backup on another node holds wait longer, in `#deferred`.
  *
  * Invariants:
@@ -108,13 +108,13 @@ export class UpdateOutbox {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #handlers: OutboxHandlers;
-  readonly #unsent = new SplitMap<string, Unsent>(hashText);
+  readonly #unsent = new SplitMap<string, PendingUpdates>(hashText);
   /** The keys of `#unsent`, grouped by slot. */
   readonly #bySlot = new Map<number, Set<string>>();
   /** The names that are due, by slot. A slot is in this map exactly while its send loop runs. */
   readonly #due = new Map<number, Set<string>>();
-  readonly #leaving: DelayedNames;
-  readonly #active: DelayedNames;
+  readonly #awaitingReconnect: DelayedNames;
+  readonly #awaitingActivityWrite: DelayedNames;
   readonly #deferred: DeferredSlots;
   readonly #capacity: OutboxCapacity;
   #onIdle: (() => void) | undefined;
@@ -130,8 +130,8 @@ export class UpdateOutbox {
     this.#capacity = new OutboxCapacity(heapLimitBytes);
     this.#owners = owners;
     this.#handlers = handlers;
-    this.#leaving = new DelayedNames(context.clock, reconnectMs, 5, (name) => this.#send(name));
-    this.#active = new DelayedNames(context.clock, activityMs, activityGapMs, (name, capacity) =>
+    this.#awaitingReconnect = new DelayedNames(context.clock, reconnectMs, 5, (name) => this.#send(name));
+    this.#awaitingActivityWrite = new DelayedNames(context.clock, activityDelayMs, activityGapMs, (name, capacity) =>
       this.#sendWithSlot(name, capacity),
     );
     this.#deferred = new DeferredSlots(context.clock, {
@@ -146,15 +146,15 @@ export class UpdateOutbox {
 
   /** Queues a claim. With `mayReturn`, it is delayed briefly in case the device reconnects. */
   claim(name: string, claim: Claim, mayReturn: boolean): void {
-    const unsent = this.#open(name, unsentMax);
+    const unsent = this.#getOrCreateEntry(name, unsentMax);
     if (unsent === undefined) return;
-    this.#leaving.delete(name);
+    this.#awaitingReconnect.delete(name);
     // Retain the previous connection, because a device that connects and disconnects within a moment has still been
     // online.
     if (unsent.claim?.session !== undefined) unsent.earlier = unsent.claim;
     unsent.claim = claim;
     unsent.session = claim.session ?? unsent.session;
-    if (mayReturn) this.#leaving.add(name);
+    if (mayReturn) this.#awaitingReconnect.add(name);
     else this.#send(name);
   }
 
@@ -169,18 +169,18 @@ export class UpdateOutbox {
 
   /** Queues the values of a report. This is a hot path, which runs for every report. */
   addReport(name: string, report: ValidatedReport): void {
-    const unsent = this.#open(name, unsentMax);
+    const unsent = this.#getOrCreateEntry(name, unsentMax);
     if (unsent === undefined) return;
     const { properties, isPartial } = report;
     const values = (unsent.values ??= new Map<string, LastValue>());
     for (const property in properties) {
-      const given = properties[property];
-      const value = typeof given === 'number' ? given : this.#omitIfTooLarge(name, property, given);
+      const reported = properties[property];
+      const value = typeof reported === 'number' ? reported : this.#omitIfTooLarge(name, property, reported);
       const last = values.get(property);
       if (last === undefined && (values.size >= propertiesMax || property.length > 256)) {
         this.#handlers.reportDrop(name, tooManyValuesMessage);
-      } else if (typeof value === 'number' && isNumberLike(last, report)) replaceValue(last, report, value);
-      else this.#join(name, unsent, toLastValue(property, value, isPartial && hasFields(value), report));
+      } else if (typeof value === 'number' && canUpdateInPlace(last, report)) replaceValue(last, report, value);
+      else this.#mergeValue(name, unsent, toLastValue(property, value, isPartial && hasFields(value), report));
     }
     this.#markChanged(name, unsent);
     if (this.#capacity.isUrgent(unsent)) this.#send(name);
@@ -191,7 +191,7 @@ export class UpdateOutbox {
    * MUST be called with the outcome.
    */
   offer(name: string, report: ValidatedReport): (isAccepted: boolean) => void {
-    const unsent = this.#open(name, unsentMax);
+    const unsent = this.#getOrCreateEntry(name, unsentMax);
     if (unsent !== undefined) (unsent.pending ??= new Set()).add(report);
     return (isAccepted) => {
       // The device may have been removed in the meantime.
@@ -199,7 +199,9 @@ export class UpdateOutbox {
       if (isAccepted) {
         this.addReport(name, report);
         // If the device's write is deferred, undo the earlier write that `addReport` has just scheduled.
-        if (!unsent.hasNewLines && this.#deferred.has(this.#owners.slotOf(name), name)) this.#active.delete(name);
+        if (!unsent.hasNewLines && this.#deferred.has(this.#owners.slotOf(name), name)) {
+          this.#awaitingActivityWrite.delete(name);
+        }
       } else {
         this.#markChanged(name, unsent);
         this.backups?.release(name);
@@ -212,8 +214,8 @@ export class UpdateOutbox {
     const unsent = this.#unsent.get(name);
     if (unsent === undefined) return;
     const move = (order: ReportOrder): ReportOrder => {
-      const [own, ...rest] = order;
-      return own === connection ? [next, ...rest] : order;
+      const [orderConnection, ...rest] = order;
+      return orderConnection === connection ? [next, ...rest] : order;
     };
     for (const value of unsent.values?.values() ?? []) if (value[4] !== undefined) value[4] = move(value[4]);
     for (const report of unsent.pending ?? []) report.order &&= move(report.order);
@@ -230,7 +232,7 @@ export class UpdateOutbox {
   backUp(name: string, slot: number, lingers?: boolean): Promise<boolean> | undefined {
     const { backups } = this;
     if (backups?.hasBackup === true && this.#unsent.get(name)?.hasNewLines === false) {
-      this.#active.delete(name);
+      this.#awaitingActivityWrite.delete(name);
       this.#deferred.add(slot, name);
     }
     return backups?.cover(name, lingers);
@@ -243,7 +245,7 @@ export class UpdateOutbox {
 
   log(name: string, line: LogLine): void {
     // Log lines get only half the capacity, so that refusals of made-up names leave room for claims.
-    const unsent = this.#open(name, unsentMax / 2);
+    const unsent = this.#getOrCreateEntry(name, unsentMax / 2);
     if (unsent === undefined) return;
     unsent.log = addLine(unsent.log, line);
     unsent.hasNewLines = true;
@@ -306,8 +308,8 @@ export class UpdateOutbox {
   /** Flushes the outbox, for a limited time. The owners detect the remaining state changes once this node has left. */
   async stop(): Promise<void> {
     const { clock } = this.#context;
-    this.#leaving.clear();
-    this.#active.clear();
+    this.#awaitingReconnect.clear();
+    this.#awaitingActivityWrite.clear();
     this.#deferred.clear();
     for (const name of this.#unsent.keys()) this.#send(name);
     if (this.#due.size > 0) await waitFor(clock, stopMsMax, (done) => void (this.#onIdle = done));
@@ -315,20 +317,20 @@ export class UpdateOutbox {
   }
 
   /** Returns `undefined` for a value that is too large, so that it still invalidates the previous value. */
-  #omitIfTooLarge(name: string, property: string, given: unknown): unknown {
-    if (isSmall(property, given)) return given;
+  #omitIfTooLarge(name: string, property: string, reported: unknown): unknown {
+    if (isSmall(property, reported)) return reported;
     this.#handlers.reportDrop(name, `${property.slice(0, 64)} is too large for a latest value`);
     return undefined;
   }
 
-  #join(name: string, unsent: Unsent, next: LastValue): void {
+  #mergeValue(name: string, unsent: PendingUpdates, next: LastValue): void {
     const last = unsent.values?.get(next[0]);
     const joined = joinValues(last, next, (why) => this.#handlers.reportDrop(name, why));
     if (this.#capacity.change(unsent, weighValue(joined) - weighValue(last))) unsent.values?.set(next[0], joined);
     else this.#handlers.reportDrop(name, 'large latest values come faster than their records can take them');
   }
 
-  #open(name: string, sizeMax: number): Unsent | undefined {
+  #getOrCreateEntry(name: string, sizeMax: number): PendingUpdates | undefined {
     let unsent = this.#unsent.get(name);
     if (unsent !== undefined) return unsent;
     if (this.#isStopped) this.#context.count('dropped');
@@ -353,8 +355,8 @@ export class UpdateOutbox {
     return unsent;
   }
 
-  #markChanged(name: string, unsent: Unsent): void {
-    this.#active.add(name);
+  #markChanged(name: string, unsent: PendingUpdates): void {
+    this.#awaitingActivityWrite.add(name);
     unsent.isChanged = true;
   }
 
@@ -368,7 +370,7 @@ export class UpdateOutbox {
     this.#send(name, slot);
     for (const other of this.#bySlot.get(slot) ?? []) {
       if (count === capacity) break;
-      if (!this.#active.delete(other)) continue;
+      if (!this.#awaitingActivityWrite.delete(other)) continue;
       this.#send(other, slot);
       count += 1;
     }
@@ -386,15 +388,15 @@ export class UpdateOutbox {
       // Charge the CPU budget for the call, and then for its devices, so that more names can join in between.
       await throttle.awaitTurn(1);
       await throttle.awaitTurn(Math.min(names.size, devicesPerTurn) / 2);
-      const updates = this.#take(slot, names);
+      const updates = this.#takeBatch(slot, names);
       try {
         // `tell` applies the updates on the owner, and returns the sessions that this node must end.
         const evictions = await this.#owners.call(slot, 'tell', updates);
         // An eviction with `stays` ends nothing, and only makes the device raise its connection number. Handle those
         // first, because renumbering changes the values, and `#confirm` would discard them.
-        for (const one of evictions) if (one.stays !== undefined) this.#handlers.onOvertaken(one);
+        for (const eviction of evictions) if (eviction.stays !== undefined) this.#handlers.onOvertaken(eviction);
         for (const sent of updates) this.#confirm(sent);
-        for (const one of evictions) if (one.stays === undefined) this.#handlers.evict(one);
+        for (const eviction of evictions) if (eviction.stays === undefined) this.#handlers.evict(eviction);
       } catch (error) {
         reportRetry(this.#context, error);
         // A value that cannot be encoded must not block the state updates of its slot.
@@ -408,7 +410,7 @@ export class UpdateOutbox {
     if (this.#due.size === 0) this.#onIdle?.();
   }
 
-  #take(slot: number, names: Set<string>): readonly DirectoryUpdate[] {
+  #takeBatch(slot: number, names: Set<string>): readonly DirectoryUpdate[] {
     const updates: DirectoryUpdate[] = [];
     for (const name of names) {
       if (updates.length === devicesPerTurn) break;
@@ -416,13 +418,13 @@ export class UpdateOutbox {
       const unsent = this.#unsent.get(name);
       if (unsent === undefined) continue;
       unsent.isChanged = unsent.hasNewLines = false;
-      this.#active.delete(name);
+      this.#awaitingActivityWrite.delete(name);
       this.#deferred.delete(slot, name);
       const activity = { values: valuesOf(unsent), log: unsent.log };
       if (activity.values.length < (unsent.values?.size ?? 0)) this.#handlers.reportDrop(name, tooManyValuesMessage);
       updates.push({
         name,
-        claim: this.#leaving.has(name) ? unsent.earlier : unsent.claim,
+        claim: this.#awaitingReconnect.has(name) ? unsent.earlier : unsent.claim,
         activity,
       });
     }
@@ -449,13 +451,13 @@ export class UpdateOutbox {
 }
 
 /** The values that can be stored: plain data up to 8 levels deep, within the limits of one device. */
-function valuesOf({ values }: Pick<Unsent, 'values'>): readonly LastValue[] {
+function valuesOf({ values }: Pick<PendingUpdates, 'values'>): readonly LastValue[] {
   const data: LastValue[] = [];
   if (values !== undefined) for (const one of values.values()) if (isData(one[2], 8)) data.push(one);
   return isWithinLimits(data) ? data : mergeActivity(noActivity, { values: data, log: [] }).values;
 }
 
-function withPending(unsent: Unsent): readonly LastValue[] {
+function withPending(unsent: PendingUpdates): readonly LastValue[] {
   if (unsent.pending === undefined || unsent.pending.size === 0) return valuesOf(unsent);
   const values = new Map(unsent.values);
   for (const report of unsent.pending) {
@@ -469,7 +471,7 @@ function withPending(unsent: Unsent): readonly LastValue[] {
 }
 
 /** True if `last` is a number whose tuple has the same shape as a value of this report would have. */
-function isNumberLike(last: LastValue | undefined, { order }: ValidatedReport): last is LastValue {
+function canUpdateInPlace(last: LastValue | undefined, { order }: ValidatedReport): last is LastValue {
   return last?.length === (order === undefined ? 3 : 5) && typeof last[2] === 'number';
 }
 

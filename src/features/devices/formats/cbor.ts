@@ -31,7 +31,7 @@ export function valueToCbor(value: unknown): Uint8Array {
 /** Decoder with limits on depth and size. The library has no such limits, so it is used only as a tokenizer. */
 class CborReader {
   readonly #tokens: Tokenizer;
-  #left = itemsMax;
+  #itemsLeft = itemsMax;
 
   constructor(bytes: Uint8Array) {
     this.#tokens = new Tokenizer(bytes, { allowBigInt: true, allowIndefinite: true, allowUndefined: true });
@@ -42,8 +42,8 @@ class CborReader {
   }
 
   next(): Token {
-    this.#left -= 1;
-    if (this.#left < 0) throw new RangeError(`it has more than ${itemsMax} items`);
+    this.#itemsLeft -= 1;
+    if (this.#itemsLeft < 0) throw new RangeError(`it has more than ${itemsMax} items`);
     if (this.isDone) throw new RangeError('it ends too early');
     return this.#tokens.next();
   }

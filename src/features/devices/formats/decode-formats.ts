@@ -13,18 +13,20 @@ type Decode = (message: TransportMessage) => Decoded;
 export function decodeFormats(decode: Decode, message: TransportMessage, nowMs: number): Decoded {
   const { format, payload } = message;
   // A string is the error message of the CBOR decoder.
-  const read = format === 'senml+json' ? { value: findJsonBody(payload) } : readCbor(payload);
-  if (typeof read === 'string' || read.value === undefined) {
+  const parsed = format === 'senml+json' ? { value: findJsonBody(payload) } : readCbor(payload);
+  if (typeof parsed === 'string' || parsed.value === undefined) {
     // Some devices send JSON, or an empty payload, regardless of the declared format.
     const plain = decode(message);
-    const isUnread = typeof read === 'string' && 'fault' in plain && plain.fault === 'payload-invalid';
-    return isUnread ? { ...plain, why: read } : plain;
+    const failsInBothFormats = typeof parsed === 'string' && 'fault' in plain && plain.fault === 'payload-invalid';
+    return failsInBothFormats ? { ...plain, why: parsed } : plain;
   }
   const decodeValue = (value: unknown): Decoded => decode({ ...message, payload: textToBytes(JSON.stringify(value)) });
   // Only a report is split into named values, and an event gets the SenML pack unchanged. Decoding an empty object
   // shows which of the two this topic is for.
-  if (format === 'cbor' || !Array.isArray(read.value) || !hasReport(decodeValue({}))) return decodeValue(read.value);
-  const reports = readSenml(read.value, nowMs);
+  if (format === 'cbor' || !Array.isArray(parsed.value) || !hasReport(decodeValue({}))) {
+    return decodeValue(parsed.value);
+  }
+  const reports = readSenml(parsed.value, nowMs);
   return typeof reports === 'string' ? payloadError(reports) : decodeReports(decodeValue, reports);
 }
 

@@ -46,9 +46,9 @@ export function readSenml(pack: unknown, nowMs: number): readonly SenmlReport[] 
     if (typeof values === 'string') return values;
     if (values.length === 0) continue;
     const timeS = Number(base['bt'] ?? 0) + Number(record['t'] ?? 0);
-    const known = byTime.get(timeS) ?? [];
-    known.push(...values);
-    if (byTime.set(timeS, known).size > timesMax) return `a pack of SenML has at most ${timesMax} times`;
+    const valuesAtTime = byTime.get(timeS) ?? [];
+    valuesAtTime.push(...values);
+    if (byTime.set(timeS, valuesAtTime).size > timesMax) return `a pack of SenML has at most ${timesMax} times`;
   }
   return [...byTime]
     .map(([timeS, values]) => ({
@@ -70,8 +70,10 @@ function toBase(before: Fields, record: Fields): Fields {
 
 function findRecordError(record: Fields): string | undefined {
   // A label that ends with `_` is an extension that a reader must not ignore (RFC 8428, section 4.4).
-  const needed = Object.keys(record).find((label) => label.endsWith('_'));
-  if (needed !== undefined) return `the SenML field ${needed.slice(0, 64)} must be understood, and is not known here`;
+  const mandatory = Object.keys(record).find((label) => label.endsWith('_'));
+  if (mandatory !== undefined) {
+    return `the SenML field ${mandatory.slice(0, 64)} must be understood, and is not known here`;
+  }
   const isWrong = (label: string, type: string): boolean => label in record && typeof record[label] !== type;
   const wrong =
     ['bver', 'bt', 'bv', 'bs', 't'].find((label) => isWrong(label, 'number')) ??

@@ -21,14 +21,14 @@ const burstTooLongMessage =
 export class ArrivalTimes {
   readonly #deps: ArrivalDeps;
   /**
-   * The last timestamp of each device. Entries move to `#old` and are then discarded, by which time the clock has
+   * The last timestamp of each device. Entries move to `#previousTimes` and are then discarded, by which time the clock has
    * passed them.
    */
-  #young = new Map<string, number>();
-  #old = new Map<string, number>();
+  #currentTimes = new Map<string, number>();
+  #previousTimes = new Map<string, number>();
   #rotatedMs = -Infinity;
   #nowMs = -Infinity;
-  #isOn = false;
+  #hasHistory = false;
 
   constructor(deps: ArrivalDeps) {
     this.#deps = deps;
@@ -36,14 +36,18 @@ export class ArrivalTimes {
 
   /** Returns the timestamp for a message. `key` must be the same for all messages of the device. */
   take(device: DeviceRef, key: string, nowMs: number): number {
-    if (nowMs !== this.#nowMs) this.#moveTo(nowMs);
-    if (!this.#isOn) return nowMs;
-    const timeMs = this.#follow(device, this.#young.get(key) ?? this.#old.get(key) ?? -Infinity, nowMs);
-    this.#young.set(key, timeMs);
+    if (nowMs !== this.#nowMs) this.#advanceClock(nowMs);
+    if (!this.#hasHistory) return nowMs;
+    const timeMs = this.#nextTimestamp(
+      device,
+      this.#currentTimes.get(key) ?? this.#previousTimes.get(key) ?? -Infinity,
+      nowMs,
+    );
+    this.#currentTimes.set(key, timeMs);
     return timeMs;
   }
 
-  #follow(device: DeviceRef, lastMs: number, nowMs: number): number {
+  #nextTimestamp(device: DeviceRef, lastMs: number, nowMs: number): number {
     const aheadMs = lastMs - nowMs;
     // The last timestamp exceeds the limit only if the clock was set back.
     if (aheadMs < 0 || aheadMs > aheadMaxMs || this.#deps.notes?.isRecorded(device.product) !== true) return nowMs;
@@ -52,12 +56,12 @@ export class ArrivalTimes {
     return lastMs;
   }
 
-  #moveTo(nowMs: number): void {
+  #advanceClock(nowMs: number): void {
     this.#nowMs = nowMs;
-    this.#isOn = this.#deps.notes?.isOn === true;
+    this.#hasHistory = this.#deps.notes?.isOn === true;
     if (Math.abs(nowMs - this.#rotatedMs) <= aheadMaxMs) return;
     this.#rotatedMs = nowMs;
-    this.#old = this.#young;
-    this.#young = new Map();
+    this.#previousTimes = this.#currentTimes;
+    this.#currentTimes = new Map();
   }
 }

@@ -18,9 +18,9 @@ export type TakeoverClaim = 'takes' | 'moves' | 'shares';
 export class ClientClaims {
   readonly #client: DeviceClient;
   /** The devices to whose commands the client has subscribed, although it may only be an observer. */
-  #watched: BoundedMap<string, true> | undefined;
+  #subscribedDevices: BoundedMap<string, true> | undefined;
   /** The device of the client's last message. */
-  #last: DeviceRef | undefined;
+  #lastDevice: DeviceRef | undefined;
 
   constructor(client: DeviceClient) {
     this.#client = client;
@@ -28,20 +28,20 @@ export class ClientClaims {
 
   /** Makes the client's next message for this device take the device over. */
   watch(device: DeviceRef): void {
-    (this.#watched ??= new BoundedMap(watchedMax)).set(orderKeyOf(device), true);
+    (this.#subscribedDevices ??= new BoundedMap(watchedMax)).set(orderKeyOf(device), true);
   }
 
   unwatch(device: DeviceRef): void {
-    this.#watched?.delete(orderKeyOf(device));
+    this.#subscribedDevices?.delete(orderKeyOf(device));
   }
 
   hasSpokenFor({ product, id }: DeviceRef): boolean {
-    return this.#last?.id === id && this.#last.product === product;
+    return this.#lastDevice?.id === id && this.#lastDevice.product === product;
   }
 
   /** The product of the client's last message. */
   get product(): string | undefined {
-    return this.#last?.product;
+    return this.#lastDevice?.product;
   }
 
   /** Returns how strongly a message claims its device. */
@@ -49,8 +49,8 @@ export class ClientClaims {
     // `takesOver` marks a transport without subscriptions, where commands go to the client of the latest message.
     // `hasOtherTopics` marks a connection to another broker, and `onlineForMs` a connectionless client.
     const { takesOver, hasOtherTopics } = this.#client;
-    this.#last = device;
-    if (this.#watched?.delete(orderKeyOf(device)) === true || kind === 'online') return 'takes';
+    this.#lastDevice = device;
+    if (this.#subscribedDevices?.delete(orderKeyOf(device)) === true || kind === 'online') return 'takes';
     if (takesOver !== true) return 'shares';
     // A client at another broker carries the commands of all its devices.
     return this.#client.onlineForMs === undefined || hasOtherTopics === true ? 'takes' : 'moves';

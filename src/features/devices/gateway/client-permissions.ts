@@ -24,7 +24,7 @@ export class ClientPermissions {
     this.#client = client;
     this.#revocations = revocations;
     this.#onRevoked = onRevoked;
-    this.#principal = this.#follow(client.user ?? '', revocations.count);
+    this.#principal = this.#createPrincipal(client.user ?? '', revocations.count);
   }
 
   get principal(): Principal {
@@ -36,7 +36,7 @@ export class ClientPermissions {
    * check.
    */
   onLogin(device: DeviceRef, since: number): void {
-    this.#principal = this.#follow(orderKeyOf(device), since);
+    this.#principal = this.#createPrincipal(orderKeyOf(device), since);
   }
 
   end(): void {
@@ -45,7 +45,7 @@ export class ClientPermissions {
   }
 
   /** Creates the principal for a login, and listens for its revocations after the count `since`. */
-  #follow(name: string, since: number): Principal {
+  #createPrincipal(name: string, since: number): Principal {
     const client = this.#client;
     // A login through the protocol uses a different secret than the connection.
     const secretSinceMs = name === client.user ? client.pass?.secretSinceMs : undefined;
@@ -68,7 +68,7 @@ export class ClientPermissions {
     this.#onRevoked();
     // A pooled client, which stands for unrelated devices, stays open, and checks its credentials again with the next
     // request.
-    if (this.#client.isPooled === true) this.#principal = this.#follow(name, this.#revocations.count);
+    if (this.#client.isPooled === true) this.#principal = this.#createPrincipal(name, this.#revocations.count);
   }
 }
 

@@ -103,8 +103,8 @@ interface ConnectionState extends ConnectionIdentity {
 const connections = new WeakMap<DeviceClient, ConnectionState>();
 
 function connectionOf(client: DeviceClient): ConnectionState {
-  const known = connections.get(client);
-  if (known !== undefined) return known;
+  const existing = connections.get(client);
+  if (existing !== undefined) return existing;
   const connection = createConnection(client);
   connections.set(client, connection);
   return connection;

@@ -16,7 +16,7 @@ export interface CommandDeps {
    * Called when a command without `replyParts` has failed after a single reply with `more`, which suggests that the
    * device uses that field for something else.
    */
-  readonly onLonePart: (session: DeviceSession) => void;
+  readonly onIncompleteReply: (session: DeviceSession) => void;
 }
 
 /** Limits on the number and duration of pending commands. */
@@ -91,9 +91,9 @@ export class DeviceCommands {
    */
   async run(request: CommandRequest): Promise<unknown> {
     const { session, name, input, via, knownTopic } = request;
-    const carried = this.#bySession.get(session)?.size ?? 0;
-    if (carried >= this.#limits.perDeviceMax || this.#pending.size >= this.#limits.pendingMax) {
-      throw new ClusterError('overloaded', `${carried} commands already wait for ${describeDevice(session)}`);
+    const pendingCount = this.#bySession.get(session)?.size ?? 0;
+    if (pendingCount >= this.#limits.perDeviceMax || this.#pending.size >= this.#limits.pendingMax) {
+      throw new ClusterError('overloaded', `${pendingCount} commands already wait for ${describeDevice(session)}`);
     }
     this.#lastNumber += 1;
     const id = `${this.#prefix}-${this.#lastNumber.toString(36)}`;
@@ -113,7 +113,7 @@ export class DeviceCommands {
         `a command with the id ${message.commandId} already waits for ${describeDevice(session)}`,
       );
     }
-    const reply = this.#await(id, request, message);
+    const reply = this.#addPending(id, request, message);
     const pending = this.#pending.get(id);
     if (message.reply === 'next') this.#sendNext(session);
     else if (pending !== undefined) void this.#send(pending);
@@ -123,7 +123,7 @@ export class DeviceCommands {
   async #send(pending: PendingCommand): Promise<void> {
     const { id, session, message } = pending;
     pending.sentTo = session.client;
-    if (message.timeoutMs !== undefined) pending.releases.push(this.#failAfter(id, message.timeoutMs));
+    if (message.timeoutMs !== undefined) pending.cleanups.push(this.#failAfter(id, message.timeoutMs));
     try {
       await session.client.send(message);
     } catch (error) {
@@ -135,8 +135,8 @@ export class DeviceCommands {
     // A reply without an id is still expected. The command stays pending, so that the reply is not matched to the next
     // one.
     if (message.reply === 'next') return;
-    this.#settle(pending);
-    this.#remember(pending);
+    this.#removePending(pending);
+    this.#rememberExpiredId(pending);
   }
 
   /** Sends the oldest command whose reply has no id, unless it is already in flight. */
@@ -168,7 +168,7 @@ export class DeviceCommands {
       if (why !== undefined) this.#fail(pending.id, new ClusterError('link-lost', `the reply was given up: ${why}`));
       if (why !== undefined || reply.more === true) return 'matched';
     }
-    this.#settle(pending);
+    this.#removePending(pending);
     if (reply.success) pending.resolve(pending.parts?.outputs ?? reply.output);
     else pending.reject(new ClusterError('remote', describeRefusal(session, reply.output), { details: reply.output }));
     this.#sendNext(session);
@@ -177,29 +177,33 @@ export class DeviceCommands {
 
   /** Moves the pending commands of a session to the one that `replace` creates, instead of failing them. */
   carryOver(previous: DeviceSession, replace: () => DeviceSession | undefined): DeviceSession | undefined {
-    const carried = this.#bySession.get(previous);
+    const sessionCommands = this.#bySession.get(previous);
     this.#bySession.delete(previous);
     const next = replace();
-    if (carried === undefined) return next;
+    if (sessionCommands === undefined) return next;
     const session = next ?? previous;
-    for (const pending of carried) pending.session = session;
-    this.#bySession.set(session, new Set([...carried, ...(this.#bySession.get(session) ?? [])]));
+    for (const pending of sessionCommands) pending.session = session;
+    this.#bySession.set(session, new Set([...sessionCommands, ...(this.#bySession.get(session) ?? [])]));
     return next;
   }
 
   /** Rejects all pending commands of a session that has ended. */
   abandon(session: DeviceSession): void {
     for (const pending of this.#bySession.get(session) ?? []) {
-      this.#settle(pending);
-      this.#remember(pending);
-      this.#reportLonePart(pending);
+      this.#removePending(pending);
+      this.#rememberExpiredId(pending);
+      this.#reportIncompleteReply(pending);
       pending.reject(
         withdraw(pending) ?? new ClusterError('link-lost', `${describeDevice(session)} disconnected before it replied`),
       );
     }
   }
 
-  #await(id: string, { session, cancel, wait, replyParts }: CommandRequest, message: EncodedCommand): Promise<unknown> {
+  #addPending(
+    id: string,
+    { session, cancel, wait, replyParts }: CommandRequest,
+    message: EncodedCommand,
+  ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const replyId = message.reply === 'next' ? undefined : (message.commandId ?? id);
       const releases = [this.#failAfter(id, this.#limits.timeoutMs)];
@@ -213,12 +217,12 @@ export class DeviceCommands {
         sentTo: undefined,
         resolve,
         reject,
-        releases,
+        cleanups: releases,
       };
       this.#pending.set(id, pending);
-      const carried = this.#bySession.get(session);
-      if (carried === undefined) this.#bySession.set(session, new Set([pending]));
-      else carried.add(pending);
+      const sessionCommands = this.#bySession.get(session);
+      if (sessionCommands === undefined) this.#bySession.set(session, new Set([pending]));
+      else sessionCommands.add(pending);
       releases.push(
         cancel.listen(() => this.#fail(id, new ClusterError('cancelled', 'no reply while the caller waited'))),
       );
@@ -235,26 +239,28 @@ export class DeviceCommands {
   #fail(id: string, error: ClusterError): void {
     const pending = this.#pending.get(id);
     if (pending === undefined) return;
-    this.#settle(pending);
-    this.#remember(pending);
-    this.#reportLonePart(pending);
+    this.#removePending(pending);
+    this.#rememberExpiredId(pending);
+    this.#reportIncompleteReply(pending);
     pending.reject(withdraw(pending) ?? error);
     this.#sendNext(pending.session);
   }
 
-  #reportLonePart({ session, parts, replyParts }: PendingCommand): void {
-    if (replyParts === undefined && parts !== undefined && parts.outputs.length <= 1) this.#deps.onLonePart(session);
+  #reportIncompleteReply({ session, parts, replyParts }: PendingCommand): void {
+    if (replyParts === undefined && parts !== undefined && parts.outputs.length <= 1) {
+      this.#deps.onIncompleteReply(session);
+    }
   }
 
-  #settle(pending: PendingCommand): void {
-    for (const release of pending.releases) release();
+  #removePending(pending: PendingCommand): void {
+    for (const release of pending.cleanups) release();
     this.#pending.delete(pending.id);
-    const carried = this.#bySession.get(pending.session);
-    carried?.delete(pending);
-    if (carried?.size === 0) this.#bySession.delete(pending.session);
+    const sessionCommands = this.#bySession.get(pending.session);
+    sessionCommands?.delete(pending);
+    if (sessionCommands?.size === 0) this.#bySession.delete(pending.session);
   }
 
-  #remember({ replyId }: PendingCommand): void {
+  #rememberExpiredId({ replyId }: PendingCommand): void {
     if (replyId !== undefined) this.#expired.set(replyId, true);
   }
 }
@@ -274,7 +280,7 @@ interface PendingCommand {
   readonly resolve: (output: unknown) => void;
   readonly reject: (error: ClusterError) => void;
   /** Cleanup functions, which stop the timers and the listener for the caller's cancellation. */
-  readonly releases: (() => void)[];
+  readonly cleanups: (() => void)[];
 }
 
 /**

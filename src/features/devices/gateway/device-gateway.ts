@@ -112,20 +112,20 @@ export class DeviceGateway implements Startable {
    */
   readonly #servers: DeviceServers;
   /** The dependencies that all inboxes share. */
-  readonly #inboxes: InboxDeps;
+  readonly #inboxDeps: InboxDeps;
   readonly #devices: OnlineDevices;
   readonly #counters = createGatewayCounters();
   /** When a warning was last logged for each client. */
   readonly #warnedAt = new WeakMap<DeviceClient, number>();
   readonly #log: LimitedLog;
   /** The products for which `#warnOfIgnoredTime` has already logged its warning. */
-  readonly #timeWarned = new BoundedMap<string, true>(1000);
+  readonly #productsWarnedOfTime = new BoundedMap<string, true>(1000);
   #lastRefused: RefusedMessage | undefined;
   #started = false;
   #stopping: Promise<void> | undefined;
 
-  constructor(deps: GatewayDeps, given: GatewayOptions = {}) {
-    const options = read(gatewayLimits, given, { of: 'a gateway', allowsUnknown: true });
+  constructor(deps: GatewayDeps, rawOptions: GatewayOptions = {}) {
+    const options = read(gatewayLimits, rawOptions, { of: 'a gateway', allowsUnknown: true });
     const { clock, random, logger, host, sessions } = deps;
     const counters = this.#counters;
     this.#deps = deps;
@@ -135,7 +135,7 @@ export class DeviceGateway implements Startable {
     this.#protocol = protocol;
     this.#servers = new DeviceServers(protocol);
     this.#commands = new DeviceCommands(
-      { clock, random, protocol, onLonePart: (session) => this.#warnOfLonePart(session) },
+      { clock, random, protocol, onIncompleteReply: (session) => this.#warnOfIncompleteReply(session) },
       {
         timeoutMs: options.commandTimeoutMs,
         perDeviceMax: options.commandsPerDeviceMax,
@@ -168,7 +168,7 @@ export class DeviceGateway implements Startable {
       onFirstReport: (report) => this.#warnOfIgnoredTime(report),
       onGone: (session) => this.#commands.abandon(session),
     });
-    this.#inboxes = {
+    this.#inboxDeps = {
       clock,
       charges,
       protocol,
@@ -228,8 +228,8 @@ export class DeviceGateway implements Startable {
 
   #onClient(client: DeviceClient): void {
     this.#devices.add(client);
-    const inbox = new DeviceInbox(this.#inboxes, client);
-    const cancelEnd = this.#closeAtLoginExpiry(client);
+    const inbox = new DeviceInbox(this.#inboxDeps, client);
+    const cancelExpiry = this.#closeAtLoginExpiry(client);
     // A client that also delivers topics of no device is another broker, which may take commands for many devices.
     if (client.hasOtherTopics === true) this.#servers.add(client, inbox);
     client.listen({
@@ -237,16 +237,16 @@ export class DeviceGateway implements Startable {
       isChecking: () => inbox.isWaiting,
       isDevice: (device) => this.#devices.isDevice(device),
       onSubscribe: (filter, mayOnlyWatch = false) => this.#onSubscribe(client, inbox, filter, mayOnlyWatch),
-      onSharedSubscribe: (filter) => (this.#grants(client, inbox, filter) ? 'granted' : 'not-authorized'),
+      onSharedSubscribe: (filter) => (this.#grantFilter(client, inbox, filter) ? 'granted' : 'not-authorized'),
       // The filters of one device may overlap, so its session ends with the connection and not on unsubscribe.
       onUnsubscribe: (filter) => {
         const device = this.#protocol.findCommandTarget(filter, client);
         if (device !== undefined) inbox.claims.unwatch(device);
       },
-      onClosed: (end) => {
-        cancelEnd?.();
+      onClosed: (reason) => {
+        cancelExpiry?.();
         this.#servers.remove(client);
-        inbox.close(() => this.#devices.remove(client, inbox.isRevoked ? 'kicked' : end));
+        inbox.close(() => this.#devices.remove(client, inbox.isRevoked ? 'kicked' : reason));
       },
     });
     inbox.start();
@@ -269,7 +269,7 @@ export class DeviceGateway implements Startable {
   #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string, mayOnlyWatch: boolean): SubscribeOutcome {
     const device = this.#protocol.findCommandTarget(filter, client);
     // A filter for the client's own commands can also match those of its children.
-    const isGranted = this.#grants(client, inbox, filter);
+    const isGranted = this.#grantFilter(client, inbox, filter);
     if (device === undefined && isGranted) {
       this.#sendHostState(client, filter);
       return 'granted';
@@ -292,16 +292,16 @@ export class DeviceGateway implements Startable {
    * Whether the protocol allows the filter regardless of a device, for example for response topics. A granted wildcard
    * filter can match the commands of many devices, so the client is also added to `#servers`.
    */
-  #grants(client: DeviceClient, inbox: DeviceInbox, filter: string): boolean {
+  #grantFilter(client: DeviceClient, inbox: DeviceInbox, filter: string): boolean {
     const isGranted = this.#protocol.grantsFilter(filter, client);
     if (isGranted && /[+#]/.test(filter)) this.#servers.add(client, inbox);
     return isGranted;
   }
 
   /** Sends a command to a device that has no session here, through one of the clients in `#servers`. */
-  readonly #relay: Relay = (device, route, given) => {
+  readonly #relay: Relay = (device, route, portCommand) => {
     const command = {
-      ...given,
+      ...portCommand,
       via: route.via === undefined ? undefined : nameToRef(route.via),
       knownTopic: route.topic,
     };
@@ -318,10 +318,10 @@ export class DeviceGateway implements Startable {
   #warnOfIgnoredTime({ device, properties, timeMs }: DeviceMessage & { readonly kind: 'report' }): void {
     const { product } = device;
     const field = timeMs === undefined ? findTimeField(properties) : undefined;
-    if (field === undefined || this.#timeWarned.get(product) === true) return;
+    if (field === undefined || this.#productsWarnedOfTime.get(product) === true) return;
     const model = this.#deps.products?.find(product)?.model;
     if (model?.timeField !== undefined || model?.properties?.[field] !== undefined) return;
-    this.#timeWarned.set(product, true);
+    this.#productsWarnedOfTime.set(product, true);
     const remedy = `give the product timeField: ${field}, or list ${field} among its properties`;
     const text = 'reports get the time of their arrival, although a field has a time';
     this.#log.warn(text, { device: `${product}/${device.id}`, field, remedy });
@@ -329,7 +329,7 @@ export class DeviceGateway implements Startable {
   }
 
   /** Warns that a command failed because its only reply announced further parts, which never arrived. */
-  #warnOfLonePart({ device, client }: DeviceSession): void {
+  #warnOfIncompleteReply({ device, client }: DeviceSession): void {
     const text = 'a reply had "more": true, and no further part followed';
     const remedy = 'if such a reply is complete, give the product replyParts: false';
     this.#warn(client, text, { device: `${device.product}/${device.id}`, remedy });
@@ -382,8 +382,8 @@ export class DeviceGateway implements Startable {
     this.#lastRefused = { clientId, remote, topic, outcome, why, timeMs: this.#deps.clock.wallMs() };
     this.#logDevice(sender, outcome.endsWith('-invalid') ? 'unreadable' : 'refused', `${topic} ${why}`.trim());
     // A broker publishes a message on an unknown topic as an ordinary MQTT message.
-    const isPlain = outcome === 'topic-invalid' && this.#deps.component.isShared === true;
-    const text = isPlain ? 'an MQTT message did not become a device event' : 'a message of a device was refused';
+    const isOrdinaryMqtt = outcome === 'topic-invalid' && this.#deps.component.isShared === true;
+    const text = isOrdinaryMqtt ? 'an MQTT message did not become a device event' : 'a message of a device was refused';
     this.#warn(client, text, { topic, reason: why });
     // With replication no message may be lost, so return `retry`, which makes the device resend it. On `overloaded`,
     // some transports acknowledge the message or make the device discard it.
@@ -447,6 +447,6 @@ export class DeviceGateway implements Startable {
  */
 function toPayer(component: NetworkComponent, user: string, quotas: Quotas = noQuotas): Payer {
   const hasQuotas = Object.values(quotas).some((limit) => limit !== undefined);
-  const place = hasQuotas ? `${component.kind} ${addressToText(component.local)} ` : '';
-  return { owner: `${place}device login ${user}`.trim(), quotas };
+  const gatewayPrefix = hasQuotas ? `${component.kind} ${addressToText(component.local)} ` : '';
+  return { owner: `${gatewayPrefix}device login ${user}`.trim(), quotas };
 }

@@ -36,7 +36,7 @@ import type { InboxDeps } from './inbox-deps.js';
 import { withPauses } from './reading-lists.js';
 import { RetainedDevices } from './retained-devices.js';
 import { ClientPermissions, findUserDevice } from './client-permissions.js';
-import type { Whereabouts } from '../directory/device-visits.js';
+import type { VisitResult } from '../directory/device-visits.js';
 import { type TakeoverClaim, ClientClaims, isTakenBy } from './client-claims.js';
 import { createSecretCheck, hasSecret, withoutSecret, withoutSecretFields } from './secret-filter.js';
 import { WaitingMessages } from './waiting-messages.js';
@@ -68,25 +68,25 @@ export class DeviceInbox {
   /** The device that the client has logged in as. It may then act only for this device and its children. */
   #identity: DeviceRef | undefined;
   /** True if the login had a secret. The directory must then confirm the parent of each child. */
-  #isProven = false;
+  #hasLoginSecret = false;
   /** Checks whether a string reveals the secret with which the client logged in. Such values are not published. */
-  #showsSecret: ((text: string) => boolean) | undefined;
+  #revealsSecret: ((text: string) => boolean) | undefined;
   readonly #waiting = new WaitingMessages();
   /**
    * Counts how often a message had to wait before it was completely published. Callers compare it before and after a
    * step to detect such a wait. Waiting for a confirmation does not count, because it blocks no later message.
    */
-  #delays = 0;
+  #waitCount = 0;
   #isClosed = false;
-  readonly #sinceMs: number;
+  readonly #connectedAtMs: number;
   /** Applies the client's retained MQTT messages. Created on first use. */
   #retained: RetainedDevices | undefined;
 
   constructor(deps: InboxDeps, client: DeviceClient) {
     this.#deps = deps;
     this.#client = client;
-    this.#sinceMs = deps.clock.wallMs();
-    this.#showsSecret = client.pass?.showsSecret;
+    this.#connectedAtMs = deps.clock.wallMs();
+    this.#revealsSecret = client.pass?.showsSecret;
     this.claims = new ClientClaims(client);
     this.#permissions = new ClientPermissions(client, deps.revocations, () => deps.devices.revoke(client));
   }
@@ -156,20 +156,21 @@ export class DeviceInbox {
     if (this.#waiting.isCrowded && this.#client.isPooled !== true) {
       return isOnlyWatching ? 'granted' : refuse('overloaded');
     }
-    const open = (verdict: DeviceVerdict, where: Whereabouts): SubscribeOutcome => {
+    const open = (verdict: DeviceVerdict, location: VisitResult): SubscribeOutcome => {
       if (verdict !== 'admitted') return refuse('not-authorized');
       const previous = sessions.find(device);
-      if (isOnlyWatching && (where === 'elsewhere' || previous !== undefined)) return 'granted';
-      return this.#open({ device }, previous, where) === undefined ? refuse('overloaded') : 'granted';
+      if (isOnlyWatching && (location === 'elsewhere' || previous !== undefined)) return 'granted';
+      return this.#open({ device }, previous, location) === undefined ? refuse('overloaded') : 'granted';
     };
     const verdict = host.admit(device);
     // An observer must not take the device from a client at another node, so look up where the device is connected.
     const where = isOnlyWatching ? host.visits.find(this.claims.toVisit(device)) : 'here';
     if (typeof verdict === 'string' && typeof where === 'string') return open(verdict, where);
     const finish = async (): Promise<void> => {
-      const [result, found] = await Promise.all([verdict, where, this.#waiting.tail]);
+      const [result, resolvedLocation] = await Promise.all([verdict, where, this.#waiting.tail]);
       // On a broker, a client that is not a known device may still watch the topics.
-      const mayStay = open(result, found) === 'granted' || isOnlyWatching || (isShared && result === 'not-authorized');
+      const mayStay =
+        open(result, resolvedLocation) === 'granted' || isOnlyWatching || (isShared && result === 'not-authorized');
       if (!mayStay) this.#client.close(result === 'not-authorized' ? result : 'overloaded');
     };
     void this.#waiting.hold(finish());
@@ -188,36 +189,38 @@ export class DeviceInbox {
     // Messages that expect a response skip the queue: they come from many devices, and are not ordered among each
     // other.
     return this.#waiting.tail === undefined || message.response !== undefined
-      ? this.#read(message)
+      ? this.#admitChildAndDecode(message)
       : this.#enqueue(this.#waiting.tail, message);
   }
 
   #enqueue(tail: Promise<unknown>, message: TransportMessage): Outcome {
     if (this.#waiting.isFull) return this.#refuse(message, 'overloaded', 'too many of its messages wait');
     const cloned = { ...message, payload: new Uint8Array(message.payload) };
-    const turn = this.#waiting.needsPause(cloned.payload.length) ? tail.then(this.#deps.pause) : tail;
-    const take = async (): Promise<{ readonly outcome: Outcome }> => {
-      const delays = this.#delays;
-      const outcome = this.#read(cloned);
+    const ready = this.#waiting.needsPause(cloned.payload.length) ? tail.then(this.#deps.pause) : tail;
+    const processMessage = async (): Promise<{ readonly outcome: Outcome }> => {
+      const waitCountBefore = this.#waitCount;
+      const outcome = this.#admitChildAndDecode(cloned);
       // Wrapped in an object, so that the next message does not wait for the confirmation of this one.
-      return { outcome: delays === this.#delays ? outcome : await outcome };
+      return { outcome: waitCountBefore === this.#waitCount ? outcome : await outcome };
     };
     // `runBacklog` delays the queued message while the node has paused its senders because it is behind.
-    const read = turn.then(() => findWriteTimeSlice(this.#deps.clock).runBacklog(() => this.#inTurn(take)));
-    return this.#waiting.hold(read, cloned.topic.length + cloned.payload.length).then(({ outcome }) => outcome);
+    const processed = ready.then(() =>
+      findWriteTimeSlice(this.#deps.clock).runBacklog(() => this.#runInTenantSlice(processMessage)),
+    );
+    return this.#waiting.hold(processed, cloned.topic.length + cloned.payload.length).then(({ outcome }) => outcome);
   }
 
   /**
    * Runs work within the share of event loop time that the client's tenant gets. Work that has waited no longer runs in
    * the time slice in which the transport read it, so without this limit all of it would be published in one burst.
    */
-  #inTurn<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
+  #runInTenantSlice<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
     return tenantTurnsOf(this.#deps.clock).admit(this.#client.tenant, work);
   }
 
-  get #isTurnUsedUp(): boolean {
+  get #isTenantSliceUsedUp(): boolean {
     const { tenant } = this.#client;
-    return tenant !== undefined && tenantTurnsOf(this.#deps.clock).isUsedUp(tenant);
+    return tenant !== undefined && tenantTurnsOf(this.#deps.clock).mustWait(tenant);
   }
 
   /**
@@ -225,15 +228,15 @@ export class DeviceInbox {
    * parent, because a broker forwards even a message that cannot be decoded. Only a broker sets `child`, and its
    * payloads stay valid, so the payload is not copied before the wait.
    */
-  #read(message: TransportMessage): Outcome {
+  #admitChildAndDecode(message: TransportMessage): Outcome {
     const { child } = message;
     if (child === undefined) return this.#decode(message);
-    const take = (verdict: DeviceVerdict): Outcome =>
+    const onVerdict = (verdict: DeviceVerdict): Outcome =>
       verdict === 'admitted' ? this.#decode(message) : this.#refuseVerdict(verdict, child.device, message);
     const verdict = this.allows(child) ? this.#admit(child) : 'not-authorized';
-    if (typeof verdict === 'string') return take(verdict);
-    this.#delays += 1;
-    const outcome = verdict.then((result) => this.#inTurn(() => take(result)));
+    if (typeof verdict === 'string') return onVerdict(verdict);
+    this.#waitCount += 1;
+    const outcome = verdict.then((result) => this.#runInTenantSlice(() => onVerdict(result)));
     return this.#waiting.tail === undefined ? this.#waiting.hold(outcome) : outcome;
   }
 
@@ -260,15 +263,15 @@ export class DeviceInbox {
       const isOtherTopic =
         decoded.fault === 'topic-invalid' && (this.#deps.isShared || this.#client.hasOtherTopics === true);
       if (isOtherTopic) return decoded.fault;
-      const isOrdinary = decoded.sender !== undefined && this.#mayBePlain(decoded.sender);
+      const isOrdinary = decoded.sender !== undefined && this.#mayBeOrdinaryTopic(decoded.sender);
       return this.#refuse(message, isOrdinary ? 'topic-invalid' : decoded.fault, decoded.why);
     }
-    const isPlain = 'kind' in decoded && decoded.kind !== 'login' && decoded.kind !== 'more';
-    const delays = this.#delays;
-    const outcome = isPlain
+    const isSingleItem = 'kind' in decoded && decoded.kind !== 'login' && decoded.kind !== 'more';
+    const waitCountBefore = this.#waitCount;
+    const outcome = isSingleItem
       ? this.#onItem(decoded, message)
       : this.#onItems('kind' in decoded ? [decoded] : this.#deps.publisher.order(decoded), message, 0, 'taken');
-    if (delays === this.#delays) return outcome;
+    if (waitCountBefore === this.#waitCount) return outcome;
     // The message had to wait. Make later messages queue behind it, unless a queue exists or their order is irrelevant.
     return typeof outcome === 'string' || this.#waiting.tail !== undefined || message.response !== undefined
       ? outcome
@@ -299,8 +302,10 @@ export class DeviceInbox {
   #onItems(items: readonly DecodedItem[], message: TransportMessage, from: number, before: Outcome): Outcome {
     let result: Outcome = before;
     const continueAfter = (earlier: Outcome, index: number): Outcome => {
-      this.#delays += 1;
-      return Promise.resolve(earlier).then((last) => this.#inTurn(() => this.#onItems(items, message, index, last)));
+      this.#waitCount += 1;
+      return Promise.resolve(earlier).then((last) =>
+        this.#runInTenantSlice(() => this.#onItems(items, message, index, last)),
+      );
     };
     for (let index = from; index < items.length; index += 1) {
       const item = items[index];
@@ -309,16 +314,16 @@ export class DeviceInbox {
       if (typeof result !== 'string' && (item.kind === 'send' || item.kind === 'more')) {
         return continueAfter(result, index);
       }
-      if (index > from && this.#isTurnUsedUp) {
-        this.#delays += 1;
+      if (index > from && this.#isTenantSliceUsedUp) {
+        this.#waitCount += 1;
         const earlier = result;
-        return this.#inTurn(() => this.#onItems(items, message, index, earlier));
+        return this.#runInTenantSlice(() => this.#onItems(items, message, index, earlier));
       }
-      const delays = this.#delays;
+      const waitCountBefore = this.#waitCount;
       const outcome = this.#onItem(item, message);
-      result = combineLater(result, outcome);
+      result = combinePendingOutcomes(result, outcome);
       // A report or event that is published and only awaits confirmation does not block the next item.
-      const isPublished = (item.kind === 'report' || item.kind === 'event') && delays === this.#delays;
+      const isPublished = (item.kind === 'report' || item.kind === 'event') && waitCountBefore === this.#waitCount;
       if (typeof outcome !== 'string' && !isPublished) return continueAfter(result, index + 1);
     }
     return result;
@@ -332,8 +337,8 @@ export class DeviceInbox {
     if (item.kind === 'login') return this.#logIn(item, message);
     if (item.kind === 'unreadable') return this.#onUnreadablePart(item, message);
     // A protocol sets `retainedAs` on an item that only repeats known state, to have it treated as a retained message.
-    const source = item.retainedAs ?? (message.isRetained === true ? message.topic : undefined);
-    if (source !== undefined) return this.#onRetained(item, source, message);
+    const retainedTopic = item.retainedAs ?? (message.isRetained === true ? message.topic : undefined);
+    if (retainedTopic !== undefined) return this.#onRetained(item, retainedTopic, message);
     if (item.kind === 'offline') return this.#onOffline(item);
     return this.#onVerdict(this.#admit(item), item, message, this.claims.claimOf(item));
   }
@@ -342,7 +347,7 @@ export class DeviceInbox {
     const { sessions, devices, host } = this.#deps;
     const session = sessions.find(device);
     const isPooled = this.#client.isPooled === true;
-    if (isPooled || via !== undefined) this.#openRetained().onLeft(device);
+    if (isPooled || via !== undefined) this.#getRetainedDevices().onLeft(device);
     // The will of an old connection must not end the session of a new one.
     if (session?.client === this.#client) devices.leave(session);
     // A shared subscription spreads the messages of one device over the nodes, so its session may be at another node.
@@ -371,25 +376,25 @@ export class DeviceInbox {
     // message, so it needs the same permissions as a live one.
     if ((item.kind === 'event' || item.kind === 'reply') && message.isCopy !== true) return 'taken';
     if (!this.allows(item)) return this.#refuseDevice(item.device, message, 'not-authorized');
-    const take = (verdict: DeviceVerdict, cloned: typeof item): Outcome => {
+    const onVerdict = (verdict: DeviceVerdict, cloned: typeof item): Outcome => {
       if (verdict !== 'admitted') return this.#refuseVerdict(verdict, cloned.device, message);
       const isIgnored = this.#isClosed || this.isRevoked || message.isCopy === true;
       const why = isIgnored
         ? undefined
-        : this.#openRetained().take(cloned.kind === 'report' ? this.#withoutSecret(cloned) : cloned, source);
+        : this.#getRetainedDevices().take(cloned.kind === 'report' ? this.#withoutSecret(cloned) : cloned, source);
       return why === undefined
         ? 'taken'
         : this.#onDecoded({ fault: 'payload-invalid', why, sender: cloned.device }, message);
     };
     const verdict = this.#admit(item);
-    if (typeof verdict === 'string') return take(verdict, item);
-    this.#delays += 1;
+    if (typeof verdict === 'string') return onVerdict(verdict, item);
+    this.#waitCount += 1;
     const cloned = cloneItem(item);
-    return verdict.then((result) => take(result, cloned));
+    return verdict.then((result) => onVerdict(result, cloned));
   }
 
-  #openRetained(): RetainedDevices {
-    return (this.#retained ??= new RetainedDevices(this.#deps, this.#client, this.#sinceMs));
+  #getRetainedDevices(): RetainedDevices {
+    return (this.#retained ??= new RetainedDevices(this.#deps, this.#client, this.#connectedAtMs));
   }
 
   /**
@@ -409,7 +414,9 @@ export class DeviceInbox {
     }
     const decoded = protocol.readMore(() => read(lookupResult), this.#client);
     if ('fault' in decoded) return this.#onDecoded(decoded, message);
-    return this.#inTurn(() => this.#onItems(withPauses(publisher.order([decoded].flat())), message, 0, 'taken'));
+    return this.#runInTenantSlice(() =>
+      this.#onItems(withPauses(publisher.order([decoded].flat())), message, 0, 'taken'),
+    );
   }
 
   /**
@@ -420,23 +427,24 @@ export class DeviceInbox {
     const { sessions, host } = this.#deps;
     const mayBeElsewhere =
       claim !== 'takes' && item.kind !== 'online' && item.via === undefined && sessions.find(item.device) === undefined;
-    if (!mayBeElsewhere || !this.allows(item)) return this.#onPlaced(item, message, claim, 'here');
-    const where = host.visits.find(this.claims.toVisit(item.device, item.kind === 'reply' ? cloneItem(item) : item));
-    if (typeof where === 'string') return this.#onPlaced(item, message, claim, where);
-    this.#delays += 1;
-    const later = cloneItem(item);
-    return where.then((found) => this.#inTurn(() => this.#onPlaced(later, message, claim, found)));
+    if (!mayBeElsewhere || !this.allows(item)) return this.#onLocated(item, message, claim, 'here');
+    const location = host.visits.find(this.claims.toVisit(item.device, item.kind === 'reply' ? cloneItem(item) : item));
+    if (typeof location === 'string') return this.#onLocated(item, message, claim, location);
+    this.#waitCount += 1;
+    const cloned = cloneItem(item);
+    return location.then((found) => this.#runInTenantSlice(() => this.#onLocated(cloned, message, claim, found)));
   }
 
   /**
    * Publishes an item once it is known which node holds its device. With `elsewhere`, a client at another node keeps
    * the session, and the item is published without one.
    */
-  #onPlaced(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim, where: Whereabouts): Outcome {
+  #onLocated(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim, where: VisitResult): Outcome {
     const { devices, publisher } = this.#deps;
     if (this.isRevoked) return this.#refuse(message, 'not-authorized', 'its login has ended');
-    const found = where === 'elsewhere' ? undefined : this.#sessionFor(item, claim, where, message.topic);
-    const session = found === 'overloaded' && this.#canSkipSession(item.device) ? undefined : found;
+    const sessionOrRefusal = where === 'elsewhere' ? undefined : this.#sessionFor(item, claim, where, message.topic);
+    const session =
+      sessionOrRefusal === 'overloaded' && this.#canSkipSession(item.device) ? undefined : sessionOrRefusal;
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
     if (session !== undefined) this.#onDeviceMessage(session, item);
     if (item.kind === 'reply' || item.kind === 'online') return 'taken';
@@ -445,18 +453,20 @@ export class DeviceInbox {
       return this.#onDecoded({ fault: 'payload-invalid', why: checked, sender: item.device }, message);
     }
     if (session !== undefined) return publisher.publish(session, devices.find(session), checked, message);
-    const known = where === 'elsewhere' ? devices.describeRemoteDevice(item.device) : undefined;
-    return publisher.publish({ device: item.device, client: this.#client }, known, checked, message);
+    const remoteState = where === 'elsewhere' ? devices.describeRemoteDevice(item.device) : undefined;
+    return publisher.publish({ device: item.device, client: this.#client }, remoteState, checked, message);
   }
 
   /** Removes values that reveal the login secret, so that a reader of the history cannot log in as the device. */
   #withoutSecret(item: PublishedMessage): PublishedMessage {
-    const shows = this.#showsSecret;
-    if (shows === undefined || !hasSecret(item.kind === 'event' ? item.data : item.properties, shows)) return item;
+    const revealsSecret = this.#revealsSecret;
+    if (revealsSecret === undefined || !hasSecret(item.kind === 'event' ? item.data : item.properties, revealsSecret)) {
+      return item;
+    }
     this.#deps.host.reportDrop(item.device, 'a value that shows the secret of its login');
     return item.kind === 'event'
-      ? { ...item, data: withoutSecret(item.data, shows) }
-      : { ...item, properties: withoutSecretFields(item.properties, shows) };
+      ? { ...item, data: withoutSecret(item.data, revealsSecret) }
+      : { ...item, properties: withoutSecretFields(item.properties, revealsSecret) };
   }
 
   #onDeviceMessage(session: DeviceSession, origin: DeviceOrigin | DeviceItem): void {
@@ -472,13 +482,13 @@ export class DeviceInbox {
    */
   #canSkipSession(device: DeviceRef): boolean {
     const { sessions, host } = this.#deps;
-    if (!this.#mayBePlain(device) || sessions.hasRoom?.(this.#client) !== false) return false;
+    if (!this.#mayBeOrdinaryTopic(device) || sessions.hasRoom?.(this.#client) !== false) return false;
     host.reportDrop(device, `it is not online, because ${this.#client.clientId} or its node has too many devices`);
     return true;
   }
 
   /** Whether a topic that seems to name this device may just be an ordinary topic of the broker. */
-  #mayBePlain(device: DeviceRef): boolean {
+  #mayBeOrdinaryTopic(device: DeviceRef): boolean {
     const isItself = this.#client.user === `${device.product}/${device.id}`;
     return this.#deps.hasPlainTopics && !isItself && !this.#deps.devices.isDevice(device);
   }
@@ -491,12 +501,12 @@ export class DeviceInbox {
     // A device that is online here was admitted before. A message that the client may not send needs no lookup either,
     // because `#sessionFor` refuses it later.
     if ((session !== undefined && via === undefined) || !this.allows(origin)) return 'admitted';
-    const own = (parent: DeviceVerdict): DeviceVerdict | Promise<DeviceVerdict> =>
+    const admitDevice = (parent: DeviceVerdict): DeviceVerdict | Promise<DeviceVerdict> =>
       parent !== 'admitted' || session?.client === this.#client
         ? parent
         : host.admit(device, via, via && this.#findChildCheck(device));
-    const parent = via === undefined ? 'admitted' : this.#admit({ device: via });
-    return typeof parent === 'string' ? own(parent) : parent.then(own);
+    const parentVerdict = via === undefined ? 'admitted' : this.#admit({ device: via });
+    return typeof parentVerdict === 'string' ? admitDevice(parentVerdict) : parentVerdict.then(admitDevice);
   }
 
   /**
@@ -504,7 +514,7 @@ export class DeviceInbox {
    * or a parent (`entry`), or never (`undefined`).
    */
   #findChildCheck(child: DeviceRef): ChildCheck | undefined {
-    if (this.#isProven || !this.#permissions.principal.allows('speak', child)) return 'parent';
+    if (this.#hasLoginSecret || !this.#permissions.principal.allows('speak', child)) return 'parent';
     // A login without a secret must not bypass the secret of another device.
     return this.#identity === undefined ? undefined : 'entry';
   }
@@ -517,9 +527,9 @@ export class DeviceInbox {
   ): Outcome {
     if (verdict === 'admitted') return this.#onAdmitted(item, message, claim);
     if (typeof verdict === 'string') return this.#refuseVerdict(verdict, item.device, message);
-    this.#delays += 1;
+    this.#waitCount += 1;
     const cloned = cloneItem(item);
-    return verdict.then((result) => this.#inTurn(() => this.#onVerdict(result, cloned, message, claim)));
+    return verdict.then((result) => this.#runInTenantSlice(() => this.#onVerdict(result, cloned, message, claim)));
   }
 
   #refuseVerdict(verdict: DeviceVerdict, device: DeviceRef, message: TransportMessage): MessageOutcome {
@@ -536,21 +546,21 @@ export class DeviceInbox {
   #sessionFor(
     origin: DeviceOrigin,
     claim: TakeoverClaim,
-    where: Whereabouts,
+    where: VisitResult,
     topic?: string,
   ): DeviceSession | 'not-authorized' | 'overloaded' {
     const { sessions, devices } = this.#deps;
     if (origin.via !== undefined) {
-      const own = { device: origin.via };
-      const parent = this.#sessionFor(own, claim, where);
+      const parentOrigin = { device: origin.via };
+      const parent = this.#sessionFor(parentOrigin, claim, where);
       if (typeof parent === 'string') return parent;
-      devices.onMessage(parent, own);
+      devices.onMessage(parent, parentOrigin);
     }
     const session = sessions.find(origin.device);
-    const isOwn = session?.client === this.#client;
+    const isHeldByClient = session?.client === this.#client;
     // The permissions of a pooled client can change when its credentials are rechecked.
-    if ((!isOwn || this.#client.isPooled === true) && !this.allows(origin)) return 'not-authorized';
-    if (isOwn) return session;
+    if ((!isHeldByClient || this.#client.isPooled === true) && !this.allows(origin)) return 'not-authorized';
+    if (isHeldByClient) return session;
     if (session !== undefined && !isTakenBy(claim, session) && origin.via === undefined) return session;
     return this.#open(origin, session, where, topic) ?? 'overloaded';
   }
@@ -563,7 +573,7 @@ export class DeviceInbox {
   #open(
     origin: DeviceOrigin,
     previous: DeviceSession | undefined,
-    where: Whereabouts,
+    where: VisitResult,
     topic?: string,
   ): DeviceSession | undefined {
     const { devices, commands } = this.#deps;
@@ -581,26 +591,26 @@ export class DeviceInbox {
     }
     const { device, refusal } = login;
     // Read before the await, so that a revocation during the login check is noticed.
-    const since = this.#deps.revocations.count;
-    const why = this.#permissions.principal.allows('speak', device)
+    const revocationCountBefore = this.#deps.revocations.count;
+    const refusalReason = this.#permissions.principal.allows('speak', device)
       ? await this.#deps.login?.(login, this.#client).catch(errorText)
       : 'the client may not speak for it';
-    if (why === undefined) {
+    if (refusalReason === undefined) {
       const { charges, isShared } = this.#deps;
-      const full = isShared || this.#isClosed ? undefined : charges.enter(this.#client, orderKeyOf(device));
-      if (full !== undefined) {
+      const quotaRefusal = isShared || this.#isClosed ? undefined : charges.enter(this.#client, orderKeyOf(device));
+      if (quotaRefusal !== undefined) {
         this.#closeAsOverloaded();
-        return this.#refuse(message, 'overloaded', full.why);
+        return this.#refuse(message, 'overloaded', quotaRefusal.why);
       }
       this.#identity = device;
       this.#deps.devices.onLogin(this.#client, device);
-      this.#isProven = login.secret !== undefined || login.verify !== undefined;
-      if (login.secret !== undefined) this.#showsSecret = createSecretCheck(login.secret);
-      this.#permissions.onLogin(device, since);
+      this.#hasLoginSecret = login.secret !== undefined || login.verify !== undefined;
+      if (login.secret !== undefined) this.#revealsSecret = createSecretCheck(login.secret);
+      this.#permissions.onLogin(device, revocationCountBefore);
       return this.#onAdmitted({ kind: 'online', device }, message, 'takes');
     }
     if (refusal !== undefined) this.#send(refusal, message);
-    return this.#refuseAndClose(message, `the login of ${device.product}/${device.id} was refused: ${why}`);
+    return this.#refuseAndClose(message, `the login of ${device.product}/${device.id} was refused: ${refusalReason}`);
   }
 
   #send(message: TransportMessage, { response }: TransportMessage): MessageOutcome {
@@ -667,15 +677,15 @@ function isSkippedAfter(outcome: MessageOutcome, { kind }: DecodedItem): boolean
 }
 
 /** Combines two outcomes of one message. `retry` always wins, and otherwise the first refusal does. */
-function combine(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
+function combineOutcomes(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
   if (next === 'retry') return next;
   return before !== 'taken' || next === 'no-subscribers' ? before : next;
 }
 
 /** Combines the outcome of a message so far with that of its next item. */
-function combineLater(before: Outcome, next: Outcome): Outcome {
-  if (typeof before === 'string' && typeof next === 'string') return combine(before, next);
-  return Promise.all([before, next]).then((both) => combine(...both));
+function combinePendingOutcomes(before: Outcome, next: Outcome): Outcome {
+  if (typeof before === 'string' && typeof next === 'string') return combineOutcomes(before, next);
+  return Promise.all([before, next]).then((both) => combineOutcomes(...both));
 }
 
 /** Appends a message of the protocol to the response of a request. */

@@ -93,12 +93,12 @@ interface DeviceEvent {
 /**
  * The result of a publish. A `KeepOutcome` comes from the durable publisher, and must still be mapped to an outcome.
  */
-type Published = MessageOutcome | Promise<MessageOutcome | KeepOutcome>;
+type PublishResult = MessageOutcome | Promise<MessageOutcome | KeepOutcome>;
 
 /** The pending work that must finish before a message is acknowledged. */
 interface PendingAck {
   readonly topic: string;
-  readonly published: Published;
+  readonly published: PublishResult;
   /**
    * Replication of the latest values and of the progress of a firmware rollout. Each promise resolves with true once a
    * backup has stored the data. An entry is `undefined` if there is nothing to wait for.
@@ -128,7 +128,7 @@ const clockAheadMessage =
 export class DevicePublisher {
   readonly #deps: PublisherDeps;
   readonly #acknowledge: AcknowledgeOptions;
-  readonly #keepOptions: KeepOptions;
+  readonly #durableOptions: KeepOptions;
   readonly #arrivals: ArrivalTimes;
   readonly #localTimes = new LocalTimes();
 
@@ -138,7 +138,7 @@ export class DevicePublisher {
     this.#arrivals = new ArrivalTimes(deps);
     const { level, timeoutMs } = acknowledge;
     // Wait at least as long as a failover takes, so that the death of a sink's node does not fail the message.
-    this.#keepOptions = level === 'accepted' ? {} : { level, timeoutMs: Math.max(timeoutMs, failoverMs) };
+    this.#durableOptions = level === 'accepted' ? {} : { level, timeoutMs: Math.max(timeoutMs, failoverMs) };
   }
 
   /** Returns the items of one message in the order in which they must be published. */
@@ -156,74 +156,74 @@ export class DevicePublisher {
     if (hasProtoKey(values, 0)) return 'a key is __proto__';
     const product = this.#deps.products?.find(message.device.product);
     if (product === undefined) return message;
-    const found = product.findTime?.(
+    const fieldTimeMs = product.findTime?.(
       values,
-      product.model.timeZone === undefined ? undefined : this.#fromLocal(message),
+      product.model.timeZone === undefined ? undefined : this.#createUtcConverter(message),
     );
-    return checkValues(product, withDeviceTime(product, message, found));
+    return checkValues(product, withDeviceTime(product, message, fieldTimeMs));
   }
 
   /** Returns a function that converts a time on the device's local clock to UTC. */
-  #fromLocal({ device }: PublishedMessage): (clockMs: number, offsetAt: Offsets) => number {
+  #createUtcConverter({ device }: PublishedMessage): (clockMs: number, offsetAt: Offsets) => number {
     return (clockMs, offsetAt) =>
       this.#localTimes.toUtc(orderKeyOf(device), clockMs, offsetAt, this.#deps.clock.wallMs());
   }
 
   /**
-   * Publishes a message that has passed `check`. `known` caches the topic and key of the device, and is undefined if
+   * Publishes a message that has passed `check`. `deviceState` caches the topic and key of the device, and is undefined if
    * the gateway has no state for it.
    */
   publish(
     session: Sender,
-    known: ReportingDevice | undefined,
+    deviceState: ReportingDevice | undefined,
     decoded: PublishedMessage,
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
-    const timed = this.#toTimed(session.device, known, decoded);
-    if (message.qos > 0) return this.#publishAcknowledged(session, known, timed, message);
-    const event = toEvent(session, known, timed, message);
+    const timed = this.#toTimed(session.device, deviceState, decoded);
+    if (message.qos > 0) return this.#publishAcknowledged(session, deviceState, timed, message);
+    const event = toEvent(session, deviceState, timed, message);
     const outcome = this.#queueBehindLingering(session, event, decoded, message) ?? this.#publishPlain(session, event);
     // A message at QoS 0 is never resent, so store the latest values even if a subscriber is overloaded.
-    if (timed.report && (outcome === 'overloaded' || isAccepted(outcome))) known?.attached.keep(timed.report);
+    if (timed.report && (outcome === 'overloaded' || isAccepted(outcome))) deviceState?.attached.keep(timed.report);
     return outcome;
   }
 
-  #toTimed(device: DeviceRef, known: ReportingDevice | undefined, decoded: PublishedMessage): TimedMessage {
+  #toTimed(device: DeviceRef, deviceState: ReportingDevice | undefined, decoded: PublishedMessage): TimedMessage {
     const nowMs = this.#deps.clock.wallMs();
     const deviceMs = this.#findDeviceTime(device, decoded.timeMs, nowMs);
-    const timeMs = deviceMs ?? this.#arrivals.take(device, known?.orderKey ?? orderKeyOf(device), nowMs);
-    const order = known?.attached.nextOrder(deviceMs);
-    const report = known && decoded.kind === 'report' ? toLatestValues(decoded, timeMs, order, nowMs) : undefined;
+    const timeMs = deviceMs ?? this.#arrivals.take(device, deviceState?.orderKey ?? orderKeyOf(device), nowMs);
+    const order = deviceState?.attached.nextOrder(deviceMs);
+    const report = deviceState && decoded.kind === 'report' ? toLatestValues(decoded, timeMs, order, nowMs) : undefined;
     return { decoded, timeMs, order, report };
   }
 
   #publishAcknowledged(
     session: Sender,
-    known: ReportingDevice | undefined,
+    deviceState: ReportingDevice | undefined,
     timed: TimedMessage,
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
     const timing = this.#deps.acknowledgements?.begin(this.#deps.clock);
     // `offer` stores the latest values provisionally. The function that it returns commits or reverts them.
-    const settle = timed.report && known?.attached.offer(timed.report);
-    const event = toEvent(session, known, timed, message);
+    const commitOrRevert = timed.report && deviceState?.attached.offer(timed.report);
+    const event = toEvent(session, deviceState, timed, message);
     const lingers = this.#mayLinger(session, timed.decoded);
     // The device's state doubles as `memo`, a cache of the subscribers of its report topic.
-    const hints = { memo: timed.decoded.kind === 'report' ? known : undefined, lingers };
+    const hints = { memo: timed.decoded.kind === 'report' ? deviceState : undefined, lingers };
     const published =
       this.#publishDurably(event, hints, timed.decoded, message) ?? this.#publishConfirmed(session, event);
     const backups = [
-      timed.report && known?.attached.backUp?.(lingers),
+      timed.report && deviceState?.attached.backUp?.(lingers),
       this.#deps.hold?.keep?.(session.device, timed.decoded),
     ];
-    const end = (outcome: MessageOutcome | undefined): void => {
+    const onOutcome = (outcome: MessageOutcome | undefined): void => {
       timing?.end();
-      settle?.(isAccepted(outcome));
+      commitOrRevert?.(isAccepted(outcome));
     };
     if (typeof published !== 'string' || backups.some(Boolean)) {
-      return this.#awaitAll(session, message.topic, { topic: event.topic, published, backups }, end);
+      return this.#awaitAll(session, message.topic, { topic: event.topic, published, backups }, onOutcome);
     }
-    end(published);
+    onOutcome(published);
     return published;
   }
 
@@ -253,14 +253,14 @@ export class DevicePublisher {
   }
 
   /**
-   * Waits for the publish and the backups, and resolves with the outcome. `end` is always called before the transport
+   * Waits for the publish and the backups, and resolves with the outcome. `onOutcome` is always called before the transport
    * acknowledges, also after a rejection.
    */
   async #awaitAll(
     session: Sender,
-    ownTopic: string,
+    transportTopic: string,
     { topic, published, backups }: PendingAck,
-    end: (outcome: MessageOutcome | undefined) => void,
+    onOutcome: (outcome: MessageOutcome | undefined) => void,
   ): Promise<MessageOutcome> {
     let outcome: MessageOutcome | undefined;
     try {
@@ -268,11 +268,16 @@ export class DevicePublisher {
       const result = typeof resolved === 'string' ? resolved : this.#onDurableOutcome(session, topic, resolved);
       for (const backup of isAccepted(result) ? backups : []) {
         if (backup === undefined || (await backup)) continue;
-        return (outcome = this.#deps.refuse(session, ownTopic, 'retry', 'no backup has stored its latest values'));
+        return (outcome = this.#deps.refuse(
+          session,
+          transportTopic,
+          'retry',
+          'no backup has stored its latest values',
+        ));
       }
       return (outcome = result);
     } finally {
-      end(outcome);
+      onOutcome(outcome);
     }
   }
 
@@ -288,7 +293,14 @@ export class DevicePublisher {
     const id = findReportId(message, decoded);
     // With a `memo`, the bus skips its validation of key and headers, so omit it if the device sent headers. Otherwise
     // skipping is safe: the key is part of the topic, which is valid, and our own headers are short.
-    const options = { id, key, headers, memo: hasHeaders(message) ? undefined : memo, lingers, ...this.#keepOptions };
+    const options = {
+      id,
+      key,
+      headers,
+      memo: hasHeaders(message) ? undefined : memo,
+      lingers,
+      ...this.#durableOptions,
+    };
     return durablePublisher.keep(topic, withCopiedBytes(value, decoded), options);
   }
 
@@ -307,12 +319,12 @@ export class DevicePublisher {
   }
 
   /**
-   * Returns the device's own timestamp in milliseconds, or `undefined` if the time of arrival must be used. `count` is
+   * Returns the device's own timestamp in milliseconds, or `undefined` if the time of arrival must be used. `timestamp` is
    * an epoch timestamp in any unit, or `NaN` if the message has a time that could not be parsed.
    */
-  #findDeviceTime(device: DeviceRef, count: number | undefined, nowMs: number): number | undefined {
-    if (count === undefined) return undefined;
-    const timeMs = findReportTimeMs(count, nowMs);
+  #findDeviceTime(device: DeviceRef, timestamp: number | undefined, nowMs: number): number | undefined {
+    if (timestamp === undefined) return undefined;
+    const timeMs = findReportTimeMs(timestamp, nowMs);
     if (timeMs !== undefined && timeMs <= nowMs + skewMsMax) return timeMs;
     const hasTimeField = this.#deps.products?.find(device.product)?.findTime !== undefined;
     // For compatibility, an explicit `timeMs` is published unchanged, even if it is in the future.
@@ -320,8 +332,8 @@ export class DevicePublisher {
       this.#deps.reportDrop(device, clockAheadMessage);
       return timeMs;
     }
-    const wrong = timeMs === undefined ? 'its clock is not set' : 'it is more than a day ahead';
-    const why = Number.isNaN(count) ? 'it is neither a count since 1970 nor ISO 8601' : wrong;
+    const clockProblem = timeMs === undefined ? 'its clock is not set' : 'it is more than a day ahead';
+    const why = Number.isNaN(timestamp) ? 'it is neither a count since 1970 nor ISO 8601' : clockProblem;
     this.#deps.reportDrop(device, `the time in its message, because ${why}; the time of arrival is used`);
     return undefined;
   }
@@ -391,21 +403,21 @@ function toLatestValues(
 
 function toEvent(
   { device, client }: Sender,
-  known: ReportingDevice | undefined,
+  deviceState: ReportingDevice | undefined,
   { decoded, timeMs, order }: TimedMessage,
   message: TransportMessage,
 ): DeviceEvent {
   const { id } = device;
   const product = client.tenant === undefined ? device.product : toOwnName(device.product);
-  const key = known?.orderKey ?? orderKeyOf(device);
+  const key = deviceState?.orderKey ?? orderKeyOf(device);
   const topic =
-    decoded.kind === 'report' ? (known?.reportTopic ?? reportTopic(device)) : eventTopic(device, decoded.event);
+    decoded.kind === 'report' ? (deviceState?.reportTopic ?? reportTopic(device)) : eventTopic(device, decoded.event);
   const value =
     decoded.kind === 'report'
       ? withPartialAndQuality({ product, device: id, timeMs, properties: decoded.properties }, decoded)
       : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
-  const given = toEventHeaders(message);
-  const headers = order === undefined ? given : withOrderHeader(given, orderToHeader(order, timeMs));
+  const deviceHeaders = toEventHeaders(message);
+  const headers = order === undefined ? deviceHeaders : withOrderHeader(deviceHeaders, orderToHeader(order, timeMs));
   return { topic, value, key, headers };
 }
 
@@ -424,25 +436,25 @@ function isAccepted(outcome: unknown): boolean {
  */
 function withOrderHeader(headers: TransportMessage['headers'], order: string): TransportMessage['headers'] {
   // This is several times faster than a spread with an extra field.
-  const all: Record<string, string> = { [orderHeader]: order };
+  const merged: Record<string, string> = { [orderHeader]: order };
   // Start with a reserve for the order header and the header of a bridge.
   let [count, bytes] = [2, 256];
   for (const name in headers) {
     const text = headers[name] ?? '';
-    all[name] = text;
+    merged[name] = text;
     [count, bytes] = [count + 1, bytes + utf8Length(name) + utf8Length(text)];
   }
-  return count <= headersMax && bytes <= headersBytesMax ? all : headers;
+  return count <= headersMax && bytes <= headersBytesMax ? merged : headers;
 }
 
 /**
  * Converts a device's epoch timestamp, in any unit, to milliseconds since 1970. Returns `undefined` if it is not a
  * plausible time.
  */
-export function findReportTimeMs(count: number | undefined, nowMs: number): number | undefined {
-  const timeMs = count === undefined ? undefined : findEpochMs(count);
+export function findReportTimeMs(timestamp: number | undefined, nowMs: number): number | undefined {
+  const timeMs = timestamp === undefined ? undefined : findEpochMs(timestamp);
   // Reject a device's uptime in milliseconds, which would be read as epoch seconds far in the future.
-  return timeMs === undefined || (timeMs !== count && timeMs > nowMs + aheadMsMax) ? undefined : timeMs;
+  return timeMs === undefined || (timeMs !== timestamp && timeMs > nowMs + aheadMsMax) ? undefined : timeMs;
 }
 
 function toEventHeaders({ headers, publisher }: TransportMessage): TransportMessage['headers'] {
@@ -461,13 +473,17 @@ function withPartialAndQuality(
 
 /**
  * Applies the time that was found in the product's time field, and removes that field from the properties unless the
- * model lists it. `found` is `undefined` if the message has no such field, and `NaN` if its value is not a time.
+ * model lists it. `fieldTimeMs` is `undefined` if the message has no such field, and `NaN` if its value is not a time.
  */
-function withDeviceTime({ model }: Product, message: PublishedMessage, found: number | undefined): PublishedMessage {
-  if (found === undefined) return message;
-  const timeMs = Number.isNaN(found) ? (message.timeMs ?? found) : found;
+function withDeviceTime(
+  { model }: Product,
+  message: PublishedMessage,
+  fieldTimeMs: number | undefined,
+): PublishedMessage {
+  if (fieldTimeMs === undefined) return message;
+  const timeMs = Number.isNaN(fieldTimeMs) ? (message.timeMs ?? fieldTimeMs) : fieldTimeMs;
   const { timeField = '', properties: listed = {} } = model;
-  if (message.kind === 'event' || Number.isNaN(found) || Object.hasOwn(listed, timeField)) {
+  if (message.kind === 'event' || Number.isNaN(fieldTimeMs) || Object.hasOwn(listed, timeField)) {
     return { ...message, timeMs };
   }
   const { [timeField]: _time, ...properties } = message.properties;
@@ -492,8 +508,8 @@ function hasProtoKey(value: unknown, depth: number): boolean {
 
 /** Clones a value that contains bytes. They may be a view of the payload, which is valid only during the call. */
 function withCopiedBytes(value: unknown, decoded: PublishedMessage): unknown {
-  const given = decoded.kind === 'report' ? decoded.properties : decoded.data;
-  return hasBytes(given, dataDepthMax) && findDataError(value) === undefined ? cloneData(value) : value;
+  const values = decoded.kind === 'report' ? decoded.properties : decoded.data;
+  return hasBytes(values, dataDepthMax) && findDataError(value) === undefined ? cloneData(value) : value;
 }
 
 function hasBytes(value: unknown, depth: number): boolean {

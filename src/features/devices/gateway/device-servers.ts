@@ -8,7 +8,7 @@ import { orderKeyOf } from './online-devices.js';
 type Server = Pick<DeviceInbox, 'allows' | 'claims'>;
 
 /** A temporary session that is not in the session table. `users` counts its pending commands. */
-interface Borrowed {
+interface BorrowedSession {
   readonly session: DeviceSession;
   users: number;
 }
@@ -23,7 +23,7 @@ interface Borrowed {
 export class DeviceServers {
   readonly #protocol: Pick<DeviceProtocol, 'encode'>;
   readonly #servers = new Map<DeviceClient, Server>();
-  readonly #borrowed = new Map<string, Borrowed>();
+  readonly #borrowed = new Map<string, BorrowedSession>();
 
   constructor(protocol: Pick<DeviceProtocol, 'encode'>) {
     this.#protocol = protocol;
@@ -55,8 +55,9 @@ export class DeviceServers {
     const client = this.#findServer(device, route, command);
     if (client === undefined) return undefined;
     const key = orderKeyOf(device);
-    const open = this.#borrowed.get(key);
-    const borrowed = open?.session.client === client ? open : { session: { device, client, epoch: 0 }, users: 0 };
+    const existing = this.#borrowed.get(key);
+    const borrowed =
+      existing?.session.client === client ? existing : { session: { device, client, epoch: 0 }, users: 0 };
     this.#borrowed.set(key, borrowed);
     borrowed.users += 1;
     return run(borrowed.session).finally(() => {

@@ -104,8 +104,8 @@ async function admitAndCallService(
   const name = orderKeyOf(device);
   const isAllowed = isAuthorizedFor(deps, requester, device);
   // `firmware-part` comes from a ThingsBoard topic, which ordinary clients never use.
-  const mayBePlain = deps.hasPlainTopics && request.kind !== 'firmware-part';
-  if (mayBePlain && !(isAllowed && (await isDevice(deps, client, device)))) return { outcome: 'topic-invalid' };
+  const mayBeOrdinaryTopic = deps.hasPlainTopics && request.kind !== 'firmware-part';
+  if (mayBeOrdinaryTopic && !(isAllowed && (await isDevice(deps, client, device)))) return { outcome: 'topic-invalid' };
   if (!isAllowed) return { outcome: 'not-authorized', why: name };
   const verdict = deps.sessions.find(device)?.client === client ? 'admitted' : await deps.host.admit(device);
   if (verdict === 'admitted') return callService(deps, requester, device, request);
@@ -172,11 +172,11 @@ function toFailure(
   host.reportDrop(device, `a request failed: ${errorText(error)}`);
   return message.response === undefined
     ? { error: { code, message: why } }
-    : { outcome: outcomes[code] ?? 'retry', why };
+    : { outcome: outcomeByErrorCode[code] ?? 'retry', why };
 }
 
 /** The outcome for each error code. Any other code is treated as transient, and gives `retry`. */
-const outcomes: Readonly<Record<string, MessageOutcome>> = {
+const outcomeByErrorCode: Readonly<Record<string, MessageOutcome>> = {
   'not-found': 'topic-invalid',
   unauthorized: 'not-authorized',
   'invalid-value': 'payload-invalid',

@@ -28,10 +28,10 @@ export function addItems(
   product: string,
   identity: ConnectionIdentity,
 ): void {
-  const count = countFields(message);
+  const fieldCount = checkAndCountFields(message);
   const { login, send } = message;
   // Before the login, a result with only `send`, such as a challenge, belongs to no device.
-  const isOnlyResponse = count === 1 && send !== undefined && identity.device === undefined;
+  const isOnlyResponse = fieldCount === 1 && send !== undefined && identity.device === undefined;
   const origin = isOnlyResponse ? undefined : readOrigin(message, product, identity);
   if (origin !== undefined) {
     const before = items.length;
@@ -62,7 +62,7 @@ export function frameToMessage(frame: unknown, topic: string): TransportMessage 
   return { topic, payload, qos: 1, headers: {} };
 }
 
-const fields: ReadonlySet<string> = new Set([
+const frameFields: ReadonlySet<string> = new Set([
   'device',
   'product',
   'via',
@@ -79,7 +79,7 @@ const fields: ReadonlySet<string> = new Set([
 ]);
 
 /** Returns the number of fields of a result. Throws unless it is an object with only known fields. */
-function countFields(message: unknown): number {
+function checkAndCountFields(message: unknown): number {
   if (message instanceof Promise) {
     // The error below reports the mistake. Handle the promise, because an unhandled rejection would end the process.
     void Promise.allSettled([message]);
@@ -90,7 +90,9 @@ function countFields(message: unknown): number {
   }
   const names = Object.keys(message);
   for (const name of names) {
-    if (!fields.has(name)) throw new TypeError(`decode returned the unknown field ${name}: put values into properties`);
+    if (!frameFields.has(name)) {
+      throw new TypeError(`decode returned the unknown field ${name}: put values into properties`);
+    }
   }
   return names.length;
 }

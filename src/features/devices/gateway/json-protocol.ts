@@ -50,13 +50,13 @@ export class JsonProtocol implements DeviceProtocol {
     if (deviceEnd <= productEnd) return topicError(topic);
     const device = findDevice(topic.slice(0, productEnd), topic.slice(productEnd + 1, deviceEnd));
     if (device === undefined) return topicError(topic);
-    const what = topic.slice(deviceEnd + 1);
-    if (what === deviceTopics.report) return decodeReport(device, message);
-    if (what === deviceTopics.reply) return withSender(device, decodeReply(device, payload));
-    if (what.startsWith(requestPrefix)) {
-      return decodeRequestMessage(device, what.slice(requestPrefix.length), message, client);
+    const subtopic = topic.slice(deviceEnd + 1);
+    if (subtopic === deviceTopics.report) return decodeReport(device, message);
+    if (subtopic === deviceTopics.reply) return withSender(device, decodeReply(device, payload));
+    if (subtopic.startsWith(requestPrefix)) {
+      return decodeRequestMessage(device, subtopic.slice(requestPrefix.length), message, client);
     }
-    const event = what.startsWith(eventPrefix) ? what.slice(eventPrefix.length) : undefined;
+    const event = subtopic.startsWith(eventPrefix) ? subtopic.slice(eventPrefix.length) : undefined;
     return isName(event) ? withSender(device, decodeEvent(device, event, payload)) : topicError(topic);
   }
 
@@ -64,10 +64,11 @@ export class JsonProtocol implements DeviceProtocol {
   findCommandTarget(filter: string): DeviceRef | undefined {
     const levels = filter.split('/');
     const [, , kind, name] = levels;
-    const named = kind === 'command' && levels.length === 4 && name !== undefined && name !== '';
+    const isCommandFilter = kind === 'command' && levels.length === 4 && name !== undefined && name !== '';
     // A filter for all topics of the device includes its commands.
-    const all = (kind === '#' && levels.length === 3) || (kind === 'command' && name === '#' && levels.length === 4);
-    return named || all ? findDevice(levels[0], levels[1]) : undefined;
+    const isCatchAllFilter =
+      (kind === '#' && levels.length === 3) || (kind === 'command' && name === '#' && levels.length === 4);
+    return isCommandFilter || isCatchAllFilter ? findDevice(levels[0], levels[1]) : undefined;
   }
 
   /**
@@ -110,8 +111,8 @@ function findDevice(product: string | undefined, id: string | undefined): Device
   return isName(product) && isName(id) ? { product, id } : undefined;
 }
 
-function withSender(device: DeviceRef, read: DeviceMessage | DeviceFault): DeviceMessage | DeviceFault {
-  return 'fault' in read ? { ...read, sender: device } : read;
+function withSender(device: DeviceRef, decoded: DeviceMessage | DeviceFault): DeviceMessage | DeviceFault {
+  return 'fault' in decoded ? { ...decoded, sender: device } : decoded;
 }
 
 function isName(level: string | undefined): level is string {
@@ -129,15 +130,15 @@ function decodeRequestMessage(
   client: DeviceClient | undefined,
 ): DecodedItem | DeviceFault {
   if (!requestNames.has(name) || isRetained === true || client?.hasOtherTopics === true) return topicError(topic);
-  const read = payload.length === 0 ? { value: {} } : readJson(payload);
-  const decoded = 'fault' in read ? read : decodeRequest(device, name, read.value);
+  const parsed = payload.length === 0 ? { value: {} } : readJson(payload);
+  const decoded = 'fault' in parsed ? parsed : decodeRequest(device, name, parsed.value);
   return 'fault' in decoded ? { ...decoded, sender: device } : decoded;
 }
 
 function decodeReport(device: DeviceRef, { payload, isPreview }: TransportMessage): DecodedItem | DeviceFault {
-  const read = readJson(payload);
-  if ('fault' in read) return withSender(device, read);
-  const { value } = read;
+  const parsed = readJson(payload);
+  if ('fault' in parsed) return withSender(device, parsed);
+  const { value } = parsed;
   if (isRecord(value)) return { kind: 'report', device, properties: value };
   if (!Array.isArray(value) || value.length > readingsMax || !value.every(isRecord)) {
     const why = `a report is a JSON object, such as {"temperature":21.5}, or a list of up to ${readingsMax} of them`;
@@ -152,18 +153,18 @@ function decodeReport(device: DeviceRef, { payload, isPreview }: TransportMessag
 
 function decodeEvent(device: DeviceRef, event: string, payload: Uint8Array): DeviceMessage | DeviceFault {
   // The payload of an event is optional.
-  const read = payload.length === 0 ? { value: undefined } : readJson(payload);
-  return 'fault' in read ? read : { kind: 'event', device, event, data: read.value };
+  const parsed = payload.length === 0 ? { value: undefined } : readJson(payload);
+  return 'fault' in parsed ? parsed : { kind: 'event', device, event, data: parsed.value };
 }
 
 function decodeReply(device: DeviceRef, payload: Uint8Array): DeviceMessage | DeviceFault {
-  const read = readJson(payload);
-  if ('fault' in read) return read;
-  const reply = read.value;
+  const parsed = readJson(payload);
+  if ('fault' in parsed) return parsed;
+  const reply = parsed.value;
   const commandId = isRecord(reply) ? reply['id'] : undefined;
   if (!isRecord(reply) || typeof commandId !== 'string') return payloadError('a reply needs the id of its command');
   const { output, error, more } = reply;
-  const success = noErrors.has(error);
+  const success = successValues.has(error);
   return {
     kind: 'reply',
     device,
@@ -175,7 +176,7 @@ function decodeReply(device: DeviceRef, payload: Uint8Array): DeviceMessage | De
 }
 
 /** Values of a reply's `error` field that mean success. Many devices always send the field. */
-const noErrors: ReadonlySet<unknown> = new Set([undefined, null, false, '', 0]);
+const successValues: ReadonlySet<unknown> = new Set([undefined, null, false, '', 0]);
 
 function readJson(payload: Uint8Array): { readonly value: unknown } | DeviceFault {
   try {

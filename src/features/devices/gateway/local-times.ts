@@ -26,7 +26,7 @@ const devicesMax = 100_000;
  * arrival and the earlier readings of the device then decide which occurrence is meant.
  */
 export class LocalTimes {
-  readonly #last = new BoundedMap<string, LastReading>(devicesMax);
+  readonly #lastReadings = new BoundedMap<string, LastReading>(devicesMax);
   /** Caches the result of `#isNearChange` for the last hour seen in each zone, because looking up an offset is slow. */
   readonly #hours = new WeakMap<Offsets, { readonly hour: number; readonly isNear: boolean }>();
 
@@ -34,22 +34,26 @@ export class LocalTimes {
   toUtc(device: string, clockMs: number, offsetAt: Offsets, nowMs: number): number {
     const firstMs = toTimeInZone(clockMs, offsetAt);
     if (!this.#isNearChange(firstMs, offsetAt)) return firstMs;
-    const known = this.#last.get(device);
-    const last = known !== undefined && Math.abs(known.timeMs - firstMs) < nearMs ? known : undefined;
+    const stored = this.#lastReadings.get(device);
+    const last = stored !== undefined && Math.abs(stored.timeMs - firstMs) < nearMs ? stored : undefined;
     // An unambiguous local time has only one occurrence, so `secondMs` then equals `firstMs`.
     const [, secondMs = firstMs] = findTimesInZone(clockMs, offsetAt);
     const timeMs = isSecondOccurrence(firstMs, secondMs, last, nowMs) ? secondMs : firstMs;
     const stepMs = timeMs - (last?.timeMs ?? timeMs);
     // A step of more than about an hour is a gap in the readings, and predicts nothing.
-    this.#last.set(device, { timeMs, stepMs: Math.abs(stepMs) > hourMs + liveMs ? 0 : stepMs, arrivedMs: nowMs });
+    this.#lastReadings.set(device, {
+      timeMs,
+      stepMs: Math.abs(stepMs) > hourMs + liveMs ? 0 : stepMs,
+      arrivedMs: nowMs,
+    });
     return timeMs;
   }
 
   /** Whether the clocks go back within `nearMs` of this time. */
   #isNearChange(timeMs: number, offsetAt: Offsets): boolean {
     const hour = Math.floor(timeMs / hourMs);
-    const known = this.#hours.get(offsetAt);
-    if (known?.hour === hour) return known.isNear;
+    const cached = this.#hours.get(offsetAt);
+    if (cached?.hour === hour) return cached.isNear;
     const isNear = offsetAt(timeMs - nearMs) > offsetAt(timeMs + nearMs);
     this.#hours.set(offsetAt, { hour, isNear });
     return isNear;

@@ -96,7 +96,7 @@ export class OnlineDevices {
   /** The device (`product/id`) that each client has logged in as through its protocol. */
   readonly #logins = new WeakMap<DeviceClient, string>();
   /** Cleanup functions for the registrations that `start` has made. */
-  readonly #releases: (() => void)[] = [];
+  readonly #cleanups: (() => void)[] = [];
 
   constructor(deps: OnlineDevicesDeps) {
     this.#deps = deps;
@@ -109,7 +109,7 @@ export class OnlineDevices {
   /** Registers with the host and the session table. The host uses `relay` for commands to devices without a session. */
   start(relay: Relay): void {
     const { host, sessions } = this.#deps;
-    this.#releases.push(
+    this.#cleanups.push(
       host.open(relay),
       sessions.listen((event) => this.#onSession(event)),
     );
@@ -121,7 +121,7 @@ export class OnlineDevices {
    */
   stop(): void {
     for (const client of this.#clients.keys()) this.remove(client, 'stopping');
-    for (const release of this.#releases.splice(0)) release();
+    for (const release of this.#cleanups.splice(0)) release();
   }
 
   /** Registers a client that has connected. */
@@ -141,9 +141,9 @@ export class OnlineDevices {
   }
 
   /** Removes a client that has disconnected, and ends the sessions of its devices. */
-  remove(client: DeviceClient, end: DisconnectReason | 'kicked'): void {
+  remove(client: DeviceClient, reason: DisconnectReason | 'kicked'): void {
     this.#deps.pace?.hurry(client.clientId);
-    for (const session of this.#deps.sessions.of(client)) this.#close(session, end);
+    for (const session of this.#deps.sessions.of(client)) this.#close(session, reason);
     this.#clients.delete(client);
     this.#deps.charges.leave(client);
   }
@@ -156,10 +156,10 @@ export class OnlineDevices {
 
   /**
    * Opens the session of a device on a client. Returns `undefined` if there is no capacity, or the client has
-   * disconnected. With `givesWay`, the session yields to a connection that another node opens at about the same time.
+   * disconnected. With `yieldsToOthers`, the session yields to a connection that another node opens at about the same time.
    * `topic` is that of the message which brought the device online, from which a command topic can be derived later.
    */
-  open(origin: DeviceOrigin, client: DeviceClient, givesWay = false, topic?: string): DeviceSession | undefined {
+  open(origin: DeviceOrigin, client: DeviceClient, yieldsToOthers = false, topic?: string): DeviceSession | undefined {
     const { sessions, charges } = this.#deps;
     // A device that reconnects before its old connection has ended needs no extra capacity.
     const hasCapacity = sessions.find(origin.device) !== undefined || charges.hasCapacityForDevice(client);
@@ -167,7 +167,7 @@ export class OnlineDevices {
     if (session === undefined || this.#states.has(session)) return session;
     this.#deps.counters.online += 1;
     charges.countDevice(session, 1);
-    this.#attach(session, origin, givesWay, topic);
+    this.#attach(session, origin, yieldsToOthers, topic);
     return session;
   }
 
@@ -233,7 +233,7 @@ export class OnlineDevices {
     const state = this.#states.get(event.previous);
     if (!this.#states.delete(event.previous)) return;
     this.#deps.onGone(event.previous);
-    this.#displace(event.previous, state?.hasReported === true);
+    this.#disconnectAfterTakeover(event.previous, state?.hasReported === true);
   }
 
   /** Announces the device to the host, and creates its state. The host calls `drop` to end the session. */
@@ -252,10 +252,10 @@ export class OnlineDevices {
       drop: (reason) => {
         const hasReported = this.#states.get(session)?.hasReported === true;
         this.#close(session, reason);
-        const isLogin = (this.#logins.get(client) ?? client.user) === orderKeyOf(device);
-        if (reason === 'kicked' && isLogin) client.close('not-authorized');
+        const isLoggedInAsDevice = (this.#logins.get(client) ?? client.user) === orderKeyOf(device);
+        if (reason === 'kicked' && isLoggedInAsDevice) client.close('not-authorized');
         else if (reason === 'kicked') this.#disconnect(client, 'not-authorized');
-        else if (reason === 'moved') this.#displace(session, hasReported);
+        else if (reason === 'moved') this.#disconnectAfterTakeover(session, hasReported);
       },
     });
     // A subscriber of the `online` event may have ended the session already.
@@ -289,7 +289,7 @@ export class OnlineDevices {
    * Disconnects a client whose device was taken over by another client. A client of a broker may be a plain subscriber,
    * so it stays connected unless the name is known to be a device.
    */
-  #displace({ client, device }: DeviceSession, hasReported: boolean): void {
+  #disconnectAfterTakeover({ client, device }: DeviceSession, hasReported: boolean): void {
     const { isShared, host } = this.#deps;
     if (!isShared) return void this.#disconnect(client, 'taken-over');
     if (client.takesCommands === false) return;

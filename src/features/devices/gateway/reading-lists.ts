@@ -47,24 +47,24 @@ function isReadingList(items: readonly DecodedItem[]): items is readonly Report[
 
 /** Returns false if any reading has no usable time, because such a reading gets its time of arrival. */
 function isNewestFirst(reports: readonly Report[], products: Products | undefined, nowMs: number): boolean {
-  let localCount = 0;
+  let localTimeCount = 0;
   // Local times can be compared without their zone offsets, which are slow to look up.
   const fromLocal = (clockMs: number): number => {
-    localCount += 1;
+    localTimeCount += 1;
     return clockMs;
   };
   let lastMs: number | undefined;
-  let stepsBack = 0;
-  for (const { device, properties, timeMs: count } of reports) {
+  let netStepsBack = 0;
+  for (const { device, properties, timeMs: timestamp } of reports) {
     // Prefer the product's time field to the item's own time. The fallback 0 is not a plausible time, so it gives
     // `undefined`.
-    const timeMs = findEpochMs(products?.find(device.product)?.findTime?.(properties, fromLocal) ?? count ?? 0);
+    const timeMs = findEpochMs(products?.find(device.product)?.findTime?.(properties, fromLocal) ?? timestamp ?? 0);
     // A time in the future is unusable too. Local times are exempt, because their offset has not been applied.
-    if (timeMs === undefined || (localCount === 0 && timeMs > nowMs + skewMsMax)) return false;
+    if (timeMs === undefined || (localTimeCount === 0 && timeMs > nowMs + skewMsMax)) return false;
     // Steps back in time minus steps forward.
-    stepsBack += Math.sign((lastMs ?? timeMs) - timeMs);
+    netStepsBack += Math.sign((lastMs ?? timeMs) - timeMs);
     lastMs = timeMs;
   }
   // Allow one step back for local times, which go back when daylight saving time ends.
-  return stepsBack > (localCount > 0 ? 1 : 0);
+  return netStepsBack > (localTimeCount > 0 ? 1 : 0);
 }

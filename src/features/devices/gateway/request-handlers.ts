@@ -38,10 +38,10 @@ export function requestHandlersOf(
  * win.
  */
 async function loadServices(host: FeatureHost): Promise<readonly Partial<DeviceServices>[]> {
-  const [parts, added] = await Promise.all([
+  const [registered, overrides] = await Promise.all([
     host.loadExtensions(deviceServices),
     host.loadExtensions(serviceOverrides),
   ]);
-  const own: Partial<DeviceServices> = Object.assign({}, ...parts);
-  return [own, ...added.map((add) => add(own))];
+  const baseServices: Partial<DeviceServices> = Object.assign({}, ...registered);
+  return [baseServices, ...overrides.map((override) => override(baseServices))];
 }

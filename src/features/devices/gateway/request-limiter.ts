@@ -16,7 +16,7 @@ export const requestLimits = {
   timeoutMs: 10_000,
 } as const;
 
-interface Waiting {
+interface QueuedRequest {
   readonly bytes: number;
   readonly begin: () => void;
 }
@@ -27,7 +27,7 @@ interface Waiting {
  */
 export class RequestLimiter {
   readonly #clock: Clock;
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiting = new Set<QueuedRequest>();
   readonly #openByRequester = new Map<string, number>();
   #running = 0;
   #bytes = 0;
@@ -45,29 +45,29 @@ export class RequestLimiter {
     if (open >= requestLimits.perDeviceMax || this.#waiting.size >= requestLimits.waitingMax) throw tooMany();
     this.#openByRequester.set(requester, open + 1);
     try {
-      await this.#enter(bytes);
+      await this.#acquire(bytes);
       try {
         return await within(this.#clock, requestLimits.timeoutMs, work());
       } finally {
         this.#running -= 1;
         this.#bytes -= bytes;
-        this.#proceed();
+        this.#startQueued();
       }
     } finally {
-      const left = (this.#openByRequester.get(requester) ?? 1) - 1;
-      if (left === 0) this.#openByRequester.delete(requester);
-      else this.#openByRequester.set(requester, left);
+      const remaining = (this.#openByRequester.get(requester) ?? 1) - 1;
+      if (remaining === 0) this.#openByRequester.delete(requester);
+      else this.#openByRequester.set(requester, remaining);
     }
   }
 
   /** Resolves once capacity is reserved for the request. Rejects with `overloaded` if that takes too long. */
-  #enter(bytes: number): Promise<void> {
+  #acquire(bytes: number): Promise<void> {
     const clock = this.#clock;
     return new Promise((resolve, reject) => {
       const cancel = clock.setTimer(after(clock.now(), requestLimits.timeoutMs), () => {
         this.#waiting.delete(waiting);
         reject(tooMany());
-        this.#proceed();
+        this.#startQueued();
       });
       const begin = (): void => {
         cancel();
@@ -76,11 +76,11 @@ export class RequestLimiter {
       };
       const waiting = { bytes, begin };
       this.#waiting.add(waiting);
-      this.#proceed();
+      this.#startQueued();
     });
   }
 
-  #proceed(): void {
+  #startQueued(): void {
     for (const waiting of this.#waiting) {
       if (this.#running >= requestLimits.runningMax || this.#bytes + waiting.bytes > requestLimits.bytesMax) return;
       this.#waiting.delete(waiting);

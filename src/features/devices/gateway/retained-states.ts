@@ -63,8 +63,8 @@ export class RetainedStates {
 
   /** Applies a retained item. `source` is its topic. A later item from the same source replaces the earlier one. */
   take(item: RetainedItem, source: string): void {
-    const known = this.#stateOf(item.device);
-    if (item.kind === 'report') return this.#takeReport(known, item, source);
+    const state = this.#stateOf(item.device);
+    if (item.kind === 'report') return this.#applyReport(state, item, source);
     // A device with `onlineForMs` is online for that long after it sent the message. The age of a retained message is
     // unknown, so it is ignored.
     if (item.kind === 'online' && item.onlineForMs !== undefined) return;
@@ -74,19 +74,19 @@ export class RetainedStates {
       if (item.isRemoved !== true) return;
       this.#effects.close(item.device, 'reported');
     }
-    if (known.says.size < sourcesMax || known.says.has(source)) known.says.set(source, item.kind === 'online');
-    if (item.kind === 'online') this.#remember(known, item);
-    if (!isLive) this.#settle(known, item.device);
+    if (state.says.size < sourcesMax || state.says.has(source)) state.says.set(source, item.kind === 'online');
+    if (item.kind === 'online') this.#recordOrigin(state, item);
+    if (!isLive) this.#reconcile(state, item.device);
   }
 
   /** Records that a live message has brought a device online. */
   onLive(device: DeviceRef): void {
-    const known = this.#devices.get(orderKeyOf(device));
-    if (known !== undefined) {
-      known.hasLeft = false;
-      for (const [source, isOnline] of known.says) if (!isOnline) known.says.delete(source);
+    const state = this.#devices.get(orderKeyOf(device));
+    if (state !== undefined) {
+      state.hasLeft = false;
+      for (const [source, isOnline] of state.says) if (!isOnline) state.says.delete(source);
     }
-    this.#settleChildren(device);
+    this.#reconcileChildren(device);
   }
 
   /** Records that a live message has reported a device offline. */
@@ -96,13 +96,13 @@ export class RetainedStates {
 
   #stateOf(device: DeviceRef): RetainedState {
     const key = orderKeyOf(device);
-    const known = this.#devices.get(key) ?? { says: new Map(), reports: new Map(), origin: undefined, hasLeft: false };
-    this.#devices.set(key, known);
-    return known;
+    const state = this.#devices.get(key) ?? { says: new Map(), reports: new Map(), origin: undefined, hasLeft: false };
+    this.#devices.set(key, state);
+    return state;
   }
 
-  #remember(known: RetainedState, { device, via }: DeviceOrigin): void {
-    known.origin = { device, via: via ?? known.origin?.via };
+  #recordOrigin(state: RetainedState, { device, via }: DeviceOrigin): void {
+    state.origin = { device, via: via ?? state.origin?.via };
     if (via === undefined) return;
     const children = this.#children.get(orderKeyOf(via)) ?? new BoundedMap<string, true>(this.#devicesMax);
     children.set(orderKeyOf(device), true);
@@ -112,32 +112,32 @@ export class RetainedStates {
   /**
    * Opens or closes the session of a device to match its retained messages, and then does the same for its children.
    */
-  #settle(known: RetainedState, device: DeviceRef): void {
+  #reconcile(state: RetainedState, device: DeviceRef): void {
     const effects = this.#effects;
     const presence = effects.presenceOf(device);
     if (presence === 'live') return;
-    const via = known.origin?.via;
-    if (isReportedOffline(known)) effects.close(device, 'reported');
+    const via = state.origin?.via;
+    if (isReportedOffline(state)) effects.close(device, 'reported');
     else if (via !== undefined && effects.presenceOf(via) === 'absent') {
       if (isReportedOffline(this.#devices.get(orderKeyOf(via)))) effects.close(device, 'parent-offline');
       return;
-    } else if (presence === 'absent' && known.origin !== undefined) effects.open(known.origin);
+    } else if (presence === 'absent' && state.origin !== undefined) effects.open(state.origin);
     // A child propagates only changes, so that two devices that name each other as parent cannot cause a loop.
-    if (via === undefined || effects.presenceOf(device) !== presence) this.#settleChildren(device);
+    if (via === undefined || effects.presenceOf(device) !== presence) this.#reconcileChildren(device);
   }
 
-  #settleChildren(parent: DeviceRef): void {
+  #reconcileChildren(parent: DeviceRef): void {
     for (const [key] of this.#children.get(orderKeyOf(parent)) ?? []) {
       const child = this.#devices.get(key);
-      if (child?.origin?.via !== undefined) this.#settle(child, child.origin.device);
+      if (child?.origin?.via !== undefined) this.#reconcile(child, child.origin.device);
     }
   }
 
-  #takeReport({ reports }: RetainedState, report: Report, source: string): void {
+  #applyReport({ reports }: RetainedState, report: Report, source: string): void {
     this.#effects.keep(report);
     // Topics that sort before `source` take precedence, so store their values again, with the first topic last.
-    const overriding = [...reports].filter(([other]) => other < source).toSorted(([a], [b]) => (a < b ? 1 : -1));
-    for (const [, other] of overriding) {
+    const precedingReports = [...reports].filter(([other]) => other < source).toSorted(([a], [b]) => (a < b ? 1 : -1));
+    for (const [, other] of precedingReports) {
       const shared = Object.entries(other.properties).filter(([name]) => Object.hasOwn(report.properties, name));
       if (shared.length > 0) this.#effects.keep({ ...other, properties: Object.fromEntries(shared) });
     }
@@ -156,6 +156,6 @@ export class RetainedStates {
 const sourcesMax = 64;
 const reportsMax = 100_000;
 
-function isReportedOffline(known: RetainedState | undefined): boolean {
-  return known !== undefined && (known.hasLeft || [...known.says.values()].includes(false));
+function isReportedOffline(state: RetainedState | undefined): boolean {
+  return state !== undefined && (state.hasLeft || [...state.says.values()].includes(false));
 }

@@ -67,11 +67,13 @@ export class ServiceRequestHandler {
     }
     if (request.kind === 'attributes') return this.#readAttributes(device);
     if (request.kind === 'firmware-part') return { part: await this.#readFirmware(device, request, bytesMax) };
-    if (request.kind === 'wanted') return { wanted: await this.#run(device, 0, (all) => all.wanted(device)) };
-    if (request.kind !== 'file') return { firmware: await this.#run(device, 0, (all) => all.firmware(device)) };
+    if (request.kind === 'wanted') return { wanted: await this.#run(device, 0, (services) => services.wanted(device)) };
+    if (request.kind !== 'file') {
+      return { firmware: await this.#run(device, 0, (services) => services.firmware(device)) };
+    }
     const { ticket, offset, length } = request;
     checkLength(length, Math.min(bytesMax, partBytesMax));
-    return { part: await this.#run(device, length, (all) => all.file(device, { ticket, offset, length })) };
+    return { part: await this.#run(device, length, (services) => services.file(device, { ticket, offset, length })) };
   }
 
   async #provision(
@@ -99,15 +101,15 @@ export class ServiceRequestHandler {
       return undefined;
     };
     const [desired, firmware] = await Promise.all([
-      this.#run(device, 0, (all) => all.wanted(device)).catch(skip),
-      this.#run(device, 0, (all) => all.firmware(device)).catch(skip),
+      this.#run(device, 0, (services) => services.wanted(device)).catch(skip),
+      this.#run(device, 0, (services) => services.firmware(device)).catch(skip),
     ]);
     return { wanted: desired, firmware };
   }
 
   /** Reads a range of the file of the pending update, in service calls of at most `partBytesMax` each. */
   async #readFirmware(device: DeviceRef, request: RequestOfKind<'firmware-part'>, bytesMax: number): Promise<FilePart> {
-    const order = await this.#run(device, 0, (all) => all.firmware(device));
+    const order = await this.#run(device, 0, (services) => services.firmware(device));
     if (order === undefined) throw new ClusterError('not-found', 'the device has no open update');
     const { ticket, size: fileBytes } = order;
     const { offset, length: requested = fileBytes, title = order.title, version = order.version } = request;
@@ -117,13 +119,13 @@ export class ServiceRequestHandler {
     const length = Math.min(requested, fileBytes - offset);
     if (length <= 0) return { bytes: emptyBytes, offset, fileBytes };
     checkLength(length, Math.min(bytesMax, wholeBytesMax));
-    return this.#run(device, length, async (all) => {
+    return this.#run(device, length, async (services) => {
       const bytes = new Uint8Array(length);
-      for (let done = 0; done < length; done += partBytesMax) {
-        const range = { ticket, offset: offset + done, length: Math.min(partBytesMax, length - done) };
-        const part = await all.file(device, range);
+      for (let readBytes = 0; readBytes < length; readBytes += partBytesMax) {
+        const range = { ticket, offset: offset + readBytes, length: Math.min(partBytesMax, length - readBytes) };
+        const part = await services.file(device, range);
         if (part.bytes.length !== range.length) throw new ClusterError('damaged', 'the file is not that of the update');
-        bytes.set(part.bytes, done);
+        bytes.set(part.bytes, readBytes);
       }
       return { bytes, offset, fileBytes };
     });

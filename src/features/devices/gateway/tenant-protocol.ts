@@ -53,8 +53,8 @@ export class TenantProtocol implements DeviceProtocol {
   }
 
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
-    const via = command.via && toOwnRef(command.via);
-    return this.#inner.encode(toOwnRef(device), { ...command, via }, client && this.#viewOf(client));
+    const via = command.via && toTenantLocalRef(command.via);
+    return this.#inner.encode(toTenantLocalRef(device), { ...command, via }, client && this.#viewOf(client));
   }
 
   #viewOf(client: DeviceClient): DeviceClient {
@@ -132,6 +132,6 @@ function toClusterRef({ product, id }: DeviceRef, { tenant }: DeviceClient): Dev
   return { product: toClusterName(tenant, product), id };
 }
 
-function toOwnRef({ product, id }: DeviceRef): DeviceRef {
+function toTenantLocalRef({ product, id }: DeviceRef): DeviceRef {
   return { product: toOwnName(product), id };
 }

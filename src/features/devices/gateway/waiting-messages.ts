@@ -26,9 +26,9 @@ export class WaitingMessages {
    */
   needsPause(payloadBytes: number): boolean {
     this.#bytesSincePause += payloadBytes;
-    const pauses = this.#bytesSincePause > bytesPerCallbackMax;
-    if (pauses) this.#bytesSincePause = 0;
-    return pauses;
+    const shouldPause = this.#bytesSincePause > bytesPerCallbackMax;
+    if (shouldPause) this.#bytesSincePause = 0;
+    return shouldPause;
   }
 
   /**

@@ -39,8 +39,8 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
   const isLeaving = (): boolean => node.state !== 'running' && node.members().length > 1;
   const listen = (serve: (accept: Accept) => ConnectionService): NetworkComponent =>
     new SocketComponent(context, { kind: scheme, address, connections, serve, isLeaving });
-  const dial = (converse: ConnectionHandler): NetworkComponent =>
-    new Redialer(context, { kind: transport.kind, address, connections, converse });
+  const dial = (handler: ConnectionHandler): NetworkComponent =>
+    new Redialer(context, { kind: transport.kind, address, connections, converse: handler });
   if (transport.kind === 'tcp') return listen((accept) => createTcpService(context, accept, transport.framing));
   if (transport.kind === 'tcp-client') return dial(createFramedHandler(deps, transport.framing));
   if (transport.kind === 'mqtt-client') return dial(createBrokerHandler(deps, transport.filters));
@@ -64,16 +64,16 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
     const { WebSocketService } = await import('../network/http/websocket-service.js');
     return listen((accept) => new WebSocketService(context, accept, options.origins));
   }
-  const place = { kind: scheme, address, datagrams: node.parts.deviceDatagrams };
+  const socketPlan = { kind: scheme, address, datagrams: node.parts.deviceDatagrams };
   if (transport.kind === 'udp') {
     return new SocketComponent(context, {
-      ...place,
+      ...socketPlan,
       receive: (accept, socket) => createUdpService(context, accept, socket),
     });
   }
   const { CoapService } = await import('../network/coap/coap-service.js');
   return new SocketComponent(context, {
-    ...place,
+    ...socketPlan,
     receive: (accept, socket) => new CoapService(context, accept, socket),
   });
 }
@@ -101,7 +101,7 @@ function createModbusHandler(context: ComponentContext, plan: ModbusPlan): Conne
 /** Runs a framed protocol on a dialed TCP connection, and sends the configured greeting first. */
 function createFramedHandler({ context, plan }: ComponentDeps, framing: Framing): ConnectionHandler {
   const { device, greeting = [] } = plan.options;
-  const first = typeof greeting === 'string' ? textToBytes(greeting) : Uint8Array.from(greeting);
+  const greetingBytes = typeof greeting === 'string' ? textToBytes(greeting) : Uint8Array.from(greeting);
   return (connection, accept, onEnd) => {
     const client = frameConnection(context, connection, {
       framing,
@@ -109,7 +109,7 @@ function createFramedHandler({ context, plan }: ComponentDeps, framing: Framing)
       onEnd: (end) => onEnd(`the connection has ended: ${end}`),
     });
     // `wrap` returns `undefined` for a greeting that already contains the delimiter, which is then sent unchanged.
-    if (first.length > 0) connection.write(new Framer(framing).wrap(first) ?? first);
+    if (greetingBytes.length > 0) connection.write(new Framer(framing).wrap(greetingBytes) ?? greetingBytes);
     client.open(accept);
     // The configuration names the device at the other end, so it can get commands before it has sent anything.
     if (device !== undefined) client.subscribe(`${device}/command/#`);
@@ -122,10 +122,10 @@ function createBrokerHandler(deps: ComponentDeps, filters: readonly string[]): C
   const { node, context, plan, protocol, connections } = deps;
   const { user, password, clientId, share, version = '3.1.1' } = plan.options;
   // With a shared subscription, several nodes connect, and each needs its own client id.
-  const ownId = share === undefined ? clientId : clientId?.concat('-', node.name);
+  const nodeClientId = share === undefined ? clientId : clientId?.concat('-', node.name);
   const login: BrokerClientOptions['login'] = {
     level: version === '3.1.1' ? 4 : 5,
-    clientId: ownId ?? `scalebus${context.random.below(2 ** 32).toString(36)}`,
+    clientId: nodeClientId ?? `scalebus${context.random.below(2 ** 32).toString(36)}`,
     cleanStart: clientId === undefined,
     keepAlive: 30,
     will: undefined,

@@ -56,16 +56,16 @@ export const defaultLimits = read(listenerLimits, {});
 const serverTls = fields({ ...serverTlsFields.shape, ...certificateFields.shape });
 
 /** Validates the options of a listener. Throws `invalid-options` or `insecure-address`. */
-export function planListener(given: DeviceListenerOptions): ListenerPlan {
-  checkObject('the options of a listener', "give an object, such as { listen: 'tcp://127.0.0.1:7000' }", given);
-  const { kind, ...place } = readUrl(given);
-  const of = `a listener for ${place.scheme}://`;
-  const tls = place.isSecure ? { tls: given.connect === undefined ? serverTls : clientTls } : {};
+export function planListener(rawOptions: DeviceListenerOptions): ListenerPlan {
+  checkObject('the options of a listener', "give an object, such as { listen: 'tcp://127.0.0.1:7000' }", rawOptions);
+  const { kind, ...endpoint } = readUrl(rawOptions);
+  const of = `a listener for ${endpoint.scheme}://`;
+  const tls = endpoint.isSecure ? { tls: rawOptions.connect === undefined ? serverTls : clientTls } : {};
   // The first `read` only rejects options that this transport does not have. The second one parses the values.
-  read(fields({ ...commonFields.shape, ...transportShapes[kind], ...tls }), given, { of });
-  const options: ListenerSettings = read(listenerFields, given, { of, withoutDefaults: true });
+  read(fields({ ...commonFields.shape, ...transportShapes[kind], ...tls }), rawOptions, { of });
+  const options: ListenerSettings = read(listenerFields, rawOptions, { of, withoutDefaults: true });
   if (options.device !== undefined) toDevice('option device', options.device);
-  const plan = { options, ...place, ...planMessages(kind, options) };
+  const plan = { options, ...endpoint, ...planProtocolAndTransport(kind, options) };
   checkLogins(plan);
   if (options.listen !== undefined) checkExposure(plan);
   return plan;
@@ -95,7 +95,13 @@ const schemes: Readonly<Record<'listen' | 'connect', ReadonlyMap<string, Kind>>>
   ]),
 };
 const secureSchemes: ReadonlySet<string> = new Set(['tls', 'https', 'wss', 'modbuss', 'mqtts']);
-const ports: Readonly<Record<string, number>> = { coap: 5683, modbus: 502, modbuss: 802, mqtt: 1883, mqtts: 8883 };
+const defaultPorts: Readonly<Record<string, number>> = {
+  coap: 5683,
+  modbus: 502,
+  modbuss: 802,
+  mqtt: 1883,
+  mqtts: 8883,
+};
 
 function readUrl(
   options: DeviceListenerOptions,
@@ -111,7 +117,7 @@ function readUrl(
   }
   const [, scheme = '', host = ''] = /^(\w+):\/\/([^/]+)\/?$/.exec(url) ?? [];
   const kind = schemes[side].get(scheme);
-  const address = findAddress(host, ports[scheme]);
+  const address = findAddress(host, defaultPorts[scheme]);
   if (kind !== undefined && address !== undefined) {
     return { kind, scheme, address, isSecure: secureSchemes.has(scheme) };
   }
@@ -121,19 +127,19 @@ function readUrl(
       `option ${side}: there is no DTLS; put a DTLS proxy in front of coap://, see docs/guide/other-protocols.md`,
     );
   }
-  const other = side === 'listen' ? '; serial lines and existing MQTT brokers need connect instead' : '';
+  const hint = side === 'listen' ? '; serial lines and existing MQTT brokers need connect instead' : '';
   throw optionError(
     `option ${side}`,
-    `give SCHEME://HOST:PORT with one of ${[...schemes[side].keys()].join(', ')}${other}`,
+    `give SCHEME://HOST:PORT with one of ${[...schemes[side].keys()].join(', ')}${hint}`,
     options[side],
   );
 }
 
-function planMessages(kind: Kind, options: ListenerSettings): Pick<ListenerPlan, 'protocol' | 'transport'> {
+function planProtocolAndTransport(kind: Kind, options: ListenerSettings): Pick<ListenerPlan, 'protocol' | 'transport'> {
   if (kind === 'modbus' || kind === 'modems' || kind === 'serial') {
     if (kind === 'modems' && (options.units ?? options.modems) === undefined) {
-      const todo = 'give the modems that dial in; devices that wait for requests need connect instead';
-      throw optionError('option modems', todo, undefined);
+      const remedy = 'give the modems that dial in; devices that wait for requests need connect instead';
+      throw optionError('option modems', remedy, undefined);
     }
     const { protocol, polls } = planModbus(options, kind === 'serial');
     return { protocol, transport: { kind, polls } };
@@ -191,9 +197,9 @@ function checkLogins({ options, protocol, scheme, transport: { kind } }: Listene
     );
   }
   if (options.authenticate === 'certificate' && (kind === 'modems' || !demandsCertificates(options))) {
-    const todo =
+    const remedy =
       kind === 'modems' ? 'give a function for modems' : 'certificate needs tls with a ca, and without mutual: false';
-    throw new ClusterError('invalid-options', `option authenticate: ${todo}`);
+    throw new ClusterError('invalid-options', `option authenticate: ${remedy}`);
   }
   const needsPassword = options.authenticate === 'directory' || options.authenticate === 'tokens';
   if (needsPassword && ['tcp', 'udp', 'modems'].includes(kind)) {
@@ -234,11 +240,11 @@ function checkExposure(plan: ListenerPlan): void {
     throw new ClusterError('invalid-options', `option tls: give cert and key for ${listen}`);
   }
   if (protocol.needsLogin === true || !needsSecrets(plan)) return;
-  const login = plan.transport.kind === 'modems' ? '' : ' a protocol with needsLogin,';
-  const todo = `give authenticate,${login} tls with a ca, or insecure: true`;
+  const loginHint = plan.transport.kind === 'modems' ? '' : ' a protocol with needsLogin,';
+  const remedy = `give authenticate,${loginHint} tls with a ca, or insecure: true`;
   throw new ClusterError(
     'insecure-address',
-    `option listen: everybody who reaches ${listen} could speak for any device; ${todo}`,
+    `option listen: everybody who reaches ${listen} could speak for any device; ${remedy}`,
   );
 }
 

@@ -35,10 +35,10 @@ export async function checkListener(
  * are checked.
  */
 export async function checkListenerOffline(document: ResourceDocument): Promise<void> {
-  const given = readFields(document);
-  const own = await readWithoutCode(document);
-  const options: Record<string, unknown> = withoutUndefined({ ...given, ...own });
-  if (given.protocol === undefined || own['protocol'] !== undefined) planListener(options);
+  const fields = readFields(document);
+  const builtInProtocolOptions = await readWithoutCode(document);
+  const options: Record<string, unknown> = withoutUndefined({ ...fields, ...builtInProtocolOptions });
+  if (fields.protocol === undefined || builtInProtocolOptions['protocol'] !== undefined) planListener(options);
 }
 
 function readFields(document: ResourceDocument, variables?: Variables): Partial<Resolved<typeof listenerResource>> {
@@ -52,13 +52,13 @@ function readFields(document: ResourceDocument, variables?: Variables): Partial<
 export function runListener(
   node: HostNode,
   resources: ListenerResources,
-  first: ResourceDocument,
+  initialDocument: ResourceDocument,
 ): Promise<RunningResource> {
   const start = (document: ResourceDocument): Promise<RunningResource> => runOnNode(node, resources, document);
   const directory = isSupervised() ? process.env['SCALEBUS_PROCESS_SOCKETS'] : undefined;
   return directory === undefined
-    ? start(first)
-    : runInOneProcess(node.parts, first, { folder: directory, needsLock: isConnectionless, start });
+    ? start(initialDocument)
+    : runInOneProcess(node.parts, initialDocument, { folder: directory, needsLock: isConnectionless, start });
 }
 
 /**
@@ -76,27 +76,27 @@ function isConnectionless(document: ResourceDocument): boolean {
 async function runOnNode(
   node: HostNode,
   resources: ListenerResources,
-  first: ResourceDocument,
+  initialDocument: ResourceDocument,
 ): Promise<RunningResource> {
-  let options = await documentToOptions(node, resources, first, process.env);
+  let options = await documentToOptions(node, resources, initialDocument, process.env);
   let candidacy: Candidacy | undefined;
   const serialize = createSerializer();
-  const forThisNode = (given: DeviceListenerOptions): DeviceListenerOptions =>
-    isForOneNode(given) && candidacy?.isChosen !== true ? { ...given, paused: true } : given;
-  const listener = await RunningListener.start(node, forThisNode(options));
+  const pauseUnlessElected = (configured: DeviceListenerOptions): DeviceListenerOptions =>
+    isForOneNode(configured) && candidacy?.isChosen !== true ? { ...configured, paused: true } : configured;
+  const listener = await RunningListener.start(node, pauseUnlessElected(options));
   // Applies new options, or without an argument reapplies the current ones after the result of the election changed.
-  const change = (next?: DeviceListenerOptions): Promise<void> =>
+  const applyOptions = (next?: DeviceListenerOptions): Promise<void> =>
     serialize(async () => {
-      await listener.update(forThisNode(next ?? options));
+      await listener.update(pauseUnlessElected(next ?? options));
       options = next ?? options;
       return joinElection();
     });
   const joinElection = (): void => {
-    if (isForOneNode(options)) candidacy ??= new Candidacy(node, `listener-${first.name}`, change);
+    if (isForOneNode(options)) candidacy ??= new Candidacy(node, `listener-${initialDocument.name}`, applyOptions);
   };
   joinElection();
   return {
-    update: async (document) => change(await documentToOptions(node, resources, document, process.env)),
+    update: async (document) => applyOptions(await documentToOptions(node, resources, document, process.env)),
     stop: async () => {
       await listener.stop();
       candidacy?.stop();
@@ -121,12 +121,12 @@ async function documentToOptions(
 ): Promise<DeviceListenerOptions> {
   const { codeKey } = resources;
   const { texts, files } = document;
-  const given = readFields(document, variables);
-  const options: Record<string, unknown> = { ...given };
+  const parsed = readFields(document, variables);
+  const options: Record<string, unknown> = { ...parsed };
   options['protocol'] =
     (await protocolOfDocument(document, node.parts.clock, codeKey)) ??
     // A Modbus listener (`registers`) derives its own protocol, so it does not get the default one.
-    (given.registers === undefined ? resources.protocol : undefined);
+    (parsed.registers === undefined ? resources.protocol : undefined);
   // `texts` has the fields as they were written. A field that was given with `!file` has the name of one of the
   // `files`.
   if (files.has(String(readAnySpelling(texts, 'authenticate')))) {
@@ -136,6 +136,6 @@ async function documentToOptions(
     }
   }
   // Trailing whitespace in a file is not part of the password.
-  if (files.has(String(readAnySpelling(texts, 'password')))) options['password'] = given.password?.trimEnd();
+  if (files.has(String(readAnySpelling(texts, 'password')))) options['password'] = parsed.password?.trimEnd();
   return Object.fromEntries(Object.entries(withoutUndefined(options)));
 }

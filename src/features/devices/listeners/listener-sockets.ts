@@ -22,9 +22,9 @@ export class ListenerSockets implements Connections {
   #proxy: Layer | undefined;
   #files: WatchedFiles | undefined;
   /** Returns the TLS layer with the current certificates. Set only for a secure listener that accepts connections. */
-  #server: (() => TlsLayer) | undefined;
+  #getServerTls: (() => TlsLayer) | undefined;
   /** Returns the TLS dialer with the current certificates. Set only for a secure listener that connects out. */
-  #client: (() => TlsConnections) | undefined;
+  #getClientTls: (() => TlsConnections) | undefined;
 
   constructor(parts: HostParts) {
     this.#parts = parts;
@@ -44,12 +44,12 @@ export class ListenerSockets implements Connections {
     const { tls = {} } = options;
     const files = new WatchedFiles(this.#parts);
     if (options.listen === undefined) {
-      this.#client = await watchCertificates(files, tls, (certificates) => {
+      this.#getClientTls = await watchCertificates(files, tls, (certificates) => {
         const secure = toConnectTls({ ...tls, ...certificates });
         return new TlsConnections({ ...secure, clock, logger, metrics, minVersion: 'TLSv1.2' });
       });
     } else {
-      this.#server = await watchCertificates(files, tls, (certificates) => {
+      this.#getServerTls = await watchCertificates(files, tls, (certificates) => {
         const layer = new TlsLayer(clientCertificates(tls), clock);
         layer.use(certificates);
         return layer;
@@ -62,8 +62,8 @@ export class ListenerSockets implements Connections {
 
   readonly listen: Connections['listen'] = (local, accept) => {
     const layers = this.#proxy === undefined ? [] : [this.#proxy];
-    if (this.#server !== undefined) {
-      layers.push((arrival, exit) => must(this.#server, 'certificates')().layer(arrival, exit));
+    if (this.#getServerTls !== undefined) {
+      layers.push((arrival, exit) => must(this.#getServerTls, 'certificates')().layer(arrival, exit));
     }
     if (layers.length === 0) return this.#parts.deviceConnections.listen(local, accept);
     return new LayeredListener({
@@ -76,7 +76,7 @@ export class ListenerSockets implements Connections {
   };
 
   readonly dial: Connections['dial'] = (to, options) =>
-    (this.#client?.() ?? this.#parts.deviceConnections).dial(to, options);
+    (this.#getClientTls?.() ?? this.#parts.deviceConnections).dial(to, options);
 
   stop(): void {
     this.#files?.stop();

@@ -34,8 +34,8 @@ export interface OpenDeviceListener {
 /**
  * Opens a listener. Rejects with `address-in-use`, `unavailable` or `invalid-options`, and then leaves nothing open.
  */
-export async function openDeviceListener(node: HostNode, first: ListenerPlan): Promise<OpenDeviceListener> {
-  let plan = first;
+export async function openDeviceListener(node: HostNode, initialPlan: ListenerPlan): Promise<OpenDeviceListener> {
+  let plan = initialPlan;
   const context = new ComponentContext(node.parts, toSettings(node, plan));
   const connections = new ListenerSockets(node.parts);
   // Only CoAP and HTTP declare the content format of a body.
@@ -61,10 +61,10 @@ export async function openDeviceListener(node: HostNode, first: ListenerPlan): P
     throw error;
   }
   if (trustsAllCertificates(plan) && plan.protocol.needsLogin !== true) {
-    const todo = 'give it authenticate: certificate, or insecure: true if all clients are gateways that you trust';
+    const remedy = 'give it authenticate: certificate, or insecure: true if all clients are gateways that you trust';
     node.parts.logger.warn('at a listener, each certificate may speak for every device', {
       listen: plan.options.listen,
-      todo,
+      todo: remedy,
     });
   }
   return {
@@ -73,7 +73,7 @@ export async function openDeviceListener(node: HostNode, first: ListenerPlan): P
       return plan;
     },
     change: async (next) => {
-      if (!isDeepStrictEqual(fixedPart(plan), fixedPart(next))) return false;
+      if (!isDeepStrictEqual(immutableSettings(plan), immutableSettings(next))) return false;
       await connections.use(next);
       plan = next;
       context.change(toSettings(node, next));
@@ -83,7 +83,7 @@ export async function openDeviceListener(node: HostNode, first: ListenerPlan): P
   };
 }
 
-const changeable: ReadonlySet<string> = new Set([
+const liveChangeableOptions: ReadonlySet<string> = new Set([
   ...Object.keys(defaultLimits),
   'paused',
   'protocol',
@@ -95,11 +95,11 @@ const changeable: ReadonlySet<string> = new Set([
 /**
  * The settings that cannot change under an open connection, because they determine how it is read and who was admitted.
  */
-function fixedPart({ options, transport, protocol }: ListenerPlan): unknown {
+function immutableSettings({ options, transport, protocol }: ListenerPlan): unknown {
   const { ca, crl, mutual, servername, verify } = options.tls ?? {};
-  const rest = Object.fromEntries(Object.entries(options).filter(([name]) => !changeable.has(name)));
+  const otherOptions = Object.fromEntries(Object.entries(options).filter(([name]) => !liveChangeableOptions.has(name)));
   return [
-    rest,
+    otherOptions,
     transport,
     ca,
     crl,
@@ -127,15 +127,18 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     isJson: protocol.isJson === true,
     findRoute: protocol.findRoute && guardRoutes(node, protocol),
     // `limitGuesses` rate-limits failed logins, against password guessing.
-    authenticate: authenticate && limitGuesses(guessesOf(node), 'devices', openLogin(node, authenticate)),
+    authenticate: authenticate && limitGuesses(guessesOf(node), 'devices', createAuthenticator(node, authenticate)),
   };
 }
 
 /** Turns the option `authenticate` into a function. With `tokens`, a password without a user is an access token. */
-function openLogin(node: HostNode, given: Authenticate | 'directory' | 'tokens' | 'certificate'): Authenticate {
-  if (given === 'certificate') return refuseRevoked(node, admitCertificate);
-  const login = openDeviceLogin(node, typeof given === 'string' ? devicesOf(node).authenticate : given);
-  if (given !== 'tokens') return login;
+function createAuthenticator(
+  node: HostNode,
+  method: Authenticate | 'directory' | 'tokens' | 'certificate',
+): Authenticate {
+  if (method === 'certificate') return refuseRevoked(node, admitCertificate);
+  const login = openDeviceLogin(node, typeof method === 'string' ? devicesOf(node).authenticate : method);
+  if (method !== 'tokens') return login;
   return (attempt) => login(attempt.user === undefined ? { ...attempt, isToken: true } : attempt);
 }
 

@@ -57,7 +57,7 @@ export const commonFields = fields({
   paused: boolean({ defaultValue: false }),
 });
 
-const server = {
+const listenFields = {
   /** A URL with `tcp`, `tls`, `udp`, `http`, `https`, `ws`, `wss` or `coap`; `modbus` or `modbuss` for modems that dial in. Port 0 picks any free port. */
   listen: text(),
   /**
@@ -72,24 +72,24 @@ const server = {
   insecure: boolean({ defaultValue: false }),
 };
 
-const connected = {
-  ...server,
+const tcpListenFields = {
+  ...listenFields,
   /** TCP, HTTP and WebSocket: addresses or ranges of load balancers. Only they may connect, and each connection begins with a PROXY header. @defaultValue none */
   proxyProtocol: proxiesField,
 };
 
-const forwarded = {
-  ...connected,
+const httpListenFields = {
+  ...tcpListenFields,
   /** HTTP and WebSocket: addresses or ranges of proxies. Their header `X-Forwarded-For` names the device, for limits, the hook and the audit log. @defaultValue none */
   trustedProxies: proxiesField,
 };
 
-const client = {
+const connectFields = {
   /** A URL with `tcp`, `tls`, `modbus`, `modbuss`, `mqtt` or `mqtts`; or a serial line for Modbus, such as `serial:///dev/ttyUSB0`. */
   connect: text(),
 };
 
-const framed = {
+const framingFields = {
   /** How the TCP byte stream is split into frames. @defaultValue that of the protocol; lines for a protocol with topics */
   frame: framingField,
 };
@@ -128,27 +128,27 @@ export const serialFields = fields({
 
 /** The options that are specific to each transport. */
 export const transportShapes = {
-  tcp: { ...connected, ...framed },
-  udp: server,
-  http: forwarded,
-  coap: server,
+  tcp: { ...tcpListenFields, ...framingFields },
+  udp: listenFields,
+  http: httpListenFields,
+  coap: listenFields,
   ws: {
-    ...forwarded,
+    ...httpListenFields,
     /** WebSocket: origins of web pages that may connect. @defaultValue none */
     origins: list(text(), { expected: "an array of strings, such as ['https://example.com']" }),
   },
   'tcp-client': {
-    ...client,
-    ...framed,
+    ...connectFields,
+    ...framingFields,
     /** TCP client: `product/id` of the device at the other end, if its frames do not name it. */
     device: text({ expected: 'product/id' }),
     /** TCP client: the first frame on each connection. */
     greeting: textOrBytes,
   },
-  modbus: { ...client, ...modbusOverTcp },
-  serial: { ...client, ...modbusFields.shape, ...serialFields.shape },
+  modbus: { ...connectFields, ...modbusOverTcp },
+  serial: { ...connectFields, ...modbusFields.shape, ...serialFields.shape },
   modems: {
-    ...connected,
+    ...tcpListenFields,
     ...modbusOverTcp,
     /**
      * Modbus with `listen`: maps the first bytes that each modem sends to its `units`. Write the bytes as a string, or
@@ -159,7 +159,7 @@ export const transportShapes = {
     }),
   },
   'mqtt-client': {
-    ...client,
+    ...connectFields,
     /** MQTT client: the user name for the broker. Variables are not expanded, because it is not a secret. */
     user: text(),
     /** MQTT client: the password at the broker. */

@@ -23,8 +23,8 @@ export function planModbus(
   options: ListenerSettings,
   isSerial: boolean,
 ): { readonly protocol: DeviceProtocol; readonly polls: ModbusPlan } {
-  const { registers: rows = {}, ...given } = read(modbusFields, options, { allowsUnknown: true });
-  const { everyMs, answerMs, blockMax } = given;
+  const { registers: rows = {}, ...timing } = read(modbusFields, options, { allowsUnknown: true });
+  const { everyMs, answerMs, blockMax } = timing;
   if (options.protocol !== undefined) {
     throw new ClusterError('invalid-options', 'option protocol: Modbus takes registers instead');
   }
@@ -42,25 +42,25 @@ function readModems({ units, modems }: ListenerSettings, isRtu: boolean): readon
   if (modems !== undefined && (units !== undefined || Object.keys(modems).length === 0)) {
     throw optionError('option modems', "give it instead of units, such as { dtu1: { 1: 'meter/m1' } }", modems);
   }
-  const all = Object.entries(modems ?? { '': units ?? {} });
-  const seen = new Set<string>();
-  const list = all.map(([name, names]): Modem => {
+  const entries = Object.entries(modems ?? { '': units ?? {} });
+  const seenDevices = new Set<string>();
+  const list = entries.map(([name, deviceByUnit]): Modem => {
     const option = modems === undefined ? 'option units' : `option modems.${name}`;
-    // The size that `seen` must have afterwards, unless a device is listed twice.
-    const count = seen.size + Object.keys(names).length;
-    for (const device of Object.values(names)) seen.add(device);
-    if (Object.keys(names).length === 0 || seen.size < count) {
-      throw optionError(option, "give each unit id its own device, such as { 1: 'meter/m1' }", names);
+    // The size that `seenDevices` must have afterwards, unless a device is listed twice.
+    const expectedSize = seenDevices.size + Object.keys(deviceByUnit).length;
+    for (const device of Object.values(deviceByUnit)) seenDevices.add(device);
+    if (Object.keys(deviceByUnit).length === 0 || seenDevices.size < expectedSize) {
+      throw optionError(option, "give each unit id its own device, such as { 1: 'meter/m1' }", deviceByUnit);
     }
     const greeting = modems === undefined ? emptyBytes : readGreeting(name);
-    return { name, greeting, units: readUnits(option, names, isRtu) };
+    return { name, greeting, units: readUnits(option, deviceByUnit, isRtu) };
   });
   checkGreetings(list);
   return list;
 }
 
-function readUnits(option: string, names: Readonly<Record<string, string>>, isRtu: boolean): Modem['units'] {
-  return Object.entries(names).map(([unit, name]) => {
+function readUnits(option: string, deviceByUnit: Readonly<Record<string, string>>, isRtu: boolean): Modem['units'] {
+  return Object.entries(deviceByUnit).map(([unit, name]) => {
     // On a serial line, id 0 is the broadcast address, to which no unit responds.
     checkInteger(`an id in ${option}`, Number(unit), isRtu ? 1 : 0, 255);
     const device = findDeviceByName(name);

@@ -27,7 +27,7 @@ export interface DeviceListener {
 export class RunningListener implements DeviceListener {
   readonly #node: HostNode;
   readonly #removeStopHook: Unlisten;
-  #open: OpenDeviceListener;
+  #current: OpenDeviceListener;
   /**
    * `down` means that the socket is closed: a replacement is in progress, or both the new and the previous options
    * failed to open.
@@ -41,16 +41,16 @@ export class RunningListener implements DeviceListener {
 
   constructor(node: HostNode, open: OpenDeviceListener) {
     this.#node = node;
-    this.#open = open;
+    this.#current = open;
     this.#removeStopHook = node.parts.onStop('listener', () => this.stop());
   }
 
   get address(): string {
-    return this.#open.gateway.address;
+    return this.#current.gateway.address;
   }
 
   stats(): GatewayStats {
-    return this.#open.gateway.stats();
+    return this.#current.gateway.stats();
   }
 
   update(options: DeviceListenerOptions): Promise<void> {
@@ -58,7 +58,7 @@ export class RunningListener implements DeviceListener {
       if (this.#state === 'stopped') throw new ClusterError('stopped', 'the listener has stopped: start a new one');
       const plan = planListener(options);
       if (this.#state === 'down') await this.#reopen(plan);
-      else if (!(await this.#open.change(plan))) await this.#replace(plan);
+      else if (!(await this.#current.change(plan))) await this.#replace(plan);
     });
   }
 
@@ -66,7 +66,7 @@ export class RunningListener implements DeviceListener {
     return this.#serialize(() => {
       this.#state = 'stopped';
       this.#removeStopHook();
-      return this.#open.stop();
+      return this.#current.stop();
     });
   }
 
@@ -75,7 +75,7 @@ export class RunningListener implements DeviceListener {
    * old one must stop first, and is reopened if the new one fails.
    */
   async #replace(plan: ListenerPlan): Promise<void> {
-    const old = this.#open;
+    const old = this.#current;
     const hasOtherPort = plan.options.listen !== undefined && !this.address.endsWith(`:${plan.address.port}`);
     if (hasOtherPort) {
       await this.#reopen(plan);
@@ -103,7 +103,7 @@ export class RunningListener implements DeviceListener {
   }
 
   async #reopen(plan: ListenerPlan): Promise<void> {
-    this.#open = await openDeviceListener(this.#node, plan);
+    this.#current = await openDeviceListener(this.#node, plan);
     this.#state = 'open';
   }
 }

@@ -46,19 +46,21 @@ export interface Claim {
 export type Ruling = 'accepted' | 'stale' | 'superseded';
 
 /** Decides whether a claim replaces the current one. `isLive` returns whether the node of a claim is still a member. */
-export function judgeClaim(present: Claim | undefined, claim: Claim, isLive: (claim: Claim) => boolean): Ruling {
-  if (present === undefined) return 'accepted';
-  if (present.node === claim.node) {
-    const isNewer = claim.epoch === present.epoch ? claim.version > present.version : claim.epoch > present.epoch;
+export function judgeClaim(current: Claim | undefined, claim: Claim, isLive: (claim: Claim) => boolean): Ruling {
+  if (current === undefined) return 'accepted';
+  if (current.node === claim.node) {
+    const isNewer = claim.epoch === current.epoch ? claim.version > current.version : claim.epoch > current.epoch;
     return isNewer ? 'accepted' : 'stale';
   }
   // `unknown` means that a node has lost the edge of the device. The edge may have reconnected to another node, so such
   // a claim never replaces that of another node.
   if (claim.state === 'unknown') return 'stale';
-  const isTaken = present.session !== undefined && isLive(present);
+  const isConnectedElsewhere = current.session !== undefined && isLive(current);
   // A claim without a session reports a disconnect, which must not end a live connection at another node.
-  if (claim.session === undefined) return !isTaken && claim.version > present.version ? 'accepted' : 'stale';
-  return !isTaken || isNewerSession(claim, present) ? 'accepted' : 'superseded';
+  if (claim.session === undefined) {
+    return !isConnectedElsewhere && claim.version > current.version ? 'accepted' : 'stale';
+  }
+  return !isConnectedElsewhere || isNewerSession(claim, current) ? 'accepted' : 'superseded';
 }
 
 type Connection = Pick<Claim, 'node' | 'session'>;
@@ -72,22 +74,22 @@ export function isNewerSession(one: Connection, other: Connection): boolean {
  * Returns an accepted claim as it is stored. If the state is unchanged, as after a reconnect or a move, `sinceMs` is
  * preserved.
  */
-export function applyClaim(present: Claim | undefined, claim: Claim): Claim {
-  return present?.state === claim.state ? { ...claim, sinceMs: present.sinceMs } : claim;
+export function applyClaim(current: Claim | undefined, claim: Claim): Claim {
+  return current?.state === claim.state ? { ...claim, sinceMs: current.sinceMs } : claim;
 }
 
 /**
  * Returns the claim for a device whose node is gone. The version is deterministic, so a repetition by another owner can
  * be recognised.
  */
-export function toNodeLostClaim(present: Claim, wallMs: number): Claim {
-  const state = present.edge === undefined ? 'offline' : 'unknown';
+export function toNodeLostClaim(current: Claim, wallMs: number): Claim {
+  const state = current.edge === undefined ? 'offline' : 'unknown';
   return {
-    ...present,
+    ...current,
     state,
     reason: 'node-lost',
     session: undefined,
-    version: toOdd(present.version),
+    version: toOdd(current.version),
     sinceMs: wallMs,
   };
 }

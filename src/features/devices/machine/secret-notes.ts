@@ -94,8 +94,8 @@ export function findEnrolRefusal({ entry = {}, claim }: SecretRecord): string | 
     const unused = findNote(secrets, name)?.unused;
     // An older node admits a login without updating the note, so a newer claim also counts as a use. If the device was
     // online when the secret was issued, only a new session counts, because its disconnect also raises `version`.
-    const seen = unused?.wasOnline === true ? claim?.session : claim?.version;
-    return unused !== undefined && (seen ?? 0) <= unused.version;
+    const currentVersion = unused?.wasOnline === true ? claim?.session : claim?.version;
+    return unused !== undefined && (currentVersion ?? 0) <= unused.version;
   };
   return Object.keys(withoutNotes(secrets)).every(isUnused) ? undefined : 'it has a secret of its own';
 }
@@ -120,19 +120,21 @@ export function findProof(
   name: string | undefined,
   nowMs: number,
 ): Proof | undefined {
-  const present = withoutNotes(secrets);
-  const names = name === undefined ? Object.keys(present) : [name];
-  if (verify(present)) {
-    const notes = names.map((one) => [one, findNote(secrets, one)] as const);
-    const [unusedName, unused] = notes.find(([, note]) => note?.unused !== undefined) ?? [];
+  const currentSecrets = withoutNotes(secrets);
+  const names = name === undefined ? Object.keys(currentSecrets) : [name];
+  if (verify(currentSecrets)) {
+    const notes = names.map((secretName) => [secretName, findNote(secrets, secretName)] as const);
+    const [unusedName, unusedNote] = notes.find(([, note]) => note?.unused !== undefined) ?? [];
     const use =
-      unused && unusedName !== undefined
-        ? ({ kind: 'use', name: unusedName, secret: unused.secret } as const)
+      unusedNote && unusedName !== undefined
+        ? ({ kind: 'use', name: unusedName, secret: unusedNote.secret } as const)
         : undefined;
     return { sinceMs: name === undefined ? undefined : notes[0]?.[1]?.sinceMs, use };
   }
-  for (const one of names) {
-    const old = listOldSecrets(secrets, one, nowMs).find(({ secret }) => verify({ ...present, [one]: secret }));
+  for (const secretName of names) {
+    const old = listOldSecrets(secrets, secretName, nowMs).find(({ secret }) =>
+      verify({ ...currentSecrets, [secretName]: secret }),
+    );
     if (old !== undefined) return { sinceMs: name === undefined ? undefined : old.sinceMs, overlap: old.overlap };
   }
   return undefined;
@@ -147,8 +149,8 @@ export function listOldSecrets(secrets: SecretMap, name: string, nowMs: number):
  * Extends a user's change of secrets, so that it also removes the note of each secret that it replaces. In a change, an
  * empty string removes an entry.
  */
-export function withRemovedNotes(present: SecretMap = {}, change: SecretMap = {}): SecretMap {
-  const replaced = Object.keys(change).filter((name) => change[name] !== present[name] && name + noteSuffix in present);
+export function withRemovedNotes(current: SecretMap = {}, change: SecretMap = {}): SecretMap {
+  const replaced = Object.keys(change).filter((name) => change[name] !== current[name] && name + noteSuffix in current);
   return { ...change, ...Object.fromEntries(replaced.map((name) => [name + noteSuffix, ''])) };
 }
 
@@ -167,9 +169,9 @@ function rotateAll(secrets: SecretMap, change: SecretChange & { readonly kind: '
 
 function rotate(secrets: SecretMap, change: SecretChange & { readonly kind: 'rotate' }): SecretMap | string {
   const { name, secret, overlap, nowMs } = change;
-  const present = Object.hasOwn(secrets, name) ? secrets[name] : undefined;
-  if (present === undefined) return `it has no secret ${name}: give it one with device put`;
-  if (present === secret) return secrets;
+  const currentSecret = Object.hasOwn(secrets, name) ? secrets[name] : undefined;
+  if (currentSecret === undefined) return `it has no secret ${name}: give it one with device put`;
+  if (currentSecret === secret) return secrets;
   const sinceMs = findNote(secrets, name)?.sinceMs ?? 0;
   if (overlap.sinceMs <= sinceMs) return 'its secret has just been changed: try again';
   // The end of this overlap also disconnects logins with older secrets, so cap their overlaps at it.
@@ -181,7 +183,9 @@ function rotate(secrets: SecretMap, change: SecretChange & { readonly kind: 'rot
   if (earlier.length >= oldSecretsMax) {
     return `${oldSecretsMax} old secrets still count: wait, or rotate without an overlap`;
   }
-  const old = [...earlier, { secret: present, sinceMs, overlap }].filter((one) => nowMs < one.overlap.untilMs);
+  const old = [...earlier, { secret: currentSecret, sinceMs, overlap }].filter(
+    (oldSecret) => nowMs < oldSecret.overlap.untilMs,
+  );
   return withNote(secrets, name, { secret, sinceMs: overlap.sinceMs, old });
 }
 

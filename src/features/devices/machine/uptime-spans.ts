@@ -25,7 +25,7 @@ export class UptimeSpans {
   /** The known uptime, sorted and without overlaps. */
   spans: readonly Span[] = [];
   /** The intervals in which every listening node had a backlog of logins, so that devices could not connect. */
-  #queues: readonly Span[] = [];
+  #loginQueueSpans: readonly Span[] = [];
   readonly #startMs: number;
 
   /** `startMs` is when this node began to watch. */
@@ -43,7 +43,7 @@ export class UptimeSpans {
 
   /** Records an interval in which logins were queued, so that disconnected devices could not connect. */
   addQueue(span: Span): void {
-    this.#queues = merge([...this.#queues, span]);
+    this.#loginQueueSpans = merge([...this.#loginQueueSpans, span]);
   }
 
   /**
@@ -55,7 +55,7 @@ export class UptimeSpans {
     const endMs = this.#addOutages(sinceMs, dueMs, nowMs);
     if (!needsLogin && endMs === dueMs) return endMs;
     let queuedMs = 0;
-    for (const [fromMs, toMs] of this.#queues) {
+    for (const [fromMs, toMs] of this.#loginQueueSpans) {
       if (fromMs >= endMs + queuedMs) break;
       queuedMs = Math.min(graceMsMax, queuedMs + Math.max(0, toMs - Math.max(fromMs, sinceMs)));
     }
@@ -70,15 +70,15 @@ export class UptimeSpans {
     // The timeout began before any recorded uptime, as after an upgrade. The length of that outage is unknown, so only
     // grant the reconnect period after it.
     let endMs = sinceMs < Math.min(firstMs, this.#startMs) ? Math.max(dueMs, firstMs + reconnectGraceMs) : dueMs;
-    let latestMs = endMs + graceMsMax;
-    for (const [index, [, downMs]] of spans.entries()) {
-      if (downMs >= endMs) break;
-      const upMs = spans[index + 1]?.[0] ?? nowMs;
-      const lostMs = upMs - Math.max(downMs, sinceMs);
+    let endMsMax = endMs + graceMsMax;
+    for (const [index, [, outageStartMs]] of spans.entries()) {
+      if (outageStartMs >= endMs) break;
+      const outageEndMs = spans[index + 1]?.[0] ?? nowMs;
+      const lostMs = outageEndMs - Math.max(outageStartMs, sinceMs);
       // A device that was seen during an outage has another route to the cluster, such as an edge.
-      if (lostMs <= 0 || sinceMs > downMs + outageStartToleranceMs) continue;
-      latestMs += lostMs;
-      endMs = Math.min(latestMs, Math.max(endMs + lostMs, upMs + reconnectGraceMs));
+      if (lostMs <= 0 || sinceMs > outageStartMs + outageStartToleranceMs) continue;
+      endMsMax += lostMs;
+      endMs = Math.min(endMsMax, Math.max(endMs + lostMs, outageEndMs + reconnectGraceMs));
     }
     return endMs;
   }

@@ -15,8 +15,8 @@ import { readEach, readListed, readRange } from './native-model.js';
 export function* readAliyunModel(root: DocumentField): Sliced<ThingModel> {
   return {
     properties: yield* readListed(root.at('properties').items(), 'identifier', readProperty),
-    events: yield* readListed(yield* without(root.at('events'), ['post']), 'identifier', readEvent),
-    commands: yield* readListed(yield* without(root.at('services'), ['get', 'set']), 'identifier', readService),
+    events: yield* readListed(yield* omitItems(root.at('events'), ['post']), 'identifier', readEvent),
+    commands: yield* readListed(yield* omitItems(root.at('services'), ['get', 'set']), 'identifier', readService),
   };
 }
 
@@ -40,7 +40,7 @@ function* readService(field: DocumentField): Sliced<CommandModel> {
  * Filters out the named items. Aliyun generates `post`, `get` and `set` from the properties, and they correspond to the
  * built-in report, `read` and `write`.
  */
-function* without(list: DocumentField, names: readonly unknown[]): Sliced<readonly DocumentField[]> {
+function* omitItems(list: DocumentField, names: readonly unknown[]): Sliced<readonly DocumentField[]> {
   const remaining = yield* readEach(list.items(), (item) =>
     names.includes(item.at('identifier').name()) ? [] : [item],
   );

@@ -12,12 +12,12 @@ type Settings = Readonly<Record<string, unknown>>;
  * Validates a change of a device's settings, the configuration values in its directory entry, and converts them to the
  * types that its product declares. Throws `invalid-value` for the first one that does not fit.
  */
-export function checkSettings(product: ProductModel | undefined, given: Settings): Settings {
+export function checkSettings(product: ProductModel | undefined, settings: Settings): Settings {
   const models = product?.settings;
-  if (models === undefined) return given;
+  if (models === undefined) return settings;
   // `true` selects the strict check that commands get. The first error is left in `check.why`.
   const check = new ValueCheck(true);
-  const typed = Object.entries(given).map(([name, value]) => {
+  const typed = Object.entries(settings).map(([name, value]) => {
     // An empty string removes a setting, even one that was set before the product declared its settings.
     if (value === '' || value === undefined) return [name, value] as const;
     const model = findOwn(models, name);

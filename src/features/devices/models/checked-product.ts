@@ -20,7 +20,7 @@ type Finding = 'invalid' | 'unknown' | 'commandsRefused';
 
 /** The name of the built-in command, event and property that firmware updates use. A model need not list them. */
 const firmware = 'firmware';
-const updateAttribute = /^fw_(?:title|version|tag|size|checksum|checksum_algorithm)$/;
+const firmwareAttributePattern = /^fw_(?:title|version|tag|size|checksum|checksum_algorithm)$/;
 const anything: ValueModel = { type: 'any' };
 
 /**
@@ -62,9 +62,9 @@ export class CheckedProduct implements Product {
 
   checkEvent(event: string, data: unknown): Checked<unknown> {
     const check = new ValueCheck(false);
-    const known = findOwn(this.model.events, event);
-    if (known === undefined && this.model.events !== undefined && event !== firmware) check.unknown += 1;
-    return this.#toResult(known?.data === undefined ? data : check.value(event, data, known.data), check);
+    const eventModel = findOwn(this.model.events, event);
+    if (eventModel === undefined && this.model.events !== undefined && event !== firmware) check.unknown += 1;
+    return this.#toResult(eventModel?.data === undefined ? data : check.value(event, data, eventModel.data), check);
   }
 
   checkCommand(name: string, input: unknown): Checked<unknown> {
@@ -104,7 +104,7 @@ export class CheckedProduct implements Product {
       return input;
     }
     // A firmware update is announced to ThingsBoard devices by writing `fw_…` attributes, which a model need not list.
-    if (Object.keys(input).every((name) => updateAttribute.test(name) && !Object.hasOwn(properties, name))) {
+    if (Object.keys(input).every((name) => firmwareAttributePattern.test(name) && !Object.hasOwn(properties, name))) {
       return input;
     }
     for (const name of Object.keys(input)) {
@@ -115,8 +115,8 @@ export class CheckedProduct implements Product {
     return check.fields(input, this.#properties);
   }
 
-  #describeMissing(what: string, name: string, known: Readonly<Record<string, unknown>>): string {
-    return `product ${this.model.name} has no ${what} ${describeGiven(name)}; ${listNames(known)}`;
+  #describeMissing(what: string, name: string, members: Readonly<Record<string, unknown>>): string {
+    return `product ${this.model.name} has no ${what} ${describeGiven(name)}; ${listNames(members)}`;
   }
 
   #toResult<T>(value: T, { why, unknown }: ValueCheck): Checked<T> {

@@ -38,9 +38,9 @@ export function findTimeField(properties: Readonly<Record<string, unknown>>): st
  */
 export function findTime(value: unknown, offsetAt: Offsets = () => 0, fromLocal = toTimeInZone): number | undefined {
   if (typeof value === 'object' && value !== null) return isDate(value) ? fromMs(value.getTime()) : undefined;
-  const count = typeof value === 'bigint' ? Number(value) : findNumber(value);
+  const epoch = typeof value === 'bigint' ? Number(value) : findNumber(value);
   // Below 1e12 the unit is seconds, whose fraction must be preserved.
-  if (count !== undefined) return count < 1e12 ? count : Math.round(count);
+  if (epoch !== undefined) return epoch < 1e12 ? epoch : Math.round(epoch);
   const clockMs = typeof value === 'string' ? findIsoTimeMs(value) : undefined;
   // The pattern matches a time with `Z` or an offset, which is already UTC.
   if (clockMs === undefined || /:\d\d(?:\.\d+)? ?[Z+-]/i.test(String(value))) return clockMs && fromMs(clockMs);

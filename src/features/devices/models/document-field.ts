@@ -15,7 +15,7 @@ import { findSpelling } from '../../../config/similar-names.js';
 import { ClusterError } from '../../../base/errors.js';
 import { describeGiven } from '../../../base/option-checks.js';
 
-const kinds = { text: text(), number: number(), flag: boolean() };
+const scalarFields = { text: text(), number: number(), flag: boolean() };
 
 /**
  * A cursor into a parsed YAML or JSON file, such as a product or a protocol profile. It reads content that static field
@@ -30,10 +30,10 @@ export class DocumentField {
   readonly value: unknown;
   readonly #path: FieldPath;
   /** The value with each scalar as it was written in the file, if that is known: `007`, not 7. */
-  readonly #typed: unknown;
+  readonly #asWritten: unknown;
 
-  constructor(value: unknown, path: FieldPath = [], typed?: unknown) {
-    this.#typed = typed;
+  constructor(value: unknown, path: FieldPath = [], asWritten?: unknown) {
+    this.#asWritten = asWritten;
     this.value = value ?? undefined;
     this.#path = path;
     if (path.length > depthMax) throw this.error(`it is nested deeper than ${depthMax}`);
@@ -46,8 +46,8 @@ export class DocumentField {
 
   /** Returns the child field with exactly this name. Its value is `undefined` if there is none. */
   at(name: string): DocumentField {
-    const [value, typed] = [this.value, this.#typed].map((whole) =>
-      isRecord(whole) ? findOwn(whole, name) : undefined,
+    const [value, typed] = [this.value, this.#asWritten].map((container) =>
+      isRecord(container) ? findOwn(container, name) : undefined,
     );
     return new DocumentField(value, [...this.#path, name], typed);
   }
@@ -67,8 +67,8 @@ export class DocumentField {
   ): Omit<ResolvedShape<S>, Other>;
   fields(group: Group, others: readonly string[] = []): unknown {
     const skipped = new Set(others.map((name) => this.part(name).#path.at(-1)));
-    const given = this.entries().filter(([name]) => !skipped.has(name));
-    return this.#read(group, Object.fromEntries(given.map(([name, field]) => [name, field.given?.value ?? null])));
+    const entries = this.entries().filter(([name]) => !skipped.has(name));
+    return this.#read(group, Object.fromEntries(entries.map(([name, field]) => [name, field.given?.value ?? null])));
   }
 
   /** Reads a map whose secrets may refer to environment variables. Errors do not quote a misplaced string. */
@@ -90,12 +90,12 @@ export class DocumentField {
   /** The items of a list. A single value counts as a list of one. */
   items(): readonly DocumentField[] {
     if (!Array.isArray(this.value)) return this.value === undefined ? [] : [this];
-    const typed: readonly unknown[] = Array.isArray(this.#typed) ? this.#typed : [];
+    const typed: readonly unknown[] = Array.isArray(this.#asWritten) ? this.#asWritten : [];
     return this.value.map((item, index) => new DocumentField(item, [...this.#path, index], typed[index]));
   }
 
   text(): string {
-    return this.#read(kinds.text);
+    return this.#read(scalarFields.text);
   }
 
   /**
@@ -114,11 +114,11 @@ export class DocumentField {
   }
 
   number(): number {
-    return this.#read(kinds.number);
+    return this.#read(scalarFields.number);
   }
 
   flag(): boolean {
-    return this.#read(kinds.flag);
+    return this.#read(scalarFields.flag);
   }
 
   /** Reads a string that must be one of `words`. */
@@ -136,11 +136,11 @@ export class DocumentField {
     return toError([{ path, about: 'value', message: path.length === 0 ? why : `${pathToText(path)}: ${why}` }]);
   }
 
-  #read<F extends Field>(field: F, value?: unknown, more?: ReadOptions): Resolved<F>;
-  #read(field: Field, value: unknown = this.value ?? null, more?: ReadOptions): unknown {
+  #read<F extends Field>(field: F, value?: unknown, extraOptions?: ReadOptions): Resolved<F>;
+  #read(field: Field, value: unknown = this.value ?? null, extraOptions?: ReadOptions): unknown {
     const errors: FieldError[] = [];
-    const options = { from: 'file', allowsEmpty: true, ...more } as const;
-    const result = readValue(field, { value, typed: this.#typed, path: this.#path, options, faults: errors });
+    const options = { from: 'file', allowsEmpty: true, ...extraOptions } as const;
+    const result = readValue(field, { value, typed: this.#asWritten, path: this.#path, options, faults: errors });
     if (errors.length > 0) throw toError(errors.slice(0, 10));
     return result;
   }

@@ -31,9 +31,9 @@ class DtdlReader {
     for (const [, value] of field.entries()) for (const inner of value.items()) yield* this.index(inner);
   }
 
-  *readInterface(given: DocumentField, depth: number): Sliced<Required<ThingModel>> {
+  *readInterface(reference: DocumentField, depth: number): Sliced<Required<ThingModel>> {
     yield;
-    const field = this.#resolve(given, depth);
+    const field = this.#resolve(reference, depth);
     if (!hasType(field, 'Interface')) throw field.at('@type').expected('Interface');
     const bases: Required<ThingModel>[] = [];
     for (const base of field.at('extends').items()) bases.push(yield* this.readInterface(base, depth + 1));
@@ -46,10 +46,10 @@ class DtdlReader {
       if (hasType(content, 'Command')) commands.push([name, yield* this.#readCommand(content, depth)]);
       else if (hasType(content, 'Component')) {
         // A component becomes one object property, and its commands get its name as a prefix.
-        const part = yield* this.readInterface(content.at('schema'), depth + 1);
-        const write = Object.values(part.properties).some((property) => property.write === true);
-        properties.push([name, { type: 'object', fields: part.properties, write }]);
-        for (const [inner, command] of Object.entries(part.commands)) commands.push([`${name}.${inner}`, command]);
+        const component = yield* this.readInterface(content.at('schema'), depth + 1);
+        const write = Object.values(component.properties).some((property) => property.write === true);
+        properties.push([name, { type: 'object', fields: component.properties, write }]);
+        for (const [inner, command] of Object.entries(component.commands)) commands.push([`${name}.${inner}`, command]);
       } else if (!hasType(content, 'Relationship')) {
         properties.push([
           name,
@@ -71,11 +71,11 @@ class DtdlReader {
     return withoutUndefined({ ...schema, title: findTitle(field), unit: field.at('unit').given?.text() });
   }
 
-  *#readSchema(given: DocumentField, depth: number): Sliced<ValueModel> {
+  *#readSchema(reference: DocumentField, depth: number): Sliced<ValueModel> {
     this.#stepsLeft -= 1;
-    const type = primitives.get(given.value);
+    const type = primitives.get(reference.value);
     if (type !== undefined) return { type };
-    const field = this.#resolve(given, depth);
+    const field = this.#resolve(reference, depth);
     if (hasType(field, 'Array')) {
       return { type: 'list', items: yield* this.#readSchema(field.at('elementSchema'), depth + 1) };
     }
@@ -107,7 +107,7 @@ class DtdlReader {
   }
 }
 
-const shapes = [
+const geometrySchemas = [
   'point',
   'multiPoint',
   'lineString',
@@ -129,7 +129,7 @@ const primitives = new Map<unknown, ValueModel['type']>([
   ['string', 'text'],
   ['time', 'text'],
   ['duration', 'text'],
-  ...shapes.map((name) => [name, 'object'] as const),
+  ...geometrySchemas.map((name) => [name, 'object'] as const),
 ]);
 
 function hasType(field: DocumentField, type: string): boolean {

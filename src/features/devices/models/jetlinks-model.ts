@@ -71,8 +71,8 @@ const readers = new Map<unknown, (field: DocumentField) => ValueModel>([
 
 /** Files, positions and plug-in types have several representations, so they become `any` and are not checked. */
 function* readType(field: DocumentField): Sliced<ValueModel> {
-  const given = field.at('type').value ?? field.value;
-  const type = typeof given === 'string' ? given.trim().toLowerCase() : given;
+  const rawType = field.at('type').value ?? field.value;
+  const type = typeof rawType === 'string' ? rawType.trim().toLowerCase() : rawType;
   if (type === 'array') return { type: 'list', items: yield* readType(field.at('elementType')) };
   if (type !== 'object') return readers.get(type)?.(field) ?? { type: 'any' };
   return field.at('properties').items().length > 0 ? yield* readObject(field.at('properties')) : { type };

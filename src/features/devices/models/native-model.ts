@@ -41,15 +41,18 @@ function* readMembers<T>(
 }
 
 function* readEvent(field: DocumentField): Sliced<EventModel> {
-  return withoutUndefined({ ...field.fields(eventFields, ['data']), data: yield* findValue(field.part('data')) });
+  return withoutUndefined({
+    ...field.fields(eventFields, ['data']),
+    data: yield* readOptionalValue(field.part('data')),
+  });
 }
 
 function* readCommand(field: DocumentField): Sliced<CommandModel> {
-  const given = field.fields(commandFields, ['input', 'output']);
+  const plainFields = field.fields(commandFields, ['input', 'output']);
   return withoutUndefined({
-    ...given,
-    input: yield* findValue(field.part('input')),
-    output: yield* findValue(field.part('output')),
+    ...plainFields,
+    input: yield* readOptionalValue(field.part('input')),
+    output: yield* readOptionalValue(field.part('output')),
   });
 }
 
@@ -67,7 +70,7 @@ export const limitsOf: Readonly<Record<ValueModel['type'], readonly string[]>> =
   any: [],
 };
 
-function* findValue(field: DocumentField): Sliced<ValueModel | undefined> {
+function* readOptionalValue(field: DocumentField): Sliced<ValueModel | undefined> {
   return field.given && (yield* readValue(field));
 }
 
@@ -84,8 +87,10 @@ function* readValue(field: DocumentField): Sliced<ValueModel> {
     'items',
   ]);
   for (const [name, limit] of field.entries()) {
-    const known = findSpelling(name, limits);
-    if (known !== undefined && !limitsOf[type].includes(known)) throw limit.error(`the type ${type} has no such field`);
+    const limitName = findSpelling(name, limits);
+    if (limitName !== undefined && !limitsOf[type].includes(limitName)) {
+      throw limit.error(`the type ${type} has no such field`);
+    }
   }
   const oneOf = field.part('oneOf').given?.items();
   if (oneOf?.length === 0) throw field.part('oneOf').error('give at least one choice');
@@ -97,7 +102,7 @@ function* readValue(field: DocumentField): Sliced<ValueModel> {
     lengthMax,
     oneOf: oneOf && (yield* readEach(oneOf, (item) => (type === 'text' ? item.text() : item.number()))),
     fields: yield* readMembers(field.part('fields'), readValue),
-    items: yield* findValue(field.part('items')),
+    items: yield* readOptionalValue(field.part('items')),
     write,
     required,
   });

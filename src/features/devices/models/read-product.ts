@@ -46,15 +46,15 @@ export function* readProductInSlices(
     'provisioning',
   ]);
   // `model` imports a model of another platform, whose members the native fields extend or override.
-  const base = yield* readModelField(root.part('model'));
-  const own = yield* joinSteps(readNativeModel(root), membersPerSlice);
+  const imported = yield* readModelField(root.part('model'));
+  const native = yield* joinSteps(readNativeModel(root), membersPerSlice);
   const model: ProductModel = withoutUndefined({
     name: findName(root) ?? defaultName,
     ...policy,
-    properties: merge(base.properties, own.properties),
-    events: merge(base.events, own.events),
-    commands: merge(base.commands, own.commands),
-    settings: own.settings,
+    properties: merge(imported.properties, native.properties),
+    events: merge(imported.events, native.events),
+    commands: merge(imported.commands, native.commands),
+    settings: native.settings,
   });
   // Called only to validate the field.
   readProvisioning(root.part('provisioning'), model, variables);
@@ -67,20 +67,20 @@ function findName(root: DocumentField): string | undefined {
   return field?.name();
 }
 
-function merge<T extends object>(base: T | undefined, own: T | undefined): T | undefined {
-  return base === undefined ? own : { ...base, ...own };
+function merge<T extends object>(base: T | undefined, overrides: T | undefined): T | undefined {
+  return base === undefined ? overrides : { ...base, ...overrides };
 }
 
 function* readModelField(field: DocumentField): Sliced<ThingModel> {
   if (field.value === undefined) return {};
   const parts: (readonly DocumentField[])[] = [];
-  for (const item of field.items()) parts.push((yield* parsed(item)).items());
+  for (const item of field.items()) parts.push((yield* parseIfJsonString(item)).items());
   const model = yield* findForeignModel(parts.flat());
   if (model === undefined) throw field.error('give a thing model of JetLinks or Aliyun, or DTDL 2');
   return model;
 }
 
-function* parsed(field: DocumentField): Sliced<DocumentField> {
+function* parseIfJsonString(field: DocumentField): Sliced<DocumentField> {
   if (typeof field.value !== 'string') return field;
   try {
     return new DocumentField(yield* parseJsonInSlices(field.value), ['model']);
@@ -100,7 +100,7 @@ function* findForeignModel([first, ...others]: readonly DocumentField[]): Sliced
   }
   if (others.length > 0) return undefined;
   // The export of a whole JetLinks product contains the model as a JSON string.
-  const root = first.at('metadata').given === undefined ? first : yield* parsed(first.at('metadata'));
+  const root = first.at('metadata').given === undefined ? first : yield* parseIfJsonString(first.at('metadata'));
   const members = ['properties', 'events', 'functions', 'services']
     .map((name) => root.at(name))
     .filter(({ value }) => Array.isArray(value))

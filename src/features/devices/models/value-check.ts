@@ -45,26 +45,26 @@ export class ValueCheck {
   }
 
   /** Checks and converts the fields of an object. */
-  fields(given: Fields, { fields, items }: ValueModel): Fields {
-    if (fields === undefined && items === undefined) return given;
+  fields(object: Fields, { fields, items }: ValueModel): Fields {
+    if (fields === undefined && items === undefined) return object;
     let copy: Record<string, unknown> | undefined;
-    for (const name in given) {
+    for (const name in object) {
       const model = findOwn(fields, name) ?? items;
-      const value = given[name];
+      const value = object[name];
       if (value === undefined) continue;
       if (model === undefined) this.#onUnknown(name, fields);
       else {
         const result = this.value(name, value, model);
-        if (result !== value) (copy ??= { ...given })[name] = result;
+        if (result !== value) (copy ??= { ...object })[name] = result;
       }
     }
-    return copy ?? given;
+    return copy ?? object;
   }
 
   #convert(value: unknown, model: ValueModel): unknown {
     const { type } = model;
     if (type === 'number' || type === 'integer') return this.#number(value, model);
-    if (type === 'boolean') return flags.get(value) ?? this.#fail(value, 'not true or false');
+    if (type === 'boolean') return booleanValues.get(value) ?? this.#fail(value, 'not true or false');
     if (type === 'text') return this.#text(value, model);
     if (type === 'time') return isTime(value) ? value : this.#epochTime(value);
     if (type === 'list') return this.#list(value, model);
@@ -83,9 +83,9 @@ export class ValueCheck {
 
   /** Converts an epoch timestamp to milliseconds. In a command, it stays in the unit that the sender chose. */
   #epochTime(value: unknown): unknown {
-    const count = findNumber(value);
-    if (count === undefined) return this.#fail(value, 'not a time');
-    return this.#isCommand ? count : (findEpochMs(count) ?? count);
+    const timestamp = findNumber(value);
+    if (timestamp === undefined) return this.#fail(value, 'not a time');
+    return this.#isCommand ? timestamp : (findEpochMs(timestamp) ?? timestamp);
   }
 
   #text(value: unknown, { lengthMax = Infinity, oneOf }: ValueModel): unknown {
@@ -101,14 +101,14 @@ export class ValueCheck {
   }
 
   #object(value: unknown, model: ValueModel): unknown {
-    const given = value ?? {};
-    if (!isRecord(given)) return this.#fail(value, 'not an object');
+    const object = value ?? {};
+    if (!isRecord(object)) return this.#fail(value, 'not an object');
     for (const name in model.fields) {
-      const isMissing = model.fields[name]?.required === true && (findOwn(given, name) ?? undefined) === undefined;
+      const isMissing = model.fields[name]?.required === true && (findOwn(object, name) ?? undefined) === undefined;
       if (isMissing && !this.#isPartial) this.why ??= `${[...this.#path, name].join('.')} is missing`;
     }
     // A missing object was replaced by `{}` only to check its required fields, and is returned as it was.
-    return given === value ? this.fields(given, model) : value;
+    return object === value ? this.fields(object, model) : value;
   }
 
   #onUnknown(name: string, fields: Fields = {}): void {
@@ -124,14 +124,14 @@ export class ValueCheck {
 }
 
 /** Lists the known names, for the end of an error message about an unknown name. */
-export function listNames(known: Fields): string {
-  const names = Object.keys(known);
+export function listNames(members: Fields): string {
+  const names = Object.keys(members);
   return names.length === 0
     ? 'it has none'
     : `it has ${names.slice(0, 20).join(', ')}${names.length > 20 ? ', …' : ''}`;
 }
 
-const flags = new Map<unknown, boolean>([
+const booleanValues = new Map<unknown, boolean>([
   ...[true, 'true', 1, '1'].map((value) => [value, true] as const),
   ...[false, 'false', 0, '0'].map((value) => [value, false] as const),
 ]);

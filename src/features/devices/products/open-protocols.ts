@@ -36,11 +36,11 @@ export const protocolNames: readonly string[] = [...builtInProfiles.keys(), ...p
 const sparkplugHost = 'sparkplug:';
 
 /** Protocols that are tried last, because their topics may begin with anything. */
-const lastNames: readonly Source[] = ['shelly', 'json', 'homeassistant'];
+const triedLast: readonly Source[] = ['shelly', 'json', 'homeassistant'];
 
-/** The sort key of a source. It is -1 for all but `lastNames`, so the others come first and keep their order. */
+/** The sort key of a source. It is -1 for all but `triedLast`, so the others come first and keep their order. */
 function rankOf(source: Source): number {
-  return lastNames.indexOf(
+  return triedLast.indexOf(
     typeof source === 'string' && source.startsWith('homeassistant:') ? 'homeassistant' : source,
   );
 }
@@ -54,7 +54,8 @@ function findSetting(source: string): { readonly name: string; readonly setting:
   const placeholders = name === 'tasmota' ? ['%prefix%', '%topic%'] : [];
   const others = levels.filter((level) => !placeholders.includes(level));
   const hasPlaceholders =
-    placeholders.every((place) => levels.includes(place)) && others.length === levels.length - placeholders.length;
+    placeholders.every((placeholder) => levels.includes(placeholder)) &&
+    others.length === levels.length - placeholders.length;
   if (hasPlaceholders && others.every((level) => /^[\p{L}\p{N}_][\p{L}\p{N}_.-]*$/u.test(level))) {
     return { name, setting: levels.join('/') };
   }
@@ -70,7 +71,7 @@ export async function openProtocols(
 ): Promise<DeviceProtocol> {
   const protocols: DeviceProtocol[] = [];
   for (const source of [...new Set(sources)].toSorted((left, right) => rankOf(left) - rankOf(right))) {
-    protocols.push(...(await open(source, clock, warn)));
+    protocols.push(...(await openSource(source, clock, warn)));
   }
   const [first] = protocols;
   if (first === undefined) throw optionError('protocol', 'give at least one', 'an empty list');
@@ -86,11 +87,13 @@ export function openProtocolField(
   clock: WallClock,
 ): Promise<DeviceProtocol> {
   // `texts` has each value as it was written, which for `!file` is the file name. `fields` then has the file's content.
-  const typed = [texts['protocol']].flat();
+  const asWritten = [texts['protocol']].flat();
   const sources = [fields['protocol']].flat().map((value, index): Source => {
     const base = Array.isArray(fields['protocol']) ? ['protocol', String(index)] : ['protocol'];
-    if (typeof value !== 'string') return readLocated(source, base, () => readProtocol(warn)(value, typed[index]));
-    const file = String(typed[index]);
+    if (typeof value !== 'string') {
+      return readLocated(source, base, () => createProfileReader(warn)(value, asWritten[index]));
+    }
+    const file = String(asWritten[index]);
     if (files.has(file)) return { file: `protocol ${file}`, text: value };
     if (protocolNames.includes(value) || value.startsWith(sparkplugHost) || findSetting(value) !== undefined) {
       return value;
@@ -104,28 +107,35 @@ export function openProtocolField(
   return openProtocols(sources, clock);
 }
 
-async function open(source: Source, clock: WallClock, warn: Warn | undefined): Promise<readonly DeviceProtocol[]> {
+async function openSource(
+  source: Source,
+  clock: WallClock,
+  warn: Warn | undefined,
+): Promise<readonly DeviceProtocol[]> {
   if (typeof source !== 'string') {
     if ((readField(source, 'decode') ?? readField(source, 'text')) === undefined) {
       throw optionError('protocol', 'give a name, a path, { file, text } or a protocol', source);
     }
-    return 'decode' in source ? [source] : readDocuments(source, readProtocol(warn), warn);
+    return 'decode' in source ? [source] : readDocuments(source, createProfileReader(warn), warn);
   }
   if (source.startsWith(sparkplugHost)) return [new SparkplugProtocol(clock, source.slice(sparkplugHost.length))];
-  const set = findSetting(source);
-  if (set?.name === 'homeassistant') return [new HomeAssistantProtocol(clock, set.setting)];
+  const parsedSetting = findSetting(source);
+  if (parsedSetting?.name === 'homeassistant') return [new HomeAssistantProtocol(clock, parsedSetting.setting)];
   const create = protocolFactories.get(source);
-  const text = set === undefined ? builtInProfiles.get(source) : profilesWithSetting.get(set.name)?.(set.setting);
+  const text =
+    parsedSetting === undefined
+      ? builtInProfiles.get(source)
+      : profilesWithSetting.get(parsedSetting.name)?.(parsedSetting.setting);
   if (create !== undefined) return [create(clock)];
-  if (text !== undefined) return readDocuments({ file: source, text }, readProtocol());
+  if (text !== undefined) return readDocuments({ file: source, text }, createProfileReader());
   if (!/[./\\]/.test(source)) {
     throw optionError('protocol', `give ${protocolNames.join(', ')}, or the path of a profile`, source);
   }
   return (await readResourceFiles([source], undefined)).flatMap((file) =>
-    readDocuments(file, readProtocol(warn), warn),
+    readDocuments(file, createProfileReader(warn), warn),
   );
 }
 
-function readProtocol(warn?: Warn): (document: unknown, typed: unknown) => DeviceProtocol {
+function createProfileReader(warn?: Warn): (document: unknown, typed: unknown) => DeviceProtocol {
   return (document, typed) => new ProfileProtocol(readProfile(document, typed, warn));
 }

@@ -54,6 +54,6 @@ export function readSentProducts(clock: Clock, source: ResourceSource): Promise<
 
 /** Adds products to a node. The returned function removes them. */
 export function addProducts(node: HostNode, models: readonly ProductModel[]): Unlisten {
-  const added = models.map((model) => productsOf(node).add(new CheckedProduct(model, node.parts)));
-  return () => added.forEach((remove) => remove());
+  const removers = models.map((model) => productsOf(node).add(new CheckedProduct(model, node.parts)));
+  return () => removers.forEach((remove) => remove());
 }

@@ -33,7 +33,7 @@ export function* readDocumentsInSlices<T>(
   read: (value: unknown, typed: unknown) => Sliced<T>,
   warn?: Warn,
 ): Sliced<readonly T[]> {
-  const refuse = (problems: readonly LocatedProblem[], cause?: unknown): ClusterError => {
+  const toError = (problems: readonly LocatedProblem[], cause?: unknown): ClusterError => {
     const lines = problems.map(({ line, column, message }) => `${file}:${line}:${column}: ${message}`);
     return new ClusterError('invalid-options', lines.join('\n'), { cause });
   };
@@ -44,7 +44,7 @@ export function* readDocumentsInSlices<T>(
     if (problem !== undefined) {
       // The parser's message already explains a common mistake, and then needs no hint.
       const isExplained = findCommonYamlMistake(document.text) !== undefined;
-      throw refuse([isExplained ? problem : { ...problem, message: `${problem.message}; ${hint}` }]);
+      throw toError([isExplained ? problem : { ...problem, message: `${problem.message}; ${hint}` }]);
     }
     try {
       // The callback resolves `!file` references.
@@ -52,7 +52,7 @@ export function* readDocumentsInSlices<T>(
       yield;
       if (value !== null) results.push(yield* read(value, typed));
     } catch (error) {
-      throw refuse(locate(document, error, []), error);
+      throw toError(locate(document, error, []), error);
     }
   }
   if (results.length === 0) throw new ClusterError('invalid-options', `${file} is empty`);

@@ -9,15 +9,15 @@
 import { chirpStack } from './chirpstack-profile.js';
 
 /**
- * Returns the Tasmota profile. `fullTopic` is Tasmota's FullTopic setting, such as `%prefix%/%topic%/`. `only` is an
+ * Returns the Tasmota profile. `fullTopic` is Tasmota's FullTopic setting, such as `%prefix%/%topic%/`. `condition` is an
  * optional condition on the last topic level, `what`.
  */
-function tasmota(fullTopic: string, only = ''): string {
+function tasmota(fullTopic: string, condition = ''): string {
   const [tele, stat, cmnd] = ['tele', 'stat', 'cmnd'].map((prefix) =>
     fullTopic.replace('%prefix%', prefix).replace('%topic%', '{device}').replace(/\/$/, ''),
   );
-  const and = only === '' ? '' : ` && ${only}`;
-  const where = only === '' ? '' : `\n    where: ${only}`;
+  const andCondition = condition === '' ? '' : ` && ${condition}`;
+  const whereLine = condition === '' ? '' : `\n    where: ${condition}`;
   return `product: tasmota
 topics:
   - topic: '${tele}/LWT'
@@ -26,24 +26,24 @@ topics:
   - topic: '${tele}/{what}'
     where: what == "SENSOR" || what == "STATE"
     report: withChannels(value)
-  - topic: '${tele}/{what}'${where}
+  - topic: '${tele}/{what}'${whereLine}
     event: what
   # It follows RESULT, so it must not answer the next command.
   - topic: '${stat}/{what}'
     where: what.startsWith("POWER") && type(value) != map
     report: '{what: text}'
   - topic: '${stat}/{what}'
-    where: type(value) != map${and}
+    where: type(value) != map${andCondition}
     event: what
   - topic: '${stat}/{what}'
-    where: type(value) == map && has(value.Command)${and}
+    where: type(value) == map && has(value.Command)${andCondition}
     reply: next
     error: value
   - topic: '${stat}/{what}'
     where: what.startsWith("STATUS") && type(value) == map
     report: withChannels(value.?StatusSNS.or(value.?StatusSTS).orValue(null))
     reply: next
-  - topic: '${stat}/{what}'${where}
+  - topic: '${stat}/{what}'${whereLine}
     report: value
     reply: next
 commands:
@@ -123,8 +123,8 @@ commands:
  * Returns the expression for the time of a Shelly message. A small `ts` is ignored, because it means that the device
  * has not set its clock.
  */
-function shellyTime(owner: string): string {
-  return `'has(${owner}.ts) && type(${owner}.ts) == double && ${owner}.ts > 1000000000.0 ? ${owner}.ts : dyn(null)'`;
+function shellyTime(objectPath: string): string {
+  return `'has(${objectPath}.ts) && type(${objectPath}.ts) == double && ${objectPath}.ts > 1000000000.0 ? ${objectPath}.ts : dyn(null)'`;
 }
 
 /**

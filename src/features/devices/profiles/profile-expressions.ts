@@ -75,8 +75,8 @@ export class ProfileExpressions {
     return (scope, missing) => runFields(fields, scope, missing);
   }
 
-  #compileText(given: string, field: DocumentField): Expression {
-    const text = repairSpaces(given.replaceAll('\u00a0', ' ')).trim();
+  #compileText(source: string, field: DocumentField): Expression {
+    const text = repairSpaces(source.replaceAll('\u00a0', ' ')).trim();
     // A plain variable needs no CEL evaluation. `payload` is excluded, because its bytes must be copied.
     if (text !== 'payload' && this.#names.includes(text)) return (scope) => scope[text];
     const { valid, error } = this.#environment.check(text);

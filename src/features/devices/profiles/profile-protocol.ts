@@ -50,19 +50,19 @@ export class ProfileProtocol implements DeviceProtocol {
   readonly timedProducts: readonly string[];
   readonly #profile: Profile;
   /** The filters that devices may subscribe to: those of the command topics, and those in `ignore`. */
-  readonly #granted: readonly string[];
+  readonly #grantedFilters: readonly string[];
   readonly #unknownTopic: DeviceFault;
   /** For each device, the last values of the topic variables that its commands need. */
-  readonly #remembered = new ClientMemory<Scope>();
+  readonly #topicVariables = new ClientMemory<Scope>();
   /** For each topic, the devices that its last list has named. */
-  readonly #listed = new ClientMemory<ReadonlyMap<string, DeviceOrigin>>();
+  readonly #listedDevices = new ClientMemory<ReadonlyMap<string, DeviceOrigin>>();
   /**
    * The topics with the states of children, if the profile has a retained list of children. Lists come last, so that an
    * offline child does not appear online briefly.
    */
   readonly #childTopics: RetainedWish['topics'];
   /** The parents for which the retained messages of the children were already replayed. */
-  readonly #replayed = new ClientMemory<true>();
+  readonly #replayedParents = new ClientMemory<true>();
   /**
    * The last result of `changed`, by device and topic. It outlives connections, because a button may reconnect for each
    * press.
@@ -77,13 +77,15 @@ export class ProfileProtocol implements DeviceProtocol {
       .filter(({ time }) => time !== undefined)
       .map(({ topic }) => (topic.names.includes('product') ? '*' : (profile.product ?? '*')));
     this.#profile = profile;
-    const ofChildren = profile.topics.filter(
+    const childStateEntries = profile.topics.filter(
       ({ online, via, topic }) => online && (via ?? topic.names.includes('via')),
     );
-    const lists = ofChildren.filter(({ retained }) => retained !== undefined);
+    const lists = childStateEntries.filter(({ retained }) => retained !== undefined);
     this.#childTopics =
-      lists.length === 0 ? [] : [...ofChildren.filter(({ retained }) => !retained), ...lists].map(({ topic }) => topic);
-    this.#granted = [...profile.commands.map(({ topic }) => topic.filter), ...profile.ignore];
+      lists.length === 0
+        ? []
+        : [...childStateEntries.filter(({ retained }) => !retained), ...lists].map(({ topic }) => topic);
+    this.#grantedFilters = [...profile.commands.map(({ topic }) => topic.filter), ...profile.ignore];
     this.#unknownTopic = {
       fault: 'topic-invalid',
       why: `no entry of ${this.name} fits; it reads ${this.filters.join(', ')}`,
@@ -107,7 +109,9 @@ export class ProfileProtocol implements DeviceProtocol {
         content ??= readContent(message, client);
         const scope = { ...content };
         for (const name of entry.topic.names) scope[name] = names[name];
-        if (holds(entry.where, scope)) return entry.isSkipped ? [] : this.#read(entry, scope, client, message);
+        if (evaluateCondition(entry.where, scope)) {
+          return entry.isSkipped ? [] : this.#decodeWithEntry(entry, scope, client, message);
+        }
       }
       return this.#unknownTopic;
     } catch (error) {
@@ -126,7 +130,9 @@ export class ProfileProtocol implements DeviceProtocol {
     // With `onlineForMs`, the state of a device follows its messages, and must not end with a connection.
     if (this.#profile.onlineForMs !== undefined) return undefined;
     // A filter that also matches the messages of devices belongs to an observer, which must not take them over.
-    return this.filters.some((own) => filtersOverlap(own, filter)) ? undefined : this.#findSubscriber(filter, client);
+    return this.filters.some((readFilter) => filtersOverlap(readFilter, filter))
+      ? undefined
+      : this.#findSubscriber(filter, client);
   }
 
   /** Returns the device whose command topic the filter matches, if the client is that device. */
@@ -141,8 +147,8 @@ export class ProfileProtocol implements DeviceProtocol {
       const name = `${product}/${id}`;
       const isItself = login === undefined ? [id, name].includes(client.clientId) : client.user === name;
       // The filter must give a value for each topic variable that a command needs to remember.
-      const canWrite = topic.names.every((one) => one in names || !remembered.includes(one));
-      if (!isItself || !canWrite || !client.allows({ product, id })) continue;
+      const hasAllVariables = topic.names.every((variable) => variable in names || !remembered.includes(variable));
+      if (!isItself || !hasAllVariables || !client.allows({ product, id })) continue;
       if (remembered.length > 0) this.#remember(client, name, names);
       return { product, id };
     }
@@ -154,13 +160,15 @@ export class ProfileProtocol implements DeviceProtocol {
    * level.
    */
   claimsFilter(filter: string): boolean {
-    return [...this.#granted, ...this.filters].some((own) => !/^[+#]/.test(own) && filtersOverlap(own, filter));
+    return [...this.#grantedFilters, ...this.filters].some(
+      (profileFilter) => !/^[+#]/.test(profileFilter) && filtersOverlap(profileFilter, filter),
+    );
   }
 
   grantsFilter(filter: string): boolean {
     // In MQTT, `#` does not match a leading `$`. The added leading level switches that rule off. Being lenient is safe,
     // because a grant alone delivers nothing, whereas a refusal can make a device disconnect.
-    return this.#granted.some((own) => filtersOverlap(`/${own}`, `/${filter}`));
+    return this.#grantedFilters.some((granted) => filtersOverlap(`/${granted}`, `/${filter}`));
   }
 
   encode(
@@ -170,8 +178,8 @@ export class ProfileProtocol implements DeviceProtocol {
   ): EncodedCommand | DeviceFault {
     const { id, name, input = null, via, knownTopic } = command;
     const scope = {
-      ...(knownTopic !== undefined && this.#findNames(knownTopic)),
-      ...this.#remembered.find(client, `${product}/${device}`),
+      ...(knownTopic !== undefined && this.#extractVariables(knownTopic)),
+      ...this.#topicVariables.find(client, `${product}/${device}`),
       product,
       device,
       via: via?.id ?? null,
@@ -180,7 +188,7 @@ export class ProfileProtocol implements DeviceProtocol {
       input,
     };
     try {
-      const entry = this.#profile.commands.find(({ where }) => holds(where, scope));
+      const entry = this.#profile.commands.find(({ where }) => evaluateCondition(where, scope));
       if (entry === undefined) {
         return { fault: 'topic-invalid', why: `${this.name} has no command ${describeGiven(name)} with this input` };
       }
@@ -195,7 +203,7 @@ export class ProfileProtocol implements DeviceProtocol {
   }
 
   /** Extracts the topic variables from a topic that the device has used. Earlier entries take precedence. */
-  #findNames(topic: string): Scope {
+  #extractVariables(topic: string): Scope {
     return Object.fromEntries(
       this.#profile.topics.toReversed().flatMap((entry) => Object.entries(entry.topic.match(topic) ?? {})),
     );
@@ -205,18 +213,18 @@ export class ProfileProtocol implements DeviceProtocol {
    * Decodes a message with its matching entry, once, or with `each` once per item. A failing item does not affect the
    * others.
    */
-  #read(entry: TopicEntry, scope: Scope, client: DeviceClient, message: TransportMessage): Decoded {
+  #decodeWithEntry(entry: TopicEntry, scope: Scope, client: DeviceClient, message: TransportMessage): Decoded {
     if (entry.payload !== undefined) scope['payload'] = entry.payload(scope);
-    if (entry.each === undefined) return this.#readOne(entry, scope, client, message);
+    if (entry.each === undefined) return this.#decodeOne(entry, scope, client, message);
     const items = entry.each(scope);
     if (!Array.isArray(items) || items.length > itemsMax) {
       throw typeError('each', `a list of up to ${itemsMax} items`, items);
     }
     const errors: string[] = [];
-    const read = items.flatMap((item: unknown, index) => {
+    const decoded = items.flatMap((item: unknown, index) => {
       scope['item'] = item;
       try {
-        return this.#readOne(entry, scope, client, message);
+        return this.#decodeOne(entry, scope, client, message);
       } catch (error) {
         errors.push(`item ${index + 1} of ${items.length}: ${toDeviceError(error).why}`);
         return [];
@@ -224,8 +232,8 @@ export class ProfileProtocol implements DeviceProtocol {
     });
     // A preview only looks for the device of a message, so it must not change state.
     const isList = entry.retained !== undefined && entry.online !== undefined && message.isPreview !== true;
-    if (isList) read.push(...this.#findRemoved(read, client, message.topic, errors.length === 0));
-    return errors.length === 0 ? read : withErrors(read, errors, this.#findSender(entry, message.topic));
+    if (isList) decoded.push(...this.#findRemoved(decoded, client, message.topic, errors.length === 0));
+    return errors.length === 0 ? decoded : withErrors(decoded, errors, this.#findSender(entry, message.topic));
   }
 
   /**
@@ -238,21 +246,21 @@ export class ProfileProtocol implements DeviceProtocol {
     topic: string,
     isComplete: boolean,
   ): readonly DecodedItem[] {
-    const before = [...(this.#listed.find(client, topic) ?? [])];
-    const named = new Map<string, DeviceOrigin>(isComplete ? [] : before.slice(-itemsMax));
+    const before = [...(this.#listedDevices.find(client, topic) ?? [])];
+    const listed = new Map<string, DeviceOrigin>(isComplete ? [] : before.slice(-itemsMax));
     for (const item of items) {
       if ((item.kind !== 'online' && item.kind !== 'offline') || item.retainedAs === undefined) continue;
-      named.set(`${item.device.product}/${item.device.id}`, { device: item.device, via: item.via });
+      listed.set(`${item.device.product}/${item.device.id}`, { device: item.device, via: item.via });
     }
-    const removed = isComplete ? before.filter(([name]) => !named.has(name)) : [];
-    this.#listed.set(client, topic, named);
+    const removed = isComplete ? before.filter(([name]) => !listed.has(name)) : [];
+    this.#listedDevices.set(client, topic, listed);
     return removed.map(([, { device, via }]) => ({ kind: 'offline', device, via, retainedAs: topic, isRemoved: true }));
   }
 
-  #readOne(entry: TopicEntry, scope: Scope, client: DeviceClient, message: TransportMessage): DecodedItem[] {
+  #decodeOne(entry: TopicEntry, scope: Scope, client: DeviceClient, message: TransportMessage): DecodedItem[] {
     const missing: ClusterError[] = [];
     const origin = this.#originOf(entry, scope, client, missing);
-    const isRetained = entry.retained !== undefined && holds(entry.retained, scope);
+    const isRetained = entry.retained !== undefined && evaluateCondition(entry.retained, scope);
     const items = readItems(entry, scope, isRetained ? { ...origin, retainedAs: message.topic } : origin, missing);
     if (missing[0] !== undefined) {
       const why = `${withoutCode(missing[0].message)}; write a field that may be missing as in value.?name`;
@@ -278,26 +286,28 @@ export class ProfileProtocol implements DeviceProtocol {
   #replayChildren(item: DecodedItem | undefined, client: DeviceClient): void {
     if (item?.kind !== 'online' || item.via !== undefined || !client.allows(item.device)) return;
     const name = `${item.device.product}/${item.device.id}`;
-    if (this.#replayed.find(client, name) === true) return;
-    this.#replayed.set(client, name, true);
+    if (this.#replayedParents.find(client, name) === true) return;
+    this.#replayedParents.set(client, name, true);
     client.replayRetained?.({ topics: this.#childTopics, parent: item.device });
   }
 
   /** Stores the topic variables that commands need. They are merged, because they can come from different topics. */
   #remember(client: DeviceClient, device: string, scope: Scope): void {
-    const known = this.#remembered.find(client, device) ?? {};
-    for (const name of this.#profile.remembered) if (isName(scope[name])) known[name] = scope[name];
-    this.#remembered.set(client, device, known);
+    const variables = this.#topicVariables.find(client, device) ?? {};
+    for (const name of this.#profile.remembered) if (isName(scope[name])) variables[name] = scope[name];
+    this.#topicVariables.set(client, device, variables);
   }
 
   /** Returns the device that the topic names, or else the parent that it names. */
   #findSender({ topic: template, deviceId, viaId }: TopicEntry, topic: string): Pick<DeviceFault, 'sender'> {
     const names = template.match(topic) ?? {};
-    const own = names['product'] ?? this.#profile.product;
-    const isNamed = deviceId !== '*';
-    const [product, form = '*'] = isNamed ? [own, deviceId] : [this.#profile.viaProduct ?? own, viaId];
-    const id = form.replaceAll(/\{(\w+)\}/g, (_all, name: string) => names[name] ?? '');
-    return form !== '*' && isName(product) && isName(id) ? { sender: { product, id } } : {};
+    const deviceProduct = names['product'] ?? this.#profile.product;
+    const topicNamesDevice = deviceId !== '*';
+    const [product, idTemplate = '*'] = topicNamesDevice
+      ? [deviceProduct, deviceId]
+      : [this.#profile.viaProduct ?? deviceProduct, viaId];
+    const id = idTemplate.replaceAll(/\{(\w+)\}/g, (_all, name: string) => names[name] ?? '');
+    return idTemplate !== '*' && isName(product) && isName(id) ? { sender: { product, id } } : {};
   }
 
   #originOf(entry: TopicEntry, scope: Scope, client: DeviceClient, missing: ClusterError[]): DeviceOrigin {
@@ -335,7 +345,7 @@ function runOptional(expression: Expression | undefined, scope: Scope, missing: 
 
 function readItems(entry: TopicEntry, scope: Scope, origin: DeviceOrigin, missing: ClusterError[]): DecodedItem[] {
   const items: DecodedItem[] = [];
-  const isOnline = entry.online && holds(entry.online, scope);
+  const isOnline = entry.online && evaluateCondition(entry.online, scope);
   if (isOnline === false) return [{ kind: 'offline', ...origin }];
   if (isOnline === true) items.push({ kind: 'online', ...origin });
   // One item without values must not fail the other items of its message.
@@ -343,7 +353,9 @@ function readItems(entry: TopicEntry, scope: Scope, origin: DeviceOrigin, missin
     entry.each === undefined ? (entry.report?.(scope, missing) ?? null) : runOptional(entry.report, scope, missing);
   if (isRecord(properties)) {
     const report = { kind: 'report', ...origin, properties } as const;
-    items.push(entry.partial !== undefined && holds(entry.partial, scope) ? { ...report, partial: true } : report);
+    items.push(
+      entry.partial !== undefined && evaluateCondition(entry.partial, scope) ? { ...report, partial: true } : report,
+    );
   } else if (properties !== null) throw typeError('report', 'an object of properties', properties);
   const event = entry.event?.(scope) ?? '';
   if (event !== '') {
@@ -370,7 +382,7 @@ function orValue(expression: Expression | undefined, scope: Scope, missing?: Clu
 }
 
 /** Evaluates a condition. A missing one is true. */
-function holds(condition: Expression | undefined, scope: Scope): boolean {
+function evaluateCondition(condition: Expression | undefined, scope: Scope): boolean {
   const result = condition === undefined || condition(scope);
   if (typeof result !== 'boolean') throw typeError('a condition', 'true or false', result);
   return result;

@@ -54,7 +54,7 @@ export interface Profile {
 }
 
 /** The variables that every command entry can use. */
-const commandNames = ['product', 'device', 'via', 'name', 'input', 'id'];
+const commandVariables = ['product', 'device', 'via', 'name', 'input', 'id'];
 
 /**
  * Validates and compiles a parsed profile. `typed` is the same document with each scalar as it was written (`007`, not
@@ -74,13 +74,13 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
   if (topics.length === 0) {
     throw root.part('topics').error("give a list, such as [{ topic: 'meters/{device}', report: value }]");
   }
-  const known = new Set([...commandNames, ...topics.flatMap(({ topic }) => topic.names)]);
+  const knownVariables = new Set([...commandVariables, ...topics.flatMap(({ topic }) => topic.names)]);
   // The ways in which the entries match replies to commands. A command may only choose among these.
-  const replies = new Set(
+  const replyModes = new Set(
     fields.flatMap((field) => field.part('reply').given ?? []).map(({ value }) => (value === 'next' ? value : 'id')),
   );
   const commands = [...root.part('commands').items(), ...root.part('command').items()].map((field) =>
-    readCommand(field, language, known, [...replies]),
+    readCommand(field, language, knownVariables, [...replyModes]),
   );
   return {
     product,
@@ -89,7 +89,7 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
     topics,
     commands,
     remembered: [...new Set(commands.flatMap(({ topic }) => topic.names))].filter(
-      (name) => !commandNames.includes(name),
+      (name) => !commandVariables.includes(name),
     ),
     ignore: ignore.map((filter) => filter.replaceAll(/[^/]+/g, (level) => (level.includes('*') ? '+' : level))),
   };
@@ -207,22 +207,25 @@ function checkDependencies(field: DocumentField): void {
 function readCommand(
   field: DocumentField,
   language: ProfileLanguage,
-  known: ReadonlySet<string>,
-  replies: readonly ('id' | 'next')[],
+  knownVariables: ReadonlySet<string>,
+  replyModes: readonly ('id' | 'next')[],
 ): CommandEntry {
   const { qos, timeoutMs } = field.fields(profileCommandFields, ['reply']);
   checkFilled(field);
   const topic = new TopicTemplate(field.part('topic'));
-  if (/[+#]/.test(field.part('topic').text()) || !topic.names.every((name) => known.has(name))) {
-    throw field.part('topic').expected(`a topic without wildcards, with names from ${[...known].join(', ')}`);
+  if (/[+#]/.test(field.part('topic').text()) || !topic.names.every((name) => knownVariables.has(name))) {
+    throw field.part('topic').expected(`a topic without wildcards, with names from ${[...knownVariables].join(', ')}`);
   }
   const reply = field.part('reply');
-  const expressions = new ProfileExpressions(language, commandNames, field);
+  const expressions = new ProfileExpressions(language, commandVariables, field);
   return {
     topic,
     where: expressions.find(field.part('where')),
     payload: expressions.find(field.part('payload')) ?? (({ input }) => input),
-    reply: reply.given === undefined && replies.length < 2 ? (replies[0] ?? 'none') : reply.word([...replies, 'none']),
+    reply:
+      reply.given === undefined && replyModes.length < 2
+        ? (replyModes[0] ?? 'none')
+        : reply.word([...replyModes, 'none']),
     qos: qos === 0 ? 0 : 1,
     timeoutMs,
   };

@@ -33,10 +33,10 @@ export class TopicTemplate {
 
   /** Returns the variables that an MQTT filter fixes, if the filter matches some topics of the template. */
   matchFilter(filter: string): Readonly<Record<string, string>> | undefined {
-    const given = filter.split('/');
+    const filterLevels = filter.split('/');
     const levels = this.text.split('/');
     // A wildcard is replaced by the template's own level, so a variable that the filter leaves open keeps its braces.
-    const filled = given.flatMap((level, at) => {
+    const filled = filterLevels.flatMap((level, at) => {
       if (level === '#') return levels.slice(at);
       return level === '+' ? (levels[at] ?? '{}') : level;
     });
@@ -46,9 +46,11 @@ export class TopicTemplate {
 
   /** Fills in the variables. Throws for a value that would change the levels of the topic. */
   write(values: Readonly<Record<string, unknown>>): string {
-    return this.text.replaceAll(/\{(\w+)(\.{3})?\}/g, (_all, name: string, open: string | undefined) => {
+    return this.text.replaceAll(/\{(\w+)(\.{3})?\}/g, (_all, name: string, ellipsis: string | undefined) => {
       const value = values[name];
-      if (typeof value === 'string' && (open === undefined ? /^[^/+#\0]+$/ : /^[^+#\0]+$/).test(value)) return value;
+      if (typeof value === 'string' && (ellipsis === undefined ? /^[^/+#\0]+$/ : /^[^+#\0]+$/).test(value)) {
+        return value;
+      }
       throw new ClusterError('protocol', `{${name}} of ${this.text} cannot be ${describeGiven(value)}`);
     });
   }

@@ -32,18 +32,18 @@ export class ChildProducts {
     ids: readonly string[],
     read: (findProduct: (id: string) => string | undefined) => Decoded,
   ): Decoded {
-    const known = new Map(ids.map((id) => [id, this.#find(client, parent, id)]));
-    const findProduct = (id: string): string | undefined => known.get(id) || undefined;
-    const children = ids.filter((id) => known.get(id) === undefined);
-    if (children.length === 0) return read(findProduct);
+    const productById = new Map(ids.map((id) => [id, this.#find(client, parent, id)]));
+    const findProduct = (id: string): string | undefined => productById.get(id) || undefined;
+    const unresolvedIds = ids.filter((id) => productById.get(id) === undefined);
+    if (unresolvedIds.length === 0) return read(findProduct);
     return {
       kind: 'more',
-      needs: { device: parent, children },
+      needs: { device: parent, children: unresolvedIds },
       read: (response) => {
-        for (const id of children) {
+        for (const id of unresolvedIds) {
           // Requests are unordered, so another one may have named the product meanwhile.
           const product = this.#find(client, parent, id) || response?.products?.get(id);
-          known.set(id, product);
+          productById.set(id, product);
           this.#products.set(client, toKey(parent, id), product ?? this.#clock.wallMs());
         }
         return read(findProduct);

@@ -49,11 +49,11 @@ export class CombinedProtocol implements DeviceProtocol {
    * Clients that have entries in `#overrides`. Their messages are always tracked, because a device can switch back to the
    * default protocol.
    */
-  readonly #mixed = new WeakSet<DeviceClient>();
+  readonly #clientsWithOverrides = new WeakSet<DeviceClient>();
   /**
    * The first protocol, if all are variants of one protocol. It encodes commands for a device that has sent nothing.
    */
-  readonly #first: DeviceProtocol | undefined;
+  readonly #fallback: DeviceProtocol | undefined;
 
   constructor(protocols: readonly DeviceProtocol[]) {
     this.name = [...new Set(protocols.map(({ name }) => name))].join('+');
@@ -65,7 +65,7 @@ export class CombinedProtocol implements DeviceProtocol {
     this.hostState = protocols.find(({ hostState }) => hostState !== undefined)?.hostState;
     this.isJson = protocols.every(({ isJson }) => isJson === true);
     this.#protocols = protocols;
-    this.#first = protocols.every(({ name }) => name === this.name) ? protocols[0] : undefined;
+    this.#fallback = protocols.every(({ name }) => name === this.name) ? protocols[0] : undefined;
     this.#yieldingLast = protocols.toSorted(
       (one, other) => Number('yieldsTopic' in one) - Number('yieldsTopic' in other),
     );
@@ -75,7 +75,7 @@ export class CombinedProtocol implements DeviceProtocol {
   }
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
-    for (const protocol of this.#inOrder(message.topic)) {
+    for (const protocol of this.#protocolsFor(message.topic)) {
       const decoded = protocol.decode(message, client);
       if (!('fault' in decoded) || decoded.fault !== 'topic-invalid') {
         return this.#rememberAll(client, decoded, protocol);
@@ -86,7 +86,7 @@ export class CombinedProtocol implements DeviceProtocol {
 
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
     let isClaimed = false;
-    for (const protocol of this.#inOrder(filter)) {
+    for (const protocol of this.#protocolsFor(filter)) {
       // Once a protocol has claimed the filter as its own, only later protocols that also claim it are tried. There can
       // be several, because profiles may share the first levels of their topics.
       const claims = protocol.claimsFilter?.(filter) === true;
@@ -114,7 +114,7 @@ export class CombinedProtocol implements DeviceProtocol {
   }
 
   findRoute(request: DeviceRequest): RequestRoute | undefined {
-    for (const protocol of this.#inOrder(request.path)) {
+    for (const protocol of this.#protocolsFor(request.path)) {
       const route = protocol.findRoute?.(request);
       if (route !== undefined) return route;
     }
@@ -128,22 +128,24 @@ export class CombinedProtocol implements DeviceProtocol {
     const protocol =
       knownTopic === undefined
         ? (this.#overrides.find(client, `${device.product}/${device.id}`) ?? (client && this.#defaults.get(client)))
-        : this.#inOrder(knownTopic).find(({ filters }) => filters?.some((one) => matchesFilter(one, knownTopic)));
+        : this.#protocolsFor(knownTopic).find(({ filters }) => filters?.some((one) => matchesFilter(one, knownTopic)));
     return (
-      (protocol ?? this.#first)?.encode(device, command, client) ?? {
+      (protocol ?? this.#fallback)?.encode(device, command, client) ?? {
         fault: 'topic-invalid',
         why: 'the device has sent no message that shows its protocol',
       }
     );
   }
 
-  #inOrder(topic: string): readonly DeviceProtocol[] {
+  #protocolsFor(topic: string): readonly DeviceProtocol[] {
     return this.#yieldingLast.at(-1)?.yieldsTopic?.(topic) === true ? this.#yieldingLast : this.#protocols;
   }
 
   /** Records the protocol for each device in a result, including those of a deferred decoding (`more`). */
   #rememberAll(client: DeviceClient, decoded: Decoded, protocol: DeviceProtocol): Decoded {
-    if ('fault' in decoded || (this.#defaults.get(client) === protocol && !this.#mixed.has(client))) return decoded;
+    if ('fault' in decoded || (this.#defaults.get(client) === protocol && !this.#clientsWithOverrides.has(client))) {
+      return decoded;
+    }
     const remember = (item: DecodedItem): DecodedItem => {
       if (item.kind === 'more') {
         return { ...item, read: (response) => this.#rememberAll(client, item.read(response), protocol) };
@@ -162,7 +164,7 @@ export class CombinedProtocol implements DeviceProtocol {
     if (clientDefault === undefined) this.#defaults.set(client, protocol);
     else if (clientDefault !== protocol || this.#overrides.find(client, `${product}/${id}`) !== undefined) {
       this.#overrides.set(client, `${product}/${id}`, protocol);
-      this.#mixed.add(client);
+      this.#clientsWithOverrides.add(client);
     }
   }
 }

@@ -34,9 +34,9 @@ export class JetLinksProtocol implements DeviceProtocol {
    * Topics without the leading slash are listed individually, because a single filter for them would match every topic
    * of a broker.
    */
-  readonly filters: readonly string[] = ['/+/+/#', ...fromDevice.map((what) => `+/+/${what}`)];
+  readonly filters: readonly string[] = ['/+/+/#', ...uplinkSubtopics.map((subtopic) => `+/+/${subtopic}`)];
   readonly topics: readonly TopicOwner[] = ['/', ''].flatMap((slash) =>
-    [...fromDevice, ...toDevice].map((what) => toOwner(slash, what)),
+    [...uplinkSubtopics, ...downlinkSubtopics].map((subtopic) => toOwner(slash, subtopic)),
   );
   readonly isJson = true;
   readonly #clock: { wallMs(): number };
@@ -45,7 +45,7 @@ export class JetLinksProtocol implements DeviceProtocol {
    * Whether each device has subscribed without the leading slash. All other devices get topics with it, as they would
    * from JetLinks.
    */
-  readonly #isBare = new ClientMemory<boolean>();
+  readonly #omitsSlash = new ClientMemory<boolean>();
 
   constructor(clock: { wallMs(): number }) {
     this.#clock = clock;
@@ -55,15 +55,15 @@ export class JetLinksProtocol implements DeviceProtocol {
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     const parsed = parseTopic(message.topic);
     if (parsed === undefined) return unknownTopic;
-    const { what, device } = parsed;
+    const { what: subtopic, device } = parsed;
     // An external broker also echoes the messages that this node has sent.
-    if (toDevice.has(what)) return [];
-    const read = readers.get(/^event\/[^/]{1,128}$/.test(what) ? 'event/+' : what);
-    if (read === undefined && what !== 'time-sync') return unknownTopic;
+    if (downlinkSubtopics.has(subtopic)) return [];
+    const read = readers.get(/^event\/[^/]{1,128}$/.test(subtopic) ? 'event/+' : subtopic);
+    if (read === undefined && subtopic !== 'time-sync') return unknownTopic;
     // Only HTTP and CoAP requests have a `response`.
     const isRequest = message.response !== undefined;
     // `direct` carries raw bytes instead of JSON.
-    const body = what === 'direct' ? { data: Uint8Array.from(message.payload) } : findJsonBody(message.payload);
+    const body = subtopic === 'direct' ? { data: Uint8Array.from(message.payload) } : findJsonBody(message.payload);
     if (!isRecord(body)) {
       // Without the leading slash, such a topic often belongs to another program on the broker, as in
       // `home/door/online`.
@@ -72,9 +72,9 @@ export class JetLinksProtocol implements DeviceProtocol {
     }
     if (read === undefined) return this.#respondWithTime(parsed, body, client);
     return this.#withOrigin(parsed, body, client, (origin) => {
-      const decoded = read(origin, body, what);
+      const decoded = read(origin, body, subtopic);
       if ('fault' in decoded) return { ...decoded, sender: origin.device };
-      return isRequest ? [decoded, accepted].flat() : decoded;
+      return isRequest ? [decoded, acceptedResponse].flat() : decoded;
     });
   }
 
@@ -86,7 +86,7 @@ export class JetLinksProtocol implements DeviceProtocol {
     // A pooled client, such as that of HTTP requests, stands for many devices and has no id of its own. Each of its
     // requests comes from the device in the path.
     if (device.id !== client.clientId && (client.isPooled !== true || device.id === '+')) return undefined;
-    this.#isBare.set(client, orderKeyOf(device), isBare);
+    this.#omitsSlash.set(client, orderKeyOf(device), isBare);
     return device;
   }
 
@@ -122,12 +122,12 @@ export class JetLinksProtocol implements DeviceProtocol {
     return { topic, payload, qos: 1, headers: {}, isPushed: true, reply: request.isAnswer === true ? 'none' : 'id' };
   }
 
-  #toTopic({ device, child }: Pick<ParsedTopic, 'device' | 'child'>, what: string, client?: DeviceClient): string {
+  #toTopic({ device, child }: Pick<ParsedTopic, 'device' | 'child'>, subtopic: string, client?: DeviceClient): string {
     const name = orderKeyOf(device);
     // HTTP and CoAP paths never have the leading slash. Their clients are pooled, but unlike the client of an external
     // broker they have no `hasOtherTopics`.
-    const isBare = this.#isBare.find(client, name) ?? (client?.isPooled === true && client.hasOtherTopics !== true);
-    return `${isBare ? '' : '/'}${name}/${child === undefined ? '' : `child/${child}/`}${what}`;
+    const isBare = this.#omitsSlash.find(client, name) ?? (client?.isPooled === true && client.hasOtherTopics !== true);
+    return `${isBare ? '' : '/'}${name}/${child === undefined ? '' : `child/${child}/`}${subtopic}`;
   }
 
   #respondWithTime(parsed: ParsedTopic, { messageId }: Body, client: DeviceClient): Decoded {
@@ -174,13 +174,17 @@ function parseTopic(topic: string): ParsedTopic | undefined {
  * Says which device a topic belongs to, for permissions. A child's topic does not name its product, so its device is
  * `*`.
  */
-function toOwner(slash: string, what: string): TopicOwner {
+function toOwner(slash: string, subtopic: string): TopicOwner {
   const named = '{product}/{device}';
-  return { topic: `${slash}${named}/${what}`, device: what.startsWith('child') ? '*' : named, senders: [named] };
+  return {
+    topic: `${slash}${named}/${subtopic}`,
+    device: subtopic.startsWith('child') ? '*' : named,
+    senders: [named],
+  };
 }
 
-function isFromDevice(what: string): boolean {
-  return readers.has(what) || what === 'time-sync' || what.startsWith('event/');
+function isFromDevice(subtopic: string): boolean {
+  return readers.has(subtopic) || subtopic === 'time-sync' || subtopic.startsWith('event/');
 }
 
 /**
@@ -192,7 +196,7 @@ function hasCommands({ isBare, child, what }: ParsedTopic): boolean {
 }
 
 /** The response to an accepted HTTP or CoAP request. */
-const accepted: DecodedItem = {
+const acceptedResponse: DecodedItem = {
   kind: 'send',
   message: { topic: '', payload: textToBytes('{"success":true}'), qos: 0, headers: {} },
 };
@@ -211,7 +215,7 @@ const messageTypes: ReadonlyMap<string, string> = new Map([
   ['disconnect/request', 'DISCONNECT'],
 ]);
 /** The subtopics that the server publishes on. */
-const toDevice: ReadonlySet<string> = new Set([
+const downlinkSubtopics: ReadonlySet<string> = new Set([
   'properties/read',
   'properties/write',
   'function/invoke',
@@ -221,12 +225,12 @@ const toDevice: ReadonlySet<string> = new Set([
 /** The command subtopics and their first levels, on which a device may subscribe or poll for commands. */
 const commandPaths: ReadonlySet<string> = new Set([
   'child',
-  ...[...toDevice].flatMap((what) => [what, what.split('/')[0] ?? '']),
+  ...[...downlinkSubtopics].flatMap((what) => [what, what.split('/')[0] ?? '']),
 ]);
 /** Commands whose reply arrives on the same subtopic followed by `/reply`. */
-const withReplies = ['firmware/upgrade', 'firmware/read', 'state-check', 'disconnect'];
+const commandsWithReplies = ['firmware/upgrade', 'firmware/read', 'state-check', 'disconnect'];
 /** Subtopics whose messages are published as events. */
-const asEvents = [
+const eventSubtopics = [
   'register',
   'tags',
   'log',
@@ -243,15 +247,15 @@ const readers = new Map<string, (origin: DeviceOrigin, body: Body, what: string)
   ['function/invoke/reply', readReply],
   ['event/+', (origin, { data }, what) => ({ kind: 'event', ...origin, event: what.slice('event/'.length), data })],
   ['direct', (origin, { data }) => ({ kind: 'event', ...origin, event: 'direct', data })],
-  ...withReplies.map((what) => [`${what}/reply`, readOtherReply] as const),
+  ...commandsWithReplies.map((what) => [`${what}/reply`, readOtherReply] as const),
   ['online', (origin) => ({ kind: 'online', ...origin })],
   ['offline', (origin) => ({ kind: 'offline', ...origin })],
   ['unregister', (origin) => ({ kind: 'offline', ...origin })],
-  ...asEvents.map((what) => [what, readAsEvent] as const),
+  ...eventSubtopics.map((what) => [what, readAsEvent] as const),
 ]);
 
 /** The subtopics that devices publish on. */
-const fromDevice = [...readers.keys(), 'time-sync', 'child/+/#', 'child-reply/+/#'];
+const uplinkSubtopics = [...readers.keys(), 'time-sync', 'child/+/#', 'child-reply/+/#'];
 
 /**
  * Converts a command name to its subtopic. The suffix `/request` exists only in the name, where it distinguishes a
@@ -268,8 +272,8 @@ function readReport(origin: DeviceOrigin, { properties }: Body): Decoded {
   return { kind: 'report', ...origin, properties };
 }
 
-function readAsEvent(origin: DeviceOrigin, data: Body, what: string): DecodedItem {
-  return { kind: 'event', ...origin, event: what.replaceAll('/', '-'), data };
+function readAsEvent(origin: DeviceOrigin, data: Body, subtopic: string): DecodedItem {
+  return { kind: 'event', ...origin, event: subtopic.replaceAll('/', '-'), data };
 }
 
 function readReply(origin: DeviceOrigin, body: Body): Decoded {
@@ -290,8 +294,8 @@ function readReply(origin: DeviceOrigin, body: Body): Decoded {
  * Reads a reply whose values are top-level fields next to the common ones. It also becomes an event, because a device
  * sends it after a restart too, when no command is waiting.
  */
-function readOtherReply(origin: DeviceOrigin, body: Body, what: string): Decoded {
-  const event = readAsEvent(origin, body, what);
+function readOtherReply(origin: DeviceOrigin, body: Body, subtopic: string): Decoded {
+  const event = readAsEvent(origin, body, subtopic);
   if (!isName(body['messageId'])) return event;
   const output = Object.fromEntries(Object.entries(body).filter(([name]) => !commonFields.has(name)));
   const reply = readReply(origin, { ...body, properties: undefined, output });

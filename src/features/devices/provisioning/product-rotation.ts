@@ -34,10 +34,10 @@ export async function writeProductSecret(node: HostNode, name: string, rotated: 
   if (text === undefined) throw new ClusterError('conflict', `${id} names a variable or a file: ${manualAdvice}`);
   // Make the commit conditional on the revision, because the document text does not show that someone has changed the
   // secret.
-  const before = { [id]: resource.revision };
+  const expectedRevisions = { [id]: resource.revision };
   await hostOf(node)
     .api(resources)
-    .apply([{ file: 'product rotate', text, tenant: findTenant(name), before }]);
+    .apply([{ file: 'product rotate', text, tenant: findTenant(name), before: expectedRevisions }]);
 }
 
 /**
@@ -49,9 +49,13 @@ async function readRunning(node: HostNode, id: string): Promise<ResourceInfo> {
   const find = async (): Promise<ResourceInfo | undefined> => (await api.get(id)).find((one) => one.id === id);
   const resource = await find();
   if (resource === undefined) throw new ClusterError('not-found', `there is no resource ${id}`);
-  const own = (await api.wait(resource.revision, 5000)).find((report) => report.node === node.name);
+  const nodeReport = (await api.wait(resource.revision, 5000)).find((report) => report.node === node.name);
   // A node's report lists only the resources that are not running properly.
-  if (own === undefined || own.revision < resource.revision || own.resources.some((one) => one.id === id)) {
+  if (
+    nodeReport === undefined ||
+    nodeReport.revision < resource.revision ||
+    nodeReport.resources.some((one) => one.id === id)
+  ) {
     throw new ClusterError('unavailable', `${id} does not run on node ${node.name}: see scalebus status`);
   }
   if ((await find())?.revision === resource.revision) return resource;

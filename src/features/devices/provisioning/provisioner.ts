@@ -72,10 +72,10 @@ export class Provisioner {
         return admission;
       }
     }
-    const own = await authenticate(attempt);
-    const isWrong = own.kind === 'refused' && own.reason !== 'unavailable';
+    const regularAdmission = await authenticate(attempt);
+    const isWrong = regularAdmission.kind === 'refused' && regularAdmission.reason !== 'unavailable';
     if (isWrong && guesses.allows(guess)) guesses.recordResult(guess, false);
-    return own;
+    return regularAdmission;
   }
 
   /**
@@ -107,7 +107,7 @@ export class Provisioner {
   async #admit(claim: Claim): Promise<Admission | undefined> {
     const { clock, logger } = this.#node.parts;
     try {
-      await this.#check(claim);
+      await this.#checkEligible(claim);
     } catch (error) {
       if (readField(error, 'code') === 'unauthorized') return undefined;
       logger.debug('a device cannot be provisioned now', { device: claim.name, error });
@@ -131,7 +131,7 @@ export class Provisioner {
     const owner = `provisioning of ${nameToRef(name).product}`;
     const entry = { user: name, from: remoteToHost(remote), action: 'devices/provision', subject: name };
     try {
-      const isUnknown = (await this.#check(claim)) === 'unknown';
+      const isUnknown = (await this.#checkEligible(claim)) === 'unknown';
       // A new device takes memory in the directory. It is charged to the product, and refused if the heap is short.
       if (isUnknown && usage.isShortOfHeap(owner)) throwRefusal(usage.refuseByHeap({ owner, quotas: {} }));
       const secret = await this.#devices.secrets.issue(name, secretName, isUnknown);
@@ -148,10 +148,10 @@ export class Provisioner {
    * Checks that the device may be provisioned. Runs at login and again when the device requests its secret, because the
    * product or the device may have changed. Rejects with `unauthorized`.
    */
-  async #check(claim: Claim): Promise<'unknown' | 'registered'> {
+  async #checkEligible(claim: Claim): Promise<'unknown' | 'registered'> {
     const device = nameToRef(claim.name);
-    const found = await this.#devices.secrets.findEligibility(claim.name);
-    const takesAny = productsOf(this.#node).find(device.product)?.provisioning?.devices === 'any';
+    const eligibility = await this.#devices.secrets.findEligibility(claim.name);
+    const acceptsUnknownDevices = productsOf(this.#node).find(device.product)?.provisioning?.devices === 'any';
     const refuse = (why: string): never => {
       this.#devices.host.log(device, 'refused', `it is not provisioned: ${why}`);
       throw new ClusterError('unauthorized', `the device gets no secret: ${why}`);
@@ -160,8 +160,8 @@ export class Provisioner {
       return refuse('the secret of its product has changed');
     }
     if (misleadingId.test(device.id)) return refuse('its id reads as a pattern or a path');
-    if (typeof found !== 'string') return refuse(found.why);
-    return found === 'unknown' && !takesAny ? refuse('it is not in the directory') : found;
+    if (typeof eligibility !== 'string') return refuse(eligibility.why);
+    return eligibility === 'unknown' && !acceptsUnknownDevices ? refuse('it is not in the directory') : eligibility;
   }
 
   /** Returns the time at which this product secret expires, or `undefined` if it is wrong or has expired. */
@@ -169,10 +169,11 @@ export class Provisioner {
     const { secrets } = hostOf(this.#node).environment;
     const nowMs = majorityMs(this.#node.parts.clock);
     // Compare hashes, which all have the same length, so that the timing reveals nothing.
-    const given = secrets.hmac(hashKey, secret);
-    const isGiven = (text: string): boolean => secrets.isEqual(secrets.hmac(hashKey, textToBytes(text)), given);
-    const all = productsOf(this.#node).find(product)?.provisioning?.secrets ?? [];
-    return all.find(({ text, untilMs }) => nowMs < untilMs && isGiven(text))?.untilMs;
+    const presentedHash = secrets.hmac(hashKey, secret);
+    const matchesPresented = (text: string): boolean =>
+      secrets.isEqual(secrets.hmac(hashKey, textToBytes(text)), presentedHash);
+    const productSecrets = productsOf(this.#node).find(product)?.provisioning?.secrets ?? [];
+    return productSecrets.find(({ text, untilMs }) => nowMs < untilMs && matchesPresented(text))?.untilMs;
   }
 }
 

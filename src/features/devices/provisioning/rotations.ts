@@ -28,8 +28,8 @@ export async function rotateDevice(
   device: unknown,
   options: DeviceRotationOptions = {},
 ): Promise<RotatedSecret> {
-  const given = read(fields({ name: secretName, ...rotationInputs }), options, { of: 'rotate' });
-  const { name = 'password', secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = given;
+  const parsed = read(fields({ name: secretName, ...rotationInputs }), options, { of: 'rotate' });
+  const { name = 'password', secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = parsed;
   if (name.includes('\0')) {
     throw new ClusterError('invalid-options', 'option name: give it without the character U+0000');
   }
@@ -44,8 +44,8 @@ export async function rotateProduct(
   product: string,
   options: RotationOptions = {},
 ): Promise<RotatedSecret> {
-  const given = read(fields(rotationInputs), options, { of: 'rotateProduct' });
-  const { secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = given;
+  const parsed = read(fields(rotationInputs), options, { of: 'rotateProduct' });
+  const { secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = parsed;
   checkRotation(node, secret);
   const oldUntilMs = Math.floor(node.parts.clock.wallMs()) + overlapMs;
   await (await import('./product-rotation.js')).writeProductSecret(node, product, { secret, oldUntilMs });

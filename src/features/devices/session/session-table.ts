@@ -50,15 +50,18 @@ export class SessionTable implements Sessions {
     const key = deviceKey(device);
     const previous = this.#byDevice.get(key);
     if (previous?.client === client) return previous;
-    const carried = this.#byClient.get(client);
-    if (carried !== undefined && carried.size >= (client.devicesMax ?? this.#perClientMax)) return undefined;
+    const clientSessions = this.#byClient.get(client);
+    if (clientSessions !== undefined && clientSessions.size >= (client.devicesMax ?? this.#perClientMax)) {
+      return undefined;
+    }
     if (previous === undefined && this.#byDevice.size >= this.#sessionsMax) return undefined;
     this.#lastEpoch += 1;
     const session: DeviceSession = { device, client, epoch: this.#lastEpoch };
     if (previous !== undefined) this.#detach(previous);
     this.#byDevice.set(key, session);
-    if (carried === undefined) this.#byClient.set(client, new SmallMap<DeviceSession, true>().set(session, true));
-    else carried.set(session, true);
+    if (clientSessions === undefined) {
+      this.#byClient.set(client, new SmallMap<DeviceSession, true>().set(session, true));
+    } else clientSessions.set(session, true);
     this.#listeners.tell(
       previous === undefined ? { kind: 'opened', session } : { kind: 'replaced', session, previous },
     );
@@ -66,8 +69,8 @@ export class SessionTable implements Sessions {
   }
 
   hasRoom(client: DeviceClient): boolean {
-    const carried = this.#byClient.get(client)?.size ?? 0;
-    return carried < (client.devicesMax ?? this.#perClientMax) && this.#byDevice.size < this.#sessionsMax;
+    const sessionCount = this.#byClient.get(client)?.size ?? 0;
+    return sessionCount < (client.devicesMax ?? this.#perClientMax) && this.#byDevice.size < this.#sessionsMax;
   }
 
   find(device: DeviceRef): DeviceSession | undefined {
@@ -100,9 +103,9 @@ export class SessionTable implements Sessions {
 
   #detach(session: DeviceSession): void {
     this.#lastFound = undefined;
-    const carried = this.#byClient.get(session.client);
-    carried?.delete(session);
-    if (carried?.size === 0) this.#byClient.delete(session.client);
+    const clientSessions = this.#byClient.get(session.client);
+    clientSessions?.delete(session);
+    if (clientSessions?.size === 0) this.#byClient.delete(session.client);
   }
 }
 

@@ -42,7 +42,7 @@ export class DeviceDriver implements DeviceEffects, LinkOwner, Dialer {
   readonly #context: DriverContext;
   readonly #alarm: Alarm;
   /** Index of the broker to dial, modulo the number of brokers. It advances after each failure. */
-  #broker: number;
+  #brokerIndex: number;
   #login: LinkLogin | undefined;
   #link: DeviceLink | undefined;
   #download: Download | undefined;
@@ -51,7 +51,7 @@ export class DeviceDriver implements DeviceEffects, LinkOwner, Dialer {
   constructor(context: DriverContext, traits: DeviceTraits, index: number) {
     this.#context = context;
     this.traits = traits;
-    this.#broker = index;
+    this.#brokerIndex = index;
     this.#alarm = new Alarm(context.clock, () => this.tick());
     this.machine = new DeviceMachine(context.plan, traits, this.#now(), this);
   }
@@ -73,7 +73,7 @@ export class DeviceDriver implements DeviceEffects, LinkOwner, Dialer {
 
   dial(): void {
     const context = this.#context;
-    const dial = must(context.dials[this.#broker % context.dials.length], 'a broker');
+    const dial = must(context.dials[this.#brokerIndex % context.dials.length], 'a broker');
     context.onConnections(1);
     void dial().then(
       (connection) => {
@@ -154,7 +154,7 @@ export class DeviceDriver implements DeviceEffects, LinkOwner, Dialer {
 
   onLost(why: string, isLoginRefused: boolean): void {
     this.#link = undefined;
-    this.#broker += 1;
+    this.#brokerIndex += 1;
     this.#context.queue.release(this);
     this.#step(({ nowMs }) => this.machine.lost(nowMs, why, isLoginRefused));
   }
@@ -173,7 +173,7 @@ export class DeviceDriver implements DeviceEffects, LinkOwner, Dialer {
     if (this.#isStopped) return;
     try {
       work(this.#now());
-      this.#link?.proceed();
+      this.#link?.onActivity();
       this.#alarm.set(this.machine.nextMs);
     } catch (error) {
       this.#context.onFatalError(error);

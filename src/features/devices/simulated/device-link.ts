@@ -71,7 +71,7 @@ export class DeviceLink implements ClientOwner<Mark> {
     );
   }
 
-  /** Queues a message, which `proceed` sends. */
+  /** Queues a message, which `onActivity` sends. */
   publish(topic: string, json: string, qos: 0 | 1, mark: Mark): void {
     if (this.#waiting.length >= waitingMax) this.#owner.onDropped('the broker is too slow');
     else this.#waiting.push([{ topic, payload: textToBytes(json), qos, retain: false }, mark]);
@@ -81,7 +81,7 @@ export class DeviceLink implements ClientOwner<Mark> {
   end(): void {
     if (this.#state === 'ended') return;
     const wasReady = this.#state === 'ready';
-    this.proceed();
+    this.onActivity();
     this.#state = 'ended';
     this.#client.machine.disconnect();
     if (wasReady) this.#client.end();
@@ -133,7 +133,7 @@ export class DeviceLink implements ClientOwner<Mark> {
   }
 
   /** Sends queued messages as far as the in-flight limit and the socket buffer allow. */
-  proceed(): void {
+  onActivity(): void {
     if (this.#state === 'ended') return;
     const { machine } = this.#client;
     while (machine.capacity > 0 && this.#connection.bufferedBytes < bufferedBytesMax) {

@@ -28,7 +28,7 @@ export class DialQueue {
   constructor(clock: Clock, perSecond: number) {
     this.#clock = clock;
     this.#rate = new RateLimit(perSecond, Math.max(1, (perSecond * burstMs) / 1000));
-    this.#alarm = new Alarm(clock, () => this.#proceed());
+    this.#alarm = new Alarm(clock, () => this.#dialQueued());
   }
 
   /** Queues a dialer. Its `dial` is never called synchronously. */
@@ -53,7 +53,7 @@ export class DialQueue {
     this.#alarm.set(nowMs + Math.ceil(this.#rate.waitMs(nowMs, 1)));
   }
 
-  #proceed(): void {
+  #dialQueued(): void {
     const nowMs = this.#clock.now();
     for (const dialer of this.#waiting) {
       if (this.#connecting.size >= connectingMax || !this.#rate.take(nowMs)) break;

@@ -36,13 +36,13 @@ export class HttpDownloads {
 
   add(download: Download): void {
     this.#waiting.add(download);
-    this.#proceed();
+    this.#startQueued();
   }
 
   cancel(download: Download): void {
     this.#waiting.delete(download);
     this.#running.get(download)?.abort();
-    if (this.#running.delete(download)) this.#proceed();
+    if (this.#running.delete(download)) this.#startQueued();
   }
 
   stop(): void {
@@ -51,7 +51,7 @@ export class HttpDownloads {
     this.#client.close();
   }
 
-  #proceed(): void {
+  #startQueued(): void {
     for (const download of this.#waiting) {
       if (this.#running.size >= this.#runningMax) return;
       const abort = new AbortController();
@@ -69,10 +69,12 @@ export class HttpDownloads {
 
   async #read(download: Download, abort: AbortController): Promise<void> {
     const { url, offset } = download;
-    let [at, checkedAt] = [offset, offset];
-    const endWatch = every(this.#clock, idleTimeoutMs, () => {
-      if (at === checkedAt) abort.abort(new ClusterError('deadline-exceeded', `no byte for ${idleTimeoutMs / 1000} s`));
-      checkedAt = at;
+    let [position, positionAtLastCheck] = [offset, offset];
+    const stopIdleCheck = every(this.#clock, idleTimeoutMs, () => {
+      if (position === positionAtLastCheck) {
+        abort.abort(new ClusterError('deadline-exceeded', `no byte for ${idleTimeoutMs / 1000} s`));
+      }
+      positionAtLastCheck = position;
     });
     try {
       const headers = { 'accept-encoding': 'identity', ...(offset > 0 && { range: `bytes=${offset}-` }) };
@@ -84,15 +86,15 @@ export class HttpDownloads {
         throw new ClusterError('rejected', `the server responds with status ${statusCode}`);
       }
       // A server that does not support ranges sends the whole file.
-      if (statusCode === 200) at = 0;
+      if (statusCode === 200) position = 0;
       const chunks: AsyncIterable<Uint8Array> = response;
       for await (const bytes of chunks) {
         if (abort.signal.aborted) return;
-        download.onBytes(at, bytes);
-        at += bytes.length;
+        download.onBytes(position, bytes);
+        position += bytes.length;
       }
     } finally {
-      endWatch();
+      stopIdleCheck();
     }
   }
 }

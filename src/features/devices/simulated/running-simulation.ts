@@ -23,7 +23,7 @@ const exhaustionMessages: Readonly<Record<string, string>> = {
 
 type Counts = { -readonly [Name in Exclude<keyof SimulationStats, 'lastProblem'>]: number };
 
-const countOf: Readonly<Partial<Record<SimulatedEvent['kind'], keyof Counts>>> = {
+const counterByEventKind: Readonly<Partial<Record<SimulatedEvent['kind'], keyof Counts>>> = {
   online: 'connects',
   problem: 'problems',
   provisioned: 'provisioned',
@@ -77,7 +77,7 @@ export class RunningSimulation implements DeviceSimulation {
         this.#lastProblem = why;
       },
       onDownloaded: (bytes) => void (this.#counts.downloadedBytes += bytes),
-      onNetworkError: (error) => this.#checkExhausted(error),
+      onNetworkError: (error) => this.#failIfOutOfResources(error),
       onFatalError: (error) => this.#fail(ClusterError.from(error, 'handler-failed')),
       onConnections: (change) => {
         this.#connections += change;
@@ -87,12 +87,12 @@ export class RunningSimulation implements DeviceSimulation {
     const random = new SeededRandom(seed);
     const shuffled = [...ids];
     shuffle(random, shuffled);
-    const chosen = new Set(shuffled.slice(0, Math.round(ids.length * failing)));
+    const failingIds = new Set(shuffled.slice(0, Math.round(ids.length * failing)));
     for (const [index, id] of ids.entries()) {
       const traits = {
         id,
         password: typeof password === 'function' ? password(id) : password,
-        fails: chosen.has(id) ? fails : [],
+        fails: failingIds.has(id) ? fails : [],
         random: random.fork(id),
         behavior: behavior?.(id),
       };
@@ -118,8 +118,8 @@ export class RunningSimulation implements DeviceSimulation {
     const counts = this.#counts;
     // A device that needs provisioning connects twice.
     const waitMs = timeoutMs ?? 60_000 + Math.ceil((2000 * counts.devices) / this.#settings.rate);
-    const isOver = (): boolean => counts.online === counts.devices || this.#isStopping;
-    const isInTime = await waitUntil(this.#context.clock, waitMs, isOver, this.#listen);
+    const isDone = (): boolean => counts.online === counts.devices || this.#isStopping;
+    const isInTime = await waitUntil(this.#context.clock, waitMs, isDone, this.#listen);
     if (this.#isStopping) throw this.#error ?? new ClusterError('stopped', 'the simulation has stopped');
     if (isInTime) return;
     const text = `${counts.online} of ${counts.devices} simulated devices are online after ${waitMs} ms`;
@@ -149,7 +149,7 @@ export class RunningSimulation implements DeviceSimulation {
   #count(id: string, event: SimulatedEvent): void {
     const counts = this.#counts;
     const { kind } = event;
-    const name = countOf[kind];
+    const name = counterByEventKind[kind];
     if (name !== undefined) counts[name] += 1;
     if (kind === 'online') counts.online += 1;
     else if (kind === 'offline') counts.online -= 1;
@@ -161,7 +161,7 @@ export class RunningSimulation implements DeviceSimulation {
     this.#settings.onEvent?.(id, event);
   }
 
-  #checkExhausted(cause: unknown): void {
+  #failIfOutOfResources(cause: unknown): void {
     const code = findSystemCode(readField(cause, 'cause') ?? cause) ?? '';
     const text = exhaustionMessages[code];
     // EADDRNOTAVAIL also occurs for an address that this machine cannot use at all. With few connections, it does not

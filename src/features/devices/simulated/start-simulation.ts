@@ -4,7 +4,7 @@ import { findAddress } from '../../../base/address.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import { optionError } from '../../../base/option-checks.js';
-import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.js';
 import { readCertificates } from '../../../io/tls/certificates.js';
 import { type ConnectTls, toConnectTls } from '../../../io/tls/tls-options.js';
 import type { Connection, Connections } from '../../../io/transport/connections.js';
@@ -22,7 +22,7 @@ import { filesAdvice, RunningSimulation } from './running-simulation.js';
 const filesReserve = 64;
 const downloadsMax = 200;
 const dialTimeoutMs = 10_000;
-const levelRule = 'with 1 to 64 characters, and without / + #';
+const topicLevelRule = 'with 1 to 64 characters, and without / + #';
 
 /**
  * Implements `simulateDevices`, which runs virtual MQTT devices of one product against a broker. It validates the
@@ -31,7 +31,7 @@ const levelRule = 'with 1 to 64 characters, and without / + #';
 export async function startSimulation(options: SimulationOptions): Promise<DeviceSimulation> {
   const settings = read(simulationFields, options, { of: 'simulateDevices' });
   const product = typeof settings.product === 'string' ? await readOneProduct(settings.product) : settings.product;
-  if (!isTopicLevel(product.name)) throw optionError('product', `give a name ${levelRule}`, product.name);
+  if (!isTopicLevel(product.name)) throw optionError('product', `give a name ${topicLevelRule}`, product.name);
   const ids = listIds(settings);
   const filesMax = readFilesMax() ?? Infinity;
   const filesLeft = filesMax - filesReserve - ids.length;
@@ -40,7 +40,7 @@ export async function startSimulation(options: SimulationOptions): Promise<Devic
     throw new ClusterError('invalid-options', `${needs}: ${filesAdvice}`);
   }
   // A clock whose timers keep the process alive.
-  const clock = holdProcess(new NodeClock());
+  const clock = withProcessKeptAlive(new NodeClock());
   const tls = toConnectTls({ ...settings.tls, ...(await readCertificates(settings.tls ?? {})) });
   const plan = { ...settings, product, createHash: () => createHash('sha256') };
   const dials = createDials(clock, settings.brokers, tls);
@@ -65,7 +65,7 @@ function listIds({ devices, count = devices?.length ?? 10, prefix, first }: Simu
   const option = devices === undefined ? 'prefix' : 'devices';
   const seen = new Set<string>();
   for (const id of ids) {
-    if (!isTopicLevel(id)) throw optionError(option, `give ids ${levelRule}`, id);
+    if (!isTopicLevel(id)) throw optionError(option, `give ids ${topicLevelRule}`, id);
     if (seen.has(id)) throw optionError(option, 'give each id once', id);
     seen.add(id);
   }

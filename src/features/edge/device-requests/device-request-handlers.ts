@@ -20,7 +20,7 @@ export function deviceRequestHandlers(
   host: FeatureHost,
   admit: (context: CallContext) => Principal,
 ): Pick<ServiceHandlers<EdgeMethods>, 'wanted' | 'firmware'> {
-  const open = new Map<string, number>();
+  const openRequestsByEdge = new Map<string, number>();
   let loading: Promise<Partial<DeviceServices>> | undefined;
   const respond = async <Result>(
     edge: Principal,
@@ -29,30 +29,30 @@ export function deviceRequestHandlers(
   ): Promise<NonNullable<Result> | null> => {
     if (device === undefined) return null;
     const { name } = edge;
-    const count = open.get(name) ?? 0;
+    const count = openRequestsByEdge.get(name) ?? 0;
     if (count >= openMax) {
       throw new ClusterError('overloaded', `edge ${name} has ${openMax} open requests: try again in a few seconds`);
     }
-    open.set(name, count + 1);
+    openRequestsByEdge.set(name, count + 1);
     try {
       loading ??= host.loadExtensions(deviceServices).then((parts) => Object.assign({}, ...parts));
       return (await query(await loading, device)) ?? null;
     } finally {
-      const left = (open.get(name) ?? 1) - 1;
-      if (left === 0) open.delete(name);
-      else open.set(name, left);
+      const remaining = (openRequestsByEdge.get(name) ?? 1) - 1;
+      if (remaining === 0) openRequestsByEdge.delete(name);
+      else openRequestsByEdge.set(name, remaining);
     }
   };
   return {
     wanted: (request, context) => {
       const edge = admit(context);
       const device = findCommandedDevice(edge, readField(request, 'device'), 'write');
-      return respond(edge, device, (services, one) => services.wanted?.(one));
+      return respond(edge, device, (services, target) => services.wanted?.(target));
     },
     firmware: (request, context) => {
       const edge = admit(context);
       const device = findCommandedDevice(edge, readField(request, 'device'), 'firmware');
-      return respond(edge, device, (services, one) => services.firmware?.(one));
+      return respond(edge, device, (services, target) => services.firmware?.(target));
     },
   };
 }

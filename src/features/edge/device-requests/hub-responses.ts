@@ -16,15 +16,21 @@ export function extend(host: FeatureHost<{ readonly edge: unknown }>): OverrideS
   const hasHub = ({ product }: DeviceRef): boolean =>
     findTenant(product) === undefined &&
     (host.options.edge !== undefined || rpc.instances(hubRequestsContract.name).length > 0);
-  return (own) => ({
+  return (edgeServices) => ({
     wanted: async (device) => {
       const hubRequest = hasHub(device) ? rpc.client(hubRequestsContract).wanted({ device: refToName(device) }) : null;
-      const [ofHub, ofEdge = { version: 0, values: {} }] = await Promise.all([hubRequest, own.wanted?.(device)]);
-      if (ofHub === null) return ofEdge;
-      return { version: Math.max(ofHub.version, ofEdge.version), values: { ...ofEdge.values, ...ofHub.values } };
+      const [hubState, edgeState = { version: 0, values: {} }] = await Promise.all([
+        hubRequest,
+        edgeServices.wanted?.(device),
+      ]);
+      if (hubState === null) return edgeState;
+      return {
+        version: Math.max(hubState.version, edgeState.version),
+        values: { ...edgeState.values, ...hubState.values },
+      };
     },
     firmware: async (device) => {
-      const order = await own.firmware?.(device);
+      const order = await edgeServices.firmware?.(device);
       if (order !== undefined || !hasHub(device)) return order;
       return (await rpc.client(hubRequestsContract).firmware({ device: refToName(device) })) ?? undefined;
     },

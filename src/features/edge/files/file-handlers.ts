@@ -20,7 +20,7 @@ export function fileHandlers(
   host: FeatureHost,
   admit: (context: CallContext) => Principal,
 ): Pick<ServiceHandlers<EdgeMethods>, 'file' | 'fileParts'> {
-  const transfers = new Map<string, number>();
+  const transferCountByEdge = new Map<string, number>();
   const load = async (): Promise<FilesForEdges> =>
     must((await host.loadExtensions(filesForEdges))[0], 'a store of files');
   return {
@@ -30,17 +30,17 @@ export function fileHandlers(
     },
     async *fileParts(request, context) {
       const { name } = admit(context);
-      const running = transfers.get(name) ?? 0;
+      const running = transferCountByEdge.get(name) ?? 0;
       if (running >= transfersMax) {
         throw new ClusterError('overloaded', `edge ${name} fetches ${transfersMax} files already`);
       }
-      transfers.set(name, running + 1);
+      transferCountByEdge.set(name, running + 1);
       try {
         yield* (await load()).read(request, name);
       } finally {
-        const left = (transfers.get(name) ?? 1) - 1;
-        if (left === 0) transfers.delete(name);
-        else transfers.set(name, left);
+        const remaining = (transferCountByEdge.get(name) ?? 1) - 1;
+        if (remaining === 0) transferCountByEdge.delete(name);
+        else transferCountByEdge.set(name, remaining);
       }
     },
   };

@@ -1,7 +1,7 @@
 import { createSerializer } from '../../../base/time/serializer.js';
 
 /** Maximum estimated memory of the parts of one edge that wait to be stored, over all its channels. */
-const heldBytesMax = 32 * 1024 * 1024;
+const bufferedBytesMax = 32 * 1024 * 1024;
 
 /**
  * Limits the memory that the uploaded stream records of one edge can use on a hub until they are stored, however many
@@ -10,24 +10,24 @@ const heldBytesMax = 32 * 1024 * 1024;
  */
 export class EdgeCapacity {
   readonly #serialize = createSerializer();
-  #heldBytes = 0;
+  #bufferedBytes = 0;
   #wake: () => void = () => undefined;
 
-  /** Runs `open`, which decompresses and buffers one part, when there is capacity. */
-  enter<Result>(open: () => Promise<Result>): Promise<Result> {
+  /** Runs `decompress`, which decompresses and buffers one part, when there is capacity. */
+  enter<Result>(decompress: () => Promise<Result>): Promise<Result> {
     return this.#serialize(async () => {
-      while (this.#heldBytes > heldBytesMax) {
+      while (this.#bufferedBytes > bufferedBytesMax) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
       }
-      return open();
+      return decompress();
     });
   }
 
   /** Reserves bytes, or releases them if the number is negative. */
   add(bytes: number): void {
-    this.#heldBytes += bytes;
+    this.#bufferedBytes += bytes;
     if (bytes < 0) this.#wake();
   }
 }

@@ -54,7 +54,7 @@ export class EdgePositions {
     const usage = this.#usageOf(edge);
     const key = [kind, stream, name].join(' ');
     if (usage.keys.has(key)) return;
-    const bytes = usage.bytes + weigh(kind, key);
+    const bytes = usage.bytes + estimateBytes(kind, key);
     // Stored followers do not count against logs, because an edge must be able to register its logs again after the hub
     // restarts.
     if (bytes + (kind === 'follower' ? usage.storedBytes : 0) > this.#bytesMax) throw this.#refuse(edge, usage);
@@ -80,7 +80,7 @@ export class EdgePositions {
     for (const consumer of consumers.filter((name) => name.startsWith(`${edge}.`))) {
       const key = ['follower', stream, consumer.slice(edge.length + 1)].join(' ');
       usage.keys.add(key);
-      usage.storedBytes += weigh('follower', key);
+      usage.storedBytes += estimateBytes('follower', key);
     }
   }
 
@@ -113,6 +113,6 @@ export class EdgePositions {
   }
 }
 
-function weigh(kind: keyof typeof positionBytes, key: string): number {
+function estimateBytes(kind: keyof typeof positionBytes, key: string): number {
   return positionBytes[kind] + characterBytes * key.length;
 }

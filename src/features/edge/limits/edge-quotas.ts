@@ -41,10 +41,10 @@ export function createEdgeQuotas(usage: Usage, payer: Payer): EdgeQuotas {
   return {
     connect: (close) => {
       throwRefusal(usage.findRefusal(payer, 'connections'));
-      const holding = usage.open(payer);
-      holding.add('connections', 1, heapCosts.connection);
-      holding.allowClosing(close);
-      return () => holding.close();
+      const allocation = usage.open(payer);
+      allocation.add('connections', 1, heapCosts.connection);
+      allocation.allowClosing(close);
+      return () => allocation.close();
     },
     takeMessage: (value) => throwRefusal(usage.takeMessage(payer, sizeOf(value))),
     hold: (request) => usage.openRequest(payer, requestBytes + toHeapBytes(request)),

@@ -11,25 +11,31 @@ import { filesService, partBytes } from '../wires.js';
  * through the console's HTTP API, which accepts bodies of only 1 MiB and takes the bytes in Base64, so `writeBytes`
  * makes it write smaller chunks. Rejects if no node stores files.
  */
-export async function createCaller(work: GuestCommandRuntime): Promise<FilesCaller & { readonly writeBytes?: number }> {
-  await work.require(filesService);
-  const { clock, signal } = work.terminal;
-  const progress = createProgress(work.terminal);
+export async function createCaller(
+  runtime: GuestCommandRuntime,
+): Promise<FilesCaller & { readonly writeBytes?: number }> {
+  await runtime.require(filesService);
+  const { clock, signal } = runtime.terminal;
+  const progress = createProgress(runtime.terminal);
   return {
-    call: (wire, input, { timeoutMs, signal: ending }) => {
-      const response = work.call(wire, input, { timeoutMs: Math.max(timeoutMs, work.timeoutMs) });
-      return ending === undefined ? response : unlessAborted(response, ending);
+    call: (wire, input, { timeoutMs, signal: callSignal }) => {
+      const response = runtime.call(wire, input, { timeoutMs: Math.max(timeoutMs, runtime.timeoutMs) });
+      return callSignal === undefined ? response : unlessAborted(response, callSignal);
     },
     clock,
     signal,
     onRetry: (error) => progress(() => `trying again: ${errorText(error)}`),
-    ...(work.usesLogin() && { writeBytes: 2 * partBytes }),
+    ...(runtime.usesLogin() && { writeBytes: 2 * partBytes }),
   };
 }
 
 /** Returns a function that periodically prints how many bytes are done. */
-export function showBytes(work: GuestCommandRuntime, verb: string, size: number | undefined): (bytes: number) => void {
-  const progress = createProgress(work.terminal);
+export function showBytes(
+  runtime: GuestCommandRuntime,
+  verb: string,
+  size: number | undefined,
+): (bytes: number) => void {
+  const progress = createProgress(runtime.terminal);
   return (bytes) => progress(() => `${verb} ${formatProgress(bytes, size)}`);
 }
 
@@ -44,14 +50,14 @@ export function formatProgress(bytes: number, size: number | undefined): string 
 
 /** Hashes a local file. */
 export async function hashChunks(
-  work: GuestCommandRuntime,
+  runtime: GuestCommandRuntime,
   chunks: AsyncIterable<Uint8Array>,
   size: number,
 ): Promise<Hash> {
-  const [hash, show] = [createHash('sha256'), showBytes(work, 'checked', size)];
+  const [hash, show] = [createHash('sha256'), showBytes(runtime, 'checked', size)];
   let bytes = 0;
   for await (const chunk of chunks) {
-    if (work.terminal.signal.aborted) throw new ClusterError('cancelled', 'the transfer was aborted');
+    if (runtime.terminal.signal.aborted) throw new ClusterError('cancelled', 'the transfer was aborted');
     hash.update(chunk);
     bytes += chunk.length;
     show(bytes);
@@ -60,8 +66,8 @@ export async function hashChunks(
 }
 
 /** Wraps an error of the local disk with a message that says what failed. A `ClusterError` is returned unchanged. */
-export function toLocalError(cause: unknown, failed: string): ClusterError {
+export function toLocalError(cause: unknown, description: string): ClusterError {
   return cause instanceof ClusterError
     ? cause
-    : new ClusterError('invalid-options', `${failed}: ${errorText(cause)}`, { cause });
+    : new ClusterError('invalid-options', `${description}: ${errorText(cause)}`, { cause });
 }

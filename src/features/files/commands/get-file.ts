@@ -18,20 +18,23 @@ interface GetInput {
 }
 
 /** Runs `scalebus file get`. The download gets its final name only when it is complete and its checksum matches. */
-export async function getFile(work: GuestCommandRuntime, { name, path: given = '.', resume }: GetInput): Promise<void> {
-  const caller = await createCaller(work);
+export async function getFile(
+  runtime: GuestCommandRuntime,
+  { name, path: requestedPath = '.', resume }: GetInput,
+): Promise<void> {
+  const caller = await createCaller(runtime);
   const file = await callWithDeadline(caller, wires.info, { name });
   const { size, sha256 } = file;
-  const path = await findTarget(given, name).catch((error: unknown) => {
-    throw toLocalError(error, `cannot write ${given}`);
+  const path = await findTarget(requestedPath, name).catch((error: unknown) => {
+    throw toLocalError(error, `cannot write ${requestedPath}`);
   });
   // The name includes the hash, so that the partial download of a different content is never resumed.
   const partial = `${path}.${sha256.slice(0, 8)}.partial`;
   try {
     await appendFile(partial, '', { flag: resume ? 'a' : 'w' });
     let offset = (await stat(partial)).size;
-    const hash = await hashChunks(work, createReadStream(partial), offset);
-    const show = showBytes(work, 'got', size);
+    const hash = await hashChunks(runtime, createReadStream(partial), offset);
+    const show = showBytes(runtime, 'got', size);
     async function* read(): AsyncGenerator<Uint8Array> {
       for await (const bytes of download(caller, name, { offset: Math.min(offset, size), sha256 })) {
         hash.update(bytes);
@@ -49,15 +52,15 @@ export async function getFile(work: GuestCommandRuntime, { name, path: given = '
     if (!resume || readField(error, 'code') === 'damaged') await rm(partial, { force: true });
     throw toLocalError(error, `cannot write ${path}`);
   }
-  work.print({ ...file, path }, `wrote ${size} bytes into ${path}`);
+  runtime.print({ ...file, path }, `wrote ${size} bytes into ${path}`);
 }
 
 async function findTarget(path: string, name: string): Promise<string> {
-  const found = await stat(path).catch((error: unknown) => {
+  const stats = await stat(path).catch((error: unknown) => {
     if (readField(error, 'code') !== 'ENOENT') throw error;
   });
-  if (found === undefined || found.isFile()) return path;
-  if (found.isDirectory()) return join(path, toBaseName(name));
+  if (stats === undefined || stats.isFile()) return path;
+  if (stats.isDirectory()) return join(path, toBaseName(name));
   // Refuse a device or a pipe, which the final rename would replace.
   throw optionError('the path', 'give a file or a directory', path);
 }

@@ -16,22 +16,28 @@ interface PutInput {
 
 /** Runs `scalebus file put`. */
 export async function putFile(
-  work: GuestCommandRuntime,
+  runtime: GuestCommandRuntime,
   { path, name = basename(path), sha256, resume }: PutInput,
 ): Promise<void> {
-  const caller = await createCaller(work);
+  const caller = await createCaller(runtime);
   try {
-    const found = await stat(path);
+    const stats = await stat(path);
     // A pipe has no size, and can be read only once.
-    const size = found.isFile() ? found.size : undefined;
+    const size = stats.isFile() ? stats.size : undefined;
     if (resume && size === undefined && sha256 === undefined) {
       throw optionError('--sha256', 'give it to resume a pipe', sha256);
     }
     // A resumable upload is identified by its hash, so compute that first.
-    const hash = resume && sha256 === undefined ? await hashChunks(work, createReadStream(path), size ?? 0) : undefined;
-    const options = { size, sha256: sha256 ?? hash?.digest('hex'), resume, onProgress: showBytes(work, 'sent', size) };
+    const hash =
+      resume && sha256 === undefined ? await hashChunks(runtime, createReadStream(path), size ?? 0) : undefined;
+    const options = {
+      size,
+      sha256: sha256 ?? hash?.digest('hex'),
+      resume,
+      onProgress: showBytes(runtime, 'sent', size),
+    };
     const file = await upload(caller, name, createReadStream(path), withoutUndefined(options));
-    work.print(file, fileToLine(file));
+    runtime.print(file, fileToLine(file));
   } catch (error) {
     throw toLocalError(error, `cannot read ${path}`);
   }

@@ -39,7 +39,7 @@ export class DownloadHandler {
   readonly #contents: SignedContents;
   readonly #budget: TurnBudget;
   readonly #errorLog: WarningLog;
-  readonly #bySource = new Map<string, number>();
+  readonly #downloadsBySource = new Map<string, number>();
   #downloads = 0;
 
   constructor(parts: Pick<HostParts, 'clock' | 'logger' | 'metrics'>, contents: SignedContents) {
@@ -72,7 +72,7 @@ export class DownloadHandler {
       const content = await this.#contents.open(ticket, source);
       // Tasmota, a device firmware, also tries variants of the name in the URL, and must not get this file for them.
       if (name.replaceAll(/%2b/gi, '+') !== content.name) throw noContentError();
-      await this.#withSlot(source, () => {
+      await this.#withinDownloadLimits(source, () => {
         onAdmitted();
         return this.#serve(content, request, response);
       });
@@ -84,20 +84,20 @@ export class DownloadHandler {
     }
   }
 
-  async #withSlot(source: string, work: () => Promise<void>): Promise<void> {
-    const own = this.#bySource.get(source) ?? 0;
-    if (own >= sourceDownloadsMax || this.#downloads >= downloadsMax) {
+  async #withinDownloadLimits(source: string, work: () => Promise<void>): Promise<void> {
+    const sourceDownloads = this.#downloadsBySource.get(source) ?? 0;
+    if (sourceDownloads >= sourceDownloadsMax || this.#downloads >= downloadsMax) {
       throw new ClusterError('overloaded', 'too many downloads run');
     }
-    this.#bySource.set(source, own + 1);
+    this.#downloadsBySource.set(source, sourceDownloads + 1);
     this.#downloads += 1;
     try {
       await work();
     } finally {
       this.#downloads -= 1;
-      const left = (this.#bySource.get(source) ?? 1) - 1;
-      if (left === 0) this.#bySource.delete(source);
-      else this.#bySource.set(source, left);
+      const remaining = (this.#downloadsBySource.get(source) ?? 1) - 1;
+      if (remaining === 0) this.#downloadsBySource.delete(source);
+      else this.#downloadsBySource.set(source, remaining);
     }
   }
 
@@ -141,20 +141,20 @@ export class DownloadHandler {
   async #write(response: ServerResponse, chunk: Uint8Array): Promise<void> {
     const { socket } = response.req;
     if (!socket.writable) return;
-    const isTaken = await waitFor(this.#parts.clock, stallMs, (done) => {
+    const isCompleted = await waitFor(this.#parts.clock, stallMs, (done) => {
       socket.once('close', done);
       response.write(chunk, done);
       return () => void socket.off('close', done);
     });
-    if (!isTaken) socket.destroy();
+    if (!isCompleted) socket.destroy();
   }
 
   #fail(response: ServerResponse, error: ClusterError): void {
-    const known = statuses[error.code];
-    if (known === undefined) this.#errorLog.warn('a file could not be served by HTTP', error.code, { error });
+    const mappedStatus = statuses[error.code];
+    if (mappedStatus === undefined) this.#errorLog.warn('a file could not be served by HTTP', error.code, { error });
     // After the headers, close the socket: the client sees that bytes are missing, and can request the rest.
     if (response.headersSent) response.req.socket.destroy();
-    else if (known !== undefined) refuse(response, known, withoutCode(error.message));
+    else if (mappedStatus !== undefined) refuse(response, mappedStatus, withoutCode(error.message));
     else if (isRetryable(error)) refuse(response, 503, error.code, { 'retry-after': '5' });
     else refuse(response, 500, error.code);
   }

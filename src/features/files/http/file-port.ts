@@ -37,9 +37,9 @@ interface Client {
   /**
    * The connection's entry in the limit for unauthenticated connections. It is `undefined` while a download is served.
    */
-  stranger: UnauthenticatedConnection | undefined;
+  unauthenticated: UnauthenticatedConnection | undefined;
   /** Completion of the last request. The requests of one connection are served in order. */
-  answering: Promise<void>;
+  lastResponse: Promise<void>;
 }
 
 /** Opens the port of `options.listen`, if there is one. Rejects with `address-in-use`. */
@@ -53,7 +53,7 @@ export async function openFilePort(
   const fileServer = new FileServer(host, contents);
   const watched = new WatchedFiles(host.parts);
   try {
-    const connections = tls === undefined ? host.parts.deviceConnections : await secure(host, tls, watched);
+    const connections = tls === undefined ? host.parts.deviceConnections : await createTlsListener(host, tls, watched);
     const server = await connections.listen(local, (connection) => fileServer.add(connection));
     const isEveryAddress = local.host === '0.0.0.0' || local.host === '::';
     const name = isEveryAddress ? (findAddress(host.clusterParts.address)?.host ?? local.host) : local.host;
@@ -72,7 +72,7 @@ export async function openFilePort(
 }
 
 /** Creates a listener that wraps connections in TLS, and reloads the certificates when their files change. */
-async function secure(
+async function createTlsListener(
   { parts }: FeatureHost,
   tls: NonNullable<PortOptions['tls']>,
   watched: WatchedFiles,
@@ -101,20 +101,22 @@ class FileServer {
     throttleRequests(this.#server, parts.clock, 1);
     this.#server.on('request', (request, response) => {
       const client = this.#clients.get(request.socket);
-      if (client !== undefined) client.answering = client.answering.then(() => this.#serve(client, request, response));
+      if (client !== undefined) {
+        client.lastResponse = client.lastResponse.then(() => this.#serve(client, request, response));
+      }
     });
   }
 
   add(connection: Connection): void {
     const stream = connectionToDuplex(connection);
-    const client: Client = { remote: connection.remote, stranger: undefined, answering: Promise.resolve() };
+    const client: Client = { remote: connection.remote, unauthenticated: undefined, lastResponse: Promise.resolve() };
     this.#clients.set(stream, client);
     stream.once('close', () => {
       this.#clients.delete(stream);
-      client.stranger?.leave();
+      client.unauthenticated?.leave();
     });
     this.#server.emit('connection', stream);
-    stream.on('data', (bytes: Uint8Array) => client.stranger?.addReceivedBytes(bytes.length));
+    stream.on('data', (bytes: Uint8Array) => client.unauthenticated?.addReceivedBytes(bytes.length));
     this.#markUnauthenticated(client, stream);
   }
 
@@ -124,16 +126,16 @@ class FileServer {
 
   #markUnauthenticated(client: Client, stream: Duplex): void {
     if (stream.destroyed) return;
-    client.stranger ??= this.#unauthenticated.enter({ remote: client.remote, drop: () => stream.destroy() });
+    client.unauthenticated ??= this.#unauthenticated.enter({ remote: client.remote, drop: () => stream.destroy() });
     // No entry means that the limit has refused the connection.
-    if (client.stranger === undefined) stream.destroy();
+    if (client.unauthenticated === undefined) stream.destroy();
   }
 
   async #serve(client: Client, request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!request.socket.writable) return;
     await this.#handler.handle(request, response, remoteToSource(client.remote), () => {
-      client.stranger?.leave();
-      client.stranger = undefined;
+      client.unauthenticated?.leave();
+      client.unauthenticated = undefined;
     });
     this.#markUnauthenticated(client, request.socket);
   }

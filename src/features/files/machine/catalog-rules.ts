@@ -36,9 +36,9 @@ export function findQuotaError(
 ): ClusterError | undefined {
   const others = all.filter(({ content }) => content !== candidate.content);
   const tenant = findTenant(candidate.name);
-  const own = others.filter(({ name }) => findTenant(name) === tenant);
+  const tenantOccupants = others.filter(({ name }) => findTenant(name) === tenant);
   return (
-    (quotas.tenant && findExcess(own, candidate, quotas.tenant, 'this tenant')) ??
+    (quotas.tenant && findExcess(tenantOccupants, candidate, quotas.tenant, 'this tenant')) ??
     findExcess(others, candidate, quotas.cluster, 'the cluster')
   );
 }
@@ -71,11 +71,11 @@ export class IdleUploads {
 
   /** Takes all current uploads, and returns those that have not changed for their `keepMs`. */
   findIdle<Upload extends SeenUpload>(uploads: readonly Upload[], nowMs: number): readonly Upload[] {
-    const before = this.#seen;
+    const previouslySeen = this.#seen;
     this.#seen = new Map();
     return uploads.filter(({ content, revision, keepMs }) => {
-      const known = before.get(content);
-      const sinceMs = known?.revision === revision ? known.sinceMs : nowMs;
+      const previous = previouslySeen.get(content);
+      const sinceMs = previous?.revision === revision ? previous.sinceMs : nowMs;
       this.#seen.set(content, { revision, sinceMs });
       return nowMs - sinceMs >= keepMs;
     });

@@ -15,7 +15,7 @@ export interface Column {
   readonly values: readonly HistoryValue[];
 }
 
-interface OpenColumn {
+interface MutableColumn {
   readonly property: string;
   readonly timesMs: number[];
   readonly values: HistoryValue[];
@@ -31,7 +31,7 @@ const readingHeapBytes = 24;
 
 /** Collects the reports of one device into columns. Reports may be added in any order. */
 export class ColumnsBuilder {
-  readonly #columns = new Map<string, OpenColumn>();
+  readonly #columns = new Map<string, MutableColumn>();
   #readings = 0;
   #heapBytes = 0;
 
@@ -54,7 +54,7 @@ export class ColumnsBuilder {
     for (const property in properties) {
       const value = properties[property];
       if (value === undefined) continue;
-      const column = this.#columns.get(property) ?? this.#open(property);
+      const column = this.#columns.get(property) ?? this.#addColumn(property);
       const { timesMs, values } = column;
       if (timesMs.length > 0 && timeMs <= (timesMs[timesMs.length - 1] ?? 0)) column.isRising = false;
       timesMs.push(timeMs);
@@ -68,10 +68,10 @@ export class ColumnsBuilder {
 
   /** Returns a snapshot of the columns. Later calls of `add` do not change it. */
   build(): Column[] {
-    return Array.from(this.#columns.values(), closeColumn).toSorted(byProperty);
+    return Array.from(this.#columns.values(), finishColumn).toSorted(byProperty);
   }
 
-  #open(property: string): OpenColumn {
+  #addColumn(property: string): MutableColumn {
     const column = { property, timesMs: [], values: [], isRising: true };
     this.#columns.set(property, column);
     this.#heapBytes += columnHeapBytes + 2 * property.length;
@@ -79,7 +79,7 @@ export class ColumnsBuilder {
   }
 }
 
-function closeColumn({ property, timesMs, values, isRising }: OpenColumn): Column {
+function finishColumn({ property, timesMs, values, isRising }: MutableColumn): Column {
   if (isRising) return { property, timesMs: timesMs.slice(), values: values.slice() };
   // The sort is stable, so the last of equal times is the one that was added last.
   const indexes = timesMs
@@ -109,7 +109,7 @@ export function mergeColumns(layers: readonly (readonly Column[])[]): Column[] {
 }
 
 function joinColumns(property: string, parts: readonly Column[]): Column {
-  const column: OpenColumn = { property, timesMs: [], values: [], isRising: true };
+  const column: MutableColumn = { property, timesMs: [], values: [], isRising: true };
   for (const { timesMs, values } of parts) {
     if ((timesMs[0] ?? Infinity) <= (column.timesMs.at(-1) ?? -Infinity)) column.isRising = false;
     for (let at = 0; at < timesMs.length; at += 1) {
@@ -117,7 +117,7 @@ function joinColumns(property: string, parts: readonly Column[]): Column {
       column.values.push(values[at] ?? 0);
     }
   }
-  return closeColumn(column);
+  return finishColumn(column);
 }
 
 /** Returns the readings in the range [`fromMs`, `toMs`). */
@@ -171,9 +171,9 @@ export function columnsToPoints(device: string, columns: readonly Column[]): His
     properties: {},
   }));
   for (const { property, timesMs, values } of columns) {
-    const isFull = timesMs.length === allMs.length;
+    const hasAllTimes = timesMs.length === allMs.length;
     for (let at = 0; at < timesMs.length; at += 1) {
-      const properties = points[isFull ? at : countBefore(allMs, timesMs[at] ?? 0)]?.properties ?? {};
+      const properties = points[hasAllTimes ? at : countBefore(allMs, timesMs[at] ?? 0)]?.properties ?? {};
       const value = values[at] ?? 0;
       // A plain assignment to `__proto__` would be ignored.
       if (property === '__proto__') Object.defineProperty(properties, property, { value, enumerable: true });

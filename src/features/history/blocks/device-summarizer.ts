@@ -7,7 +7,7 @@ import { columnsPerSlice, decodeHourLists, hoursToSummary } from './hour-block.j
 
 type DeviceQuery = Omit<StoreQuery, 'devices'>;
 
-interface OpenSummaries extends DeviceSummaries {
+interface MutableSummaries extends DeviceSummaries {
   readonly periods: number[];
   readonly summaries: Summary[];
 }
@@ -17,12 +17,12 @@ interface OpenSummaries extends DeviceSummaries {
  * boundary or an end of the query's range falls inside one of those hours.
  */
 export function hoursSuffice(query: DeviceQuery, fromMs: number, toMs: number): boolean {
-  const cuts = (timeMs: number): boolean => timeMs > fromMs && timeMs < toMs && timeMs % hourMs !== 0;
-  if (cuts(query.fromMs) || cuts(query.toMs)) return false;
+  const splitsAnHour = (timeMs: number): boolean => timeMs > fromMs && timeMs < toMs && timeMs % hourMs !== 0;
+  if (splitsAnHour(query.fromMs) || splitsAnHour(query.toMs)) return false;
   // `startsMs` has the start time of each period.
   const { startsMs } = query;
   for (let at = countBefore(startsMs, fromMs); at < startsMs.length && (startsMs[at] ?? 0) < toMs; at += 1) {
-    if (cuts(startsMs[at] ?? 0)) return false;
+    if (splitsAnHour(startsMs[at] ?? 0)) return false;
   }
   return true;
 }
@@ -36,9 +36,9 @@ export class DeviceSummarizer {
   readonly device: string;
   readonly #query: DeviceQuery;
   readonly #fromMs: number;
-  readonly #columns = new Map<string, OpenSummaries>();
+  readonly #columns = new Map<string, MutableSummaries>();
   /** For `increase`: the last numeric reading of each property in the summaries that `take` has returned. */
-  readonly #meters = new Map<string, number | bigint>();
+  readonly #lastNumbers = new Map<string, number | bigint>();
   #summaries = 0;
 
   constructor(device: string, query: DeviceQuery) {
@@ -54,7 +54,7 @@ export class DeviceSummarizer {
 
   /** Number of properties whose last numeric reading is remembered for `increase`. */
   get meters(): number {
-    return this.#meters.size;
+    return this.#lastNumbers.size;
   }
 
   /** Adds raw readings. Ignores properties and times that the query does not select. */
@@ -78,7 +78,7 @@ export class DeviceSummarizer {
    * of its first reading (`firstsMs`).
    */
   *addHours(block: Uint8Array): Sliced<void> {
-    const isFull = countSteps(columnsPerSlice);
+    const isSliceFull = countSteps(columnsPerSlice);
     const { properties, aggregates, startsMs, toMs } = this.#query;
     for (const lists of decodeHourLists(block, properties, aggregates)) {
       const { firstsMs } = lists.times;
@@ -89,7 +89,7 @@ export class DeviceSummarizer {
         this.#append(lists.property, period, hoursToSummary(lists, at, end));
         at = end;
       }
-      if (isFull()) yield;
+      if (isSliceFull()) yield;
     }
   }
 
@@ -104,22 +104,22 @@ export class DeviceSummarizer {
     for (const { property, summaries } of this.#query.aggregates.includes('increase') ? items : []) {
       // `numbers` counts the numeric readings of a summary.
       const last = summaries.findLast(({ numbers }) => numbers > 0);
-      if (last !== undefined) this.#meters.set(property, last.lastNumber);
+      if (last !== undefined) this.#lastNumbers.set(property, last.lastNumber);
     }
     return items;
   }
 
   #append(property: string, period: number, summary: Summary): void {
-    const { periods, summaries } = this.#columns.get(property) ?? this.#open(property);
-    const before = periods.at(-1) === period ? summaries.at(-1) : undefined;
-    if (before !== undefined) return joinSummaries(before, summary);
+    const { periods, summaries } = this.#columns.get(property) ?? this.#addColumn(property);
+    const previous = periods.at(-1) === period ? summaries.at(-1) : undefined;
+    if (previous !== undefined) return joinSummaries(previous, summary);
     periods.push(period);
     summaries.push(summary);
     this.#summaries += 1;
   }
 
-  #open(property: string): OpenSummaries {
-    const numberBefore = this.#meters.get(property);
+  #addColumn(property: string): MutableSummaries {
+    const numberBefore = this.#lastNumbers.get(property);
     const empty = { device: this.device, property, periods: [], summaries: [] };
     const column = numberBefore === undefined ? empty : { ...empty, numberBefore };
     this.#columns.set(property, column);

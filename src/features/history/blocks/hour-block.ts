@@ -76,12 +76,12 @@ const completeVersion = 3;
 
 /** Encodes the hourly summaries of the readings of one device. */
 export function* encodeHours(columns: readonly Column[]): Sliced<Uint8Array> {
-  const isFull = countSteps(columnsPerSlice);
+  const isSliceFull = countSteps(columnsPerSlice);
   const writer = beginBlock('hours');
-  let before: readonly Summary[] = [];
+  let previousColumn: readonly Summary[] = [];
   for (const column of columns) {
-    before = writeColumn(writer, summarizeHours(column), before);
-    if (isFull()) yield;
+    previousColumn = writeColumn(writer, summarizeHours(column), previousColumn);
+    if (isSliceFull()) yield;
   }
   return endBlock(writer);
 }
@@ -91,18 +91,18 @@ export function* encodeHours(columns: readonly Column[]): Sliced<Uint8Array> {
  * read that form.
  */
 export function* shortenHours(block: Uint8Array): Sliced<Uint8Array> {
-  const isFull = countSteps(columnsPerSlice);
-  let balance = 0;
+  const isSliceFull = countSteps(columnsPerSlice);
+  let shortMinusLongHours = 0;
   for (const { times } of decodeHourLists(block, undefined, [])) {
-    for (const count of times.counts) balance += count <= shortHourReadingsMax ? 1 : -1;
-    if (isFull()) yield;
+    for (const count of times.counts) shortMinusLongHours += count <= shortHourReadingsMax ? 1 : -1;
+    if (isSliceFull()) yield;
   }
-  if (balance <= 0) return block;
+  if (shortMinusLongHours <= 0) return block;
   const writer = beginBlock('hours', shortVersion);
-  let before: readonly Summary[] = [];
+  let previousColumn: readonly Summary[] = [];
   for (const column of decodeHours(block)) {
-    before = writeColumn(writer, column, before, true);
-    if (isFull()) yield;
+    previousColumn = writeColumn(writer, column, previousColumn, true);
+    if (isSliceFull()) yield;
   }
   return endBlock(writer);
 }
@@ -114,8 +114,8 @@ export function* shortenHours(block: Uint8Array): Sliced<Uint8Array> {
 export function encodeCompleteHours(columns: readonly Column[]): Uint8Array | undefined {
   if (columns.length > columnsPerSlice || columns.some(hasLongHour)) return undefined;
   const writer = beginBlock('hours', completeVersion);
-  let before: readonly Summary[] = [];
-  for (const column of columns) before = writeColumn(writer, summarizeHours(column), before, true);
+  let previousColumn: readonly Summary[] = [];
+  for (const column of columns) previousColumn = writeColumn(writer, summarizeHours(column), previousColumn, true);
   return endBlock(writer);
 }
 
@@ -173,10 +173,10 @@ export function* decodeHourLists(
   let times: HourTimes | undefined;
   while (reader.remaining > 0) {
     const property = readString(reader);
-    const ownTimes = takePart(reader, block);
+    const columnTimes = takePart(reader, block);
     const fields = takePart(reader, block);
-    if (ownTimes.remaining > 0) {
-      timesPart = ownTimes;
+    if (columnTimes.remaining > 0) {
+      timesPart = columnTimes;
       times = undefined;
     }
     if (!isSelected(property, paths)) continue;
@@ -198,17 +198,19 @@ export function* mergeHours(
   const sources = blocks.toReversed().map((block) => decodeHours(block));
   const heads = sources.map((source) => source.next().value);
   const writer = beginBlock('hours');
-  const isFull = countSteps(columnsPerSlice);
-  let before: readonly Summary[] = [];
+  const isSliceFull = countSteps(columnsPerSlice);
+  let previousColumn: readonly Summary[] = [];
   for (let property = findFirstProperty(heads); property !== undefined; property = findFirstProperty(heads)) {
     const parts: Summary[] = [];
     for (const [at, head] of heads.entries()) {
       if (head?.property !== property) continue;
       parts.push(...head.summaries.filter((summary) => shouldKeep(head.property, summary)));
       heads[at] = sources[at]?.next().value;
-      if (isFull()) yield;
+      if (isSliceFull()) yield;
     }
-    if (parts.length > 0) before = writeColumn(writer, { property, summaries: joinByHour(parts) }, before);
+    if (parts.length > 0) {
+      previousColumn = writeColumn(writer, { property, summaries: joinByHour(parts) }, previousColumn);
+    }
   }
   return endBlock(writer);
 }
@@ -224,10 +226,10 @@ function findFirstProperty(heads: readonly (HourColumn | undefined)[]): string |
 function joinByHour(parts: readonly Summary[]): Summary[] {
   const summaries: Summary[] = [];
   for (const part of parts.toSorted((left, right) => left.firstMs - right.firstMs)) {
-    const before = summaries.at(-1);
-    if (before === undefined || endOfHour(before.firstMs) <= part.firstMs) summaries.push(part);
-    else if (before.lastMs < part.firstMs) joinSummaries(before, part);
-    else joinOverlapping(before, part);
+    const previous = summaries.at(-1);
+    if (previous === undefined || endOfHour(previous.firstMs) <= part.firstMs) summaries.push(part);
+    else if (previous.lastMs < part.firstMs) joinSummaries(previous, part);
+    else joinOverlapping(previous, part);
   }
   return summaries;
 }
@@ -280,17 +282,17 @@ function roundTo(number: number, scale: number): number {
 }
 
 /**
- * Writes a column, and omits its times if they equal those of `before`. Returns its summaries, to be passed as `before`
+ * Writes a column, and omits its times if they equal those of `previousColumn`. Returns its summaries, to be passed as `previousColumn`
  * for the next column.
  */
 function writeColumn(
   writer: ByteWriter,
   { property, summaries }: HourColumn,
-  before: readonly Summary[],
+  previousColumn: readonly Summary[],
   isShort = false,
 ): readonly Summary[] {
   writeString(writer, property);
-  if (haveSameTimes(summaries, before)) writer.varint(0);
+  if (haveSameTimes(summaries, previousColumn)) writer.varint(0);
   else writeTimes(writer, summaries);
   const start = writer.beginBlock();
   for (const values of listFields(summaries, isShort)) {
@@ -339,12 +341,12 @@ function writeTimes(writer: ByteWriter, summaries: readonly Summary[]): void {
  * both strings and numbers. Otherwise they follow from the first and last reading.
  */
 function listFields(summaries: readonly Summary[], isShort: boolean): HistoryValue[][] {
-  const long = isShort ? summaries.filter(({ count }) => count > shortHourReadingsMax) : summaries;
+  const longHours = isShort ? summaries.filter(({ count }) => count > shortHourReadingsMax) : summaries;
   return [
-    long.map(({ min }) => min),
-    long.map(({ max }) => max),
-    long.map(({ sum }) => sum),
-    long.map(({ increase }) => increase),
+    longHours.map(({ min }) => min),
+    longHours.map(({ max }) => max),
+    longHours.map(({ sum }) => sum),
+    longHours.map(({ increase }) => increase),
     summaries.map(({ first }) => first),
     summaries.filter(({ count }) => !isShort || count > 1).map(({ last }) => last),
     summaries.filter(isMixed).flatMap(({ firstNumber, lastNumber }) => [firstNumber, lastNumber]),
@@ -395,20 +397,20 @@ function readLists(
   const hours = counts.length;
   const countAbove = (threshold: number): number =>
     isShort ? counts.filter((count) => count > threshold).length : hours;
-  const long = countAbove(shortHourReadingsMax);
-  const derives = isShort && needs('min', 'max', 'sum', 'mean', 'first', 'last', 'increase');
+  const longHourCount = countAbove(shortHourReadingsMax);
+  const needsDerivation = isShort && needs('min', 'max', 'sum', 'mean', 'first', 'last', 'increase');
   const stored = {
-    mins: readField(long, needs('min')),
-    maxes: readField(long, needs('max')),
-    sums: readField(long, needs('sum', 'mean')),
-    increases: readField(long, needs('increase')),
-    firsts: readField(hours, derives || needs('first', 'increase')),
-    lasts: readField(countAbove(1), derives || needs('last', 'increase')),
+    mins: readField(longHourCount, needs('min')),
+    maxes: readField(longHourCount, needs('max')),
+    sums: readField(longHourCount, needs('sum', 'mean')),
+    increases: readField(longHourCount, needs('increase')),
+    firsts: readField(hours, needsDerivation || needs('first', 'increase')),
+    lasts: readField(countAbove(1), needsDerivation || needs('last', 'increase')),
   };
-  const { mins, maxes, sums, increases, firsts, lasts } = derives ? deriveFields(stored, counts) : stored;
+  const { mins, maxes, sums, increases, firsts, lasts } = needsDerivation ? deriveFields(stored, counts) : stored;
   const mixed = listMixed(times);
   // The first and the last number of each hour that has both strings and numbers, in pairs.
-  const ends = readField(2 * mixed.length, needs('increase'));
+  const mixedHourNumbers = readField(2 * mixed.length, needs('increase'));
   checkEnd(part);
   const lists = {
     property,
@@ -424,10 +426,10 @@ function readLists(
   };
   if (mixed.length === 0) return lists;
   const [firstNumbers, lastNumbers] = [firsts?.slice(), lasts?.slice()];
-  if (ends !== undefined && firstNumbers !== undefined && lastNumbers !== undefined) {
+  if (mixedHourNumbers !== undefined && firstNumbers !== undefined && lastNumbers !== undefined) {
     for (const [index, at] of mixed.entries()) {
-      firstNumbers[at] = ends[2 * index] ?? 0;
-      lastNumbers[at] = ends[2 * index + 1] ?? 0;
+      firstNumbers[at] = mixedHourNumbers[2 * index] ?? 0;
+      lastNumbers[at] = mixedHourNumbers[2 * index + 1] ?? 0;
     }
   }
   return { ...lists, firstNumbers, lastNumbers };
@@ -481,8 +483,8 @@ export function hoursToSummary(lists: HourLists, start: number, end: number): Su
   let at = start + 1;
   // Fast path without an object per hour, to spare the garbage collector. It cannot handle strings or `increase`, and
   // stops before the last hour, which supplies the last reading.
-  const plainEnd = lists.increases === undefined && summary.numbers > 0 ? end - 1 : start;
-  for (; at < plainEnd && texts[at] === 0; at += 1) {
+  const fastPathEnd = lists.increases === undefined && summary.numbers > 0 ? end - 1 : start;
+  for (; at < fastPathEnd && texts[at] === 0; at += 1) {
     const min = toNumber(lists.mins?.[at]);
     const max = toNumber(lists.maxes?.[at]);
     if (min < summary.min) summary.min = min;

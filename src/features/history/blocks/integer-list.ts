@@ -28,7 +28,7 @@ const doubles: readonly number[] = Array.from({ length: 16_384 }, () => 0.5);
  * values, their differences, and second-order differences, in which regular timestamps and steady meters become zeros.
  */
 export function writeIntegers(writer: ByteWriter, integers: Float64Array, count: number): void {
-  const divisor = divide(integers, count);
+  const divisor = divideByGcd(integers, count);
   const order = chooseOrder(integers, count);
   for (let round = 0; round < order; round += 1) {
     for (let at = count - 1; at > round; at -= 1) {
@@ -61,15 +61,15 @@ export function readIntegers(reader: ByteReader, count: number, scale: number): 
   for (let at = order; at < count; at += groupLength) {
     readGroup(reader, integers, at, Math.min(at + groupLength, count));
   }
-  let step = 0;
+  let delta = 0;
   let integer = 0;
   for (let at = 0; at < count; at += 1) {
     const zigzag = integers[at] ?? 0;
     // Branch-free zigzag decoding. The signs of noise are random, so a branch would be mispredicted half of the time.
     const odd = zigzag & 1;
-    const rest = (zigzag + odd) * (0.5 - odd);
-    step = order === 2 && at > 1 ? step + rest : rest;
-    integer = order === 0 ? step : integer + step;
+    const decoded = (zigzag + odd) * (0.5 - odd);
+    delta = order === 2 && at > 1 ? delta + decoded : decoded;
+    integer = order === 0 ? delta : integer + delta;
     integers[at] = (integer * divisor) / scale;
   }
   return integers;
@@ -87,7 +87,7 @@ function createDoubles(count: number): number[] {
  * Divides the integers by their greatest common divisor, and returns it. Many devices count time in seconds, or measure
  * in steps of 0.25.
  */
-function divide(integers: Float64Array, count: number): number {
+function divideByGcd(integers: Float64Array, count: number): number {
   let divisor = 0;
   for (let at = 0; at < count && divisor !== 1; at += 1) {
     let rest = Math.abs(integers[at] ?? 0);
@@ -106,19 +106,19 @@ function divide(integers: Float64Array, count: number): number {
 /** Returns the number of delta rounds (0, 1 or 2) that needs the fewest bits for a sample of the integers. */
 function chooseOrder(integers: Float64Array, count: number): number {
   if (count < 3) return 1;
-  let plain = 0;
-  let once = 0;
-  let twice = 0;
+  let plainBits = 0;
+  let firstOrderBits = 0;
+  let secondOrderBits = 0;
   const stride = 1 + (count >>> 5);
   for (let at = 2; at < count; at += stride) {
     const integer = integers[at] ?? 0;
     const before = integers[at - 1] ?? 0;
-    plain += widthOf(Math.abs(integer));
-    once += widthOf(Math.abs(integer - before));
-    twice += widthOf(Math.abs(integer - 2 * before + (integers[at - 2] ?? 0)));
+    plainBits += widthOf(Math.abs(integer));
+    firstOrderBits += widthOf(Math.abs(integer - before));
+    secondOrderBits += widthOf(Math.abs(integer - 2 * before + (integers[at - 2] ?? 0)));
   }
-  if (plain <= once && plain <= twice) return 0;
-  return once <= twice ? 1 : 2;
+  if (plainBits <= firstOrderBits && plainBits <= secondOrderBits) return 0;
+  return firstOrderBits <= secondOrderBits ? 1 : 2;
 }
 
 function widthOf(integer: number): number {
@@ -134,20 +134,20 @@ function writeGroup(writer: ByteWriter, integers: Float64Array, start: number, e
   const bytes = writer.buffer;
   bytes[at++] = width;
   let bits = 0;
-  let filled = 0;
+  let bufferedBits = 0;
   for (let index = start; index < end; index += 1) {
-    let rest = integers[index] ?? 0;
-    for (let left = width; left > 0; left -= partBits) {
-      bits |= (rest & (partSize - 1)) << filled;
-      filled += Math.min(left, partBits);
-      if (left > partBits) rest = Math.floor(rest / partSize);
-      for (; filled >= 8; filled -= 8) {
+    let unwritten = integers[index] ?? 0;
+    for (let bitsLeft = width; bitsLeft > 0; bitsLeft -= partBits) {
+      bits |= (unwritten & (partSize - 1)) << bufferedBits;
+      bufferedBits += Math.min(bitsLeft, partBits);
+      if (bitsLeft > partBits) unwritten = Math.floor(unwritten / partSize);
+      for (; bufferedBits >= 8; bufferedBits -= 8) {
         bytes[at++] = bits;
         bits >>>= 8;
       }
     }
   }
-  if (filled > 0) bytes[at++] = bits;
+  if (bufferedBits > 0) bytes[at++] = bits;
   writer.close(at);
 }
 
@@ -155,24 +155,24 @@ function readGroup(reader: ByteReader, integers: number[], start: number, end: n
   const width = reader.u8();
   if (width > widthMax) return reader.fail();
   let bits = 0;
-  let filled = 0;
+  let bufferedBits = 0;
   if (width <= partBits) {
     for (let at = start; at < end; at += 1) {
-      for (; filled < width; filled += 8) bits |= reader.u8() << filled;
+      for (; bufferedBits < width; bufferedBits += 8) bits |= reader.u8() << bufferedBits;
       integers[at] = bits & ((1 << width) - 1);
       bits >>= width;
-      filled -= width;
+      bufferedBits -= width;
     }
     return;
   }
   for (let at = start; at < end; at += 1) {
     let integer = 0;
-    for (let left = width, scale = 1; left > 0; left -= partBits, scale *= partSize) {
-      const taken = Math.min(left, partBits);
-      for (; filled < taken; filled += 8) bits |= reader.u8() << filled;
-      integer += (bits & ((1 << taken) - 1)) * scale;
-      bits >>>= taken;
-      filled -= taken;
+    for (let bitsLeft = width, scale = 1; bitsLeft > 0; bitsLeft -= partBits, scale *= partSize) {
+      const partWidth = Math.min(bitsLeft, partBits);
+      for (; bufferedBits < partWidth; bufferedBits += 8) bits |= reader.u8() << bufferedBits;
+      integer += (bits & ((1 << partWidth) - 1)) * scale;
+      bits >>>= partWidth;
+      bufferedBits -= partWidth;
     }
     integers[at] = integer;
   }

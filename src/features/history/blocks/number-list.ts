@@ -101,8 +101,8 @@ export function findScale(values: readonly unknown[]): number | undefined {
 /** Whether a number survives scaling to an integer and back. -0 does not, because it would lose its sign. */
 function fits(number: number, scale: number, isSingle: boolean): boolean {
   const integer = Math.round(number * scale);
-  const back = isSingle ? Math.fround(integer / scale) : integer / scale;
-  return back === number && Math.abs(integer) <= integerMax && (number !== 0 || 1 / number > 0);
+  const restored = isSingle ? Math.fround(integer / scale) : integer / scale;
+  return restored === number && Math.abs(integer) <= integerMax && (number !== 0 || 1 / number > 0);
 }
 
 /**
@@ -116,7 +116,7 @@ function countDecimals(number: number, decimalsMin: number, isSingle: boolean): 
 }
 
 /** An encoding of a list and its estimated size. `decimals` is `scales.length` if all numbers are written as floats. */
-interface Form {
+interface Encoding {
   readonly decimals: number;
   readonly isSingle: boolean;
   readonly bits: number;
@@ -126,7 +126,7 @@ interface Form {
  * Chooses the cheapest encoding. Field buses carry 32-bit floats, in which 21.3 is 21.299999237060547, so this also
  * tries to treat the numbers as decimals that were rounded to 32 bits.
  */
-function chooseForm(numbers: Float64Array, count: number): Form {
+function chooseForm(numbers: Float64Array, count: number): Encoding {
   const double = chooseDecimals(numbers, count, false);
   if (double.bits === 0) return double;
   for (let at = 0; at < count; at += 1) if (!Object.is(Math.fround(numbers[at] ?? 0), numbers[at])) return double;
@@ -138,7 +138,7 @@ function chooseForm(numbers: Float64Array, count: number): Form {
  * Chooses the number of decimals. Each one costs bits for every number, so a few numbers with many decimals are cheaper
  * as exceptions.
  */
-function chooseDecimals(numbers: Float64Array, count: number, isSingle: boolean): Form {
+function chooseDecimals(numbers: Float64Array, count: number, isSingle: boolean): Encoding {
   const counts = sharedCounts.fill(0);
   for (let at = 0; at < count; at += 1) {
     const decimals = countDecimals(numbers[at] ?? 0, 0, isSingle);
@@ -158,22 +158,22 @@ function chooseDecimals(numbers: Float64Array, count: number, isSingle: boolean)
 }
 
 const float = new DataView(new ArrayBuffer(8));
-const floatBefore = new Uint8Array(8);
+const previousFloat = new Uint8Array(8);
 
 /** Writes numbers losslessly, each as the XOR with its predecessor, without the leading and trailing zero bytes. */
 function writeFloats(writer: ByteWriter, numbers: readonly number[]): void {
-  floatBefore.fill(0);
+  previousFloat.fill(0);
   for (const number of numbers) {
     float.setFloat64(0, number);
     let start = 0;
     let end = 8;
-    while (start < end && float.getUint8(start) === floatBefore[start]) start += 1;
-    while (start < end && float.getUint8(end - 1) === floatBefore[end - 1]) end -= 1;
+    while (start < end && float.getUint8(start) === previousFloat[start]) start += 1;
+    while (start < end && float.getUint8(end - 1) === previousFloat[end - 1]) end -= 1;
     // One byte gives the range of the bytes that differ: the start in its high half, and the end in its low half.
     writer.u8(start * 16 + end);
     for (let at = start; at < end; at += 1) {
-      writer.u8(float.getUint8(at) ^ (floatBefore[at] ?? 0));
-      floatBefore[at] = float.getUint8(at);
+      writer.u8(float.getUint8(at) ^ (previousFloat[at] ?? 0));
+      previousFloat[at] = float.getUint8(at);
     }
   }
 }

@@ -60,12 +60,12 @@ export function decodeReadings(block: Uint8Array, paths?: readonly string[]): Co
   const allMs = readNumbers(reader, reader.varint());
   checkRising(allMs);
   const columns: Column[] = [];
-  let before: string | undefined;
+  let previousProperty: string | undefined;
   while (reader.remaining > 0) {
     const property = readString(reader);
     const part = takePart(reader, block);
-    if (before !== undefined && property <= before) throwCorruptBlock('its columns are not sorted');
-    before = property;
+    if (previousProperty !== undefined && property <= previousProperty) throwCorruptBlock('its columns are not sorted');
+    previousProperty = property;
     if (isSelected(property, paths)) columns.push(readColumn(part, property, allMs));
   }
   checkEnd(reader);

@@ -5,8 +5,8 @@ import { readNumbers, writeNumbers } from './number-list.js';
 import { readStrings, writeStrings } from './string-list.js';
 
 /** Values of the first byte of a list: it has only numbers, or values of mixed types. */
-const onlyNumbers = 0;
-const mixed = 1;
+const onlyNumbersForm = 0;
+const mixedForm = 1;
 
 /** Stored type codes. `text` is a string, and `long` a bigint. */
 const types = { false: 0, true: 1, number: 2, text: 3, long: 4 } as const;
@@ -17,11 +17,11 @@ const types = { false: 0, true: 1, number: 2, text: 3, long: 4 } as const;
  */
 export function writeValues(writer: ByteWriter, values: readonly HistoryValue[]): void {
   if (values.every((value) => typeof value === 'number')) {
-    writer.u8(onlyNumbers);
+    writer.u8(onlyNumbersForm);
     writeNumbers(writer, values);
     return;
   }
-  writer.u8(mixed);
+  writer.u8(mixedForm);
   writeNumbers(writer, values.map(typeOf));
   writeNumbers(
     writer,
@@ -40,8 +40,8 @@ export function writeValues(writer: ByteWriter, values: readonly HistoryValue[])
 /** Reads `count` values. Malformed input marks the reader as failed. */
 export function readValues(reader: ByteReader, count: number): HistoryValue[] {
   const form = reader.u8();
-  if (form === onlyNumbers) return readNumbers(reader, count);
-  if (form !== mixed) reader.fail();
+  if (form === onlyNumbersForm) return readNumbers(reader, count);
+  if (form !== mixedForm) reader.fail();
   const typeOfEach = readNumbers(reader, count);
   const countOf = (expected: number): number =>
     typeOfEach.reduce((sum, type) => (type === expected ? sum + 1 : sum), 0);

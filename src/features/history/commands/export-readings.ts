@@ -26,36 +26,36 @@ export interface ExportFile {
  * existing file intact.
  */
 export async function exportReadings(
-  work: CommandRuntime,
+  runtime: CommandRuntime,
   file: ExportFile,
   read: () => AsyncIterable<HistoryPage<HistoryPoint>>,
 ): Promise<void> {
   const { path } = file;
   const encode = await chooseFormat(file, read);
-  const progress = createProgress(work.terminal);
+  const progress = createProgress(runtime.terminal);
   const counts = { readings: 0, devices: 0 };
-  async function* count(): Batches {
-    let last: string | undefined;
+  async function* countAndReport(): Batches {
+    let lastDevice: string | undefined;
     let isFirst = true;
     for await (const page of read()) {
-      if (isFirst) noteCompleteness(work, page);
+      if (isFirst) noteCompleteness(runtime, page);
       isFirst = false;
       for (const { device, properties } of page.items) {
         counts.readings += Object.keys(properties).length;
-        if (device !== last) counts.devices += 1;
-        last = device;
+        if (device !== lastDevice) counts.devices += 1;
+        lastDevice = device;
       }
-      progress(() => escapeControls(`${counts.readings} readings, at device ${last}`));
+      progress(() => escapeControls(`${counts.readings} readings, at device ${lastDevice}`));
       yield page.items;
     }
-    if (work.terminal.signal.aborted) throw new ClusterError('cancelled', 'the export was interrupted');
+    if (runtime.terminal.signal.aborted) throw new ClusterError('cancelled', 'the export was interrupted');
   }
   const partial = `${path}.partial`;
   const handle = await open(partial, 'w').catch((cause: unknown) => {
     throw new ClusterError('invalid-options', `cannot write ${path}: ${errorText(cause)}`, { cause });
   });
   try {
-    for await (const chunk of encode(count())) await handle.writeFile(chunk);
+    for await (const chunk of encode(countAndReport())) await handle.writeFile(chunk);
     await handle.sync();
     await handle.close();
     await rename(partial, path);
@@ -65,7 +65,7 @@ export async function exportReadings(
     throw error;
   }
   const devices = counts.devices === 1 ? 'one device' : `${counts.devices} devices`;
-  work.print({ file: path, ...counts }, `wrote ${counts.readings} readings of ${devices} into ${path}`);
+  runtime.print({ file: path, ...counts }, `wrote ${counts.readings} readings of ${devices} into ${path}`);
 }
 
 async function chooseFormat(

@@ -35,7 +35,7 @@ const shownErrorsMax = 100;
 
 /** Imports the valid rows of a file, and reports the invalid ones. Rejects at the end if there were any. */
 export async function importReadings(
-  work: GuestCommandRuntime,
+  runtime: GuestCommandRuntime,
   path: string,
   flags: ImportFlags,
   write: (request: WriteRequest) => Promise<WriteResult>,
@@ -47,31 +47,38 @@ export async function importReadings(
   };
   const handle = await open(path).catch(throwWithPath);
   // `skipsFaults` makes the node store the valid points, and return the errors of the others.
-  const run = new Import(work, path, (points) => write({ points, dryRun, skipsFaults: true, source: basename(path) }));
-  const progress = createProgress(work.terminal);
+  const importer = new Import(runtime, path, (points) =>
+    write({ points, dryRun, skipsFaults: true, source: basename(path) }),
+  );
+  const progress = createProgress(runtime.terminal);
   // The survey is a first pass over the file, which detects its formats.
   const onSurvey = (line: number): void => progress(() => `checking the file, at line ${line}`);
   try {
     const file = await openReadingsFile(handle, { ...flags, onSurvey });
-    await run.read(file, file.columns.some(({ role }) => role === 'reading') ? await fetchProducts(work) : []);
+    await importer.read(file, file.columns.some(({ role }) => role === 'reading') ? await fetchProducts(runtime) : []);
   } catch (error) {
-    const { readings } = run.counts;
-    if (!dryRun && readings > 0) work.terminal.note(`${readings} readings are stored; a second import doubles nothing`);
+    const { readings } = importer.counts;
+    if (!dryRun && readings > 0) {
+      runtime.terminal.note(`${readings} readings are stored; a second import doubles nothing`);
+    }
     throwWithPath(error);
   } finally {
     await handle.close();
   }
-  const { readings, empty, bad } = run.counts;
-  if (bad > shownErrorsMax) work.terminal.note(`${bad - shownErrorsMax} more rows are bad`);
-  const sums = [`${readings} readings ${dryRun ? 'would be stored' : 'stored'}`, `${bad} bad rows`];
-  work.print({ ...run.counts, dryRun }, [...sums, ...(empty > 0 ? [`${empty} rows without a value`] : [])].join(', '));
+  const { readings, empty, bad } = importer.counts;
+  if (bad > shownErrorsMax) runtime.terminal.note(`${bad - shownErrorsMax} more rows are bad`);
+  const totals = [`${readings} readings ${dryRun ? 'would be stored' : 'stored'}`, `${bad} bad rows`];
+  runtime.print(
+    { ...importer.counts, dryRun },
+    [...totals, ...(empty > 0 ? [`${empty} rows without a value`] : [])].join(', '),
+  );
   if (bad > 0) throw new ClusterError('invalid-value', 'correct the bad rows and import the file again');
 }
 
 /** Fetches the product models. They are only used for warnings, so the import continues if this fails. */
-function fetchProducts(work: GuestCommandRuntime): Promise<readonly ProductModel[]> {
-  return listProducts(work).catch((error: unknown) => {
-    work.terminal.note(escapeControls(`the columns are not compared with the products: ${errorText(error)}`));
+function fetchProducts(runtime: GuestCommandRuntime): Promise<readonly ProductModel[]> {
+  return listProducts(runtime).catch((error: unknown) => {
+    runtime.terminal.note(escapeControls(`the columns are not compared with the products: ${errorText(error)}`));
     return [];
   });
 }
@@ -79,7 +86,7 @@ function fetchProducts(work: GuestCommandRuntime): Promise<readonly ProductModel
 /** One import of a file. Batches are sent sequentially, so that the later of two rows with the same reading wins. */
 class Import {
   readonly counts = { readings: 0, empty: 0, bad: 0 };
-  readonly #work: CommandRuntime;
+  readonly #runtime: CommandRuntime;
   readonly #path: string;
   readonly #write: (points: readonly HistoryPoint[]) => Promise<WriteResult>;
   /** Detects names and values that look like misspellings of earlier ones. */
@@ -88,22 +95,22 @@ class Import {
   readonly #warnings = new Map<string, readonly string[]>();
   #batch: { readonly line: number; readonly point: HistoryPoint }[] = [];
   #rowErrors: RowError[] = [];
-  #weight = 0;
+  #batchWeight = 0;
 
-  constructor(work: CommandRuntime, path: string, write: (points: readonly HistoryPoint[]) => Promise<WriteResult>) {
-    this.#work = work;
+  constructor(runtime: CommandRuntime, path: string, write: (points: readonly HistoryPoint[]) => Promise<WriteResult>) {
+    this.#runtime = runtime;
     this.#path = path;
     this.#write = write;
   }
 
   async read(file: OpenedFile, products: readonly ProductModel[]): Promise<void> {
-    const { terminal } = this.#work;
-    const meanings = file.columns.flatMap(({ title, role }) => {
+    const { terminal } = this.#runtime;
+    const columnDescriptions = file.columns.flatMap(({ title, role }) => {
       if (role === 'unused') return [];
       // The role is what the column is used for. Show it only if the title does not already say it.
       return role === title.replace('_', '') ? title : `${title} (${role})`.trim();
     });
-    terminal.note(escapeControls(`columns: ${meanings.join(', ')}`));
+    terminal.note(escapeControls(`columns: ${columnDescriptions.join(', ')}`));
     for (const note of file.notes) terminal.note(escapeControls(note));
     this.#prepareWarnings(file, products);
     const progress = createProgress(terminal);
@@ -113,12 +120,12 @@ class Import {
         else if ('skipped' in row) this.#note(row.line, `skipped a row of ${row.skipped}`);
         else if (row.point === undefined) this.counts.empty += 1;
         else this.#add(row.line, row.point);
-        if (this.#weight >= batchWeightMax || this.#rowErrors.length >= shownErrorsMax) await this.#send();
+        if (this.#batchWeight >= batchWeightMax || this.#rowErrors.length >= shownErrorsMax) await this.#send();
       }
-      const share = file.progressAt(rows.at(-1)?.line ?? 0);
+      const fraction = file.progressAt(rows.at(-1)?.line ?? 0);
       // A pipe has no size, so its fraction is not finite and is omitted.
       progress(
-        () => `${this.counts.readings} readings${share <= 1 ? `, ${Math.floor(share * 100)}% of the file` : ''}`,
+        () => `${this.counts.readings} readings${fraction <= 1 ? `, ${Math.floor(fraction * 100)}% of the file` : ''}`,
       );
     }
     await this.#send();
@@ -129,18 +136,18 @@ class Import {
   }
 
   #note(line: number, text: string): void {
-    this.#work.terminal.note(escapeControls(`${this.#path}:${line}: ${text}`));
+    this.#runtime.terminal.note(escapeControls(`${this.#path}:${line}: ${text}`));
   }
 
-  #add(line: number, given: HistoryPoint): void {
+  #add(line: number, parsed: HistoryPoint): void {
     try {
-      const point = checkPoint(given);
+      const point = checkPoint(parsed);
       const product = point.device.slice(0, point.device.indexOf('/'));
-      for (const warning of this.#warnings.get(product) ?? []) this.#work.terminal.note(escapeControls(warning));
+      for (const warning of this.#warnings.get(product) ?? []) this.#runtime.terminal.note(escapeControls(warning));
       this.#warnings.delete(product);
       this.#checkSpelling(line, point);
       this.#batch.push({ line, point });
-      this.#weight += weighPoint(point);
+      this.#batchWeight += weighPoint(point);
     } catch (error) {
       this.#rowErrors.push({ line, fault: withoutCode(errorText(error)) });
     }
@@ -160,7 +167,7 @@ class Import {
 
   async #send(): Promise<void> {
     const [batch, rowErrors] = [this.#batch, this.#rowErrors];
-    [this.#batch, this.#rowErrors, this.#weight] = [[], [], 0];
+    [this.#batch, this.#rowErrors, this.#batchWeight] = [[], [], 0];
     const result = batch.length === 0 ? undefined : await this.#write(batch.map(({ point }) => point));
     const refused = new Map(result?.faults.map(({ index, message }) => [index, message]));
     for (const [index, { line, point }] of batch.entries()) {

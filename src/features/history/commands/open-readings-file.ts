@@ -80,8 +80,8 @@ async function openWorkbook(bytes: Uint8Array, options: FileOptions): Promise<Op
   const { rows, exact, notes } = await readSheet(bytes, options, (all) => findHeaderOf(all) !== undefined);
   const header = findHeaderOf(rows);
   // Value columns must lose their leading zeros, or a meter reading such as 00042 would be imported as a string.
-  const isValue = header && findColumns(header, options).map(({ role }) => rolesOfValues.has(role));
-  const csv = sheetToCsv(rows, isValue);
+  const isValueColumn = header && findColumns(header, options).map(({ role }) => rolesOfValues.has(role));
+  const csv = sheetToCsv(rows, isValueColumn);
   async function* read(): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < csv.length; at += chunkBytes) yield csv.subarray(at, at + chunkBytes);
   }

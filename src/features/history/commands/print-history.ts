@@ -36,13 +36,13 @@ export function noteCompleteness(
 }
 
 /** Prints a table with one line for each period and series. */
-export function printQueryResult(work: CommandRuntime, result: HistoryAnswer, zone: string | undefined): void {
-  noteCompleteness(work, result);
+export function printQueryResult(runtime: CommandRuntime, result: HistoryAnswer, zone: string | undefined): void {
+  noteCompleteness(runtime, result);
   const [first] = result.series;
-  if (first === undefined) return work.hint('no readings match');
+  if (first === undefined) return runtime.hint('no readings match');
   const rows = [...resultToRows(result)];
-  if (work.json) {
-    for (const row of rows) work.print(row, []);
+  if (runtime.json) {
+    for (const row of rows) runtime.print(row, []);
     return;
   }
   const names = aggregateNames.filter((name) => name in first.values);
@@ -59,53 +59,53 @@ export function printQueryResult(work: CommandRuntime, result: HistoryAnswer, zo
     for (const [at, { length }] of cells.entries()) widths[at] = Math.max(widths[at] ?? 0, Math.min(length, widthMax));
   }
   for (const cells of table) {
-    work.terminal.line(escapeControls(cells.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join('  ')).trimEnd());
+    runtime.terminal.line(escapeControls(cells.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join('  ')).trimEnd());
   }
 }
 
 /** Prints one line for each point. */
 export async function printPoints(
-  work: CommandRuntime,
+  runtime: CommandRuntime,
   batches: AsyncIterable<HistoryPage<HistoryPoint>>,
   zone: string | undefined,
 ): Promise<void> {
   const formatTime = createTimeFormatter(zone);
   const toLine = ({ timeMs, device, properties }: HistoryPoint): string =>
     `${formatTime(timeMs)}  ${device}  ${toJson(properties)}`;
-  if (!(await printPages(work, batches, toLine))) work.hint('no readings match');
+  if (!(await printPages(runtime, batches, toLine))) runtime.hint('no readings match');
 }
 
 /** Prints one line for each entry of all pages. */
 export async function printEntries(
-  work: CommandRuntime,
+  runtime: CommandRuntime,
   read: (after: string) => Promise<HistoryPage<HistoryEntry>>,
   zone: string | undefined,
 ): Promise<void> {
   const formatTime = createTimeFormatter(zone);
   const toLine = ({ timeMs, device, kind, name, value }: HistoryEntry): string =>
     [formatTime(timeMs), device || '-', kind, name, toJson(value)].join('  ');
-  if (!(await printPages(work, eachPage(read), toLine))) work.hint('no entries match');
+  if (!(await printPages(runtime, eachPage(read), toLine))) runtime.hint('no entries match');
 }
 
 /** Formats the description of one history as a human-readable line. */
 export function infoToLine({ name, products, keepMs, keepSummariesMs, database }: HistoryInfo): string {
-  const more = database === undefined ? `summaries ${durationToText(keepSummariesMs)}` : `in ${database}`;
-  const retention = `readings ${durationToText(keepMs)}  ${more}`;
+  const detail = database === undefined ? `summaries ${durationToText(keepSummariesMs)}` : `in ${database}`;
+  const retention = `readings ${durationToText(keepMs)}  ${detail}`;
   return escapeControls(`${name}  ${retention}  ${products?.join(', ') ?? 'all other products'}`);
 }
 
 /** Prints the items of all pages. Returns false if there were none. */
 async function printPages<Item>(
-  work: CommandRuntime,
+  runtime: CommandRuntime,
   pages: AsyncIterable<HistoryPage<Item>>,
   toLine: (item: Item) => string,
 ): Promise<boolean> {
   let [isFirst, hasItems] = [true, false];
   for await (const page of pages) {
-    if (isFirst) noteCompleteness(work, page);
+    if (isFirst) noteCompleteness(runtime, page);
     isFirst = false;
     hasItems ||= page.items.length > 0;
-    for (const item of page.items) work.print(item, work.json ? [] : escapeControls(toLine(item)));
+    for (const item of page.items) runtime.print(item, runtime.json ? [] : escapeControls(toLine(item)));
   }
   return hasItems;
 }

@@ -37,9 +37,9 @@ export function joinChanges(changes: readonly Change[]): Changes {
   for (const change of changes) {
     if ('removed' in change) continue;
     for (const { device, timeMs, properties } of change.points) {
-      const own = rowsOf(readings, device);
+      const deviceRows = rowsOf(readings, device);
       for (const [property, value] of Object.entries(properties)) {
-        own.set(`${timeMs} ${property}`, { device, property, timeMs, value });
+        deviceRows.set(`${timeMs} ${property}`, { device, property, timeMs, value });
       }
     }
     for (const entry of change.entries) rowsOf(entries, entry.device).set(entryToKey(entry), entry);

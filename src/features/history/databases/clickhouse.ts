@@ -113,19 +113,19 @@ export class ClickHouse implements HistoryDatabase {
    */
   summarize(filter: SummaryFilter): Promise<readonly Row[]> {
     const { originMs, everyMs, needsEnds, needsIncrease, limit } = filter;
-    const counts = "type != 'text'";
+    const isNumeric = "type != 'text'";
     const columns = [
       `device, property, intDiv(ms - (${originMs}), ${everyMs}) AS period, count() AS readings, min(ms) AS first_ms, max(ms) AS last_ms`,
-      `countIf(${counts}) AS numbers, minIf(number, ${counts}) AS low, maxIf(number, ${counts}) AS high, sum(number) AS total`,
+      `countIf(${isNumeric}) AS numbers, minIf(number, ${isNumeric}) AS low, maxIf(number, ${isNumeric}) AS high, sum(number) AS total`,
     ];
     for (const cell of needsEnds ? ['type', 'number', 'text'] : []) {
       columns.push(`argMin(${cell}, ms) AS first_${cell}, argMax(${cell}, ms) AS last_${cell}`);
     }
     if (needsIncrease) {
-      const rising = `arraySort((x, at) -> at, groupArrayIf(number, ${counts}), groupArrayIf(ms, ${counts}))`;
+      const numbersByTime = `arraySort((x, at) -> at, groupArrayIf(number, ${isNumeric}), groupArrayIf(ms, ${isNumeric}))`;
       columns.push(
-        `argMinIf(number, ms, ${counts}) AS meter_first, argMaxIf(number, ms, ${counts}) AS meter_last`,
-        `arraySum((later, earlier) -> later < earlier ? later : later - earlier, arrayPopFront(${rising}), arrayPopBack(${rising})) AS increase`,
+        `argMinIf(number, ms, ${isNumeric}) AS meter_first, argMaxIf(number, ms, ${isNumeric}) AS meter_last`,
+        `arraySum((later, earlier) -> later < earlier ? later : later - earlier, arrayPopFront(${numbersByTime}), arrayPopBack(${numbersByTime})) AS increase`,
       );
     }
     const groups = `GROUP BY device, property, period LIMIT ${limit}`;
@@ -135,8 +135,8 @@ export class ClickHouse implements HistoryDatabase {
   }
 
   readReadings(filter: ReadingFilter): Promise<readonly Row[]> {
-    const rest = `WHERE ${selectReadings(filter)} ORDER BY ms LIMIT ${filter.limit}`;
-    return this.#select(`SELECT device, property, ms, type, number, text FROM ${this.#readings} FINAL ${rest}`);
+    const clauses = `WHERE ${selectReadings(filter)} ORDER BY ms LIMIT ${filter.limit}`;
+    return this.#select(`SELECT device, property, ms, type, number, text FROM ${this.#readings} FINAL ${clauses}`);
   }
 
   readEntries(filter: EntryFilter): Promise<readonly Row[]> {
@@ -144,8 +144,8 @@ export class ClickHouse implements HistoryDatabase {
     const conditions = [timeCondition(filter), oneOf('kind', kinds)];
     if (devices !== undefined) conditions.push(oneOf('device', devices));
     if (name !== undefined) conditions.push(oneOf('name', [name]));
-    const rest = `WHERE ${conditions.join(' AND ')} ORDER BY ms LIMIT ${limit}`;
-    return this.#select(`SELECT device, ms, kind, name, value FROM ${this.#entries} FINAL ${rest}`);
+    const clauses = `WHERE ${conditions.join(' AND ')} ORDER BY ms LIMIT ${limit}`;
+    return this.#select(`SELECT device, ms, kind, name, value FROM ${this.#entries} FINAL ${clauses}`);
   }
 
   close(): Promise<void> {

@@ -84,12 +84,12 @@ function createLink(database: HistoryDatabase, options: DatabaseConnectorOptions
   return {
     async send(batch) {
       const outcome = new Outcome(batch, context);
-      const all = outcome.encode(options.toChange);
-      const { free, aside } = splitChanges(all, await beginRemovals(all, link, waitMs), link, outcome);
+      const items = outcome.encode(options.toChange);
+      const { free, aside } = splitChanges(items, await beginRemovals(items, link, waitMs), link, outcome);
       const changes = aside.map(({ message, data }) => ({ device: message.key, change: data }));
       const reason = changes.length === 0 ? undefined : await held.hold(changes, waitMs);
       if (reason !== undefined) outcome.fail(aside, { kind: 'wait', reason });
-      await outcome.send(free, (some) => database.write(joinChanges(some.map(({ data }) => data))));
+      await outcome.send(free, (subset) => database.write(joinChanges(subset.map(({ data }) => data))));
       return outcome.failures();
     },
     close: () => database.close(),
@@ -112,14 +112,14 @@ async function beginRemovals(
     if (!removed.has(message.key) && !held.has(message.key)) removals.abandon(message.key);
   }
   const waiting = new Set<string>();
-  const begun: string[] = [];
+  const started: string[] = [];
   for (const device of removed) {
-    if (!held.has(device)) begun.push(device);
+    if (!held.has(device)) started.push(device);
     // The device already has a pending removal. `renew` restarts it, or returns false if that is not possible now.
     else if (!held.renew(device)) waiting.add(device);
   }
-  if (begun.length > 0) await removals.request(begun, waitMs);
-  for (const device of begun) {
+  if (started.length > 0) await removals.request(started, waitMs);
+  for (const device of started) {
     // `finish` forgets a removal that has completed. One that still blocks its device becomes pending, if `add` accepts
     // it.
     removals.finish(device);
@@ -141,27 +141,27 @@ function splitChanges(
   outcome: Outcome,
 ): Record<'free' | 'aside', Item<EventRows>[]> {
   const changes = withoutRemovedRows(items.map(({ data }) => data));
-  const sorted: Record<'free' | 'aside', Item<EventRows>[]> = { free: [], aside: [] };
-  const waiting = new Map<string, string>();
+  const groups: Record<'free' | 'aside', Item<EventRows>[]> = { free: [], aside: [] };
+  const waitReasonByKey = new Map<string, string>();
   for (const [at, item] of items.entries()) {
     const data = changes[at] ?? item.data;
     const { key } = item.message;
     const devices = devicesOf(data);
-    let reason = waiting.get(key);
+    let reason = waitReasonByKey.get(key);
     for (const device of devices) {
       // A removal may proceed unless it must wait in the queue. Rows need no further check if they can be held under
       // their own key. Once a message waits, all later ones with its key wait too, which preserves their order.
-      const passes = 'removed' in data ? !waitingRemovals.has(device) : device === key && held.canHold(device);
-      if (!passes) reason ??= held.has(device) ? heldReason : removals.findBlockReason(device);
+      const mayProceed = 'removed' in data ? !waitingRemovals.has(device) : device === key && held.canHold(device);
+      if (!mayProceed) reason ??= held.has(device) ? heldReason : removals.findBlockReason(device);
     }
     if (reason !== undefined) {
-      waiting.set(key, reason);
+      waitReasonByKey.set(key, reason);
       outcome.fail([item], { kind: 'wait', reason });
     } else if (!('removed' in data)) {
-      sorted[held.has(key) && devices.includes(key) ? 'aside' : 'free'].push({ ...item, data });
+      groups[held.has(key) && devices.includes(key) ? 'aside' : 'free'].push({ ...item, data });
     }
   }
-  return sorted;
+  return groups;
 }
 
 function startExpiry(

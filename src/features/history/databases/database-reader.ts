@@ -41,28 +41,28 @@ type SummaryIndex = Map<string, Map<string, Map<number, Summary>>>;
  */
 export class DatabaseReader {
   readonly #runStatement: RunStatement;
-  readonly #countsMeters: boolean;
+  readonly #supportsIncrease: boolean;
   readonly #removed: ReadonlySet<string>;
   /** Number of raw readings that this query has needed so far. */
-  #readings = 0;
+  #rawReadingCount = 0;
   /**
    * Counts the raw readings that the rest of the query needs, and throws if they exceed the limit. Runs once, before
    * the first raw reading is fetched.
    */
-  #checkAhead: (() => Promise<void>) | undefined;
+  #checkRemainingReadings: (() => Promise<void>) | undefined;
 
   /**
-   * `countsMeters` is true if the database can compute the aggregate `increase`. Devices in `removed` are omitted from
+   * `supportsIncrease` is true if the database can compute the aggregate `increase`. Devices in `removed` are omitted from
    * all results.
    */
   constructor(
     runStatement: RunStatement,
-    countsMeters: boolean,
+    supportsIncrease: boolean,
     cancel: CancelToken,
     removed: ReadonlySet<string> = new Set(),
   ) {
     this.#removed = removed;
-    this.#countsMeters = countsMeters;
+    this.#supportsIncrease = supportsIncrease;
     this.#runStatement = (statement) =>
       cancel.cancelled
         ? Promise.reject(new ClusterError('cancelled', 'the caller waits no longer'))
@@ -81,25 +81,25 @@ export class DatabaseReader {
     yield this.#withoutRemoved([...names]).toSorted();
   }
 
-  async *summarize(given: StoreQuery): AsyncIterable<readonly DeviceSummaries[]> {
-    const query = { ...given, devices: this.#withoutRemoved(given.devices) };
+  async *summarize(requested: StoreQuery): AsyncIterable<readonly DeviceSummaries[]> {
+    const query = { ...requested, devices: this.#withoutRemoved(requested.devices) };
     const { groupsAtOnce, devicesAtOnce } = databaseLimits;
     // `startsMs` has the start of each period. An empty list of properties selects nothing.
     const stretches = query.properties?.length === 0 ? [] : toStretches(query, groupsAtOnce);
-    const step = Math.max(1, Math.min(devicesAtOnce, Math.floor(groupsAtOnce / query.startsMs.length)));
+    const devicesPerBatch = Math.max(1, Math.min(devicesAtOnce, Math.floor(groupsAtOnce / query.startsMs.length)));
     let at = 0;
     // A query of a single statement needs no extra count, because that statement's result has it.
-    if (stretches.length > 1 || query.devices.length > step) {
+    if (stretches.length > 1 || query.devices.length > devicesPerBatch) {
       // If all numbers are fetched raw, the limit on readings also keeps the counting statements short, so they can
       // cover more devices.
-      const countStep = this.#needsAllNumbersRaw(query) ? devicesAtOnce : step;
-      this.#checkAhead = () =>
+      const countStep = this.#needsAllNumbersRaw(query) ? devicesAtOnce : devicesPerBatch;
+      this.#checkRemainingReadings = () =>
         this.#checkReadings({ ...query, devices: query.devices.slice(at) }, stretches, countStep);
     }
-    for (; at < query.devices.length; at += step) {
+    for (; at < query.devices.length; at += devicesPerBatch) {
       const found: SummaryIndex = new Map();
       for (const stretch of stretches) {
-        await this.#summarize({ ...query, devices: query.devices.slice(at, at + step) }, stretch, found);
+        await this.#summarize({ ...query, devices: query.devices.slice(at, at + devicesPerBatch) }, stretch, found);
       }
       for (const [device, properties] of found) {
         yield Array.from(properties, ([property, byPeriod]) => {
@@ -170,7 +170,7 @@ export class DatabaseReader {
   }
 
   #needsAllNumbersRaw({ aggregates }: StoreQuery): boolean {
-    return !this.#countsMeters && aggregates.includes('increase');
+    return !this.#supportsIncrease && aggregates.includes('increase');
   }
 
   /** Whether the database's summary can be used as it is. `numbers` is the row's count of numeric readings. */
@@ -216,13 +216,13 @@ export class DatabaseReader {
     }
     for (const row of rows) {
       const [device, property] = [readText(row['device']), readText(row['property'])];
-      if (inexact.get(device)?.has(property) === true) this.#readings += readNumber(row['readings']);
+      if (inexact.get(device)?.has(property) === true) this.#rawReadingCount += readNumber(row['readings']);
       else periodsOf(found, device, property).set(stretch.first + readNumber(row['period']), rowToSummary(row));
     }
-    if (this.#readings > databaseLimits.readingsMax) throw tooManyReadings();
+    if (this.#rawReadingCount > databaseLimits.readingsMax) throw tooManyReadings();
     if (inexact.size === 0) return;
-    await this.#checkAhead?.();
-    this.#checkAhead = undefined;
+    await this.#checkRemainingReadings?.();
+    this.#checkRemainingReadings = undefined;
     for (const [device, properties] of inexact) await this.#summarizeRaw(device, properties, stretch, found);
   }
 
@@ -243,11 +243,16 @@ export class DatabaseReader {
     }
     const middleMs = stretch.originMs + count * stretch.everyMs;
     await this.#summarize(query, { ...stretch, count, toMs: middleMs }, found);
-    const held = [...found.values()].flatMap((properties) => Array.from(properties.values()));
+    const collected = [...found.values()].flatMap((properties) => Array.from(properties.values()));
     // Throws `too-large` before the collected summaries can fill the heap.
-    checkResultCost({ periods: held.reduce((sum, { size }) => sum + size, 0), series: 1, aggregates: 1 });
-    const rest = { first: stretch.first + count, count: stretch.count - count, originMs: middleMs, fromMs: middleMs };
-    return this.#summarize(query, { ...stretch, ...rest }, found);
+    checkResultCost({ periods: collected.reduce((sum, { size }) => sum + size, 0), series: 1, aggregates: 1 });
+    const secondHalf = {
+      first: stretch.first + count,
+      count: stretch.count - count,
+      originMs: middleMs,
+      fromMs: middleMs,
+    };
+    return this.#summarize(query, { ...stretch, ...secondHalf }, found);
   }
 
   /** Summarizes the given properties of a device from their raw readings. */

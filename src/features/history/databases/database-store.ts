@@ -79,38 +79,42 @@ export class DatabaseStore implements HistoryStore {
   listDevices(
     product: string | undefined,
     cancel: CancelToken,
-    promised?: StoreCompleteness,
+    completeness?: StoreCompleteness,
   ): AsyncIterable<readonly string[]> {
-    return this.#read(cancel, promised).listDevices(product === undefined ? '' : refToName({ product, id: '' }));
+    return this.#createReader(cancel, completeness).listDevices(
+      product === undefined ? '' : refToName({ product, id: '' }),
+    );
   }
 
   summarize(
     query: StoreQuery,
     cancel: CancelToken,
-    promised?: StoreCompleteness,
+    completeness?: StoreCompleteness,
   ): AsyncIterable<readonly DeviceSummaries[]> {
-    return this.#read(cancel, promised).summarize(this.#clip(query));
+    return this.#createReader(cancel, completeness).summarize(this.#clipToRetention(query));
   }
 
   readPoints(
     selection: StoreSelection,
     cancel: CancelToken,
-    promised?: StoreCompleteness,
+    completeness?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryPoint[]> {
-    return this.#read(cancel, promised).readPoints(this.#clip(selection));
+    return this.#createReader(cancel, completeness).readPoints(this.#clipToRetention(selection));
   }
 
   readEntries(
     query: StoreEntryQuery,
     cancel: CancelToken,
-    promised?: StoreCompleteness,
+    completeness?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryEntry[]> {
-    return this.#read(cancel, promised).readEntries(this.#clip(query));
+    return this.#createReader(cancel, completeness).readEntries(this.#clipToRetention(query));
   }
 
   async write(points: readonly HistoryPoint[]): Promise<void> {
     // Each message has a single device, so that only the removal of that device can block it.
-    const messages = [...groupBy(points, ({ device }) => device).values()].flatMap((own) => cutIntoMessages(own));
+    const messages = [...groupBy(points, ({ device }) => device).values()].flatMap((devicePoints) =>
+      cutIntoMessages(devicePoints),
+    );
     await Promise.all(messages.map((message) => this.#parts.bridge.send(writeTopic, message)));
   }
 
@@ -138,9 +142,9 @@ export class DatabaseStore implements HistoryStore {
       throw new ClusterError('unavailable', `the database refuses rows of ${target}: ${refusal.reason}`);
     };
     const range = { devices: [device], fromMs: 0, toMs: readingLimits.timeMsMax };
-    // Read without `#clip`. For a grace period after the retention was shortened, older rows are hidden but still
+    // Read without `#clipToRetention`. For a grace period after the retention was shortened, older rows are hidden but still
     // stored. They must be copied too, because the removal deletes them.
-    const reader = this.#read(cancel, undefined);
+    const reader = this.#createReader(cancel, undefined);
     for await (const points of reader.readPoints({ ...range, properties: undefined })) {
       await write({ points: rename(points), entries: [] });
     }
@@ -166,21 +170,21 @@ export class DatabaseStore implements HistoryStore {
    * Limits a range to the retention period. Databases delete expired rows at different times, so queries never return
    * them.
    */
-  #clip<Range extends Pick<StoreRange, 'fromMs' | 'toMs'>>(range: Range): Range {
+  #clipToRetention<Range extends Pick<StoreRange, 'fromMs' | 'toMs'>>(range: Range): Range {
     const { clock, keepMs } = this.#parts;
     const fromMs = Math.ceil(Math.max(0, range.fromMs, majorityMs(clock) - keepMs));
     return { ...range, fromMs, toMs: Math.ceil(Math.min(range.toMs, readingLimits.timeMsMax)) };
   }
 
   /**
-   * `promised` is the result of `catchUp` for this query. The reader omits the devices that it lists as being removed.
+   * `completeness` is the result of `catchUp` for this query. The reader omits the devices that it lists as being removed.
    */
-  #read(cancel: CancelToken, promised: StoreCompleteness | undefined): DatabaseReader {
+  #createReader(cancel: CancelToken, completeness: StoreCompleteness | undefined): DatabaseReader {
     return new DatabaseReader(
       this.#runStatement,
       this.#parts.database.countsMeters,
       cancel,
-      new Set(promised?.removed),
+      new Set(completeness?.removed),
     );
   }
 

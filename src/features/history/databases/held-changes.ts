@@ -23,7 +23,7 @@ const batchBytes = 1_048_576;
 export class HeldChanges {
   readonly #streams: NodeStreams;
   readonly #name: string;
-  #defined: EventStream | undefined;
+  #stream: EventStream | undefined;
 
   constructor(streams: NodeStreams, history: string) {
     this.#streams = streams;
@@ -36,23 +36,23 @@ export class HeldChanges {
 
   /** Resolves with the sequence number of each change. */
   async append(changes: readonly HeldChange[], queue: StreamDefinition): Promise<readonly number[]> {
-    if (this.#defined === undefined || !this.exists) {
+    if (this.#stream === undefined || !this.exists) {
       const retention = { ...queue.retention, untilAcknowledged: true };
       await setStream(this.#streams, this.#name, { ...queue, retention });
-      this.#defined = await this.#open();
+      this.#stream = await this.#open();
     }
-    const stream = this.#defined;
+    const stream = this.#stream;
     const appends = changes.map(({ device, change }) => stream.append(change, { topic: heldTopic, key: device }));
     return (await Promise.all(appends)).map(({ sequence }) => sequence);
   }
 
   /**
    * Reads held changes in batches, up to the current end of the stream. `starts` maps each device to the sequence
-   * number at which to begin. `reached` is an output: it gets the sequence number after the last change of each device.
+   * number at which to begin. `endPositions` is an output: it gets the sequence number after the last change of each device.
    */
   async *read(
     starts: ReadonlyMap<string, number>,
-    reached: Map<string, number>,
+    endPositions: Map<string, number>,
     onGap: (gap: StreamGap) => void,
   ): AsyncGenerator<readonly EventRows[]> {
     if (starts.size === 0 || (await this.findInfo()) === undefined) return;
@@ -61,7 +61,7 @@ export class HeldChanges {
     let bytes = 0;
     for await (const { key = '', sequence, value } of (await this.#open()).read({ from, untilNow: true, onGap })) {
       if (sequence < (starts.get(key) ?? Infinity)) continue;
-      reached.set(key, sequence + 1);
+      endPositions.set(key, sequence + 1);
       batch.push(readHeld(value));
       bytes += toHeapBytes(value);
       if (bytes < batchBytes) continue;

@@ -29,7 +29,7 @@ export interface HoldingParts {
 }
 
 const pollIntervalMs = 2000;
-const fullCause = 'is full, and has dropped its oldest reports';
+const streamFullMessage = 'is full, and has dropped its oldest reports';
 
 /**
  * Keeps a slow removal of a device from blocking the other devices of a history in an external database. All changes
@@ -64,7 +64,7 @@ export class HeldDevices {
   /** The latest append to the stream of held changes. Never rejects. */
   #appending: Promise<unknown> = Promise.resolve();
   /** True while a poll writes or trims. Polls that start meanwhile only keep the removals going. */
-  #isRunning = false;
+  #isPolling = false;
   /** True if the stream may contain changes that are no longer needed. */
   #isTrimDue = true;
   /**
@@ -154,18 +154,18 @@ export class HeldDevices {
   }
 
   async #poll(): Promise<void> {
-    const ended = this.#requestRemovals();
-    if (this.#isRunning) return;
-    this.#isRunning = true;
-    this.#writing = new Set(ended);
+    const deletedDevices = this.#requestRemovals();
+    if (this.#isPolling) return;
+    this.#isPolling = true;
+    this.#writing = new Set(deletedDevices);
     await this.#reportLosses().catch((error: unknown) =>
       this.#warn('a history cannot reach the reports that wait for a removal', error),
     );
     try {
-      if (ended.length > 0) await this.#release(ended);
+      if (deletedDevices.length > 0) await this.#release(deletedDevices);
       this.#writeError = undefined;
     } catch (error) {
-      this.#writeError = `it cannot write the later reports of ${ended[0]}: ${this.#parts.describe(error)}`;
+      this.#writeError = `it cannot write the later reports of ${deletedDevices[0]}: ${this.#parts.describe(error)}`;
       this.#warn('a history cannot write the reports that have waited for a removal, and retries', error);
     }
     this.#writing = new Set();
@@ -175,7 +175,7 @@ export class HeldDevices {
         this.#warn('a history cannot free the space of the reports that have waited for a removal', error),
       );
     }
-    this.#isRunning = false;
+    this.#isPolling = false;
   }
 
   /**
@@ -186,24 +186,24 @@ export class HeldDevices {
     const { pending, held, onLoss } = this.#parts;
     const listBefore = (first: number): [string, PendingRemoval][] =>
       [...pending.all].filter(([, { from }]) => from > 0 && from < first);
-    const holding = listBefore(Infinity).map(([device]) => device);
-    if (holding.length === 0) {
+    const devicesWithHeldChanges = listBefore(Infinity).map(([device]) => device);
+    if (devicesWithHeldChanges.length === 0) {
       this.#streamId = undefined;
       return;
     }
     const { id = '', first = 0 } = (await held.findInfo()) ?? {};
     this.#checkOpen();
-    const known = this.#streamId;
+    const previousId = this.#streamId;
     this.#streamId = id;
     // Report once that the stream was removed, or was replaced by one with a different id.
-    if (known !== '' && (id === '' || id !== (known ?? id))) onLoss('was removed', holding);
-    const behind = listBefore(first);
-    if (behind.length === 0) return;
-    pending.owner.countLost(first - Math.min(...behind.map(([, { from }]) => from)));
-    for (const [, removal] of behind) removal.from = first;
+    if (previousId !== '' && (id === '' || id !== (previousId ?? id))) onLoss('was removed', devicesWithHeldChanges);
+    const truncated = listBefore(first);
+    if (truncated.length === 0) return;
+    pending.owner.countLost(first - Math.min(...truncated.map(([, { from }]) => from)));
+    for (const [, removal] of truncated) removal.from = first;
     onLoss(
-      fullCause,
-      behind.map(([device]) => device),
+      streamFullMessage,
+      truncated.map(([device]) => device),
     );
   }
 
@@ -211,17 +211,17 @@ export class HeldDevices {
   #requestRemovals(): string[] {
     const removals = this.#removals;
     const requested: string[] = [];
-    const ended: string[] = [];
+    const deletedDevices: string[] = [];
     // `isSkipped` marks a removal that was abandoned. It has ended as soon as no statement for it is running.
     for (const [device, { isSkipped }] of this.#parts.pending.all) {
       if (this.#writing.has(device)) continue;
       if (isSkipped) removals.abandon(device);
       const hasEnded = isSkipped ? removals.findBlockReason(device) === undefined : removals.isDone(device);
-      if (hasEnded) ended.push(device);
+      if (hasEnded) deletedDevices.push(device);
       else if (!isSkipped) requested.push(device);
     }
     if (requested.length > 0) void removals.request(requested, 0);
-    return ended;
+    return deletedDevices;
   }
 
   /** Writes the held changes of devices whose deletion has ended, and drops their pending removals. */
@@ -250,7 +250,7 @@ export class HeldDevices {
       if (from > 0) starts.set(device, from);
     }
     const onGap = ({ reason }: StreamGap): void =>
-      onLoss(reason === 'removed' ? fullCause : `has a gap (${reason})`, [...starts.keys()]);
+      onLoss(reason === 'removed' ? streamFullMessage : `has a gap (${reason})`, [...starts.keys()]);
     for await (const changes of held.read(starts, positions, onGap)) await this.#write(changes);
   }
 

@@ -70,8 +70,8 @@ export class HttpDatabase {
     const { ports, parameter } = this.#dialect;
     const server = await openServer();
     const { tls, username, password } = server;
-    const [, root = '', database = '', given] = /^([^?]*)\/([^/?]+)\/?(?:\?(.*))?$/s.exec(server.path) ?? [];
-    const query = new URLSearchParams(given);
+    const [, proxyPrefix = '', database = '', urlQuery] = /^([^?]*)\/([^/?]+)\/?(?:\?(.*))?$/s.exec(server.path) ?? [];
+    const query = new URLSearchParams(urlQuery);
     for (const [name, value] of Object.entries(parameters)) query.set(name, value);
     query.set(parameter, decodeURIComponent(database));
     const basic = `Basic ${bytesToBase64(textToBytes(`${username}:${password ?? ''}`))}`;
@@ -81,7 +81,7 @@ export class HttpDatabase {
       ...firstHost(server, ports[tls === undefined ? 0 : 1]),
       tls,
       method: 'POST',
-      path: `${root}${path}?${query.toString()}`,
+      path: `${proxyPrefix}${path}?${query.toString()}`,
       headers: { 'user-agent': 'scalebus', 'content-type': contentType, ...(authorization && { authorization }) },
       body,
       signal: abort.signal,

@@ -111,22 +111,22 @@ export class InfluxDb implements HistoryDatabase {
     const cells = needsEnds ? ['type', 'number', 'text'] : [];
     const ends = cells.map((cell) => `first("${cell}") AS first_${cell}, last("${cell}") AS last_${cell}`);
     const counts = 'count(ms) AS readings, min(ms) AS first_ms, max(ms) AS last_ms';
-    const all = await select([counts, 'min(number) AS low, max(number) AS high', ...ends], '');
+    const allRows = await select([counts, 'min(number) AS low, max(number) AS high', ...ends], '');
     // Count and sum come from one statement, so that the mean is right while reports arrive. Huge numbers are excluded,
     // because the server fails on an infinite sum, which JSON cannot represent.
-    const small = await select(
+    const summable = await select(
       ['count(number) AS numbers, min(number) AS low, max(number) AS high, sum(number) AS total'],
       ` AND "type" != 'text' AND number < 10000000000000000.0 AND number > -10000000000000000.0`,
     );
-    const byKey = new Map(small.map((row) => [keyOf(row), row]));
+    const byKey = new Map(summable.map((row) => [keyOf(row), row]));
     const join = (row: Row): Row => {
       const period = Math.floor((readNumber(row['time']) - originMs) / everyMs);
       // `numbers: 1` makes `isExactRow` check the minimum and maximum. An inexact row keeps it, so that the caller
       // aggregates the raw readings instead.
-      const rough = { ...row, period, numbers: 1 };
-      return isExactRow(rough) ? { ...rough, numbers: 0, ...byKey.get(keyOf(row)) } : rough;
+      const unsummed = { ...row, period, numbers: 1 };
+      return isExactRow(unsummed) ? { ...unsummed, numbers: 0, ...byKey.get(keyOf(row)) } : unsummed;
     };
-    return all.slice(0, limit).map((row) => join(row));
+    return allRows.slice(0, limit).map((row) => join(row));
   }
 
   readReadings(filter: ReadingFilter): Promise<readonly Row[]> {

@@ -34,8 +34,8 @@ export async function loadPostgresql(): Promise<OpenDatabase> {
         const client = await connect(login, handle, () => handle.destroy(), { password: () => login.password });
         return {
           run: async (text, values) => {
-            const first = text.startsWith(removalStart) ? settings + lockLimit(timeoutMs) : settings;
-            return (await client.query({ text, values: [...values] }, first)).rows;
+            const preamble = text.startsWith(removalStart) ? settings + lockTimeoutSql(timeoutMs) : settings;
+            return (await client.query({ text, values: [...values] }, preamble)).rows;
           },
           end: () => client.end(),
         };
@@ -46,7 +46,7 @@ export async function loadPostgresql(): Promise<OpenDatabase> {
 }
 
 /** SQL expression for the column `time` in milliseconds since the epoch. */
-const ms = 'round(extract(epoch FROM time) * 1000)::float8';
+const timeMsSql = 'round(extract(epoch FROM time) * 1000)::float8';
 const decompressedMax = 'timescaledb.max_tuples_decompressed_per_dml_transaction';
 /** Settings that are sent before each of our statements. */
 const settings = [
@@ -62,7 +62,7 @@ const removalStart = 'DELETE ';
  * Sets the lock timeout of a removal. Few removals run concurrently, so one whose rows are locked must fail quickly and
  * free its slot. Deleting fewer rows would not help it.
  */
-const lockLimit = (timeoutMs: number): string =>
+const lockTimeoutSql = (timeoutMs: number): string =>
   `SET LOCAL lock_timeout = ${Math.ceil(Math.min(1000, timeoutMs / 8))};`;
 /** Initial and maximum number of rows that one statement deletes. */
 const stepRows = { first: 1000, most: 50_000 };
@@ -71,7 +71,7 @@ const rowErrorStates = /^(?:2[23]...|54000)$/;
 
 /**
  * Stores a history in two tables of PostgreSQL or TimescaleDB. Writes are upserts, so they can be repeated. Removals
- * and expiry delete in steps, whose size adapts so that each statement meets its deadline (see `#throttle`).
+ * and expiry delete in steps, whose size adapts so that each statement meets its deadline (see `#runAdaptiveStep`).
  * Hypertables expire by dropping chunks instead.
  */
 class Postgresql implements HistoryDatabase {
@@ -153,11 +153,11 @@ class Postgresql implements HistoryDatabase {
         continue;
       }
       const step = async (rows: number): Promise<boolean> => {
-        const old = `SELECT ctid FROM ${table} WHERE time < $1 LIMIT ${rows}`;
-        const sql = `WITH gone AS (DELETE FROM ${table} WHERE time < $1 AND ctid = ANY (ARRAY(${old})) RETURNING 1) SELECT count(*) FROM gone`;
+        const expiredRows = `SELECT ctid FROM ${table} WHERE time < $1 LIMIT ${rows}`;
+        const sql = `WITH gone AS (DELETE FROM ${table} WHERE time < $1 AND ctid = ANY (ARRAY(${expiredRows})) RETURNING 1) SELECT count(*) FROM gone`;
         return readNumber((await this.#run(sql, before))[0]?.['count']) < rows;
       };
-      for (let isDone = false; !isDone;) isDone = await this.#throttle(step);
+      for (let isDone = false; !isDone;) isDone = await this.#runAdaptiveStep(step);
     }
   }
 
@@ -208,12 +208,12 @@ class Postgresql implements HistoryDatabase {
     }
     const groups = `SELECT device, property, period, ${columns.join()} FROM (${rows}) selected GROUP BY 1, 2, 3 LIMIT ${limit}`;
     const joins = lookups.map(
-      ([end, found]) =>
-        `LEFT JOIN LATERAL (SELECT ${found} FROM ${this.#readings} WHERE device = g.device AND time = g.${end}_time AND property = g.property LIMIT 1) at_${end} ON true`,
+      ([end, lookupColumns]) =>
+        `LEFT JOIN LATERAL (SELECT ${lookupColumns} FROM ${this.#readings} WHERE device = g.device AND time = g.${end}_time AND property = g.property LIMIT 1) at_${end} ON true`,
     );
     const resultColumns = [
       `device, property, period, readings, numbers, low, high, total${needsIncrease ? ', increase' : ''}`,
-      ...['first', 'last'].map((end) => `${ms.replace('time', `${end}_time`)} AS ${end}_ms`),
+      ...['first', 'last'].map((end) => `${timeMsSql.replace('time', `${end}_time`)} AS ${end}_ms`),
       ...lookups.map(([end]) => `at_${end}.*`),
     ];
     return this.#run(`SELECT ${resultColumns.join()} FROM (${groups}) g ${joins.join(' ')}`, ...values);
@@ -221,7 +221,7 @@ class Postgresql implements HistoryDatabase {
 
   readReadings(filter: ReadingFilter): Promise<readonly Row[]> {
     const { where, values } = selectReadings(filter);
-    const columns = `device, property, ${ms} AS ms, type, number, text`;
+    const columns = `device, property, ${timeMsSql} AS ms, type, number, text`;
     return this.#run(
       `SELECT ${columns} FROM ${this.#readings} WHERE ${where} ORDER BY time LIMIT ${filter.limit}`,
       ...values,
@@ -233,7 +233,7 @@ class Postgresql implements HistoryDatabase {
     const conditions = new Conditions(filter).oneOf('kind', kinds);
     if (devices !== undefined) conditions.oneOf('device', devices);
     if (name !== undefined) conditions.oneOf('name', [name]);
-    const sql = `SELECT device, ${ms} AS ms, kind, name, value FROM ${this.#entries} WHERE ${conditions.where} ORDER BY time LIMIT ${limit}`;
+    const sql = `SELECT device, ${timeMsSql} AS ms, kind, name, value FROM ${this.#entries} WHERE ${conditions.where} ORDER BY time LIMIT ${limit}`;
     return this.#run(sql, ...conditions.values);
   }
 
@@ -263,14 +263,14 @@ class Postgresql implements HistoryDatabase {
    * Deletes the oldest matching rows. Resolves with true if none are left. A step is bounded by a timestamp, because
    * compressed rows in TimescaleDB have no `ctid`.
    */
-  #removeStep(table: string, { where, values: given }: Pick<Conditions, 'where' | 'values'>): Promise<boolean> {
-    return this.#throttle(async (rows) => {
+  #removeStep(table: string, { where, values: filterValues }: Pick<Conditions, 'where' | 'values'>): Promise<boolean> {
+    return this.#runAdaptiveStep(async (rows) => {
       const nth = `SELECT time FROM ${table} WHERE ${where} ORDER BY time OFFSET ${rows - 1} LIMIT 1`;
-      const [last] = await this.#run(`SELECT to_json(time) #>> '{}' AS time FROM (${nth}) nth`, ...given);
-      const values = [...given, last === undefined ? 'infinity' : readText(last['time'])];
-      const old = `FROM ${table} WHERE ${where} AND time <= $${values.length}`;
-      await this.#run(removalStart + old, ...values);
-      if ((await this.#run(`SELECT 1 ${old} LIMIT 1`, ...values)).length === 0) return last === undefined;
+      const [last] = await this.#run(`SELECT to_json(time) #>> '{}' AS time FROM (${nth}) nth`, ...filterValues);
+      const values = [...filterValues, last === undefined ? 'infinity' : readText(last['time'])];
+      const rowsOfStep = `FROM ${table} WHERE ${where} AND time <= $${values.length}`;
+      await this.#run(removalStart + rowsOfStep, ...values);
+      if ((await this.#run(`SELECT 1 ${rowsOfStep} LIMIT 1`, ...values)).length === 0) return last === undefined;
       throw new ClusterError('unavailable', `DELETE has left rows in ${table}: check its triggers and policies`);
     });
   }
@@ -279,7 +279,7 @@ class Postgresql implements HistoryDatabase {
    * Runs a delete step, which resolves with whether it was the last one, and adapts the step size. A step that times
    * out is rolled back, so the next one gets fewer rows.
    */
-  async #throttle(step: (rows: number) => Promise<boolean>): Promise<boolean> {
+  async #runAdaptiveStep(step: (rows: number) => Promise<boolean>): Promise<boolean> {
     const [rows, beganMs] = [this.#stepRows, this.#clock.now()];
     try {
       const isLast = await step(rows);
@@ -301,10 +301,10 @@ class Postgresql implements HistoryDatabase {
         property: escapeText(property),
         ...valueToCells(value),
       }));
-      const given =
+      const recordset =
         'json_to_recordset($1) AS given(device text, time timestamptz, property text, type text, number float8, text text)';
       const replace = 'DO UPDATE SET type = EXCLUDED.type, number = EXCLUDED.number, text = EXCLUDED.text';
-      const insert = `INSERT INTO ${this.#readings} (device, time, property, type, number, text) SELECT * FROM ${given}`;
+      const insert = `INSERT INTO ${this.#readings} (device, time, property, type, number, text) SELECT * FROM ${recordset}`;
       await this.#run(`${insert} ON CONFLICT (device, time, property) ${replace}`, JSON.stringify(rows));
     }
     if (entries.length > 0) {
@@ -313,9 +313,9 @@ class Postgresql implements HistoryDatabase {
         const strings = { device: escapeText(device), name: escapeText(name), value: escapeText(json) };
         return { time: timeToText(timeMs), kind, digest: digestOf(json), ...strings };
       });
-      const given =
+      const recordset =
         'json_to_recordset($1) AS given(time timestamptz, device text, kind text, name text, digest bigint, value text)';
-      const insert = `INSERT INTO ${this.#entries} (time, device, kind, name, digest, value) SELECT * FROM ${given}`;
+      const insert = `INSERT INTO ${this.#entries} (time, device, kind, name, digest, value) SELECT * FROM ${recordset}`;
       await this.#run(`${insert} ON CONFLICT DO NOTHING`, JSON.stringify(rows));
     }
   }

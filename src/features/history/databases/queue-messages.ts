@@ -36,14 +36,14 @@ export const heldTopic = '/scalebus/history/held';
 const topicsMax = 100_000;
 
 /** Reads a value on `collectedTopic`. Throws `invalid-value`. */
-export function readCollected(given: unknown): RecordedEvent {
-  const [topic, value, timeMs] = ['topic', 'value', 'timeMs'].map((name) => readField(given, name));
+export function readCollected(message: unknown): RecordedEvent {
+  const [topic, value, timeMs] = ['topic', 'value', 'timeMs'].map((name) => readField(message, name));
   return typeof topic === 'string' && typeof timeMs === 'number' ? { topic, value, timeMs } : throwInvalid();
 }
 
 /** Reads a value on `heldTopic`. Throws `invalid-value`. */
-export function readHeld(given: unknown): EventRows {
-  const [points, entries] = ['points', 'entries'].map((name) => readField(given, name));
+export function readHeld(message: unknown): EventRows {
+  const [points, entries] = ['points', 'entries'].map((name) => readField(message, name));
   if (!Array.isArray(points) || !Array.isArray(entries)) return throwInvalid();
   return { points: points.map((point) => readPoint(point)), entries: entries.map((entry) => readEntry(entry)) };
 }
@@ -64,7 +64,7 @@ export function findSentChange(topic: string, value: unknown): Change | undefine
  * device, and for points of several devices, which only earlier releases send.
  */
 export function createKeyReader(): (event: { readonly topic: string; readonly value: unknown }) => string {
-  const known = new BoundedMap<string, string>(topicsMax);
+  const keyByTopic = new BoundedMap<string, string>(topicsMax);
   return ({ topic, value }) => {
     if (topic === removeTopic) return findName(value) ?? '';
     if (topic === writeTopic || topic === heldTopic) {
@@ -73,10 +73,10 @@ export function createKeyReader(): (event: { readonly topic: string; readonly va
       const [device] = devices;
       return devices.size === 1 && typeof device === 'string' ? device : '';
     }
-    const own = topic === collectedTopic ? readField(value, 'topic') : topic;
-    if (typeof own !== 'string') return '';
-    const key = known.get(own) ?? findMeaning(own, undefined)?.device ?? '';
-    known.set(own, key);
+    const eventTopic = topic === collectedTopic ? readField(value, 'topic') : topic;
+    if (typeof eventTopic !== 'string') return '';
+    const key = keyByTopic.get(eventTopic) ?? findMeaning(eventTopic, undefined)?.device ?? '';
+    keyByTopic.set(eventTopic, key);
     return key;
   };
 }
@@ -102,9 +102,9 @@ function readEntry(entry: unknown): HistoryEntry {
 }
 
 function readValue(value: unknown): HistoryValue {
-  const isSingle =
+  const isScalar =
     typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean' || typeof value === 'bigint';
-  return (isSingle ? findStorable(value) : undefined) ?? throwInvalid();
+  return (isScalar ? findStorable(value) : undefined) ?? throwInvalid();
 }
 
 function throwInvalid(): never {

@@ -45,10 +45,10 @@ export class Removals {
   readonly #describe: (error: unknown) => string;
   readonly #log: LimitedLog;
   /** Removals by device, in round-robin order: the one that has waited longest for a step is first. */
-  readonly #all = new Map<string, Removal>();
+  readonly #removalsByDevice = new Map<string, Removal>();
   readonly #stepListeners = new Listeners<void>();
   /** Number of running steps. */
-  #steps = 0;
+  #runningSteps = 0;
 
   constructor(
     database: Pick<HistoryDatabase, 'remove' | 'devicesPerRemovalMax'>,
@@ -63,7 +63,7 @@ export class Removals {
 
   /** Describes a removal whose last step failed. One that is merely slow is not an error. */
   findError(): string | undefined {
-    for (const device of this.#all.keys()) {
+    for (const device of this.#removalsByDevice.keys()) {
       const errorMessage = this.#find(device)?.fault;
       if (errorMessage !== undefined) return `it cannot remove ${device}: ${errorMessage}`;
     }
@@ -74,20 +74,20 @@ export class Removals {
   async request(devices: readonly string[], waitMs: number): Promise<void> {
     const { clock } = this.#context;
     const nowMs = clock.now();
-    const begun: Removal[] = [];
+    const started: Removal[] = [];
     for (const device of devices) {
-      const known = this.#find(device);
+      const existing = this.#find(device);
       const times = { beganMs: nowMs, askedMs: nowMs, dueMs: nowMs };
-      const removal = known ?? { ...times, stage: 'waiting', failures: 0, fault: undefined, isLogged: false };
+      const removal = existing ?? { ...times, stage: 'waiting', failures: 0, fault: undefined, isLogged: false };
       removal.askedMs = nowMs;
-      this.#all.set(device, removal);
-      if (known === undefined) begun.push(removal);
+      this.#removalsByDevice.set(device, removal);
+      if (existing === undefined) started.push(removal);
       if (removal.isLogged || removal.stage === 'done' || nowMs - removal.beganMs < slowMs) continue;
       removal.isLogged = true;
       this.#log.warn('the removal of a device from a history takes long; its later reports wait', { device });
     }
-    this.#run();
-    const hasEnded = (): boolean => begun.every(({ stage, failures }) => stage === 'done' || failures > 0);
+    this.#startDueSteps();
+    const hasEnded = (): boolean => started.every(({ stage, failures }) => stage === 'done' || failures > 0);
     await waitUntil(clock, waitMs, hasEnded, (listener) => this.#stepListeners.add(listener));
   }
 
@@ -102,12 +102,12 @@ export class Removals {
   }
 
   isDone(device: string): boolean {
-    return this.#all.get(device)?.stage === 'done';
+    return this.#removalsByDevice.get(device)?.stage === 'done';
   }
 
   /** Drops a removal if its rows are deleted. */
   finish(device: string): void {
-    if (this.isDone(device)) this.#all.delete(device);
+    if (this.isDone(device)) this.#removalsByDevice.delete(device);
   }
 
   /**
@@ -115,22 +115,22 @@ export class Removals {
    * starts.
    */
   abandon(device: string): void {
-    const removal = this.#all.get(device);
+    const removal = this.#removalsByDevice.get(device);
     if (removal?.stage === 'running') removal.askedMs = -Infinity;
-    else this.#all.delete(device);
+    else this.#removalsByDevice.delete(device);
   }
 
   /** Returns the removal of a device, but drops it if it is no longer being requested. */
   #find(device: string): Removal | undefined {
-    const removal = this.#all.get(device);
+    const removal = this.#removalsByDevice.get(device);
     if (removal === undefined || removal.stage === 'running') return removal;
     if (this.#context.clock.now() - removal.askedMs <= unrequestedMsMax) return removal;
-    this.#all.delete(device);
+    this.#removalsByDevice.delete(device);
     return undefined;
   }
 
-  #run(): void {
-    while (this.#steps < concurrentStepsMax && !this.#context.cancel.cancelled) {
+  #startDueSteps(): void {
+    while (this.#runningSteps < concurrentStepsMax && !this.#context.cancel.cancelled) {
       const group = this.#takeDue();
       if (group.size === 0) return;
       void this.#step(group);
@@ -140,7 +140,7 @@ export class Removals {
   #takeDue(): ReadonlyMap<string, Removal> {
     const nowMs = this.#context.clock.now();
     const group = new Map<string, Removal>();
-    for (const device of this.#all.keys()) {
+    for (const device of this.#removalsByDevice.keys()) {
       const removal = this.#find(device);
       if (removal?.stage === 'waiting' && removal.dueMs <= nowMs) group.set(device, removal);
       if (group.size >= this.#database.devicesPerRemovalMax) break;
@@ -151,7 +151,7 @@ export class Removals {
   async #step(group: ReadonlyMap<string, Removal>): Promise<void> {
     const { clock, cancel } = this.#context;
     const devices = [...group.keys()];
-    this.#steps += 1;
+    this.#runningSteps += 1;
     for (const removal of group.values()) removal.stage = 'running';
     let remaining = new Set(devices);
     let errorMessage: string | undefined;
@@ -168,11 +168,11 @@ export class Removals {
       if (errorMessage !== undefined) removal.dueMs = clock.now() + retryDelayMs(backoff, removal.failures);
       removal.failures = errorMessage === undefined ? 0 : removal.failures + 1;
       // Reinsert the removal, which moves it to the end of the round-robin order.
-      this.#all.delete(device);
-      this.#all.set(device, removal);
+      this.#removalsByDevice.delete(device);
+      this.#removalsByDevice.set(device, removal);
     }
-    this.#steps -= 1;
+    this.#runningSteps -= 1;
     this.#stepListeners.tell();
-    this.#run();
+    this.#startDueSteps();
   }
 }

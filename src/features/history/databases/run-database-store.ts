@@ -36,7 +36,7 @@ import { findStoredRetention } from '../stored-retention.js';
 const http = { schemes: ['http'], tlsSchemes: ['https'] };
 
 /** The supported databases, by `type`. */
-export const systems = {
+export const databaseTypes = {
   postgresql: {
     schemes: ['postgresql', 'postgres'],
     tlsSchemes: [],
@@ -76,14 +76,14 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   const { clock } = host.parts;
   // Converts device events to the rows to store.
   const intake = openIntake(host, context);
-  const times = new OwnTimes();
+  const assignedTimes = new OwnTimes();
   const toChange = ({ event: { topic, value }, timeMs, id }: BridgeMessage): Change =>
     findSentChange(topic, value) ??
     intake.take(
       { recordId: id, ...(topic === collectedTopic ? readCollected(value) : { topic, value, timeMs }) },
-      times,
+      assignedTimes,
     );
-  const open = await systems[settingsOf(context).type].load();
+  const open = await databaseTypes[settingsOf(context).type].load();
   let expiryError: unknown;
   const onExpiry = (error: unknown): void => void (expiryError = error);
   // The removal state of each open connection to the database. A removal deletes all rows of a device.
@@ -94,15 +94,15 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   const pending = new PendingRemovals({ isDeleted, onOutdated });
   const held = new HeldChanges((await host.use(streams)).streams, name);
   // Undefined at first, because the bridge can start sending before `runFeatureBridge` returns it.
-  let started: FeatureBridge | undefined;
-  const describe = (error: unknown): string => started?.describe(error) ?? 'the database has failed';
+  let startedBridge: FeatureBridge | undefined;
+  const describe = (error: unknown): string => startedBridge?.describe(error) ?? 'the database has failed';
   // Changes are not held while a node of an earlier release, which ignores pending removals, could take over the queue,
   // or while a merge of its replicas could lose them.
-  const mayHold = (): boolean => started?.hasEarlierRelease() === false && !pending.owner.canMerge;
+  const mayHold = (): boolean => startedBridge?.hasEarlierRelease() === false && !pending.owner.canMerge;
   const findKeepMs = (): number => findStoredRetention(host, context).keepMs;
   const hooks = { findKeepMs, toChange, onExpiry, links, describe, pending, held, mayHold, onLoss };
   const bridge = await runFeatureBridge(host, { ...toPlan(context, hooks), endState: pending });
-  started = bridge;
+  startedBridge = bridge;
   // If the rest of the start fails, the bridge keeps queueing reports until the next attempt replaces it.
   replacedBridgesOf(host).set(name, bridge);
   await stopInbox(host, name);
@@ -194,7 +194,7 @@ function toConfig(definition: HistoryDefinition): Pick<DatabaseConfig, 'tables' 
 /** Builds the plan of the history's bridge. Without `hooks`, the plan can only be validated, not run. */
 function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan {
   const { type } = settingsOf(definition);
-  const system = systems[type];
+  const system = databaseTypes[type];
   const { fields, texts, keepsPlaceholders = false, warn } = must(definition.document, 'the document of a history');
   const options = (): DatabaseConnectorOptions => ({
     ...toConfig(definition),
@@ -204,15 +204,17 @@ function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan
   // must stay: a queued record identifies its forward by these fields, and an earlier release, which has no `keyOf`,
   // needs all messages in a single order.
   const forwards = [{ from: historyTopics(definition), key: "''" }];
-  const toBridge = (all: object): object => {
-    const given = readField(all, findSpelling('database', Object.keys(all)) ?? '');
-    const own = Object.entries(hasFields(given) ? given : {}).filter(([name]) => !/^(?:type|table)$/i.test(name));
-    return { ...Object.fromEntries(own), forwards };
+  const toBridgeFields = (document: object): object => {
+    const databaseField = readField(document, findSpelling('database', Object.keys(document)) ?? '');
+    const bridgeEntries = Object.entries(hasFields(databaseField) ? databaseField : {}).filter(
+      ([name]) => !/^(?:type|table)$/i.test(name),
+    );
+    return { ...Object.fromEntries(bridgeEntries), forwards };
   };
   return {
     name: `${definition.name}.history`,
-    fields: toBridge(fields),
-    texts: toBridge(texts),
+    fields: toBridgeFields(fields),
+    texts: toBridgeFields(texts),
     keepsPlaceholders,
     warn,
     keyOf: createKeyReader(),

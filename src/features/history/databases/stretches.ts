@@ -29,14 +29,14 @@ export function toStretches(
     const endMs = Math.min(startsMs[index + 1] ?? toMs, toMs);
     if (endMs <= Math.max(startMs, fromMs)) continue;
     const everyMs = endMs - startMs;
-    const open = stretches.at(-1);
+    const current = stretches.at(-1);
     // A period extends the stretch if it has the same length, or if it is shorter only because the range ends.
     if (
-      open !== undefined &&
-      open.count < countMax &&
-      (everyMs === open.everyMs || (endMs === toMs && everyMs < open.everyMs))
+      current !== undefined &&
+      current.count < countMax &&
+      (everyMs === current.everyMs || (endMs === toMs && everyMs < current.everyMs))
     ) {
-      stretches[stretches.length - 1] = { ...open, count: open.count + 1, toMs: endMs };
+      stretches[stretches.length - 1] = { ...current, count: current.count + 1, toMs: endMs };
     } else {
       stretches.push({
         first: index,

@@ -82,8 +82,8 @@ export class Compactor {
    * Cached dry runs of settling an outdated day, keyed by the job's first table: the bytes that it writes, and the
    * number of tables that were measured.
    */
-  readonly #measured = new WeakMap<Table, { readonly tables: number; readonly bytes: number }>();
-  readonly #end: CancelToken;
+  readonly #dryRunSizes = new WeakMap<Table, { readonly tables: number; readonly bytes: number }>();
+  readonly #leaderEnded: CancelToken;
   readonly #onReplaced: (error: unknown) => void;
   readonly #yield: () => Promise<void>;
   readonly #jobs = new Set<Job>();
@@ -93,13 +93,13 @@ export class Compactor {
    * the time of freezing, or `undefined` if the inbox had not been read by then.
    */
   #frozen:
-    | { readonly data: FreshData; readonly place: InboxPosition; readonly keptDay: number | undefined }
+    | { readonly data: FreshData; readonly inboxPosition: InboxPosition; readonly keptDay: number | undefined }
     | undefined;
   /**
    * The `keptDay` of the last flush. While it is still the first retained day, all readings that arrived while their
    * day was retained are in tables.
    */
-  #flushedForDay: number | undefined;
+  #lastFlushRetainedDay: number | undefined;
   /** Size of the tables that `#frozen` will become, once a dry run has measured it. */
   #frozenBytes: number | undefined;
   #isFlushing = false;
@@ -113,7 +113,7 @@ export class Compactor {
   readonly #flushFailures: FailureTracker;
   readonly #jobFailures: FailureTracker;
   /** Number of callers that wait for a full compaction. While there are any, jobs run without their normal delays. */
-  urgency = 0;
+  fullCompactionWaiters = 0;
   /** Inbox sequence up to which a full compaction is still due, after its caller was refused for lack of space. */
   deferredUntil: number | undefined;
   /** True once the records that were in the inbox when this leader started have been read. */
@@ -126,7 +126,7 @@ export class Compactor {
   constructor(parts: LeaderParts, ledger: Ledger, end: CancelToken, onReplaced: (error: unknown) => void) {
     this.#parts = parts;
     this.#ledger = ledger;
-    this.#end = end;
+    this.#leaderEnded = end;
     this.#onReplaced = onReplaced;
     this.#yield = createSharedYield(parts.clock, sliceMs);
     this.#flushFailures = new FailureTracker(parts, 'compaction');
@@ -184,7 +184,7 @@ export class Compactor {
   }
 
   /** Number of flushes and jobs that have failed for lack of space. */
-  get shortages(): number {
+  get diskFullCount(): number {
     return this.#flushFailures.shortages + this.#jobFailures.shortages;
   }
 
@@ -193,9 +193,9 @@ export class Compactor {
   }
 
   /** True while the expiry of old days must wait for a flush of their late readings. */
-  get holdsExpiry(): boolean {
+  get isExpiryBlocked(): boolean {
     const retainedDay = this.#retainedDay;
-    if (retainedDay === undefined || retainedDay === this.#flushedForDay) return false;
+    if (retainedDay === undefined || retainedDay === this.#lastFlushRetainedDay) return false;
     const { manifest, fresh } = this.view();
     return fresh.some((data) => data.hasReadings(manifest.goneBeforeDay, retainedDay));
   }
@@ -205,9 +205,9 @@ export class Compactor {
    * of any replica is short.
    */
   get #retention(): HistoryRetention {
-    const isShort = this.isOutOfSpace && this.#headroom.spareBytes <= 0;
+    const isDiskShort = this.isOutOfSpace && this.#headroom.spareBytes <= 0;
     // `findStoredKeeping` returns the retention with the grace period that follows a shortening.
-    return (isShort ? undefined : this.#parts.findStoredKeeping?.()) ?? this.#parts;
+    return (isDiskShort ? undefined : this.#parts.findStoredKeeping?.()) ?? this.#parts;
   }
 
   get #retainedDay(): number | undefined {
@@ -219,13 +219,13 @@ export class Compactor {
    * may then need what expiry frees.
    */
   get #keepMs(): number {
-    const mustWait = !this.hasReadInbox || this.holdsExpiry;
+    const mustWait = !this.hasReadInbox || this.isExpiryBlocked;
     return mustWait && !this.isOutOfSpace ? Infinity : this.#retention.keepMs;
   }
 
   get isIdle(): boolean {
-    const isAtWork = this.#jobs.size > 0 || this.#isTrimming || this.#isRewriting;
-    return this.#frozen === undefined && !isAtWork && this.lastError === undefined;
+    const isBusy = this.#jobs.size > 0 || this.#isTrimming || this.#isRewriting;
+    return this.#frozen === undefined && !isBusy && this.lastError === undefined;
   }
 
   /** The time ranges for which data is known to be missing. */
@@ -261,8 +261,17 @@ export class Compactor {
   /** Starts or resumes rebuilding the device list, if it was lost. */
   searchDevices(): void {
     if (this.#search === undefined && this.gaps.some(isGapOfNames)) {
-      const own = { devices: this.devices, end: this.#end, view: () => this.view(), pause: () => this.#pause() };
-      this.#search = new DeviceSearch({ ...this.#parts, keepSummariesMs: this.#retention.keepSummariesMs, ...own });
+      const searchParts = {
+        devices: this.devices,
+        end: this.#leaderEnded,
+        view: () => this.view(),
+        pause: () => this.#pause(),
+      };
+      this.#search = new DeviceSearch({
+        ...this.#parts,
+        keepSummariesMs: this.#retention.keepSummariesMs,
+        ...searchParts,
+      });
     }
     this.#search?.proceed();
   }
@@ -270,7 +279,7 @@ export class Compactor {
   reportLoss(gap: HistoryGap, reason: string): void {
     this.losses += 1;
     this.#active.addGap(gap);
-    this.#active.noteRecords(this.#parts.clock.now(), 0);
+    this.#active.trackRecords(this.#parts.clock.now(), 0);
     this.raiseLoss(reason);
   }
 
@@ -281,24 +290,24 @@ export class Compactor {
     concerns.raise({ kind: 'lost', subject: `history ${streams.history}`, message: reason, remedy });
   }
 
-  /** Freezes the active buffer, which has the inbox up to `place`, and starts to flush it. Requires `canFreeze`. */
-  freeze(place: InboxPosition): void {
-    this.#frozen = { data: this.#active, place, keptDay: this.#retainedDay };
+  /** Freezes the active buffer, which has the inbox up to `inboxPosition`, and starts to flush it. Requires `canFreeze`. */
+  freeze(inboxPosition: InboxPosition): void {
+    this.#frozen = { data: this.#active, inboxPosition, keptDay: this.#retainedDay };
     this.#frozenBytes = undefined;
     this.#active = new FreshData();
-    this.proceed();
+    this.startDueWork();
   }
 
   /** Like `proceed`, but first shortens the retry delays. Work that waits for space checks again immediately. */
-  hurry(): void {
+  retrySooner(): void {
     this.#flushFailures.hurry();
     this.#jobFailures.hurry();
-    this.proceed();
+    this.startDueWork();
   }
 
   /** Starts the flush and the jobs that are due. */
-  proceed(): void {
-    if (this.#end.cancelled || this.#isRewriting) return;
+  startDueWork(): void {
+    if (this.#leaderEnded.cancelled || this.#isRewriting) return;
     const { isStored } = this.#ledger;
     if (!this.#isFlushing && (this.#frozen !== undefined || !isStored) && this.#flushFailures.mayTry) {
       this.#isFlushing = true;
@@ -306,7 +315,7 @@ export class Compactor {
       void this.#run(flush, this.#flushFailures, () => (this.#isFlushing = false));
     }
     // In a full compaction, jobs wait for the flush, so that a settle job gets all data of its day.
-    const awaitsFlush = !isStored || (this.urgency > 0 && this.#frozen !== undefined);
+    const awaitsFlush = !isStored || (this.fullCompactionWaiters > 0 && this.#frozen !== undefined);
     if (!awaitsFlush && this.#jobFailures.mayTry) this.#beginJobs();
   }
 
@@ -319,7 +328,7 @@ export class Compactor {
       slackBytes: sizes.slackBytes,
       nowMs: cautiousMs(clock),
       presentMs: dueNowMs(clock),
-      isUrgent: this.urgency > 0 || this.deferredUntil !== undefined,
+      isUrgent: this.fullCompactionWaiters > 0 || this.deferredUntil !== undefined,
       isFlushing: this.#isFlushing,
       spareBytes: this.isOutOfSpace ? this.#headroom.spareBytes : undefined,
     };
@@ -353,8 +362,8 @@ export class Compactor {
         // The target's partition copies the data. Nothing is flushed here meanwhile, so the commit removes exactly what
         // was copied.
         const { streams, partitionAt } = this.#parts;
-        const own = { index: must(streams.partition, 'a partition').index, rank: this.#ledger.manifest.rank };
-        await partitionAt(to).store.rewrite({ ...devices, from: own }, cancel);
+        const origin = { index: must(streams.partition, 'a partition').index, rank: this.#ledger.manifest.rank };
+        await partitionAt(to).store.rewrite({ ...devices, from: origin }, cancel);
         return await this.#commitRewrite(rewrite, [], work);
       }
       const view = new StoreView(this.#ledger.manifest, [], this.#pages);
@@ -364,8 +373,8 @@ export class Compactor {
       if (sourceView !== undefined) checkGoneDays(parts, sourceView.manifest);
       const pause = (): Promise<void> =>
         cancel.cancelled ? Promise.reject(ClusterError.from(cancel.reason, 'cancelled')) : this.#pause();
-      const write = (own: Partial<JobParts>): Promise<readonly Table[]> =>
-        new DeviceRewriter(rewrite, { ...parts, pause, ...own }, sourceView).write();
+      const write = (overrides: Partial<JobParts>): Promise<readonly Table[]> =>
+        new DeviceRewriter(rewrite, { ...parts, pause, ...overrides }, sourceView).write();
       // The first pass is a dry run, so a rejected rewrite leaves no pages behind.
       const claim = await this.#headroom.claim(await measureWrites(write));
       const tables = await write({ takeHeadroom: claim.take }).finally(() => claim.release());
@@ -377,7 +386,7 @@ export class Compactor {
     } finally {
       this.#ledger.end(work);
       this.#isRewriting = false;
-      this.proceed();
+      this.startDueWork();
       this.changes.tell();
     }
   }
@@ -421,8 +430,9 @@ export class Compactor {
     if (tables.length > 0) this.devices.note(target, lastDay);
     // Drop the source of a move from the device list, unless it belongs to another partition or has newer data in a
     // buffer.
-    const leaves = source !== undefined && origin === undefined && !this.view().fresh.some((data) => data.has(source));
-    if (leaves) this.devices.remove(source);
+    const removesSource =
+      source !== undefined && origin === undefined && !this.view().fresh.some((data) => data.has(source));
+    if (removesSource) this.devices.remove(source);
     try {
       const names = await flushNames(this.devices, noDay, parts);
       const removedDevices = devicesOfRewrite(rewrite);
@@ -431,7 +441,7 @@ export class Compactor {
       const change = { added: [...tables, ...names], replacesNames: true, gaps, flush };
       await this.#ledger.commit(work, { ...change, goneBeforeDay: origin?.goneBeforeDay ?? noDay });
     } catch (error) {
-      if (leaves) this.devices.note(source, Math.max(lastDay, parts.today));
+      if (removesSource) this.devices.note(source, Math.max(lastDay, parts.today));
       throw error;
     }
   }
@@ -474,40 +484,41 @@ export class Compactor {
       const code = readField(error, 'code');
       // Another leader has committed, or a stream was removed.
       if (code === 'conflict' || code === 'not-found') this.#onReplaced(error);
-      else if (!this.#end.cancelled) failures.add(error);
+      else if (!this.#leaderEnded.cancelled) failures.add(error);
     }
     this.#ledger.end(work);
     onEnd();
-    this.proceed();
+    this.startDueWork();
     this.changes.tell();
   }
 
   async #flush(work: Work): Promise<void> {
     if (this.#frozen === undefined) return;
-    const { data, place, keptDay } = this.#frozen;
+    const { data, inboxPosition, keptDay } = this.#frozen;
     const parts = { ...this.#writerParts(), rank: this.#ledger.manifest.rank + 1 };
     await this.#checkHeadroom(data, parts);
     const tables = await flushData(data, parts);
     const { revision } = this.devices;
     const restoresNames = this.hasUnstoredNames;
-    const hasNames = restoresNames || revision !== this.#storedDevicesRevision;
+    const writesNames = restoresNames || revision !== this.#storedDevicesRevision;
     const firstDay = firstRetainedDay(parts.nowMs, this.#retention.keepSummariesMs);
-    const names = hasNames ? await flushNames(this.devices, firstDay, parts) : [];
-    const flush = { ...place, rank: parts.rank, atMs: parts.nowMs, removedDevices: [...data.removed] };
-    const change = { added: [...tables, ...names], replacesNames: hasNames, restoresNames, gaps: data.gaps, flush };
+    const names = writesNames ? await flushNames(this.devices, firstDay, parts) : [];
+    const flush = { ...inboxPosition, rank: parts.rank, atMs: parts.nowMs, removedDevices: [...data.removed] };
+    const change = { added: [...tables, ...names], replacesNames: writesNames, restoresNames, gaps: data.gaps, flush };
     await this.#pause();
     await this.#ledger.commit(work, change, () => {
       this.#frozen = undefined;
       this.#storedDevicesRevision = revision;
       if (restoresNames) this.#search = undefined;
-      this.#flushedForDay = keptDay;
+      this.#lastFlushRetainedDay = keptDay;
     });
     // Trim now, because a fast writer can fill a small inbox before the next tick.
     void this.trim(false);
   }
 
   #checkHeadroom(data: FreshData, parts: FlushParts): Promise<void> {
-    const measure = (): Promise<number> => measureWrites((dry) => flushData(data, { ...parts, ...dry }));
+    const measure = (): Promise<number> =>
+      measureWrites((dryRunParts) => flushData(data, { ...parts, ...dryRunParts }));
     return this.#headroom.checkFreeing(data.heapBytes, async () => (this.#frozenBytes ??= await measure()));
   }
 
@@ -541,11 +552,11 @@ export class Compactor {
 
   async #measureJob(job: Job, planned: Planned): Promise<number> {
     const first = must(job.tables[0], 'a table of the job');
-    const known = this.#measured.get(first);
-    if (known?.tables === job.tables.length) return known.bytes;
+    const cached = this.#dryRunSizes.get(first);
+    if (cached?.tables === job.tables.length) return cached.bytes;
     const parts = { ...this.#jobParts(planned), onTooLate: () => undefined };
-    const bytes = await measureWrites((dry) => runJob(job, { ...parts, ...dry }));
-    this.#measured.set(first, { tables: job.tables.length, bytes });
+    const bytes = await measureWrites((dryRunParts) => runJob(job, { ...parts, ...dryRunParts }));
+    this.#dryRunSizes.set(first, { tables: job.tables.length, bytes });
     return bytes;
   }
 
@@ -558,9 +569,9 @@ export class Compactor {
     return { ...this.#writerParts(), ...planned, keepSummariesMs, onTooLate, endFiles, shortensHours };
   }
 
-  async #runJob(job: Job, work: Work, own: Planned & Pick<JobParts, 'takeHeadroom'>): Promise<void> {
+  async #runJob(job: Job, work: Work, plannedParts: Planned & Pick<JobParts, 'takeHeadroom'>): Promise<void> {
     const { logger, streams } = this.#parts;
-    const change = await runJob(job, this.#jobParts(own));
+    const change = await runJob(job, this.#jobParts(plannedParts));
     await this.#pause();
     await this.#ledger.commit(work, { ...change, gaps: [...(change.gaps ?? []), ...this.#listLosses()] });
     if (job.kind !== 'end-erasure') return;
@@ -587,7 +598,7 @@ export class Compactor {
 
   /** Yields to the event loop at the end of a time slice. Throws if this leader has ended. */
   #pause(): Promise<void> {
-    if (this.#end.cancelled) {
+    if (this.#leaderEnded.cancelled) {
       throw new ClusterError('unavailable', 'this node is not the leader of the history any more');
     }
     return this.#yield();

@@ -78,7 +78,7 @@ export class DeviceSearch {
   async #searchDay(day: number): Promise<number> {
     const { devices, pause } = this.#parts;
     const view = this.#parts.view();
-    const note = devices.beginRestoring();
+    const addDevice = devices.beginRestoring();
     const key = { day, device: '' };
     let nextDay = Infinity;
     for (const [space, shelf] of deviceKeyedTables) {
@@ -87,7 +87,7 @@ export class DeviceSearch {
         for (; block?.day === day; block = await cursor.peek(key)) {
           // Skip blocks of removed devices. `removalOf` is the number of the flush that last removed a device, and
           // `purged` the last flush whose removals the table reflects.
-          if (view.removalOf(block.device) <= (cursor.table?.purged ?? 0)) note(block.device, day);
+          if (view.removalOf(block.device) <= (cursor.table?.purged ?? 0)) addDevice(block.device, day);
           cursor.advance();
           await pause();
         }

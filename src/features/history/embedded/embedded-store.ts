@@ -20,7 +20,7 @@ import type {
   StoreSelection,
 } from '../history-store.js';
 import { toDeviceRecords } from '../intake/written-points.js';
-import { type HistoryStreams, ownTopics } from './history-streams.js';
+import { type HistoryStreams, internalTopics } from './history-streams.js';
 import type { leaderContract } from './leader-contract.js';
 import type { LeaderSupervisor } from './leader-supervisor.js';
 import { isLessComplete, type HistoryLeader } from './history-leader.js';
@@ -30,7 +30,7 @@ export interface EmbeddedParts {
   readonly self: string;
   readonly streams: HistoryStreams;
   /** Runs the leader on this node while the node is chosen to lead. */
-  readonly seat: LeaderSupervisor;
+  readonly supervisor: LeaderSupervisor;
   readonly client: ServiceClient<typeof leaderContract.methods>;
   /** Returns the node that should currently be the leader. */
   readonly findLeader: () => string;
@@ -48,7 +48,7 @@ interface LeaderRequest<Item> {
 
 /** How long a request waits for a new leader, counted from its first failure. */
 const failoverWaitMs = 15_000;
-const pace = { budget: 'history', pause: 100 };
+const retryPolicy = { budget: 'history', pause: 100 };
 /** Number of batches that the leader may send ahead. */
 const credit = 2;
 /** Approximate size limit of one inbox record from `write`. The leader processes a record without yielding. */
@@ -144,11 +144,11 @@ export class EmbeddedStore implements HistoryStore {
   async write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void> {
     const refusal = await this.#expectDevices([...new Set(points.map(({ device }) => device))]);
     if (refusal !== undefined) throw new ClusterError('too-large', refusal);
-    await this.#write(points, cancel).catch(this.#throwRefusal);
+    await this.#write(points, cancel).catch(this.#rethrowInboxError);
   }
 
   async remove(device: string): Promise<void> {
-    await this.#parts.streams.append('inbox', device, { topic: ownTopics.remove }).catch(this.#throwRefusal);
+    await this.#parts.streams.append('inbox', device, { topic: internalTopics.remove }).catch(this.#rethrowInboxError);
   }
 
   removeRange({ device, ...without }: DeviceRange, cancel: CancelToken): Promise<void> {
@@ -182,9 +182,9 @@ export class EmbeddedStore implements HistoryStore {
    * goes ahead.
    */
   async #expectDevices(names: readonly string[]): Promise<string | undefined> {
-    const { self, seat, client, findLeader, streams, logger } = this.#parts;
+    const { self, supervisor, client, findLeader, streams, logger } = this.#parts;
     const node = findLeader();
-    if (node === self) return seat.leader?.expectDevices(names);
+    if (node === self) return supervisor.leader?.expectDevices(names);
     try {
       return await client.expectDevices(names, { node, instanceId: streams.id, timeoutMs: expectTimeoutMs });
     } catch (error) {
@@ -194,11 +194,11 @@ export class EmbeddedStore implements HistoryStore {
   }
 
   /** Rethrows an error. That of a full stream gets a new message, because an inbox has different remedies. */
-  readonly #throwRefusal = (cause: unknown): never => {
+  readonly #rethrowInboxError = (cause: unknown): never => {
     const { streams } = this.#parts;
     if (!isAtLimit(cause)) throw cause;
-    const first = streams.isAtEdge ? 'connect the edge to its hub' : 'wait until it is compacted';
-    const text = `the inbox of history ${streams.history} is full: ${first}, or raise inboxMax of the history`;
+    const remedy = streams.isAtEdge ? 'connect the edge to its hub' : 'wait until it is compacted';
+    const text = `the inbox of history ${streams.history} is full: ${remedy}, or raise inboxMax of the history`;
     throw new ClusterError('disk-full', text, { cause });
   };
 
@@ -209,7 +209,7 @@ export class EmbeddedStore implements HistoryStore {
     for (const part of cutPoints(points)) {
       if (cancel.cancelled) break;
       // One record for many devices is faster, but a hub does not collect such records from an edge.
-      const records = streams.isAtEdge ? toDeviceRecords(part) : [{ topic: ownTopics.write, value: part }];
+      const records = streams.isAtEdge ? toDeviceRecords(part) : [{ topic: internalTopics.write, value: part }];
       appends.push(Promise.all(records.map(({ topic, value }) => stream.append(value, { topic }))));
       if (appends.length < concurrentWritesMax) continue;
       await Promise.all(appends);
@@ -221,12 +221,12 @@ export class EmbeddedStore implements HistoryStore {
 
   async #call<Result>(
     cancel: CancelToken,
-    here: (leader: HistoryLeader) => Promise<Result>,
-    there: (options: CallOptions) => Promise<Result>,
+    local: (leader: HistoryLeader) => Promise<Result>,
+    remote: (options: CallOptions) => Promise<Result>,
   ): Promise<Result> {
     const request = {
-      here: (leader: HistoryLeader) => once(here(leader)),
-      there: (options: CallOptions) => once(there(options)),
+      here: (leader: HistoryLeader) => toSingleItem(local(leader)),
+      there: (options: CallOptions) => toSingleItem(remote(options)),
     };
     for await (const result of this.#request(cancel, request)) return result;
     throw new ClusterError('internal', 'the leader of a history gave no response');
@@ -236,12 +236,12 @@ export class EmbeddedStore implements HistoryStore {
    * Sends a request to the current leader. Retries during a failover, unless part of the result has already arrived.
    */
   async *#request<Item>(cancel: CancelToken, { here, there }: LeaderRequest<Item>): AsyncGenerator<Item, void> {
-    const { self, seat, findLeader, clock, streams } = this.#parts;
+    const { self, supervisor, findLeader, clock, streams } = this.#parts;
     let untilMs: number | undefined;
     const abort = new AbortController();
     const unlisten = cancel.listen((reason) => abort.abort(reason));
     try {
-      for (let hasBegun = false; ;) {
+      for (let hasYielded = false; ;) {
         try {
           const node = findLeader();
           const options = {
@@ -251,20 +251,20 @@ export class EmbeddedStore implements HistoryStore {
             timeoutMs: Infinity,
             [retriedByCaller]: isRetryable,
           };
-          for await (const item of node === self ? here(await seat.find()) : there(options)) {
-            hasBegun = true;
+          for await (const item of node === self ? here(await supervisor.find()) : there(options)) {
+            hasYielded = true;
             yield item;
           }
           return;
         } catch (error) {
-          if (hasBegun || cancel.cancelled || !isRetryable(error)) throw error;
+          if (hasYielded || cancel.cancelled || !isRetryable(error)) throw error;
           untilMs ??= clock.now() + failoverWaitMs;
           // Use a non-transient code. Otherwise the caller's node would repeat the whole wait, and its deadline would
           // hide the reason.
           if (clock.now() >= untilMs) {
             throw new ClusterError('deadline-exceeded', withoutCode(errorText(error)), { cause: error });
           }
-          await waitFor(clock, retryPauseMs(clock, pace, error), (wake) => cancel.listen(wake));
+          await waitFor(clock, retryPauseMs(clock, retryPolicy, error), (wake) => cancel.listen(wake));
         }
       }
     } finally {
@@ -277,7 +277,7 @@ function isRetryable(error: unknown): boolean {
   return (isFailover(error) || readField(error, 'code') === 'not-found') && !isLessComplete(error);
 }
 
-async function* once<Result>(result: Promise<Result>): AsyncGenerator<Result, void> {
+async function* toSingleItem<Result>(result: Promise<Result>): AsyncGenerator<Result, void> {
   yield await result;
 }
 

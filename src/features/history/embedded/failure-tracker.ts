@@ -14,7 +14,7 @@ const hurriedPauseMs = 4000;
  * Number of consecutive failures at which a warning is raised. The first ones usually come from a stream changing its
  * leader.
  */
-const quietFailures = 3;
+const failuresBeforeWarning = 3;
 
 /**
  * Tracks the consecutive failures of one kind of background work of an embedded history, such as compaction. They delay
@@ -22,7 +22,7 @@ const quietFailures = 3;
  */
 export class FailureTracker {
   readonly #parts: LeaderParts;
-  readonly #work: string;
+  readonly #workName: string;
   /** Total number of failures for lack of space. Never reset. */
   shortages = 0;
   #count = 0;
@@ -30,21 +30,21 @@ export class FailureTracker {
   #retryAtMs = -Infinity;
   /** Leaders and replicas of the history's streams at the last failure, as JSON. */
   #placement = '';
-  #last: unknown;
+  #lastError: unknown;
   #clearWarning: (() => void) | undefined;
 
   constructor(parts: LeaderParts, work: 'compaction' | 'merging and erasure' | 'search for the devices') {
     this.#parts = parts;
-    this.#work = work;
+    this.#workName = work;
   }
 
   /** The last error, or `undefined` after a success. */
   get last(): unknown {
-    return this.#last;
+    return this.#lastError;
   }
 
   get isOutOfSpace(): boolean {
-    return readField(this.#last, 'code') === 'disk-full';
+    return readField(this.#lastError, 'code') === 'disk-full';
   }
 
   /** Ends the retry delay if the work failed for lack of space, and shortens it otherwise. */
@@ -63,17 +63,19 @@ export class FailureTracker {
   add(error: unknown): void {
     const { clock, logger, concerns, metrics, streams } = this.#parts;
     metrics.failures.add(1);
-    this.#last = error;
+    this.#lastError = error;
     this.#placement = this.#describePlacement();
     this.#failedAtMs = clock.now();
     this.#retryAtMs = this.#failedAtMs + retryDelayMs(this.isOutOfSpace ? headroomBackoff : backoff, this.#count);
     if (this.isOutOfSpace) this.shortages += 1;
     this.#count += 1;
-    if (this.#count < quietFailures) return;
-    if (this.#count === quietFailures) logger.warn('a history cannot compact', { history: streams.history, error });
+    if (this.#count < failuresBeforeWarning) return;
+    if (this.#count === failuresBeforeWarning) {
+      logger.warn('a history cannot compact', { history: streams.history, error });
+    }
     this.#clearWarning = concerns.raise({
       kind: 'stopped',
-      subject: `the ${this.#work} of history ${streams.history}`,
+      subject: `the ${this.#workName} of history ${streams.history}`,
       message: errorText(error),
       remedy: `${this.isOutOfSpace ? 'Free up space on the disk' : 'Start the missing nodes, or see the log'}. Nothing is lost, and the work continues automatically.`,
     });
@@ -81,14 +83,14 @@ export class FailureTracker {
 
   clear(): void {
     this.#count = 0;
-    this.#last = undefined;
+    this.#lastError = undefined;
     this.#clearWarning?.();
   }
 
   #describePlacement(): string {
     const { streams } = this.#parts;
-    const places = historyParts.map((part) => streams.streams.parts.directory.find(streams.nameOf(part)));
+    const locations = historyParts.map((part) => streams.streams.parts.directory.find(streams.nameOf(part)));
     // `home` is the leader of a stream, and `copies` are its followers.
-    return JSON.stringify(places.map((place) => (place?.present === true ? [place.home, place.copies] : [])));
+    return JSON.stringify(locations.map((place) => (place?.present === true ? [place.home, place.copies] : [])));
   }
 }

@@ -67,7 +67,7 @@ export class FreshData {
   }
 
   /** Registers that `bytes` of inbox records were read at the monotonic time `nowMs`. */
-  noteRecords(nowMs: number, bytes: number): void {
+  trackRecords(nowMs: number, bytes: number): void {
     this.#firstAtMs ??= nowMs;
     this.#lastAtMs = nowMs;
     this.#inboxBytes += bytes;
@@ -82,19 +82,19 @@ export class FreshData {
       this.#blocks += 1;
       this.#heapBytes += builder.heapBytes + 100 + device.length;
     }
-    const { heapBytes, readings: before } = builder;
+    const { heapBytes, readings: readingsBefore } = builder;
     builder.add(timeMs, properties);
     this.#heapBytes += builder.heapBytes - heapBytes;
-    this.#readings += builder.readings - before;
+    this.#readings += builder.readings - readingsBefore;
     if (builder.readings >= blockReadingsMax || builder.properties >= blockPropertiesMax) this.#hasLargeBlock = true;
-    return builder.readings - before;
+    return builder.readings - readingsBefore;
   }
 
   addEntry(entry: HistoryEntry): void {
     const { entries } = this.#dayAt(entry.timeMs);
-    const known = entries.get(entry.device);
-    if (known === undefined) entries.set(entry.device, [entry]);
-    else known.push(entry);
+    const deviceEntries = entries.get(entry.device);
+    if (deviceEntries === undefined) entries.set(entry.device, [entry]);
+    else deviceEntries.push(entry);
     this.#entries += 1;
     this.#heapBytes += 4 * weighEntry(entry);
   }

@@ -3,7 +3,7 @@ import { Pending } from '../../../base/pending.js';
 import { createSerializer } from '../../../base/time/serializer.js';
 import { sleep } from '../../../base/time/waiting.js';
 import type { LeaderParts } from './leader-parts.js';
-import { describeShortage, findTightest, type Reserve, type Tightest } from './machine/disk-headroom.js';
+import { describeShortage, findFullestDisk, type Reserve, type FullestDisk } from './machine/disk-headroom.js';
 
 /** Disk space reserved for one job. */
 export interface HeadroomClaim {
@@ -29,7 +29,7 @@ const deletionWaitsMs = [50, 250, 700];
 export class HeadroomGuard {
   readonly #parts: Pick<LeaderParts, 'clock' | 'readHeadrooms'>;
   readonly #trim: () => Promise<boolean>;
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
   /** The open claims: the bytes that each job will still write, and a promise for its end. */
   readonly #claims = new Set<{ leftBytes: number; readonly ended: Pending }>();
   /** Bytes that a job could have claimed at the last check. */
@@ -46,12 +46,12 @@ export class HeadroomGuard {
    * that is not enough.
    */
   claim(bytes: number): Promise<HeadroomClaim> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       const claimedBytes = [...this.#claims].reduce((sum, { leftBytes }) => sum + leftBytes, 0);
       const { spareBytes } = await this.#checkDisks('short');
-      if (spareBytes >= claimedBytes + bytes) return this.#open(bytes, spareBytes);
+      if (spareBytes >= claimedBytes + bytes) return this.#createClaim(bytes, spareBytes);
       await Promise.all(Array.from(this.#claims, ({ ended }) => ended.promise));
-      return this.#open(bytes, await this.#require(bytes, 'short'));
+      return this.#createClaim(bytes, await this.#require(bytes, 'short'));
     });
   }
 
@@ -64,22 +64,22 @@ export class HeadroomGuard {
     if ((await this.#checkDisks('full')).spareBytes < bytesMax) await this.#require(await measure(), 'full');
   }
 
-  #open(bytes: number, spareBytes: number): HeadroomClaim {
-    const own = { leftBytes: bytes, ended: new Pending() };
-    this.#claims.add(own);
-    let uncheckedBytes = Math.min(checkIntervalBytes, spareBytes / 8);
+  #createClaim(bytes: number, spareBytes: number): HeadroomClaim {
+    const reservation = { leftBytes: bytes, ended: new Pending() };
+    this.#claims.add(reservation);
+    let bytesUntilCheck = Math.min(checkIntervalBytes, spareBytes / 8);
     const claim = {
       takenBytes: 0,
-      take: async (more: number): Promise<void> => {
-        claim.takenBytes += more;
-        own.leftBytes = Math.max(0, own.leftBytes - more);
-        uncheckedBytes -= more;
-        if (uncheckedBytes >= 0) return;
-        uncheckedBytes = Math.min(checkIntervalBytes, ((await this.#require(more, 'short')) - more) / 8);
+      take: async (writeBytes: number): Promise<void> => {
+        claim.takenBytes += writeBytes;
+        reservation.leftBytes = Math.max(0, reservation.leftBytes - writeBytes);
+        bytesUntilCheck -= writeBytes;
+        if (bytesUntilCheck >= 0) return;
+        bytesUntilCheck = Math.min(checkIntervalBytes, ((await this.#require(writeBytes, 'short')) - writeBytes) / 8);
       },
       release: (): void => {
-        this.#claims.delete(own);
-        own.ended.resolve();
+        this.#claims.delete(reservation);
+        reservation.ended.resolve();
       },
     };
     return claim;
@@ -102,9 +102,9 @@ export class HeadroomGuard {
   }
 
   /** Returns the disk with the least spare space below the given fill level, and updates `spareBytes`. */
-  async #checkDisks(reserve: Reserve): Promise<Tightest> {
+  async #checkDisks(reserve: Reserve): Promise<FullestDisk> {
     const headrooms = await this.#parts.readHeadrooms();
-    this.spareBytes = findTightest(headrooms, 'short').spareBytes;
-    return findTightest(headrooms, reserve);
+    this.spareBytes = findFullestDisk(headrooms, 'short').spareBytes;
+    return findFullestDisk(headrooms, reserve);
   }
 }

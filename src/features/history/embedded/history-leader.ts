@@ -14,7 +14,7 @@ import { InboxFollower } from './inbox-follower.js';
 import type { LeaderParts } from './leader-parts.js';
 import { Ledger } from './ledger.js';
 import { gapsToNotes, goneDaysToNotes, unsettledNote } from './machine/gap-notes.js';
-import { dayOf, endGaps, joinGaps } from './machine/manifest.js';
+import { dayOf, truncateGaps, joinGaps } from './machine/manifest.js';
 import { findFirst } from './machine/pages.js';
 import { firstRetainedDay, sumBytes } from './machine/plan-job.js';
 import type { Rewrite } from './rewrite-device.js';
@@ -33,8 +33,8 @@ const sliceMs = 0.5;
  * How often `compact` retries for lack of space. Replicated streams move off a full node one by one, and each move
  * takes some attempts.
  */
-const headroomTries = { alone: 4, withCopies: 16 };
-const headroomPauseMs = 500;
+const diskFullAttempts = { alone: 4, withCopies: 16 };
+const pollIntervalMs = 500;
 const queriesMax = 64;
 const namesPerBatch = 5000;
 
@@ -69,26 +69,26 @@ export class HistoryLeader {
   readonly #compactor: Compactor;
   readonly #follower: InboxFollower;
   readonly #yield: () => Promise<void>;
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
   /**
    * End of the inbox when this leader started. Queries wait until it is reached, because an earlier leader may have
    * reported all of it as complete.
    */
-  #firstEnd: number;
+  #inboxEndAtStart: number;
   /** Number of running queries. */
   #queries = 0;
   /** Number of queued or running moves to another partition. */
   #movesOut = 0;
   /**
-   * End of the inbox at the last call of `DeviceList.ageExpected`, which releases old reservations for new devices. The
+   * End of the inbox at the last call of `DeviceList.expireReservations`, which releases old reservations for new devices. The
    * next call waits until the inbox has been read up to here, so that their writes have been seen.
    */
-  #agedAt = 0;
+  #inboxEndAtLastAging = 0;
 
-  private constructor(parts: LeaderParts, ledger: Ledger, firstEnd: number) {
+  private constructor(parts: LeaderParts, ledger: Ledger, inboxEndAtStart: number) {
     this.#parts = parts;
     this.#id = `${parts.streams.streams.parts.self} ${parts.clock.wallMs()} ${parts.clock.now()}`;
-    this.#firstEnd = firstEnd;
+    this.#inboxEndAtStart = inboxEndAtStart;
     this.#yield = createSharedYield(parts.clock, sliceMs);
     this.#compactor = new Compactor(parts, ledger, this.#end, (error) => this.#end.cancel(error));
     this.#follower = new InboxFollower(parts, ledger, this.#compactor, this.#end);
@@ -114,7 +114,7 @@ export class HistoryLeader {
     const { clock, metrics } = this.#parts;
     const unlisten = stop.listen((reason) => this.#end.cancel(reason));
     const stopTicks = onGrid(clock, tickMs, () => this.#tick());
-    this.#compactor.proceed();
+    this.#compactor.startDueWork();
     await this.#follower.run().catch((error: unknown) => this.#end.cancel(error));
     stopTicks();
     unlisten();
@@ -134,27 +134,31 @@ export class HistoryLeader {
     // `failingSinceMs` is set while the inbox cannot record.
     const { next, failingSinceMs } = await this.#parts.streams.checkedEnds('inbox');
     // The end of the inbox can move back, because a log discards records that it could not write.
-    this.#firstEnd = Math.min(this.#firstEnd, next);
+    this.#inboxEndAtStart = Math.min(this.#inboxEndAtStart, next);
     const isComplete = await this.#wait(
       catchUpMs,
       () => this.#follower.position >= next,
       this.#follower.advances,
       cancel,
     );
-    const behind = `the history has not read the last ${next - this.#follower.position} records of its inbox yet`;
+    const lagNote = `the history has not read the last ${next - this.#follower.position} records of its inbox yet`;
     const recordedUntilMs = failingSinceMs === undefined ? nowMs : this.#follower.findGapStart(failingSinceMs);
-    const open = { fromMs: recordedUntilMs, toMs: this.#parts.clock.wallMs() + 1, reason: 'not-recorded' } as const;
-    const ended = endGaps(this.#compactor.gaps, this.#follower.recordedMs);
-    const gaps = failingSinceMs === undefined ? ended : joinGaps([...ended, open]);
+    const ongoingGap = {
+      fromMs: recordedUntilMs,
+      toMs: this.#parts.clock.wallMs() + 1,
+      reason: 'not-recorded',
+    } as const;
+    const pastGaps = truncateGaps(this.#compactor.gaps, this.#follower.recordedMs);
+    const gaps = failingSinceMs === undefined ? pastGaps : joinGaps([...pastGaps, ongoingGap]);
     // The raw readings of the days before `goneBeforeDay` have been deleted.
     const { goneBeforeDay } = this.#compactor.view().manifest;
     const notes = gapsToNotes(gaps, range).concat(
       goneDaysToNotes({ firstKeptDay: firstRetainedDay(nowMs, this.#parts.keepMs), goneBeforeDay }, range),
       this.#hasUnsettled(range) ? unsettledNote : [],
-      isComplete ? [] : behind,
+      isComplete ? [] : lagNote,
     );
     const completeUntilMs = Math.min(nowMs, recordedUntilMs, isComplete ? nowMs : this.#follower.recordedMs);
-    // `origin` lets `#confirm` detect a change of the leader (`keeper`) or a new loss.
+    // `origin` lets `#verifyCompleteness` detect a change of the leader (`keeper`) or a new loss.
     const origin = { keeper: this.#id, losses: this.#compactor.losses, fromMs: range.fromMs, toMs: range.toMs };
     return { completeUntilMs, origin, ...(notes.length > 0 && { notes }) };
   }
@@ -196,21 +200,21 @@ export class HistoryLeader {
     }
     this.#queries += 1;
     try {
-      const isReady = (): boolean => this.#follower.position >= this.#firstEnd || this.#compactor.cannotFlush;
+      const isReady = (): boolean => this.#follower.position >= this.#inboxEndAtStart || this.#compactor.cannotFlush;
       if (!(await this.#wait(catchUpMs, isReady, this.#follower.advances, cancel))) {
         throw new ClusterError('unavailable', `history ${streams.history} still reads its inbox after a start`);
       }
-      let confirmed = await this.#confirm(promised, cancel);
+      let confirmed = await this.#verifyCompleteness(promised, cancel);
       const pause = (): Promise<void> => this.#pause(cancel);
       const view = (): StoreView => this.#compactor.view();
       // Confirm after every read: a corrupt page that other work has found meanwhile is skipped without an error.
       for await (const item of read(
         new StoreReader({ keepMs, keepSummariesMs, nowMs: majorityMs(clock), view, pause }),
       )) {
-        confirmed = await this.#confirm(confirmed, cancel);
+        confirmed = await this.#verifyCompleteness(confirmed, cancel);
         yield item;
       }
-      await this.#confirm(confirmed, cancel);
+      await this.#verifyCompleteness(confirmed, cancel);
     } finally {
       this.#queries -= 1;
     }
@@ -236,7 +240,7 @@ export class HistoryLeader {
     const { clock, streams } = this.#parts;
     const untilMs = clock.now() + compactTimeoutMs;
     const wait = async (isDone: () => boolean, changes = compactor.changes): Promise<void> => {
-      while (!(await this.#wait(headroomPauseMs, isDone, changes, cancel))) {
+      while (!(await this.#wait(pollIntervalMs, isDone, changes, cancel))) {
         if (compactor.cannotFlush && compactor.isOutOfSpace) throw compactor.lastError;
         if (clock.now() < untilMs) continue;
         throw new ClusterError('deadline-exceeded', `history ${streams.history} is too busy, and has changed nothing`);
@@ -253,7 +257,7 @@ export class HistoryLeader {
     }
     const movesOut = rewrite.to === undefined ? 0 : 1;
     this.#movesOut += movesOut;
-    await this.#inTurn(async () => {
+    await this.#serialize(async () => {
       await wait(() => follower.position >= next, follower.advances);
       // `freeze` starts a flush of the buffer. Another flush may start between the wait and that call, and then
       // includes these records too.
@@ -268,13 +272,13 @@ export class HistoryLeader {
     const [compactor, follower] = [this.#compactor, this.#follower];
     const { clock, streams } = this.#parts;
     const { next } = await streams.checkedEnds('inbox');
-    const tries = streams.findReplicas().length > 1 ? headroomTries.withCopies : headroomTries.alone;
+    const tries = streams.findReplicas().length > 1 ? diskFullAttempts.withCopies : diskFullAttempts.alone;
     const wait = async (isDone: () => boolean, changes: Listeners<void>): Promise<void> => {
-      const [untilMs, shortagesMax] = [clock.now() + compactTimeoutMs, compactor.shortages + tries];
-      while (!(await this.#wait(headroomPauseMs, isDone, changes, cancel))) {
+      const [untilMs, shortagesMax] = [clock.now() + compactTimeoutMs, compactor.diskFullCount + tries];
+      while (!(await this.#wait(pollIntervalMs, isDone, changes, cancel))) {
         const reason =
           compactor.lastError === undefined ? 'it is still at work' : withoutCode(errorText(compactor.lastError));
-        if (compactor.isOutOfSpace && compactor.shortages >= shortagesMax) {
+        if (compactor.isOutOfSpace && compactor.diskFullCount >= shortagesMax) {
           compactor.deferredUntil = next;
           const text = `history ${streams.history} is not compacted: ${reason}. It resumes automatically when there is free space`;
           throw new ClusterError('disk-full', text);
@@ -282,20 +286,20 @@ export class HistoryLeader {
         if (clock.now() >= untilMs) {
           throw new ClusterError('deadline-exceeded', `the history was not compacted in time: ${reason}`);
         }
-        compactor.hurry();
+        compactor.retrySooner();
       }
     };
     await wait(() => follower.position >= next, follower.advances);
     compactor.hasReadInbox = true;
     await wait(() => compactor.canFreeze, compactor.changes);
-    compactor.urgency += 1;
+    compactor.fullCompactionWaiters += 1;
     try {
       if (!compactor.active.isEmpty) follower.freeze();
-      compactor.proceed();
+      compactor.startDueWork();
       await wait(() => compactor.isIdle, compactor.changes);
       await compactor.trim(true);
     } finally {
-      compactor.urgency -= 1;
+      compactor.fullCompactionWaiters -= 1;
     }
   }
 
@@ -304,16 +308,21 @@ export class HistoryLeader {
    * may have taken over, or a loss may have been found. Rejects if the promised notes no longer cover everything that
    * is missing. Otherwise returns the promise, renewed by this leader.
    */
-  async #confirm(promised: StoreCompleteness | undefined, cancel: CancelToken): Promise<StoreCompleteness | undefined> {
+  async #verifyCompleteness(
+    promised: StoreCompleteness | undefined,
+    cancel: CancelToken,
+  ): Promise<StoreCompleteness | undefined> {
     if (promised?.origin === undefined) return promised;
     const { origin, completeUntilMs, notes = [] } = promised;
-    const isOwn = origin.keeper === this.#id;
-    if (isOwn && origin.losses === this.#compactor.losses) return promised;
-    const own = await this.catchUp(origin, cancel);
-    if (own.completeUntilMs >= completeUntilMs && (own.notes ?? []).every((note) => notes.includes(note))) {
-      return { ...own, completeUntilMs, notes };
+    const isSameLeader = origin.keeper === this.#id;
+    if (isSameLeader && origin.losses === this.#compactor.losses) return promised;
+    const current = await this.catchUp(origin, cancel);
+    if (current.completeUntilMs >= completeUntilMs && (current.notes ?? []).every((note) => notes.includes(note))) {
+      return { ...current, completeUntilMs, notes };
     }
-    const reason = isOwn ? 'has found a loss during the query' : 'has moved to another leader, which may have less';
+    const reason = isSameLeader
+      ? 'has found a loss during the query'
+      : 'has moved to another leader, which may have less';
     const details = { reason: 'less-complete' };
     throw new ClusterError('unavailable', `history ${this.#parts.streams.history} ${reason}: try again`, { details });
   }
@@ -324,7 +333,7 @@ export class HistoryLeader {
    */
   #hasUnsettled({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: number }): boolean {
     const firstDay = firstRetainedDay(majorityMs(this.#parts.clock), this.#parts.keepSummariesMs);
-    return this.#compactor.view().hasUnsettledAmongGone(Math.max(firstDay, dayOf(fromMs)), dayOf(toMs - 1));
+    return this.#compactor.view().hasLateReadingsOnGoneDays(Math.max(firstDay, dayOf(fromMs)), dayOf(toMs - 1));
   }
 
   #tick(): void {
@@ -334,13 +343,13 @@ export class HistoryLeader {
     if (missing !== undefined) {
       return this.#end.cancel(new ClusterError('not-found', `stream ${streams.nameOf(missing)} was removed`));
     }
-    compactor.hasReadInbox ||= this.#follower.position >= this.#firstEnd;
-    const isOwed = compactor.hasDeferredFlush && this.#follower.position >= (compactor.deferredUntil ?? 0);
+    compactor.hasReadInbox ||= this.#follower.position >= this.#inboxEndAtStart;
+    const isDeferredFlushDue = compactor.hasDeferredFlush && this.#follower.position >= (compactor.deferredUntil ?? 0);
     // Also flush if a rebuilt device list is not stored yet, or if the expiry of old days waits for their late
     // readings.
-    const isDue = isOwed || compactor.hasUnstoredNames || compactor.holdsExpiry;
+    const isDue = isDeferredFlushDue || compactor.hasUnstoredNames || compactor.isExpiryBlocked;
     if (isDue || compactor.active.isFlushDue(clock.now())) this.#follower.freeze();
-    compactor.proceed();
+    compactor.startDueWork();
     compactor.searchDevices();
     void compactor.trim(false);
     const { manifest, fresh } = compactor.view();
@@ -348,9 +357,9 @@ export class HistoryLeader {
     metrics.freshBytes.set(fresh.reduce((sum, { heapBytes }) => sum + heapBytes, 0));
     const end = streams.streams.local?.findLog(streams.nameOf('inbox'))?.end ?? 0;
     metrics.behind.set(Math.max(0, end - this.#follower.position));
-    if (this.#follower.position < Math.min(this.#agedAt, end)) return;
-    this.#agedAt = end;
-    compactor.devices.ageExpected();
+    if (this.#follower.position < Math.min(this.#inboxEndAtLastAging, end)) return;
+    this.#inboxEndAtLastAging = end;
+    compactor.devices.expireReservations();
   }
 
   async #wait(
@@ -359,27 +368,27 @@ export class HistoryLeader {
     changes: Listeners<void>,
     cancel: CancelToken,
   ): Promise<boolean> {
-    const isOver = (): boolean => isDone() || cancel.cancelled || this.#end.cancelled;
+    const shouldStopWaiting = (): boolean => isDone() || cancel.cancelled || this.#end.cancelled;
     const { clock } = this.#parts;
-    const hasHeld = await waitUntil(
+    const wasSatisfied = await waitUntil(
       clock,
       timeoutMs,
-      isOver,
+      shouldStopWaiting,
       (wake) => changes.add(wake),
       (wake) => cancel.listen(wake),
       (wake) => this.#end.listen(wake),
     );
-    this.#check(cancel);
-    // Trust `hasHeld`, because another waiter may have started new work since the condition held.
-    return hasHeld || isDone();
+    this.#throwIfEnded(cancel);
+    // Trust `wasSatisfied`, because another waiter may have started new work since the condition held.
+    return wasSatisfied || isDone();
   }
 
   #pause(cancel: CancelToken): Promise<void> {
-    this.#check(cancel);
+    this.#throwIfEnded(cancel);
     return this.#yield();
   }
 
-  #check(cancel: CancelToken): void {
+  #throwIfEnded(cancel: CancelToken): void {
     if (cancel.cancelled) throw ClusterError.from(cancel.reason, 'cancelled');
     if (this.#end.cancelled) {
       throw new ClusterError('unavailable', `history ${this.#parts.streams.history} has moved to another leader`);

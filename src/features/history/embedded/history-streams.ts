@@ -8,7 +8,7 @@ import { shelves, type StreamEnds } from './machine/manifest.js';
 import { deviceKey, type HistoryPartition } from './partitions.js';
 
 /**
- * The five streams (parts) of an embedded history. `inbox` records incoming events until they are compacted. `commits`
+ * The five streams (parts) of an embedded history. `inboxSettings` records incoming events until they are compacted. `commits`
  * has the successive lists of all stored tables. The three shelves store the pages of those tables: `young` for newly
  * flushed data, `days` for past days, and `hours` for hourly summaries.
  */
@@ -17,7 +17,7 @@ export const historyParts = ['inbox', 'commits', ...shelves] as const;
 export type HistoryPart = (typeof historyParts)[number];
 
 /** Topics of the records that the history writes itself, as opposed to events from the bus. */
-export const ownTopics = {
+export const internalTopics = {
   write: '/$history/write',
   remove: '/$history/remove',
   commit: '/$history/commit',
@@ -51,7 +51,7 @@ export class HistoryStreams {
   readonly id: string;
   readonly partition: HistoryPartition | undefined;
   readonly #name: string;
-  #inbox = baseSettings;
+  #inboxSettings = baseSettings;
 
   constructor(streams: NodeStreams, history: string, partition?: HistoryPartition) {
     this.streams = streams;
@@ -86,9 +86,9 @@ export class HistoryStreams {
       this.partition === undefined || this.streams.local === undefined
         ? []
         : historyParts.filter((part) => part !== 'inbox');
-    const ends = parts.map((part) => this.streams.parts.directory.preferAsLeader(this.nameOf(part)));
+    const disposers = parts.map((part) => this.streams.parts.directory.preferAsLeader(this.nameOf(part)));
     return () => {
-      for (const end of ends) end();
+      for (const end of disposers) end();
     };
   }
 
@@ -99,7 +99,7 @@ export class HistoryStreams {
   async defineInbox(topics: readonly string[], sources: readonly StreamSource[], bytesMax?: number): Promise<void> {
     const name = this.#wholeInbox;
     // A tenant's inbox collects nothing: edges belong to no tenant, and need no permission for what a stream collects.
-    const all = findTenant(this.history) === undefined ? [{ edge: '*', stream: name, topics }, ...sources] : [];
+    const allSources = findTenant(this.history) === undefined ? [{ edge: '*', stream: name, topics }, ...sources] : [];
     const retention = { untilAcknowledged: true, ...(bytesMax !== undefined && { bytes: bytesMax }) };
     const base = {
       ...baseSettings,
@@ -107,11 +107,11 @@ export class HistoryStreams {
       ...(this.partition && { partitions: this.partition.count, keyLevels: deviceKey.keyLevels }),
     };
     // Without topics, the inbox records nothing.
-    this.#inbox = topics.length === 0 ? base : { ...base, retention, topics, sources: all };
+    this.#inboxSettings = topics.length === 0 ? base : { ...base, retention, topics, sources: allSources };
     const { streams } = this;
-    const isOther =
-      streams.definitionOf(this.nameOf('inbox')) !== undefined && !streams.hasDefinition(name, this.#inbox);
-    await (isOther ? streams.update(name, this.#inbox) : this.#joinInbox());
+    const needsUpdate =
+      streams.definitionOf(this.nameOf('inbox')) !== undefined && !streams.hasDefinition(name, this.#inboxSettings);
+    await (needsUpdate ? streams.update(name, this.#inboxSettings) : this.#joinInbox());
   }
 
   /**
@@ -120,11 +120,11 @@ export class HistoryStreams {
    */
   async markEnd(): Promise<void> {
     if (this.findMissing().includes('inbox')) return;
-    await Promise.allSettled([this.append('inbox', new Uint8Array(0), { topic: ownTopics.filler })]);
+    await Promise.allSettled([this.append('inbox', new Uint8Array(0), { topic: internalTopics.filler })]);
   }
 
   #joinInbox(): Promise<boolean> {
-    return this.streams.join(this.#wholeInbox, this.#inbox, this.partition && deviceKey.keyAfter);
+    return this.streams.join(this.#wholeInbox, this.#inboxSettings, this.partition && deviceKey.keyAfter);
   }
 
   /** Returns the streams that do not exist yet or were removed. */
@@ -134,8 +134,8 @@ export class HistoryStreams {
 
   /** Returns the nodes that have a replica of any of the streams. */
   findReplicas(): readonly string[] {
-    const places = historyParts.flatMap((part) => this.streams.parts.directory.find(this.nameOf(part)) ?? []);
-    return [...new Set(places.flatMap(({ home: leader, copies = [] }) => copies.concat(leader)))];
+    const locations = historyParts.flatMap((part) => this.streams.parts.directory.find(this.nameOf(part)) ?? []);
+    return [...new Set(locations.flatMap(({ home: leader, copies = [] }) => copies.concat(leader)))];
   }
 
   /** Creates the missing streams. The leader calls this, so that they are on the node that reads them. */
@@ -172,7 +172,7 @@ export class HistoryStreams {
    * existing ones.
    */
   async endFile(part: Exclude<HistoryPart, 'commits'>): Promise<number> {
-    const options = { topic: ownTopics.filler };
+    const options = { topic: internalTopics.filler };
     await this.append(part, createFiller(), options);
     return this.append(part, new Uint8Array(0), options);
   }

@@ -20,7 +20,7 @@ export class HourBuilder {
   readonly #base: Uint8Array | undefined;
   readonly #pause: () => Promise<void>;
   /** The summaries of `#base` by property and hour, for the properties of the current chunk. */
-  readonly #known = new Map<string, ReadonlyMap<number, Summary>>();
+  readonly #baseSummaries = new Map<string, ReadonlyMap<number, Summary>>();
   #blocks: Uint8Array[] = [];
   #refused = 0;
 
@@ -47,25 +47,25 @@ export class HourBuilder {
   async add(columns: readonly Column[]): Promise<void> {
     await this.#pause();
     if (this.#base === undefined) return this.#addBlock(columns);
-    await this.#readKnown(this.#base, new Set(columns.map(({ property }) => property)));
+    await this.#readBaseSummaries(this.#base, new Set(columns.map(({ property }) => property)));
     // Readings before and after an existing summary go into separate blocks, so that no new summary spans an old one.
     const before = columns.map((column) =>
-      this.#select(column, (timeMs, known) => timeMs < (known?.firstMs ?? -Infinity)),
+      this.#select(column, (timeMs, baseSummary) => timeMs < (baseSummary?.firstMs ?? -Infinity)),
     );
     const after = columns.map((column) =>
-      this.#select(column, (timeMs, known) => timeMs > (known?.lastMs ?? -Infinity)),
+      this.#select(column, (timeMs, baseSummary) => timeMs > (baseSummary?.lastMs ?? -Infinity)),
     );
     this.#refused += countReadings(columns) - countReadings(before) - countReadings(after);
     for (const part of [before, after]) await this.#addBlock(part.filter(({ timesMs }) => timesMs.length > 0));
   }
 
   /**
-   * Resolves with the block, or `undefined` if there are no readings. `shortens` allows a smaller encoding of hours
+   * Resolves with the block, or `undefined` if there are no readings. `useShortForm` allows a smaller encoding of hours
    * with few readings, which older releases cannot read.
    */
-  async finish(shortens = false): Promise<Uint8Array | undefined> {
+  async finish(useShortForm = false): Promise<Uint8Array | undefined> {
     const block = this.#blocks.length > 1 ? await this.#merge() : this.#blocks[0];
-    return block !== undefined && shortens ? finishWithPauses(shortenHours(block), this.#pause) : block;
+    return block !== undefined && useShortForm ? finishWithPauses(shortenHours(block), this.#pause) : block;
   }
 
   #merge(): Promise<Uint8Array> {
@@ -80,18 +80,21 @@ export class HourBuilder {
     if (this.#blocks.length >= unmergedBlocksMax && this.#base === undefined) this.#blocks = [await this.#merge()];
   }
 
-  async #readKnown(base: Uint8Array, properties: ReadonlySet<string>): Promise<void> {
-    const isFull = countSteps(columnsPerSlice);
-    this.#known.clear();
+  async #readBaseSummaries(base: Uint8Array, properties: ReadonlySet<string>): Promise<void> {
+    const isSliceFull = countSteps(columnsPerSlice);
+    this.#baseSummaries.clear();
     for (const { property, summaries } of decodeHours(base, undefined, ['count'])) {
-      if (isFull()) await this.#pause();
+      if (isSliceFull()) await this.#pause();
       if (!properties.has(property)) continue;
-      this.#known.set(property, new Map(summaries.map((summary) => [hourOf(summary.firstMs), summary])));
+      this.#baseSummaries.set(property, new Map(summaries.map((summary) => [hourOf(summary.firstMs), summary])));
     }
   }
 
-  #select({ property, timesMs, values }: Column, shouldKeep: (timeMs: number, known?: Summary) => boolean): Column {
-    const hours = this.#known.get(property);
+  #select(
+    { property, timesMs, values }: Column,
+    shouldKeep: (timeMs: number, baseSummary?: Summary) => boolean,
+  ): Column {
+    const hours = this.#baseSummaries.get(property);
     const selected = timesMs.map((timeMs) => shouldKeep(timeMs, hours?.get(hourOf(timeMs))));
     return {
       property,

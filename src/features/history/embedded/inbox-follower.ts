@@ -11,13 +11,13 @@ import type { EventRows } from '../intake/history-intake.js';
 import { OwnTimes } from '../intake/own-times.js';
 import { isPoint } from '../intake/written-points.js';
 import type { Compactor } from './compactor.js';
-import { ownTopics } from './history-streams.js';
+import { internalTopics } from './history-streams.js';
 import type { LeaderParts } from './leader-parts.js';
 import type { Ledger } from './ledger.js';
 import { dayMs, dayOf, endsTooLate } from './machine/manifest.js';
 
 const retryMs = 250;
-const fullWaitMs = 10_000;
+const flushWaitMs = 10_000;
 
 /**
  * Feeds the leader of an embedded history. The inbox is the stream that records all incoming reports and writes. This
@@ -37,7 +37,7 @@ export class InboxFollower {
   readonly #end: CancelToken;
   readonly #reader: EventReader;
   readonly #pause: () => Promise<void>;
-  readonly #times: OwnTimes;
+  readonly #assignedTimes: OwnTimes;
   #position: number;
   #recordedMs: number;
 
@@ -48,7 +48,7 @@ export class InboxFollower {
     this.#end = end;
     this.#reader = new EventReader(parts.streams.streams.parts.decoder, 'gap', false);
     this.#pause = createYield(parts.clock);
-    this.#times = new OwnTimes(ledger.manifest.lastTimes);
+    this.#assignedTimes = new OwnTimes(ledger.manifest.lastTimes);
     this.#position = ledger.manifest.inboxNext;
     this.#recordedMs = ledger.manifest.recordedMs;
   }
@@ -75,7 +75,11 @@ export class InboxFollower {
   /** Starts a flush of everything read so far, unless a flush is running. */
   freeze(): void {
     if (!this.#compactor.canFreeze) return;
-    this.#compactor.freeze({ inboxNext: this.#position, recordedMs: this.#recordedMs, lastTimes: this.#times.save() });
+    this.#compactor.freeze({
+      inboxNext: this.#position,
+      recordedMs: this.#recordedMs,
+      lastTimes: this.#assignedTimes.save(),
+    });
   }
 
   /**
@@ -112,7 +116,7 @@ export class InboxFollower {
           if (this.#compactor.active.isFull(this.#parts.sizes.freshBytes)) await this.#makeSpace();
           await streams.streams.readingCapacity?.prepareLarge(this.#reader, [batch], () => !this.#end.cancelled);
           if (this.#end.cancelled) return;
-          this.#take(batch);
+          this.#applyBatch(batch);
           await this.#pause();
         }
         this.#position = Math.max(this.#position, chunk.next);
@@ -132,7 +136,7 @@ export class InboxFollower {
     while (!canContinue()) {
       await waitUntil(
         this.#parts.clock,
-        fullWaitMs,
+        flushWaitMs,
         canContinue,
         (wake) => compactor.changes.add(wake),
         (wake) => this.#end.listen(wake),
@@ -141,12 +145,12 @@ export class InboxFollower {
     if (compactor.active.isFull(this.#parts.sizes.freshBytes)) this.freeze();
   }
 
-  #take(batch: LogBatch): void {
-    let held: ReadonlySet<number> | undefined;
-    this.#reader.read(batch, this.#takeEvent, (gap) =>
-      this.#takeGap(gap, (held ??= findHeldGaps(batch)).has(gap.from)),
+  #applyBatch(batch: LogBatch): void {
+    let unacknowledgedGaps: ReadonlySet<number> | undefined;
+    this.#reader.read(batch, this.#applyEvent, (gap) =>
+      this.#applyGap(gap, (unacknowledgedGaps ??= findHeldGaps(batch)).has(gap.from)),
     );
-    this.#compactor.active.noteRecords(this.#parts.clock.now(), batch.kind === 'records' ? batch.body.length : 0);
+    this.#compactor.active.trackRecords(this.#parts.clock.now(), batch.kind === 'records' ? batch.body.length : 0);
     this.#position = batch.next;
     if (batch.kind !== 'records') return;
     // A batch without an `origin` was appended here, not copied from another log. Its time goes back by more than a day
@@ -156,16 +160,16 @@ export class InboxFollower {
     if (wasClockCorrected && this.#compactor.gaps.some((gap) => endsTooLate(gap, batch.timeMs))) this.freeze();
   }
 
-  readonly #takeEvent = (event: StreamEvent): void => {
+  readonly #applyEvent = (event: StreamEvent): void => {
     const { active, devices } = this.#compactor;
     const { topic, value } = event;
-    if (topic === ownTopics.filler) return;
-    if (topic === ownTopics.write && Array.isArray(value) && value.every(isPoint)) return this.#addPoints(value);
-    if (topic === ownTopics.remove && typeof value === 'string') {
+    if (topic === internalTopics.filler) return;
+    if (topic === internalTopics.write && Array.isArray(value) && value.every(isPoint)) return this.#addPoints(value);
+    if (topic === internalTopics.remove && typeof value === 'string') {
       active.remove(value);
       return devices.remove(value);
     }
-    const { points, entries } = this.#takeOrReport(event);
+    const { points, entries } = this.#convertOrReport(event);
     this.#addPoints(points);
     for (const entry of entries) {
       active.addEntry(entry);
@@ -177,9 +181,9 @@ export class InboxFollower {
    * Converts an event, and reports a failure as data loss. It must not end the leader, because the next one would fail
    * on the same record.
    */
-  #takeOrReport(event: StreamEvent): EventRows {
+  #convertOrReport(event: StreamEvent): EventRows {
     try {
-      return this.#parts.take(event, this.#times);
+      return this.#parts.take(event, this.#assignedTimes);
     } catch (error) {
       const reason = `record ${event.sequence} of its inbox cannot be stored: ${errorText(error)}`;
       this.#compactor.reportLoss({ fromMs: event.timeMs, toMs: event.timeMs + 1, reason: 'lost' }, reason);
@@ -199,11 +203,11 @@ export class InboxFollower {
   }
 
   /**
-   * Adds the gaps for a time in which the inbox did not record. `isHeld` means that devices got no acknowledgements
+   * Adds the gaps for a time in which the inbox did not record. `wasUnacknowledged` means that devices got no acknowledgements
    * meanwhile, so no acknowledged report is missing. That never applies during an absence, a period in which the
    * history's resource was deleted, whatever the inbox says.
    */
-  #addUnrecorded(fromMs: number, toMs: number, isHeld: boolean): void {
+  #addUnrecorded(fromMs: number, toMs: number, wasUnacknowledged: boolean): void {
     const { active } = this.#compactor;
     // An unreplicated inbox dates its gap from its new definition, which comes after the history's absence.
     const lastMs = Math.min(fromMs, this.#recordedMs);
@@ -212,15 +216,15 @@ export class InboxFollower {
       .listAbsences?.()
       .find((one) => one.toMs > (one.fromMs === undefined ? fromMs : lastMs) && (one.fromMs ?? one.toMs) < toMs);
     const deletedMs = absence === undefined ? toMs : (absence.fromMs ?? fromMs);
-    const reason = isHeld ? 'unacknowledged' : 'not-recorded';
+    const reason = wasUnacknowledged ? 'unacknowledged' : 'not-recorded';
     if (fromMs < deletedMs) active.addGap({ fromMs, toMs: deletedMs, reason });
     if (deletedMs < toMs) active.addGap({ fromMs: deletedMs, toMs, reason: 'not-recorded' });
   }
 
-  #takeGap({ from, to, reason, sinceMs, untilMs }: StreamGap, isHeld: boolean): void {
+  #applyGap({ from, to, reason, sinceMs, untilMs }: StreamGap, wasUnacknowledged: boolean): void {
     const toMs = (untilMs ?? this.#parts.clock.wallMs()) + 1;
     const fromMs = Math.min(this.findGapStart(sinceMs), toMs - 1);
-    if (reason === 'not-recorded') return this.#addUnrecorded(fromMs, toMs, isHeld);
+    if (reason === 'not-recorded') return this.#addUnrecorded(fromMs, toMs, wasUnacknowledged);
     this.#compactor.reportLoss({ fromMs, toMs, reason: 'lost' }, `${to - from} records of its inbox are ${reason}`);
   }
 }

@@ -119,15 +119,15 @@ export async function* resizeChunks<Row>(
   shape: Shape<Row>,
   chunks: AsyncIterable<readonly Row[]>,
 ): AsyncGenerator<readonly Row[], void> {
-  let held: (readonly Row[])[] = [];
+  let buffered: (readonly Row[])[] = [];
   let weight = 0;
-  const join = (): readonly Row[] => (held.length > 1 ? shape.merge(held) : (held[0] ?? []));
+  const join = (): readonly Row[] => (buffered.length > 1 ? shape.merge(buffered) : (buffered[0] ?? []));
   for await (const rows of chunks) {
-    held.push(rows);
+    buffered.push(rows);
     weight += shape.weigh(rows);
     if (weight < blockWeightMax / 2) continue;
     yield* cutRows(shape, join());
-    [held, weight] = [[], 0];
+    [buffered, weight] = [[], 0];
   }
   yield* cutRows(shape, join());
 }

@@ -8,7 +8,7 @@ import { HistoryLeader } from './history-leader.js';
 
 const backoff = { backoffMs: 100, backoffMaxMs: 5000 };
 /** Number of failed attempts before a warning is raised. The first ones usually just wait for a stream's new leader. */
-const quietTries = 8;
+const attemptsBeforeWarning = 8;
 /** How long `find` waits for the leader to load. */
 const loadWaitMs = 2000;
 
@@ -40,12 +40,12 @@ export class LeaderSupervisor {
     return this.#leader;
   }
 
-  choose(isChosen: boolean): void {
+  setChosen(isChosen: boolean): void {
     if (isChosen === (this.#term !== undefined)) return;
     this.#term?.cancel();
     const term = isChosen ? new CancelSource() : undefined;
     this.#term = term;
-    if (term !== undefined) this.#running = this.#running.then(() => this.#serve(term));
+    if (term !== undefined) this.#running = this.#running.then(() => this.#runTerm(term));
   }
 
   /** Waits briefly for a leader on this node. Rejects with `unavailable` if there is none. */
@@ -64,9 +64,9 @@ export class LeaderSupervisor {
     );
   }
 
-  async #serve(term: CancelSource): Promise<void> {
+  async #runTerm(term: CancelSource): Promise<void> {
     const { clock, logger, concerns, streams } = this.#parts;
-    let clear: (() => void) | undefined;
+    let clearWarning: (() => void) | undefined;
     // Ask that the history's streams are led by this node too, until the term ends.
     term.listen(streams.preferAsLeaders());
     for (let tries = 0; !term.cancelled; tries += 1) {
@@ -75,7 +75,7 @@ export class LeaderSupervisor {
       try {
         this.#leader = await HistoryLeader.load(this.#parts);
         this.#errorMessage = undefined;
-        clear?.();
+        clearWarning?.();
         this.#changes.tell();
         reason = await this.#leader.run(term);
         // A leader that ran for a while resets the backoff.
@@ -87,12 +87,12 @@ export class LeaderSupervisor {
       if (this.#term !== term) break;
       this.#errorMessage = errorText(reason);
       const fields = { history: streams.history, error: reason };
-      if (tries === quietTries) logger.warn('a history cannot be opened', fields);
+      if (tries === attemptsBeforeWarning) logger.warn('a history cannot be opened', fields);
       else logger.debug('the leader of a history begins again', fields);
       // `conflict` only means that another leader has committed, which needs no operator.
-      if (tries >= quietTries && readField(reason, 'code') !== 'conflict') {
+      if (tries >= attemptsBeforeWarning && readField(reason, 'code') !== 'conflict') {
         const remedy = 'Start the nodes that have its streams. It resumes automatically.';
-        clear = concerns.raise({
+        clearWarning = concerns.raise({
           kind: 'stopped',
           subject: `history ${streams.history}`,
           message: this.#errorMessage,
@@ -102,6 +102,6 @@ export class LeaderSupervisor {
       await waitFor(clock, retryDelayMs(backoff, tries), (wake) => term.listen(wake));
     }
     this.#errorMessage = undefined;
-    clear?.();
+    clearWarning?.();
   }
 }

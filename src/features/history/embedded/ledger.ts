@@ -2,7 +2,7 @@ import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import { createSerializer } from '../../../base/time/serializer.js';
 import type { StreamGap } from '../../../state/streams/api.js';
-import { createFiller, type HistoryStreams, ownTopics } from './history-streams.js';
+import { createFiller, type HistoryStreams, internalTopics } from './history-streams.js';
 import {
   applyChange,
   type ByShelf,
@@ -45,8 +45,8 @@ const trimDelayMs = 60_000;
 export class Ledger {
   readonly #streams: HistoryStreams;
   readonly #clock: Clock;
-  readonly #inTurn = createSerializer();
-  readonly #works = new Set<Work>();
+  readonly #serialize = createSerializer();
+  readonly #runningWork = new Set<Work>();
   /** Total bytes of pages appended to each shelf so far. */
   readonly #offsets: ByShelf;
   /** The next sequence number of each shelf, as far as this leader knows. */
@@ -66,15 +66,15 @@ export class Ledger {
   private constructor(
     streams: HistoryStreams,
     clock: Clock,
-    found: { manifest: Manifest; sequence: number; isStored: boolean; next: ByShelf },
+    loaded: { manifest: Manifest; sequence: number; isStored: boolean; next: ByShelf },
   ) {
     this.#streams = streams;
     this.#clock = clock;
-    this.#manifest = found.manifest;
-    this.#sequence = found.sequence;
-    this.#isStored = found.isStored;
-    this.#next = found.next;
-    this.#offsets = byShelf((shelf) => endOffset(found.manifest, shelf));
+    this.#manifest = loaded.manifest;
+    this.#sequence = loaded.sequence;
+    this.#isStored = loaded.isStored;
+    this.#next = loaded.next;
+    this.#offsets = byShelf((shelf) => endOffset(loaded.manifest, shelf));
   }
 
   /**
@@ -102,21 +102,25 @@ export class Ledger {
       streams.ends('hours'),
     ]);
     const ends = { inbox, young, days, hours };
-    const own = commits.findLast(({ ids }) => ids.young === young.id) ?? commits.at(-1) ?? emptyManifest;
+    const matching = commits.findLast(({ ids }) => ids.young === young.id) ?? commits.at(-1) ?? emptyManifest;
     // The tables of later commits with another log id cannot be read, so their days are reported as lost. `names`
     // tables hold only the device list.
-    const foreign = commits.slice(commits.indexOf(own) + 1).flatMap(({ tables }) => tables);
-    const gaps = foreign.flatMap(({ space, first, last }) =>
+    const orphanedTables = commits.slice(commits.indexOf(matching) + 1).flatMap(({ tables }) => tables);
+    const gaps = orphanedTables.flatMap(({ space, first, last }) =>
       space === 'names' ? [] : [gapOfDays(first.day, last.day, 'lost')],
     );
-    const fitted = fitToStreams(own, ends);
+    const reconciled = fitToStreams(matching, ends);
     // The inbox does not continue where the commit ends, so records were lost. Without any commit, the gap covers all
     // of the past.
-    if (fitted.inboxNext !== own.inboxNext || (own.ids.inbox ?? inbox.id) !== inbox.id) {
-      gaps.push({ fromMs: own.recordedMs, toMs: Math.max(own.recordedMs, clock.wallMs()) + 1, reason: 'lost' });
+    if (reconciled.inboxNext !== matching.inboxNext || (matching.ids.inbox ?? inbox.id) !== inbox.id) {
+      gaps.push({
+        fromMs: matching.recordedMs,
+        toMs: Math.max(matching.recordedMs, clock.wallMs()) + 1,
+        reason: 'lost',
+      });
     }
-    const manifest = applyChange(fitted, { gaps });
-    const isStored = manifest.tables.length === own.tables.length && gaps.length === 0;
+    const manifest = applyChange(reconciled, { gaps });
+    const isStored = manifest.tables.length === matching.tables.length && gaps.length === 0;
     return new Ledger(streams, clock, { manifest, sequence, isStored, next: byShelf((shelf) => ends[shelf].next) });
   }
 
@@ -139,17 +143,17 @@ export class Ledger {
 
   /** Whether another leader has committed since this one's last commit. */
   async isReplaced(): Promise<boolean> {
-    return this.#inTurn(async () => (await this.#streams.ends('commits')).next > this.#sequence + 1);
+    return this.#serialize(async () => (await this.#streams.ends('commits')).next > this.#sequence + 1);
   }
 
   begin(): Work {
     const work = { from: { ...this.#next } };
-    this.#works.add(work);
+    this.#runningWork.add(work);
     return work;
   }
 
   end(work: Work): void {
-    this.#works.delete(work);
+    this.#runningWork.delete(work);
   }
 
   offsetOf(shelf: Shelf): number {
@@ -158,7 +162,7 @@ export class Ledger {
 
   /** Stores a page or an index, and resolves with its sequence number. */
   async append(shelf: Shelf, bytes: Uint8Array): Promise<number> {
-    const sequence = await this.#streams.append(shelf, bytes, { topic: ownTopics.page });
+    const sequence = await this.#streams.append(shelf, bytes, { topic: internalTopics.page });
     this.#offsets[shelf] += bytes.length;
     this.#next[shelf] = Math.max(this.#next[shelf], sequence + 1);
     return sequence;
@@ -183,13 +187,13 @@ export class Ledger {
    * stored.
    */
   commit(work: Work, change: ManifestChange, onStored?: () => void): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       await Promise.all(shelves.map((shelf) => this.#checkId(shelf)));
       const manifest = applyChange(this.#manifest, change);
       // Compute for each shelf the first record that a table or other running work still needs.
       const before = { ...this.#next };
       for (const { shelf, start } of manifest.tables) before[shelf] = Math.min(before[shelf], start);
-      for (const other of this.#works) {
+      for (const other of this.#runningWork) {
         if (other !== work) for (const shelf of shelves) before[shelf] = Math.min(before[shelf], other.from[shelf]);
       }
       // This commit completes an erasure, which purges removed devices from the disk. Earlier commits contain their
@@ -217,7 +221,10 @@ export class Ledger {
   }
 
   async #appendCommit(value: Manifest & { readonly filler?: Uint8Array }): Promise<void> {
-    this.#sequence = await this.#streams.append('commits', value, { topic: ownTopics.commit, expect: this.#sequence });
+    this.#sequence = await this.#streams.append('commits', value, {
+      topic: internalTopics.commit,
+      expect: this.#sequence,
+    });
   }
 
   async #checkId(shelf: Shelf): Promise<void> {

@@ -4,7 +4,7 @@ const batchItemsMax = 4096;
 interface Reader<Item> {
   readonly batches: AsyncIterator<readonly Item[]>;
   /** The rest of the current batch, reversed, so that the next item is last. */
-  rest: Item[];
+  remaining: Item[];
 }
 
 /**
@@ -15,9 +15,11 @@ export async function* mergeBatches<Item>(
   lists: readonly AsyncIterable<readonly Item[]>[],
   isBefore: (one: Item, other: Item) => boolean,
 ): AsyncGenerator<readonly Item[], void> {
-  const all = lists.map((list): Reader<Item> => ({ batches: list[Symbol.asyncIterator](), rest: [] }));
+  const all = lists.map((list): Reader<Item> => ({ batches: list[Symbol.asyncIterator](), remaining: [] }));
   try {
-    for (let open = await refill(all); open.length > 0; open = await refill(open)) yield takeFirst(open, isBefore);
+    for (let active = await refill(all); active.length > 0; active = await refill(active)) {
+      yield takeFirst(active, isBefore);
+    }
   } finally {
     await Promise.all(all.map(async ({ batches }) => batches.return?.()));
   }
@@ -26,14 +28,14 @@ export async function* mergeBatches<Item>(
 /** Fetches the next batch of each empty reader. Resolves with the readers that have not ended. */
 async function refill<Item>(readers: readonly Reader<Item>[]): Promise<readonly Reader<Item>[]> {
   const fill = async (reader: Reader<Item>): Promise<void> => {
-    while (reader.rest.length === 0) {
+    while (reader.remaining.length === 0) {
       const next = await reader.batches.next();
       if (next.done === true) return;
-      reader.rest = next.value.toReversed();
+      reader.remaining = next.value.toReversed();
     }
   };
-  await Promise.all(readers.filter(({ rest }) => rest.length === 0).map(fill));
-  return readers.filter(({ rest }) => rest.length > 0);
+  await Promise.all(readers.filter(({ remaining }) => remaining.length === 0).map(fill));
+  return readers.filter(({ remaining }) => remaining.length > 0);
 }
 
 /** Merges one output batch. Stops as soon as any reader is empty, because its next batch may have the next item. */
@@ -41,10 +43,10 @@ function takeFirst<Item>(readers: readonly Reader<Item>[], isBefore: (one: Item,
   const items: Item[] = [];
   while (items.length < batchItemsMax) {
     let first: { readonly item: Item; readonly rest: Item[] } | undefined;
-    for (const { rest } of readers) {
-      const item = rest.at(-1);
+    for (const { remaining } of readers) {
+      const item = remaining.at(-1);
       if (item === undefined) return items;
-      if (first === undefined || isBefore(item, first.item)) first = { item, rest };
+      if (first === undefined || isBefore(item, first.item)) first = { item, rest: remaining };
     }
     if (first === undefined) break;
     items.push(first.item);

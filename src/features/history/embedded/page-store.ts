@@ -40,14 +40,14 @@ interface Cached {
 
 /** Estimated heap use of a decoded block or index entry. */
 const itemBytes = 200;
-const readMs = 30_000;
+const readTimeoutMs = 30_000;
 const corruptKeysMax = 100_000;
 /**
  * Fraction of the cache that one read-ahead may fill. Seeking to a record costs as much as reading a megabyte, but
  * queries share the cache, so the fraction is small.
  */
-const aheadPartOfCache = 1 / 16;
-const indexPartOfCache = 1 / 8;
+const readAheadCacheFraction = 1 / 16;
+const indexCacheFraction = 1 / 8;
 
 /**
  * Reads the stored tables of an embedded history, through an LRU cache. A table consists of *pages*, each with several
@@ -67,8 +67,8 @@ export class PageStore {
 
   constructor(parts: PageStoreParts) {
     this.#parts = parts;
-    this.#cache = new RecordCache(parts.cacheBytes * (1 - indexPartOfCache));
-    this.#indexes = new RecordCache(parts.cacheBytes * indexPartOfCache);
+    this.#cache = new RecordCache(parts.cacheBytes * (1 - indexCacheFraction));
+    this.#indexes = new RecordCache(parts.cacheBytes * indexCacheFraction);
   }
 
   /**
@@ -77,12 +77,12 @@ export class PageStore {
    */
   async index(table: Table): Promise<readonly PageRef[]> {
     const key = `${table.shelf} ${table.index}`;
-    const known = this.#indexes.get(key);
-    if (known !== undefined) return known;
+    const cached = this.#indexes.get(key);
+    if (cached !== undefined) return cached;
     const gap = gapOfDays(table.first.day, table.last.day, 'lost');
     const record = await this.#read(table, table.index, { last: table.index, needed: [] }, gap);
     if (record === undefined) return [];
-    record.refs ??= this.#weigh(table.shelf, table.index, indexToRefs(record.bytes));
+    record.refs ??= this.#accountDecoded(table.shelf, table.index, indexToRefs(record.bytes));
     this.#indexes.set(key, record.refs, (1 + record.refs.length) * itemBytes);
     return record.refs;
   }
@@ -95,7 +95,7 @@ export class PageStore {
     const gap: HistoryGap = { fromMs: ref.firstMs, toMs: ref.lastMs + 1, reason: 'lost' };
     const record = await this.#read(table, ref.sequence, ahead, gap);
     if (record === undefined) return [];
-    return (record.blocks ??= this.#weigh(table.shelf, ref.sequence, pageToBlocks(record.bytes, ref.day)));
+    return (record.blocks ??= this.#accountDecoded(table.shelf, ref.sequence, pageToBlocks(record.bytes, ref.day)));
   }
 
   /**
@@ -125,7 +125,7 @@ export class PageStore {
     try {
       source = await streams.streams.hostOf(stream).read(request);
       for (let next = sequence; next < before;) {
-        const chunk = await within(clock, readMs, source.next(), `stream ${stream} does not answer`);
+        const chunk = await within(clock, readTimeoutMs, source.next(), `stream ${stream} does not answer`);
         const first = chunk?.batches[0];
         if (chunk === undefined || (first?.kind === 'gap' && first.reason === 'removed')) {
           throw new ClusterError('unavailable', `stream ${stream} has changed during the work; try again`);
@@ -146,10 +146,10 @@ export class PageStore {
   /** Returns the exclusive end of the range of records to read. */
   #findEnd(shelf: Shelf, first: number, needed: Iterable<PageRef>): number {
     let end = first + 1;
-    let leftBytes = this.#parts.cacheBytes * aheadPartOfCache;
+    let budgetBytes = this.#parts.cacheBytes * readAheadCacheFraction;
     for (const { sequence, bytes } of needed) {
-      leftBytes -= bytes;
-      if (leftBytes < 0 || sequence > end || this.#cache.has(`${shelf} ${sequence}`)) break;
+      budgetBytes -= bytes;
+      if (budgetBytes < 0 || sequence > end || this.#cache.has(`${shelf} ${sequence}`)) break;
       end = Math.max(end, sequence + 1);
     }
     return end;
@@ -179,7 +179,7 @@ export class PageStore {
     return requested;
   }
 
-  #weigh<Item>(shelf: Shelf, sequence: number, items: readonly Item[]): readonly Item[] {
+  #accountDecoded<Item>(shelf: Shelf, sequence: number, items: readonly Item[]): readonly Item[] {
     this.#cache.addWeight(`${shelf} ${sequence}`, items.length * itemBytes);
     return items;
   }

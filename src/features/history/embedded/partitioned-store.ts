@@ -66,8 +66,8 @@ export class PartitionedStore implements HistoryStore {
   ): AsyncIterable<readonly DeviceSummaries[]> {
     const lists = this.#split(query.devices, String).map(([index, devices]) => {
       // `costFactor` scales the partition's cost estimate up to the whole query, to which the limits apply.
-      const own = { ...query, devices, costFactor: query.devices.length / devices.length };
-      return this.#at(index).summarize(own, cancel, promised?.partitions?.[index]);
+      const partitionQuery = { ...query, devices, costFactor: query.devices.length / devices.length };
+      return this.#partitionAt(index).summarize(partitionQuery, cancel, promised?.partitions?.[index]);
     });
     return mergeBatches(lists, hasEarlierDevice);
   }
@@ -78,7 +78,7 @@ export class PartitionedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryPoint[]> {
     const lists = this.#split(selection.devices, String).map(([index, devices]) =>
-      this.#at(index).readPoints({ ...selection, devices }, cancel, promised?.partitions?.[index]),
+      this.#partitionAt(index).readPoints({ ...selection, devices }, cancel, promised?.partitions?.[index]),
     );
     return mergeBatches(lists, hasEarlierDevice);
   }
@@ -93,27 +93,27 @@ export class PartitionedStore implements HistoryStore {
         ? this.#partitions.map((_store, index) => [index, undefined] as const)
         : this.#split(query.devices, String);
     const lists = parts.map(([index, devices]) =>
-      this.#at(index).readEntries({ ...query, devices }, cancel, promised?.partitions?.[index]),
+      this.#partitionAt(index).readEntries({ ...query, devices }, cancel, promised?.partitions?.[index]),
     );
     return mergeBatches(lists, (one, other) => compareEntries(one, other) < 0);
   }
 
   async write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void> {
     const parts = this.#split(points, ({ device }) => device);
-    await Promise.all(parts.map(([index, own]) => this.#at(index).write(own, cancel)));
+    await Promise.all(parts.map(([index, partitionPoints]) => this.#partitionAt(index).write(partitionPoints, cancel)));
   }
 
   remove(device: string): Promise<void> {
-    return this.#at(this.#indexOf(device)).remove(device);
+    return this.#partitionAt(this.#indexOf(device)).remove(device);
   }
 
   removeRange(range: DeviceRange, cancel: CancelToken): Promise<void> {
-    return this.#at(this.#indexOf(range.device)).removeRange(range, cancel);
+    return this.#partitionAt(this.#indexOf(range.device)).removeRange(range, cancel);
   }
 
   move(source: string, target: string, cancel: CancelToken): Promise<void> {
     const [from, to] = [this.#indexOf(source), this.#indexOf(target)];
-    return this.#at(from).rewrite({ source, target, ...(to !== from && { to }) }, cancel);
+    return this.#partitionAt(from).rewrite({ source, target, ...(to !== from && { to }) }, cancel);
   }
 
   /** Compacts one partition at a time, so that little spare disk space is needed. */
@@ -121,7 +121,7 @@ export class PartitionedStore implements HistoryStore {
     for (const store of this.#partitions) await store.compact(cancel);
   }
 
-  #at(index: number): EmbeddedStore {
+  #partitionAt(index: number): EmbeddedStore {
     return must(this.#partitions[index], 'a partition');
   }
 

@@ -130,22 +130,22 @@ export class DeviceRewriter {
     const goneRank = goneBeforeDay > view.manifest.goneBeforeDay ? rank : (view.manifest.goneRank ?? 0);
     const key = { day, device: target };
     const isGone = day < goneBeforeDay;
-    const isCut = without !== undefined && without.fromMs < (day + 1) * dayMs && without.toMs > day * dayMs;
+    const overlapsDeletion = without !== undefined && without.fromMs < (day + 1) * dayMs && without.toMs > day * dayMs;
     const stored = await this.#findHours(day);
-    const builder = !isGone && (isCut || stored.length > 1) ? new HourBuilder(undefined, pause) : undefined;
+    const builder = !isGone && (overlapsDeletion || stored.length > 1) ? new HourBuilder(undefined, pause) : undefined;
     // On days whose readings were deleted, only runs above `goneRank` have valid readings.
     const settledRank = isGone ? goneRank + 1 : rewrittenRank;
     for await (const columns of this.#readReadings(day, 'days')) {
-      await this.#open('readings', 'days', settledRank).addRows(key, readingsShape, columns);
+      await this.#writerFor('readings', 'days', settledRank).addRows(key, readingsShape, columns);
       await builder?.add(columns);
     }
     for await (const columns of this.#readReadings(day, 'young')) {
-      await this.#open('readings', 'young', rank + 1).addRows(key, readingsShape, columns);
+      await this.#writerFor('readings', 'young', rank + 1).addRows(key, readingsShape, columns);
     }
-    const bytes = await (builder?.finish(this.#parts.shortensHours) ?? this.#joinHours(stored, isCut));
+    const bytes = await (builder?.finish(this.#parts.shortensHours) ?? this.#joinHours(stored, overlapsDeletion));
     if (bytes !== undefined) {
       const times = { firstMs: day * dayMs, lastMs: (day + 1) * dayMs - 1 };
-      await this.#open('hours', 'hours', rewrittenRank).add({ ...key, ...times, bytes });
+      await this.#writerFor('hours', 'hours', rewrittenRank).add({ ...key, ...times, bytes });
     }
   }
 
@@ -153,8 +153,8 @@ export class DeviceRewriter {
     const key = { day, device: this.#rewrite.target };
     const { rank } = this.#parts.view.manifest;
     for await (const entries of this.#readEntries(day)) {
-      await this.#open('entries', 'young', rank + 1).addRows(key, entriesShape, entries);
-      await this.#open('timeline', 'young', rank + 1).addRows({ day, device: '' }, entriesShape, entries);
+      await this.#writerFor('entries', 'young', rank + 1).addRows(key, entriesShape, entries);
+      await this.#writerFor('timeline', 'young', rank + 1).addRows({ day, device: '' }, entriesShape, entries);
     }
   }
 
@@ -170,8 +170,8 @@ export class DeviceRewriter {
       layers.push(...(await view.readingLayers(cursors, { day, device })));
     }
     for await (const columns of resizeChunks(readingsShape, mergeLayers(readingsShape, layers, pause))) {
-      const left = without === undefined ? columns : columns.flatMap((column) => cutColumn(column, without));
-      if (left.length > 0) yield left;
+      const remaining = without === undefined ? columns : columns.flatMap((column) => cutColumn(column, without));
+      if (remaining.length > 0) yield remaining;
     }
   }
 
@@ -207,21 +207,21 @@ export class DeviceRewriter {
    * Merges and filters stored summaries that cannot or need not be recomputed. Resolves with `undefined` if none are
    * left.
    */
-  async #joinHours(blocks: readonly Uint8Array[], isCut: boolean): Promise<Uint8Array | undefined> {
-    if (blocks.length <= 1 && !isCut) return blocks[0];
+  async #joinHours(blocks: readonly Uint8Array[], overlapsDeletion: boolean): Promise<Uint8Array | undefined> {
+    if (blocks.length <= 1 && !overlapsDeletion) return blocks[0];
     if (blocks.length > 1) checkDisjoint(blocks);
     const { without } = this.#rewrite;
-    let left = 0;
+    let keptCount = 0;
     const shouldKeep = (property: string, summary: Summary): boolean => {
       if (without !== undefined && isInRange(property, summary, without)) return false;
-      left += 1;
+      keptCount += 1;
       return true;
     };
     const bytes = await finishWithPauses(mergeHours(blocks, shouldKeep), this.#parts.pause);
-    return left === 0 ? undefined : bytes;
+    return keptCount === 0 ? undefined : bytes;
   }
 
-  #open(space: Space, shelf: Shelf, rank: number): TableWriter {
+  #writerFor(space: Space, shelf: Shelf, rank: number): TableWriter {
     const { view, nowMs } = this.#parts;
     const name = `${space} ${shelf} ${rank}`;
     // `purged` marks the new tables as written after the commit's removal of the device, so that their blocks stay
@@ -237,9 +237,9 @@ function openCursors({ device, view }: Input, space: Space, shelf: Shelf, day: n
   return view.cursors(space, shelf, day, { ...wholeRun, last: { day, device } });
 }
 
-type Without = NonNullable<Rewrite['without']>;
+type DeletedRange = NonNullable<Rewrite['without']>;
 
-function cutColumn(column: Column, { fromMs, toMs, properties }: Without): readonly Column[] {
+function cutColumn(column: Column, { fromMs, toMs, properties }: DeletedRange): readonly Column[] {
   if (!isSelected(column.property, properties)) return [column];
   const shouldKeep = column.timesMs.map((timeMs) => timeMs < fromMs || timeMs >= toMs);
   const timesMs = column.timesMs.filter((_, at) => shouldKeep[at]);
@@ -247,11 +247,15 @@ function cutColumn(column: Column, { fromMs, toMs, properties }: Without): reado
 }
 
 /** Whether a summary lies within the range. Throws `invalid-options` if it only partly does. */
-function isInRange(property: string, { firstMs, lastMs }: Summary, { fromMs, toMs, properties }: Without): boolean {
+function isInRange(
+  property: string,
+  { firstMs, lastMs }: Summary,
+  { fromMs, toMs, properties }: DeletedRange,
+): boolean {
   if (!isSelected(property, properties) || lastMs < fromMs || firstMs >= toMs) return false;
   if (firstMs >= fromMs && lastMs < toMs) return true;
-  const left = `only a summary is left of ${property} from ${timeToText(firstMs)} to ${timeToText(lastMs)}`;
-  throw new ClusterError('invalid-options', `${left}, so nothing was deleted: give a range with that whole hour`);
+  const reason = `only a summary is left of ${property} from ${timeToText(firstMs)} to ${timeToText(lastMs)}`;
+  throw new ClusterError('invalid-options', `${reason}, so nothing was deleted: give a range with that whole hour`);
 }
 
 /**
@@ -259,18 +263,18 @@ function isInRange(property: string, { firstMs, lastMs }: Summary, { fromMs, toM
  * count twice.
  */
 function checkDisjoint(blocks: readonly Uint8Array[]): void {
-  const known = new Map<string, readonly Summary[]>();
+  const summariesByProperty = new Map<string, readonly Summary[]>();
   for (const block of blocks) {
     for (const { property, summaries } of decodeHours(block, undefined, ['count'])) {
-      const others = known.get(property) ?? [];
-      const both = summaries.find((one) =>
+      const others = summariesByProperty.get(property) ?? [];
+      const overlapping = summaries.find((one) =>
         others.some(({ firstMs, lastMs }) => firstMs <= one.lastMs && one.firstMs <= lastMs),
       );
-      if (both !== undefined) {
-        const left = `the devices both have only a summary of ${property} at ${timeToText(both.firstMs)}`;
-        throw new ClusterError('invalid-options', `${left}, so nothing was moved: delete such hours of one device`);
+      if (overlapping !== undefined) {
+        const reason = `the devices both have only a summary of ${property} at ${timeToText(overlapping.firstMs)}`;
+        throw new ClusterError('invalid-options', `${reason}, so nothing was moved: delete such hours of one device`);
       }
-      known.set(property, summaries);
+      summariesByProperty.set(property, summaries);
     }
   }
 }

@@ -23,13 +23,13 @@ export class RunCursor {
   readonly #pages: PageStore;
   readonly #tables: readonly Table[];
   readonly #range: RunRange;
-  #tableAt = 0;
+  #tableIndex = 0;
   /** The index of the current table, once loaded. */
-  #refs: readonly PageRef[] | undefined;
-  #refAt = 0;
+  #pageRefs: readonly PageRef[] | undefined;
+  #pageIndex = 0;
   /** The blocks of the current page, once loaded. */
   #blocks: readonly Block[] | undefined;
-  #blockAt = 0;
+  #blockIndex = 0;
 
   constructor(pages: PageStore, tables: readonly Table[], range: RunRange) {
     this.#pages = pages;
@@ -39,7 +39,7 @@ export class RunCursor {
 
   /** The table of the current block. */
   get table(): Table | undefined {
-    return this.#tables[this.#tableAt];
+    return this.#tables[this.#tableIndex];
   }
 
   /**
@@ -57,7 +57,7 @@ export class RunCursor {
 
   /** Steps past the current block. */
   advance(): void {
-    this.#blockAt += 1;
+    this.#blockIndex += 1;
   }
 
   async #move(key: BlockKey, isExact: boolean): Promise<Block | undefined> {
@@ -67,16 +67,16 @@ export class RunCursor {
       if (block !== undefined) return isBeyond(block) ? undefined : block;
       const table = this.#findTable(key);
       if (table === undefined || isBeyond(table.first)) return undefined;
-      const refs = (this.#refs ??= await this.#pages.index(table));
-      this.#refAt = Math.max(this.#refAt, findKey(refs, key));
-      const ref = refs[this.#refAt];
-      if (ref === undefined) this.#enterTable(this.#tableAt + 1);
+      const refs = (this.#pageRefs ??= await this.#pages.index(table));
+      this.#pageIndex = Math.max(this.#pageIndex, findKey(refs, key));
+      const ref = refs[this.#pageIndex];
+      if (ref === undefined) this.#enterTable(this.#tableIndex + 1);
       else if (isBeyond({ day: ref.day, device: ref.firstDevice })) return undefined;
       else if (this.#isInRange(ref)) {
         const last = (this.#findLast(refs) ?? ref).sequence;
         this.#blocks = await this.#pages.page(table, ref, { last, needed: this.#listNeeded(refs) });
-        this.#blockAt = findKey(this.#blocks, key);
-      } else this.#refAt += 1;
+        this.#blockIndex = findKey(this.#blocks, key);
+      } else this.#pageIndex += 1;
     }
   }
 
@@ -87,7 +87,7 @@ export class RunCursor {
   }
 
   *#listNeeded(refs: readonly PageRef[]): Generator<PageRef, void> {
-    for (let at = this.#refAt, ref = refs[at]; ref !== undefined; ref = refs[(at += 1)]) {
+    for (let at = this.#pageIndex, ref = refs[at]; ref !== undefined; ref = refs[(at += 1)]) {
       if (this.#range.needs?.(ref) !== true) return;
       yield ref;
     }
@@ -99,23 +99,27 @@ export class RunCursor {
 
   #findInPage(key: BlockKey): Block | undefined {
     if (this.#blocks === undefined) return undefined;
-    for (let block = this.#blocks[this.#blockAt]; block !== undefined; block = this.#blocks[(this.#blockAt += 1)]) {
+    for (
+      let block = this.#blocks[this.#blockIndex];
+      block !== undefined;
+      block = this.#blocks[(this.#blockIndex += 1)]
+    ) {
       if (compareKeys(block, key) >= 0 && this.#isInRange(block)) return block;
     }
     this.#blocks = undefined;
-    this.#refAt += 1;
+    this.#pageIndex += 1;
     return undefined;
   }
 
   #findTable(key: BlockKey): Table | undefined {
     const at = findFirst(this.#tables, ({ last }) => compareKeys(last, key) >= 0);
-    if (at > this.#tableAt) this.#enterTable(at);
+    if (at > this.#tableIndex) this.#enterTable(at);
     return this.table;
   }
 
   #enterTable(at: number): void {
-    this.#tableAt = at;
-    this.#refs = undefined;
-    this.#refAt = 0;
+    this.#tableIndex = at;
+    this.#pageRefs = undefined;
+    this.#pageIndex = 0;
   }
 }

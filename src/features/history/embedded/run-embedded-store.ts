@@ -46,7 +46,7 @@ export function runEmbeddedStore(
   return outsideCalls(() => start(host, settings, partition));
 }
 
-const markEndMs = 2000;
+const markEndTimeoutMs = 2000;
 
 async function start(
   host: FeatureHost,
@@ -62,7 +62,7 @@ async function start(
   await streams.defineInbox(topics, sources, inboxBytesMax);
   const sizes = settings.sizes ?? findStoreSizes(readHeap?.().limitBytes);
   const client = rpc.client(leaderContract);
-  const older = watchOlderNodes(host, name);
+  const olderNodes = watchOlderNodes(host, name);
   // An absence is a period in which the resource that defines the history did not exist.
   const listAbsences = (): readonly Absence[] =>
     dataOwnersOf(host).source?.listAbsences(`history/${settings.name}`) ?? [];
@@ -73,7 +73,7 @@ async function start(
     keepSummariesMs,
     findStoredKeeping: settings.findStoredKeeping,
     take,
-    expectsOlderNode: older.isExpected,
+    expectsOlderNode: olderNodes.isExpected,
     readHeadrooms: () => readHeadrooms(host, streams, client),
     partitionAt: (index) => must(partition, 'a partition').partitionAt(index),
     sizes: toPartitionSizes(fitToInbox(sizes, inboxBytesMax), count),
@@ -87,35 +87,35 @@ async function start(
   // `home` is the leader of a stream.
   const findLeader = (): string => chooseLeader(host, name, running.directory.find(streams.nameOf('inbox'))?.home);
   let isStopped = false;
-  const choose = (): void => supervisor.choose(!isStopped && findLeader() === host.name);
+  const choose = (): void => supervisor.setChosen(!isStopped && findLeader() === host.name);
   // Detach from any current RPC call, because the leader outlives the call that triggered the change.
-  const chooseOutside = (): void => void outsideCalls(async () => choose());
-  const unlisten = running.streams.listen(chooseOutside);
-  const watching = rpc.instances$(leaderContract).subscribe(chooseOutside);
+  const chooseDetached = (): void => void outsideCalls(async () => choose());
+  const unlisten = running.streams.listen(chooseDetached);
+  const watching = rpc.instances$(leaderContract).subscribe(chooseDetached);
   choose();
   const unwatch = watchInbox(streams, Math.floor(inboxBytesMax / count), clock, healthOf(host));
-  const hideLag = lagsOf(host).add(() => {
+  const removeLagReport = lagsOf(host).add(() => {
     const log = running.streams.local?.findLog(streams.nameOf('inbox'));
     if (log === undefined || findLeader() !== host.name) return [];
     return [{ kind: 'history', name, ...findLogLag(log, supervisor.leader?.position ?? log.first, clock) }];
   });
-  const parts = { self: host.name, streams, seat: supervisor, client, findLeader, clock, logger };
+  const parts = { self: host.name, streams, supervisor, client, findLeader, clock, logger };
   return {
-    store: new EmbeddedStore({ ...parts, hasOlderNode: older.isRunning }),
+    store: new EmbeddedStore({ ...parts, hasOlderNode: olderNodes.isRunning }),
     streams,
     trouble: () => supervisor.trouble,
     stop: async (reason) => {
       isStopped = true;
       unlisten();
       unwatch();
-      hideLag();
+      removeLagReport();
       watching.unsubscribe();
-      older.stop();
+      olderNodes.stop();
       registration.stop();
       choose();
       if (reason !== 'removed') return;
       // An absence without an end means that the resource is deleted now. Mark in the inbox when recording ended.
-      if (listAbsences().at(-1)?.toMs === Infinity) await endsInTime(clock, markEndMs, streams.markEnd());
+      if (listAbsences().at(-1)?.toMs === Infinity) await endsInTime(clock, markEndTimeoutMs, streams.markEnd());
       // An inbox without topics records nothing.
       await streams.defineInbox([], []);
     },

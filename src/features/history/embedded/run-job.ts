@@ -147,7 +147,7 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
   const startDay = tables.reduce((min, { first }) => Math.min(min, first.day), Infinity);
   const settled = view.cursors('readings', 'days', startDay, range);
   const summarized = view.cursors('hours', 'hours', startDay, range);
-  const again = openCursors(tables, parts);
+  const secondPassCursors = openCursors(tables, parts);
   const readings = new TableWriter(parts, label);
   const hours = new TableWriter(parts, { ...label, space: 'hours', shelf: 'hours' });
   let goneBeforeDay = noDay;
@@ -167,7 +167,7 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
     const bytes =
       older.length === 0 || isComplete(stored)
         ? await writeDay(target, [...older, ...young])
-        : await writeLate(target, young, [...older, ...(await view.readingLayers(again, key))]);
+        : await writeLate(target, young, [...older, ...(await view.readingLayers(secondPassCursors, key))]);
     if (bytes !== undefined) {
       await hours.add({ ...key, firstMs: key.day * dayMs, lastMs: (key.day + 1) * dayMs - 1, bytes });
     }
@@ -198,11 +198,11 @@ async function writeDay(
 ): Promise<Uint8Array | undefined> {
   const chunks = mergeReadings(layers, parts);
   // No reference on a day whose readings were deleted, because its summaries include other readings too.
-  let mayRefer = parts.shortensHours && key.day >= parts.view.manifest.goneBeforeDay;
-  for (let chunk = await chunks.next(); chunk.done !== true; mayRefer = false) {
+  let mayWriteReference = parts.shortensHours && key.day >= parts.view.manifest.goneBeforeDay;
+  for (let chunk = await chunks.next(); chunk.done !== true; mayWriteReference = false) {
     const columns = chunk.value;
     chunk = await chunks.next();
-    const complete = mayRefer && chunk.done === true ? encodeCompleteHours(columns) : undefined;
+    const complete = mayWriteReference && chunk.done === true ? encodeCompleteHours(columns) : undefined;
     if (complete !== undefined) {
       await writer?.add({ ...key, ...readingsShape.times(columns), bytes: encodeReference() });
       return complete;
@@ -246,16 +246,16 @@ async function* walkKeys(
 ): AsyncGenerator<{ readonly key: BlockKey; readonly holders: readonly RunCursor[] }, void> {
   for (let from: BlockKey = { day: firstDay, device: '' }; ;) {
     let key: BlockKey | undefined;
-    let holders: RunCursor[] = [];
+    let cursorsWithKey: RunCursor[] = [];
     for (const cursor of cursors) {
       const block = await cursor.peek(from);
       if (block === undefined) continue;
       const order = key === undefined ? -1 : compareKeys(block, key);
-      if (order < 0) [key, holders] = [{ day: block.day, device: block.device }, []];
-      if (order <= 0) holders.push(cursor);
+      if (order < 0) [key, cursorsWithKey] = [{ day: block.day, device: block.device }, []];
+      if (order <= 0) cursorsWithKey.push(cursor);
     }
     if (key === undefined) return;
-    yield { key, holders };
+    yield { key, holders: cursorsWithKey };
     await pause();
     // The smallest key after this one.
     from = { day: key.day, device: `${key.device}\0` };

@@ -30,13 +30,13 @@ export async function runPartitions(
   const tenant = findTenant(name);
   const indexOf = (device: string): number => findDevicePartition(tenant, device, count);
   const createMetrics = shareMetrics(createStoreMetrics(host.environment.metrics, name));
-  const all: RunningEmbeddedStore[] = [];
+  const partitions: RunningEmbeddedStore[] = [];
   const stop: RunningStore['stop'] = async (reason) => {
     // The inboxes share one definition, so only the first partition may change it.
-    await Promise.all(all.map((one, index) => one.stop(index === 0 ? reason : 'replaced')));
+    await Promise.all(partitions.map((one, index) => one.stop(index === 0 ? reason : 'replaced')));
   };
   const partitionAt = (index: number): RunningEmbeddedStore => {
-    const partition = all[index];
+    const partition = partitions[index];
     if (partition === undefined) throw new ClusterError('unavailable', `history ${name} still starts`);
     return partition;
   };
@@ -45,8 +45,13 @@ export async function runPartitions(
       // Every inbox collects all records of an edge, so each partition must filter for its own devices.
       const hasDevice = (device: string): boolean => indexOf(device) === index;
       // `take` converts an event to the rows to store.
-      const own: EmbeddedSettings = { ...settings, take: (event, times) => take(event, times, hasDevice) };
-      all.push(await runEmbeddedStore(host, own, { index, count, metrics: createMetrics(), partitionAt }));
+      const partitionSettings: EmbeddedSettings = {
+        ...settings,
+        take: (event, times) => take(event, times, hasDevice),
+      };
+      partitions.push(
+        await runEmbeddedStore(host, partitionSettings, { index, count, metrics: createMetrics(), partitionAt }),
+      );
     }
   } catch (error) {
     await stop('replaced');
@@ -54,11 +59,11 @@ export async function runPartitions(
   }
   return {
     store: new PartitionedStore(
-      all.map(({ store }) => store),
+      partitions.map(({ store }) => store),
       indexOf,
     ),
     // Describes the first problem of any partition.
-    trouble: () => all.map((one) => one.trouble()).find((errorMessage) => errorMessage !== undefined),
+    trouble: () => partitions.map((one) => one.trouble()).find((errorMessage) => errorMessage !== undefined),
     stop,
   };
 }

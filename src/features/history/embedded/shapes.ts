@@ -13,7 +13,7 @@ export interface Shape<Row> {
   /**
    * Maximum number of stored rows with the same timestamp. They cannot be split, so they are merged without yielding.
    */
-  readonly tiedMax: number;
+  readonly sameTimeRowsMax: number;
   readonly encode: (rows: readonly Row[]) => Uint8Array;
   readonly decode: (bytes: Uint8Array) => readonly Row[];
   /** Merges several lists (layers), given oldest first, and removes duplicates. */
@@ -33,7 +33,7 @@ const columnWeightMin = 32;
 
 /** Operations on the readings of one device, where each row is a column of one property. */
 export const readingsShape: Shape<Column> = {
-  tiedMax: 10_000,
+  sameTimeRowsMax: 10_000,
   encode: (columns) => encodeReadings(columns),
   decode: (bytes) => decodeReadings(bytes),
   merge: (layers) => mergeColumns(layers),
@@ -58,7 +58,7 @@ export const readingsShape: Shape<Column> = {
 
 /** Operations on entries, which are ordered by time, then by device, and then as they were stored. */
 export const entriesShape: Shape<HistoryEntry> = {
-  tiedMax: Infinity,
+  sameTimeRowsMax: Infinity,
   encode: (entries) => encodeEntries(entries),
   decode: (bytes) => decodeEntries(bytes),
   merge: (layers) => dropDuplicates(layers.flat().toSorted(compareEntries)),
@@ -101,8 +101,8 @@ function dropDuplicates(sorted: readonly HistoryEntry[]): readonly HistoryEntry[
 
   return sorted.filter((entry, at) => {
     // Only entries with the same time and device can be duplicates. `seen` covers one such group at a time.
-    if (!isTied(entry, sorted[at - 1])) {
-      if (!isTied(entry, sorted[at + 1])) return true;
+    if (!hasSameTimeAndDevice(entry, sorted[at - 1])) {
+      if (!hasSameTimeAndDevice(entry, sorted[at + 1])) return true;
       seen.clear();
     }
     const { size } = seen;
@@ -110,7 +110,7 @@ function dropDuplicates(sorted: readonly HistoryEntry[]): readonly HistoryEntry[
   });
 }
 
-function isTied(entry: HistoryEntry, other: HistoryEntry | undefined): boolean {
+function hasSameTimeAndDevice(entry: HistoryEntry, other: HistoryEntry | undefined): boolean {
   return other !== undefined && compareEntries(entry, other) === 0;
 }
 

@@ -32,11 +32,15 @@ export function createStoreMetrics(metrics: Metrics, history: string): StoreMetr
 
 /** Returns a factory of per-partition metrics. Each gauge of `whole` shows the sum over the partitions. */
 export function shareMetrics(whole: StoreMetrics): () => StoreMetrics {
-  const [stored, fresh, behind] = [share(whole.storedBytes), share(whole.freshBytes), share(whole.behind)];
+  const [stored, fresh, behind] = [
+    splitGauge(whole.storedBytes),
+    splitGauge(whole.freshBytes),
+    splitGauge(whole.behind),
+  ];
   return () => ({ ...whole, storedBytes: stored(), freshBytes: fresh(), behind: behind() });
 }
 
-function share(gauge: Gauge): () => Gauge {
+function splitGauge(gauge: Gauge): () => Gauge {
   const values: number[] = [];
   return () => {
     const index = values.push(0) - 1;

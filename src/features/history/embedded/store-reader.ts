@@ -56,9 +56,11 @@ export class StoreReader {
 
   async *summarize(query: StoreQuery): AsyncGenerator<readonly DeviceSummaries[], void> {
     // `costFactor` scales the share of one partition up to the whole query, to which the limits apply.
-    const together = Math.min(Math.round(query.devices.length * (query.costFactor ?? 1)), groupDevicesMax);
+    const devicesPerGroup = Math.min(Math.round(query.devices.length * (query.costFactor ?? 1)), groupDevicesMax);
     // `increase` keeps the last value of each property in memory, so their number is limited.
-    if (query.aggregates.includes('increase')) checkMeters(together * (query.properties?.length ?? 1), together);
+    if (query.aggregates.includes('increase')) {
+      checkMeters(devicesPerGroup * (query.properties?.length ?? 1), devicesPerGroup);
+    }
     const days = await this.#planSummaries(query);
     for (let at = 0; at < query.devices.length; at += groupDevicesMax) {
       const group = new SummaryGroup(query.devices.slice(at, at + groupDevicesMax), query);
@@ -141,33 +143,33 @@ export class StoreReader {
     const { pause } = this.#parts;
     const view = this.#parts.view();
     const isGone = day < view.manifest.goneBeforeDay;
-    const suffices = hoursSuffice(query, day * dayMs, (day + 1) * dayMs);
+    const summariesSuffice = hoursSuffice(query, day * dayMs, (day + 1) * dayMs);
     const last = { day, device: group.devices.at(-1) ?? '' };
     const times = isGone ? { fromMs: -Infinity, toMs: Infinity } : { fromMs: query.fromMs, toMs: query.toMs };
     const selected = { ...times, devices: group.devices };
-    const range = { ...times, last, needs: (ref: PageRef) => ref.day === day && isSelected(ref, selected) };
+    const range = { ...times, last, needs: (ref: PageRef) => ref.day === day && pageMayMatch(ref, selected) };
     const young = view.cursors('readings', 'young', day, range);
     // If the hourly summaries suffice, do not read ahead: only a device with late readings needs its settled ones.
-    const settled = view.cursors('readings', 'days', day, suffices ? { ...times, last } : range);
+    const settled = view.cursors('readings', 'days', day, summariesSuffice ? { ...times, last } : range);
     const summarized = view.cursors('hours', 'hours', day, range);
     for (const summarizer of group.summarizers) {
       const key = { day, device: summarizer.device };
-      const isFull = group.follow(summarizer);
+      const isGroupFull = group.createCounter(summarizer);
       const late = young.length === 0 ? [] : await view.readingLayers(young, key, query.properties);
       late.push(...findFresh(view, key, query.properties));
-      if (isGone || (suffices && late.length === 0)) {
+      if (isGone || (summariesSuffice && late.length === 0)) {
         const stored = (await view.findHours(summarized, key))?.bytes;
         for await (const block of this.#addLate(stored, late)) {
-          yield* this.#addInParts(summarizer.addHours(block), group, isFull);
+          yield* this.#addInParts(summarizer.addHours(block), group, isGroupFull);
         }
       } else {
         const layers = [...(await view.readingLayers(settled, key, query.properties, summarized)), ...late];
         for await (const columns of mergeLayers(readingsShape, layers, pause)) {
           summarizer.addReadings(columns);
-          if (isFull()) yield* this.#takeSummaries(group);
+          if (isGroupFull()) yield* this.#takeSummaries(group);
         }
       }
-      if (isFull()) yield* this.#takeSummaries(group);
+      if (isGroupFull()) yield* this.#takeSummaries(group);
       await pause();
     }
   }
@@ -175,10 +177,10 @@ export class StoreReader {
   async *#addInParts(
     slices: Sliced<void>,
     group: SummaryGroup,
-    isFull: () => boolean,
+    isGroupFull: () => boolean,
   ): AsyncGenerator<readonly DeviceSummaries[], void> {
     for (const _ of slices) {
-      if (isFull()) yield* this.#takeSummaries(group);
+      if (isGroupFull()) yield* this.#takeSummaries(group);
       await this.#parts.pause();
     }
   }
@@ -224,21 +226,21 @@ export class StoreReader {
     const cost = { readingBytes: 0, hourBytes: 0 };
     const { costFactor = 1 } = query;
     // The raw readings of slow sensors are stored in their summaries, so those pages may have to be read too.
-    let referredBytes = 0;
+    let referencedBytes = 0;
     const usesHours = (day: number): boolean =>
       day < view.manifest.goneBeforeDay || hoursSuffice(query, day * dayMs, (day + 1) * dayMs);
     for (const table of view.manifest.tables) {
-      if ((table.space !== 'readings' && table.space !== 'hours') || !mayHave(table, query, firstDay)) continue;
+      if ((table.space !== 'readings' && table.space !== 'hours') || !tableMayMatch(table, query, firstDay)) continue;
       const isRead = (day: number): boolean => table.shelf === 'young' || usesHours(day) === (table.space === 'hours');
       if (table.space === 'readings' && table.first.day === table.last.day && !isRead(table.first.day)) continue;
       for (const ref of await view.pages.index(table)) {
-        if (ref.day < firstDay || !isSelected(ref, query)) continue;
+        if (ref.day < firstDay || !pageMayMatch(ref, query)) continue;
         if (isRead(ref.day)) {
           days.add(ref.day);
           cost[table.space === 'hours' ? 'hourBytes' : 'readingBytes'] += ref.bytes * costFactor;
-        } else if (table.space === 'hours') referredBytes += ref.bytes * costFactor;
+        } else if (table.space === 'hours') referencedBytes += ref.bytes * costFactor;
       }
-      checkScanCost({ ...cost, readingBytes: Math.max(cost.readingBytes, referredBytes) });
+      checkScanCost({ ...cost, readingBytes: Math.max(cost.readingBytes, referencedBytes) });
       await this.#parts.pause();
     }
     return [...days].toSorted((left, right) => left - right);
@@ -254,11 +256,11 @@ export async function listDays(
 ): Promise<readonly number[]> {
   const days = findFreshDays(view, range, firstDay);
   for (const table of view.manifest.tables) {
-    if (table.space !== space || !mayHave(table, range, firstDay)) continue;
+    if (table.space !== space || !tableMayMatch(table, range, firstDay)) continue;
     if (table.first.day === table.last.day) days.add(table.first.day);
     else {
       const refs = await view.pages.index(table);
-      for (const ref of refs) if (ref.day >= firstDay && isSelected(ref, range)) days.add(ref.day);
+      for (const ref of refs) if (ref.day >= firstDay && pageMayMatch(ref, range)) days.add(ref.day);
     }
   }
   return [...days].toSorted((left, right) => left - right);
@@ -287,14 +289,14 @@ function findFreshDays({ fresh }: StoreView, { fromMs, toMs }: StoreRange, first
   return new Set(all.filter((day) => day >= Math.max(firstDay, dayOf(fromMs)) && day * dayMs < toMs));
 }
 
-function mayHave({ first, last }: Table, { devices, fromMs, toMs }: StoreRange, firstDay: number): boolean {
+function tableMayMatch({ first, last }: Table, { devices, fromMs, toMs }: StoreRange, firstDay: number): boolean {
   if (last.day < Math.max(firstDay, dayOf(fromMs)) || first.day * dayMs >= toMs) return false;
   if (first.day !== last.day) return true;
   const device = devices[findFirst(devices, (name) => name >= first.device)];
   return device !== undefined && compareKeys({ day: last.day, device }, last) <= 0;
 }
 
-function isSelected(ref: PageRef, { devices, fromMs, toMs }: StoreRange): boolean {
+function pageMayMatch(ref: PageRef, { devices, fromMs, toMs }: StoreRange): boolean {
   if (ref.lastMs < fromMs || ref.firstMs >= toMs) return false;
   const device = devices[findFirst(devices, (name) => name >= ref.firstDevice)];
   return device !== undefined && device <= ref.device;

@@ -63,14 +63,14 @@ export class StoreView {
    * Whether any of these days had its readings deleted, and may have late readings that are not yet in its hourly
    * summaries.
    */
-  hasUnsettledAmongGone(firstDay: number, lastDay: number): boolean {
+  hasLateReadingsOnGoneDays(firstDay: number, lastDay: number): boolean {
     const endDay = Math.min(lastDay + 1, this.manifest.goneBeforeDay);
-    const isAmong = ({ space, shelf, first, last }: Table): boolean =>
+    const hasLateReadings = ({ space, shelf, first, last }: Table): boolean =>
       // Late readings are still on the shelf `young`, where flushes write. Days before `goneBeforeDay` have lost their
       // raw readings.
       space === 'readings' && shelf === 'young' && first.day < endDay && last.day >= firstDay;
     if (firstDay >= endDay) return false;
-    return this.fresh.some((data) => data.hasReadings(firstDay, endDay)) || this.manifest.tables.some(isAmong);
+    return this.fresh.some((data) => data.hasReadings(firstDay, endDay)) || this.manifest.tables.some(hasLateReadings);
   }
 
   /** Opens a cursor for each run that may have a day between `firstDay` and the end of the range, oldest run first. */

@@ -33,7 +33,7 @@ export class SummaryGroup {
    * Returns a function that calls `count` with a device's new summaries since its last call. Counting within a device
    * is necessary, because one device can have more properties than fit in the heap.
    */
-  follow(summarizer: DeviceSummarizer): () => boolean {
+  createCounter(summarizer: DeviceSummarizer): () => boolean {
     let counted = summarizer.summaries;
     return () => {
       const isFull = this.count(summarizer.summaries - counted);

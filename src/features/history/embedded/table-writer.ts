@@ -33,7 +33,7 @@ export async function measureWrites(
 }
 
 /** Bytes of pages that are appended together, so that they share one wait for the disk and the replicas. */
-const groupBytes = 512 * 1024;
+const appendGroupBytes = 512 * 1024;
 
 /**
  * Writes the output of a flush or a compaction job of an embedded history. It packs *blocks* (encoded data of one day
@@ -49,8 +49,8 @@ export class TableWriter {
   #blocks: Block[] = [];
   #pageBytes = 0;
   /** Finished pages that are not yet appended. */
-  #waiting: { readonly ref: Omit<PageRef, 'sequence'>; readonly bytes: Uint8Array }[] = [];
-  #waitingBytes = 0;
+  #unstoredPages: { readonly ref: Omit<PageRef, 'sequence'>; readonly bytes: Uint8Array }[] = [];
+  #unstoredBytes = 0;
   /** Index entries for the appended pages of the current table. */
   #refs: PageRef[] = [];
   #tableBytes = 0;
@@ -65,13 +65,13 @@ export class TableWriter {
   }
 
   /**
-   * Encodes rows as one block. Rows with one timestamp cannot be split, so those beyond `tiedMax` are reported as lost.
+   * Encodes rows as one block. Rows with one timestamp cannot be split, so those beyond `sameTimeRowsMax` are reported as lost.
    */
   async addRows<Row>(key: BlockKey, shape: Shape<Row>, rows: readonly Row[]): Promise<void> {
     const { firstMs, lastMs } = shape.times(rows);
-    const storable = firstMs === lastMs ? rows.slice(0, shape.tiedMax) : rows;
+    const storable = firstMs === lastMs ? rows.slice(0, shape.sameTimeRowsMax) : rows;
     if (storable.length < rows.length) {
-      const reason = `${key.device} has more than ${shape.tiedMax} ${this.#label.space} in one millisecond`;
+      const reason = `${key.device} has more than ${shape.sameTimeRowsMax} ${this.#label.space} in one millisecond`;
       this.#parts.onLost({ fromMs: firstMs, toMs: lastMs + 1, reason: 'lost' }, reason);
     }
     await this.add({ day: key.day, device: key.device, firstMs, lastMs, bytes: shape.encode(storable) });
@@ -86,10 +86,10 @@ export class TableWriter {
     const day = this.#day ?? block.day;
     if (day !== block.day || this.#pageBytes >= sizes.pageBytes) {
       this.#endPage();
-      const isFull = this.#refs.length + this.#waiting.length >= sizes.tablePages;
+      const isFull = this.#refs.length + this.#unstoredPages.length >= sizes.tablePages;
       if (isFull || (day !== block.day && endsTable({ day, bytes: this.#tableBytes }, block.day, today))) {
         await this.#endTable();
-      } else if (this.#waitingBytes >= groupBytes) await this.#store();
+      } else if (this.#unstoredBytes >= appendGroupBytes) await this.#appendPages();
     }
     this.#day = block.day;
     this.#blocks.push(block);
@@ -116,24 +116,27 @@ export class TableWriter {
       lastMs,
       bytes: bytes.length,
     };
-    this.#waiting.push({ ref, bytes });
-    this.#waitingBytes += bytes.length;
+    this.#unstoredPages.push({ ref, bytes });
+    this.#unstoredBytes += bytes.length;
     this.#tableBytes += bytes.length;
     [this.#blocks, this.#pageBytes] = [[], 0];
   }
 
-  async #store(): Promise<void> {
+  async #appendPages(): Promise<void> {
     const { takeHeadroom, append, offsetOf } = this.#parts;
     const { shelf } = this.#label;
-    await takeHeadroom?.(this.#waitingBytes);
+    await takeHeadroom?.(this.#unstoredBytes);
     if (this.#refs.length === 0) this.#offset = offsetOf(shelf);
-    const stored = this.#waiting.map(async ({ ref, bytes }) => ({ ...ref, sequence: await append(shelf, bytes) }));
-    [this.#waiting, this.#waitingBytes] = [[], 0];
+    const stored = this.#unstoredPages.map(async ({ ref, bytes }) => ({
+      ...ref,
+      sequence: await append(shelf, bytes),
+    }));
+    [this.#unstoredPages, this.#unstoredBytes] = [[], 0];
     this.#refs.push(...(await Promise.all(stored)));
   }
 
   async #endTable(): Promise<void> {
-    await this.#store();
+    await this.#appendPages();
     const [refs, first] = [this.#refs, this.#refs[0]];
     if (first === undefined) return;
     const { day, device } = must(refs.at(-1), 'a last page');

@@ -5,7 +5,7 @@ import type { HistoryStreams } from './history-streams.js';
 
 const periodMs = 5000;
 /** Fill level of the inbox that raises the warning. A leader that keeps up has at most half of the inbox unflushed. */
-const warnShare = 0.75;
+const warnFraction = 0.75;
 
 /**
  * Raises a warning before the inbox of an embedded history is full. The inbox is the stream in which reports wait for
@@ -13,15 +13,15 @@ const warnShare = 0.75;
  * watching.
  */
 export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clock, health: NodeHealth): CancelTimer {
-  let clear: (() => void) | undefined;
+  let clearWarning: (() => void) | undefined;
   const stop = onGrid(clock, periodMs, () => {
     const log = streams.streams.local?.findLog(streams.nameOf('inbox'));
-    const share = log === undefined ? 0 : log.bytesFrom(log.first) / bytesMax;
-    if (share < warnShare) return clear?.();
-    clear = health.raise({
+    const fraction = log === undefined ? 0 : log.bytesFrom(log.first) / bytesMax;
+    if (fraction < warnFraction) return clearWarning?.();
+    clearWarning = health.raise({
       kind: 'at-risk',
       subject: `the inbox of history ${streams.history}`,
-      message: `It has ${Math.min(100, Math.floor(share * 100))} % of its ${bytesMax} bytes. A full inbox refuses reports and writes.`,
+      message: `It has ${Math.min(100, Math.floor(fraction * 100))} % of its ${bytesMax} bytes. A full inbox refuses reports and writes.`,
       remedy: streams.isAtEdge
         ? 'Connect the edge to its hub, or raise inboxMax of the history.'
         : 'If the history cannot compact, end the cause. Otherwise write more slowly, or give some products a history of their own.',
@@ -29,6 +29,6 @@ export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clo
   });
   return () => {
     stop();
-    clear?.();
+    clearWarning?.();
   };
 }

@@ -61,15 +61,15 @@ export function isKeyTitle(title: string): boolean {
  * Throws `invalid-value`.
  */
 export function findColumns(
-  given: TableHead,
+  originalHead: TableHead,
   { timeColumn, rename = {} }: FileOptions,
   toTitle = (cell: string) => cell,
 ): readonly FileColumn[] {
-  const head = { ...given, titles: renameTitles(given.titles, rename) };
+  const head = { ...originalHead, titles: renameTitles(originalHead.titles, rename) };
   // `ends` are further columns with the bounds of an interval, which are not imported.
-  const { time, clock, ends } = findTimeColumns(head, timeColumn);
+  const { time, clock: timeOfDay, ends } = findTimeColumns(head, timeColumn);
   const hasEntities = head.titles[time] === 'last_changed' && head.titles.includes('entity_id');
-  const isInflux = isInfluxHeader(given.titles);
+  const isInflux = isInfluxHeader(originalHead.titles);
   // An InfluxDB export names the property in `_field`, unless it has a `property` column.
   const hasFields = isInflux && !head.titles.some((title) => toKey(title) === 'property');
   const titles = head.titles.map((title) => {
@@ -78,7 +78,7 @@ export function findColumns(
   });
   const isLong = titles.some((title) => toKey(title) === 'property');
   const roleAt = (at: number): Role => {
-    if (at === time || at === clock) return at === time ? 'time' : 'time of day';
+    if (at === time || at === timeOfDay) return at === time ? 'time' : 'time of day';
     const title = titles[at] ?? '';
     const role = findRole(title, isLong);
     // In InfluxDB, `type` is a tag like any other.

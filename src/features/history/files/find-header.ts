@@ -2,7 +2,7 @@ import type { Options } from 'csv-parse';
 import { parse } from 'csv-parse/sync';
 import { isDateCell } from '../../../config/table-dates.js';
 import type { FileOptions } from './file-options.js';
-import { findClockCell, isTimeCount, isTimeTitle, soundsLikeTime, type TableHead, toKey } from './time-columns.js';
+import { findClockCell, isNumericTime, isTimeTitle, soundsLikeTime, type TableHead, toKey } from './time-columns.js';
 
 /** The header of a CSV file. */
 export interface Header extends TableHead {
@@ -26,16 +26,20 @@ const linePattern = /(?:(?<=^|[,;\t|\r\n])"(?:[^"]|""){0,200}"(?=[,;\t|\r\n])|[^
  * by a known title, or by the dates or timestamps below it. Among equally early candidates, the delimiter that yields
  * the most columns wins.
  */
-export function findHeader(head: string, { delimiter: given, timeColumn = [] }: FileOptions): Header | undefined {
+export function findHeader(
+  head: string,
+  { delimiter: configuredDelimiter, timeColumn = [] }: FileOptions,
+): Header | undefined {
   const lines = (head.match(linePattern) ?? []).slice(0, headLines);
-  const delimiters = given === undefined ? defaultDelimiters : [given.replace(/^(?:\\t|tab)$/, '\t')];
+  const delimiters =
+    configuredDelimiter === undefined ? defaultDelimiters : [configuredDelimiter.replace(/^(?:\\t|tab)$/, '\t')];
   const tables = delimiters.map((delimiter) => ({
     delimiter,
     rows: withIndexTitle(lines.map((line) => split(line, delimiter))),
   }));
   const isNamed = (title: string): boolean => timeColumn.some((name) => toKey(name) === toKey(title));
   // Each strategy returns the index of the header row, or -1 if it finds none.
-  for (const find of [byTitle(isNamed), byTitle(isTimeTitle), findAboveDates, findAboveCounts]) {
+  for (const find of [byTitle(isNamed), byTitle(isTimeTitle), findAboveDates, findAboveTimestamps]) {
     const [best] = tables
       .map(({ delimiter, rows }) => ({ delimiter, rows, index: find(rows) }))
       .filter(({ index }) => index >= 0)
@@ -109,38 +113,38 @@ function findAboveDates(rows: Rows): number {
       .filter((cells) => isDateCell(cells[dateIndex] ?? ''))
       .map(countFilled),
   );
-  let block: number[] = [];
+  let candidateLines: number[] = [];
   for (const [index, cells] of rows.entries()) {
-    if (dateIndex >= 0 && dateIndexes[index] === dateIndex && block.length > 0) {
-      return chooseHeader(rows, block, dateIndex);
+    if (dateIndex >= 0 && dateIndexes[index] === dateIndex && candidateLines.length > 0) {
+      return chooseHeader(rows, candidateLines, dateIndex);
     }
     // pandas leaves the title of its index column empty.
-    const titled = countFilled(cells) + Number(cells[0] === '');
+    const titleCount = countFilled(cells) + Number(cells[0] === '');
     const hasValues = cells.some((cell) => /^-?[\d.,]+$/.test(cell)) && !soundsLikeTime(cells[dateIndex] ?? '');
-    if (!canBeHeader(cells) || hasValues || titled < Math.max(2, width)) continue;
-    block = block.at(-1) === index - 1 ? [...block, index] : [index];
+    if (!canBeHeader(cells) || hasValues || titleCount < Math.max(2, width)) continue;
+    candidateLines = candidateLines.at(-1) === index - 1 ? [...candidateLines, index] : [index];
   }
   return -1;
 }
 
 /** Chooses the header among adjacent candidate lines. Group names may be above the titles, and units below them. */
-function chooseHeader(rows: Rows, block: readonly number[], dateIndex: number): number {
-  const timed = block.find((index) => soundsLikeTime(rows[index]?.[dateIndex] ?? ''));
-  const filledMax = Math.max(...block.map((index) => countFilled(rows[index])));
-  const [fullest = -1, other] = block.filter((index) => countFilled(rows[index]) === filledMax);
+function chooseHeader(rows: Rows, candidateLines: readonly number[], dateIndex: number): number {
+  const lineWithTimeTitle = candidateLines.find((index) => soundsLikeTime(rows[index]?.[dateIndex] ?? ''));
+  const filledMax = Math.max(...candidateLines.map((index) => countFilled(rows[index])));
+  const [fullest = -1, other] = candidateLines.filter((index) => countFilled(rows[index]) === filledMax);
   // Without a time title, the line with the most titles wins. A tie gives -1, which means that no header was found.
-  return timed ?? (other === undefined ? fullest : -1);
+  return lineWithTimeTitle ?? (other === undefined ? fullest : -1);
 }
 
 /**
  * Finds the header above a column of numeric timestamps. Those look like meter readings, so the title must indicate a
  * time.
  */
-function findAboveCounts(rows: Rows): number {
+function findAboveTimestamps(rows: Rows): number {
   return rows.findIndex(
     (cells, index) =>
       canBeHeader(cells) &&
-      cells.some((title, at) => soundsLikeTime(title) && isTimeCount(rows[index + 1]?.[at] ?? '')),
+      cells.some((title, at) => soundsLikeTime(title) && isNumericTime(rows[index + 1]?.[at] ?? '')),
   );
 }
 

@@ -28,9 +28,9 @@ const comparedMax = 200_000;
  */
 export async function openTable(table: Table, options: FileOptions): Promise<ReadingsFile> {
   const reader = new RowReader(table, options);
-  const visit = async (take: (row: TableRow) => void): Promise<void> => {
+  const visit = async (onRow: (row: TableRow) => void): Promise<void> => {
     for await (const items of table.read('survey')) {
-      for (const item of items) if ('cells' in item) take(item);
+      for (const item of items) if ('cells' in item) onRow(item);
       options.onSurvey?.(items.at(-1)?.line ?? 0);
     }
   };
@@ -47,8 +47,8 @@ export async function openTable(table: Table, options: FileOptions): Promise<Rea
     await visit((row) => order.add(row));
   }
   order.skipped.check();
-  const isTitled = table.columns.some(({ role, title }) => role === 'time' && isTimeTitle(title));
-  if (!isTitled && (options.timeColumn ?? []).length === 0) order.checkRepeats();
+  const hasStandardTimeTitle = table.columns.some(({ role, title }) => role === 'time' && isTimeTitle(title));
+  if (!hasStandardTimeTitle && (options.timeColumn ?? []).length === 0) order.checkDuplicates();
   const hours = order.hours.resolve(options.repeatedHour);
   const repeated =
     hours.size === 0 ? [] : [`${hours.size} rows are in an hour that the clocks repeat, and go by their order`];
@@ -77,8 +77,8 @@ class RowOrder {
   /** Hash of the last row for each series and time. */
   readonly #hashes = new Map<string, number>();
   #first: TableRow | undefined;
-  #repeats = 0;
-  #repeatLine: number | undefined;
+  #duplicateCount = 0;
+  #firstDuplicateLine: number | undefined;
 
   constructor(reader: RowReader, columns: readonly FileColumn[]) {
     this.skipped = new SkippedColumns(columns);
@@ -94,12 +94,12 @@ class RowOrder {
     const { series, timesMs, clockMs } = found;
     if (clockMs !== undefined) this.hours.add(series, { line, clockMs }, timesMs.length > 1);
     if (timesMs.length === 1) this.skipped.add(`${timesMs[0]} ${series}`, row);
-    if (timesMs.length > 1 || this.#hashes.size + this.#repeats >= comparedMax) return;
+    if (timesMs.length > 1 || this.#hashes.size + this.#duplicateCount >= comparedMax) return;
     this.#first ??= row;
     const [key, hash] = [`${timesMs[0]} ${series}`, hashText(cells.map(cellToText).join())];
     if ((this.#hashes.get(key) ?? hash) !== hash) {
-      this.#repeats += 1;
-      this.#repeatLine ??= line;
+      this.#duplicateCount += 1;
+      this.#firstDuplicateLine ??= line;
     }
     this.#hashes.set(key, hash);
   }
@@ -107,10 +107,10 @@ class RowOrder {
   /**
    * Throws `invalid-value` if so many rows share a time that a column which distinguishes them must have been missed.
    */
-  checkRepeats(): void {
-    if (this.#repeats === 0 || 2 * this.#repeats < this.#hashes.size) return;
+  checkDuplicates(): void {
+    if (this.#duplicateCount === 0 || 2 * this.#duplicateCount < this.#hashes.size) return;
     throw invalid(
-      `many rows have the time of an earlier one, such as line ${this.#repeatLine}: for the column that tells them apart, give ` +
+      `many rows have the time of an earlier one, such as line ${this.#firstDuplicateLine}: for the column that tells them apart, give ` +
         '--rename TITLE=device or TITLE=property, or give --time-column for the date and again for the time of day',
     );
   }
@@ -120,8 +120,8 @@ class RowOrder {
     if (this.#reader.times.isHourZeroMissing) {
       yield 'warning: hour 1 is read as 01:00; if it means 00:00 to 01:00, subtract 1 from the hours in the file';
     }
-    if (this.#repeats === 0) return;
-    yield `warning: at least ${this.#repeats} rows have the device and time of an earlier one, such as line ${this.#repeatLine}; the later value counts, unless you tell them apart with --rename TITLE=device or TITLE=property`;
+    if (this.#duplicateCount === 0) return;
+    yield `warning: at least ${this.#duplicateCount} rows have the device and time of an earlier one, such as line ${this.#firstDuplicateLine}; the later value counts, unless you tell them apart with --rename TITLE=device or TITLE=property`;
   }
 }
 
@@ -134,7 +134,7 @@ class SkippedColumns {
    * `comparedMax` are only looked up, not added.
    */
   readonly #hashes = new Map<string, readonly [skipped: number, read: number]>();
-  #clashLine: number | undefined;
+  #firstConflictLine: number | undefined;
 
   constructor(columns: readonly FileColumn[]) {
     const isLong = columns.some(({ role }) => role === 'property');
@@ -146,17 +146,17 @@ class SkippedColumns {
     if (this.#titles.length === 0) return;
     const hash = (isSkipped: boolean): number =>
       hashText(cells.filter((_, at) => (this.#columns[at]?.role === 'skipped') === isSkipped).join());
-    const known = this.#hashes.get(key);
-    if (known === undefined) {
+    const firstHashes = this.#hashes.get(key);
+    if (firstHashes === undefined) {
       if (this.#hashes.size < comparedMax) this.#hashes.set(key, [hash(true), hash(false)]);
-    } else if (known[0] !== hash(true) && known[1] !== hash(false)) this.#clashLine ??= line;
+    } else if (firstHashes[0] !== hash(true) && firstHashes[1] !== hash(false)) this.#firstConflictLine ??= line;
   }
 
   /** Throws `invalid-value` if such a reading would overwrite another. */
   check(): void {
-    if (this.#clashLine === undefined) return;
+    if (this.#firstConflictLine === undefined) return;
     throw invalid(
-      `line ${this.#clashLine} would overwrite an earlier reading with another ${this.#titles.join(' or ')}: ` +
+      `line ${this.#firstConflictLine} would overwrite an earlier reading with another ${this.#titles.join(' or ')}: ` +
         'make that column part of the property, give --rename TITLE=device, or remove it',
     );
   }

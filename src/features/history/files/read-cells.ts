@@ -7,7 +7,7 @@ import { type FileOptions, pairToFlag } from './file-options.js';
 import { unprotectText } from './spreadsheet-text.js';
 
 /** Markers that spreadsheets, databases and data frames write for a missing value. */
-const missing = /^(?:|-|n\/?a|#n\/a|nan|null|\\N)$/i;
+const missingPattern = /^(?:|-|n\/?a|#n\/a|nan|null|\\N)$/i;
 /**
  * Python's marker for a missing value. It is case-sensitive, because other spellings are a common state, for example of
  * an error.
@@ -18,14 +18,14 @@ const missingAmongNumbers = /^(?:unavailable|unknown|undefined|-{2,})$/i;
 /** Strings that look like numbers but cannot be parsed as one, such as `1,23,4` or `1 2`. */
 const malformedNumber = /^[(\p{Sc}\s+−–-]*\p{Nd}[\p{Nd}\s.,'’．，]*(?:e[+-]?\d+)?[)%\p{Sc}\s-]*$/iu;
 /** Results of a failed calculation, such as `inf` or `#DIV/0!`. */
-const failure = /^(?:[+-]?inf(?:inity)?|#[A-Z/\d]+[!?]|#{3,})$/i;
+const calculationErrorPattern = /^(?:[+-]?inf(?:inity)?|#[A-Z/\d]+[!?]|#{3,})$/i;
 /** Identifiers such as `007` or `10.0.0.1`, which would lose information as numbers. */
-const code = /^(?:0\d+|\d{1,3}(?:\.\d{1,3}){3})$/;
+const identifierPattern = /^(?:0\d+|\d{1,3}(?:\.\d{1,3}){3})$/;
 
 /** Maximum number of properties with a `Tally`. The cells of further properties are each interpreted on their own. */
 const propertiesMax = 100_000;
 /** Maximum number of properties that the notes of one kind mention. */
-const namedMax = 20;
+const propertiesPerNoteMax = 20;
 
 /** Statistics on the cells of one property. */
 interface Tally {
@@ -61,7 +61,14 @@ export class ValueReader {
 
   learn(path: string, cell: string, type: string): void {
     if ((type !== '' && type !== 'number') || cell.startsWith("'")) return;
-    if (isMissing(cell) || missingAmongNumbers.test(cell) || code.test(cell) || findBoolean(cell) !== undefined) return;
+    if (
+      isMissing(cell) ||
+      missingAmongNumbers.test(cell) ||
+      identifierPattern.test(cell) ||
+      findBoolean(cell) !== undefined
+    ) {
+      return;
+    }
     this.#count(path, this.#units.has(path) ? splitUnit(cell)[0] : cell);
   }
 
@@ -93,13 +100,17 @@ export class ValueReader {
   *describe(): Generator<string> {
     if (this.#numbers.hasComma) yield 'numbers: with a decimal comma';
     const tallies = [...this.#tallies];
-    yield* tallies.flatMap(([path, { grouped = '' }]) => this.#describeGrouped(path, grouped)).slice(0, namedMax);
+    yield* tallies
+      .flatMap(([path, { grouped = '' }]) => this.#describeGrouped(path, grouped))
+      .slice(0, propertiesPerNoteMax);
     const stringPaths = tallies.filter(([, tally]) => tally.texts > tally.numbers).map(([path]) => path);
     if (stringPaths.length > 0) {
-      yield `stored as text: ${stringPaths.slice(0, namedMax).join(', ')}${stringPaths.length > namedMax ? ', …' : ''}`;
+      yield `stored as text: ${stringPaths.slice(0, propertiesPerNoteMax).join(', ')}${stringPaths.length > propertiesPerNoteMax ? ', …' : ''}`;
     }
     const flags = tallies.flatMap(([path, { unit }]) => (unit === undefined ? [] : pairToFlag('unit', path, unit)));
-    if (flags.length > 0) yield `to store values with units as numbers, give ${flags.slice(0, namedMax).join(' ')}`;
+    if (flags.length > 0) {
+      yield `to store values with units as numbers, give ${flags.slice(0, propertiesPerNoteMax).join(' ')}`;
+    }
     for (const path of this.#units.keys()) {
       if (!this.#tallies.has(path)) yield `warning: --unit has found no cells of a property ${path} to convert`;
     }
@@ -116,19 +127,19 @@ export class ValueReader {
   }
 
   #describeGrouped(path: string, text: string): readonly string[] {
-    const [plain = text, other] = this.#numbers.read(path, text);
-    if (other === undefined) return plain === text ? [] : [`${path}: ${text} is ${Number(plain)}`];
+    const [plain = text, alternative] = this.#numbers.read(path, text);
+    if (alternative === undefined) return plain === text ? [] : [`${path}: ${text} is ${Number(plain)}`];
     if (!this.#assumesPoint(path, text)) return [];
     return [
-      `warning: ${path}: ${text} is read with a decimal point; give --decimal-comma if it is ${other}, or else --decimal-point`,
+      `warning: ${path}: ${text} is read with a decimal point; give --decimal-comma if it is ${alternative}, or else --decimal-point`,
     ];
   }
 
   #readUntyped(path: string, text: string): HistoryValue | undefined {
-    const isCode = code.test(text);
-    const plain = isCode ? undefined : this.#findNumber(path, text);
+    const isIdentifier = identifierPattern.test(text);
+    const plain = isIdentifier ? undefined : this.#findNumber(path, text);
     if (plain !== undefined) return /^-?\d{16,}$/.test(plain) ? BigInt(plain) : Number(plain);
-    if (!isCode && isBadNumber(text)) this.#refuse(text);
+    if (!isIdentifier && isBadNumber(text)) this.#refuse(text);
     const { numbers = 0, texts = 0 } = this.#tallies.get(path) ?? {};
     // A few strings among numbers are more likely mistakes than a change of type.
     if (numbers < Math.max(1, texts)) return text;
@@ -137,10 +148,10 @@ export class ValueReader {
   }
 
   #findNumber(path: string, text: string): string | undefined {
-    // An ambiguous number has two readings: `plain` with a decimal point, and `other` with a decimal comma.
-    const [plain, other] = this.#numbers.read(path, withoutSymbol(text));
-    if (other === undefined || this.#assumesPoint(path, text)) return plain;
-    throw invalid(`${text} has two meanings: give --decimal-point for ${plain}, or --decimal-comma for ${other}`);
+    // An ambiguous number has two readings: `plain` with a decimal point, and `alternative` with a decimal comma.
+    const [plain, alternative] = this.#numbers.read(path, withoutSymbol(text));
+    if (alternative === undefined || this.#assumesPoint(path, text)) return plain;
+    throw invalid(`${text} has two meanings: give --decimal-point for ${plain}, or --decimal-comma for ${alternative}`);
   }
 
   #assumesPoint(path: string, text: string): boolean {
@@ -156,7 +167,7 @@ export class ValueReader {
 
 /** Whether a cell with this content has no value. */
 export function isMissing(text: string): boolean {
-  return missing.test(text) || text === missingInPython;
+  return missingPattern.test(text) || text === missingInPython;
 }
 
 /**
@@ -185,7 +196,7 @@ function findBoolean(text: string): boolean | undefined {
 }
 
 function isBadNumber(text: string): boolean {
-  return text.length <= 40 && (malformedNumber.test(text) || failure.test(text)) && !isDateCell(text);
+  return text.length <= 40 && (malformedNumber.test(text) || calculationErrorPattern.test(text)) && !isDateCell(text);
 }
 
 /** Strips a currency or percent sign, as in `$4` and `45 %`. */
@@ -211,9 +222,11 @@ function splitUnit(cell: string): readonly [number: string, unit: string | undef
 /** Converts between units. Returns `undefined` if they differ in more than their prefixes. */
 function convertUnit(value: number, from: string, to: string): number | undefined {
   if (from === to) return value;
-  const [given, target] = [splitPrefix(from), splitPrefix(to)];
+  const [source, target] = [splitPrefix(from), splitPrefix(to)];
   // Without rounding, 1.005 kW would be 1004.9999999999999 W.
-  return given.base === target.base ? Number((value * 10 ** (given.power - target.power)).toPrecision(15)) : undefined;
+  return source.base === target.base
+    ? Number((value * 10 ** (source.power - target.power)).toPrecision(15))
+    : undefined;
 }
 
 function splitPrefix(unit: string): { readonly base: string; readonly power: number } {

@@ -82,7 +82,9 @@ async function* readRows(
     line += 1 + countLineEnds(record.join(','));
   };
   const parser = new Parser({ ...toSettings(delimiter), max_record_size: rowLengthMax, on_record: onRecord });
-  const ending = new Promise<unknown>((resolve) => void parser.on('error', resolve).on('end', resolve).resume());
+  const parserFinished = new Promise<unknown>(
+    (resolve) => void parser.on('error', resolve).on('end', resolve).resume(),
+  );
   const write = (text: string): Promise<unknown> => new Promise((resolve) => void parser.write(text, resolve));
   for await (const text of chunks) {
     // Skip everything up to the end of the header.
@@ -93,7 +95,7 @@ async function* readRows(
     if (length > lengthMax) return;
   }
   parser.end();
-  const isBroken = readField(await ending, 'code') !== undefined;
+  const isBroken = readField(await parserFinished, 'code') !== undefined;
   yield isBroken ? [...rows, { line, fault: 'a quote is not closed, so the rest of the file was not read' }] : rows;
 }
 
@@ -102,15 +104,17 @@ async function* readRows(
  * changes. Rows under a different header become errors.
  */
 function createInfluxFilter(titles: readonly string[]): (row: CsvRow) => TableItem | undefined {
-  let fits = true;
+  let matchesFirstHeader = true;
   return (row) => {
     const { line, cells } = row;
     if (isInfluxHeader(cells)) {
-      fits = cells.join() === titles.join();
+      matchesFirstHeader = cells.join() === titles.join();
       return undefined;
     }
     if (isFillerRow(cells, titles) || /^#(?:group|datatype|default)$/.test(cells[0] ?? '')) return undefined;
-    return fits ? row : { line, fault: 'this table has other columns than the first one: put it in its own file' };
+    return matchesFirstHeader
+      ? row
+      : { line, fault: 'this table has other columns than the first one: put it in its own file' };
   };
 }
 

@@ -43,16 +43,18 @@ export async function readParquet(
   const elements = parquetSchema(metadata)
     .children.map(({ element }) => element)
     .filter(({ name }) => !/^__index_level_\d+__$/.test(name));
-  const { value: first = [] } = await readRows(source, metadata, elements).next();
-  const sample = first.slice(0, sampleRows).map(({ cells }) => cells.map((cell) => cellToText(toLocalText(cell))));
+  const { value: firstBatch = [] } = await readRows(source, metadata, elements).next();
+  const sample = firstBatch.slice(0, sampleRows).map(({ cells }) => cells.map((cell) => cellToText(toLocalText(cell))));
   const columns = findColumns({ titles: elements.map(({ name }) => name), sample }, options);
-  const time = elements[columns.findIndex(({ role }) => role === 'time')];
+  const timeColumn = elements[columns.findIndex(({ role }) => role === 'time')];
   const isLocal =
-    time?.logical_type?.type === 'TIMESTAMP' ? !time.logical_type.isAdjustedToUTC : time?.converted_type === 'DATE';
+    timeColumn?.logical_type?.type === 'TIMESTAMP'
+      ? !timeColumn.logical_type.isAdjustedToUTC
+      : timeColumn?.converted_type === 'DATE';
   // A time column without a zone, or a date with a separate time of day, is converted to strings, so that the import's
   // time zone applies.
-  const local = isLocal || columns.some(({ role }) => role === 'time of day') ? time : undefined;
-  const read = (): AsyncIterable<readonly TableRow[]> => readRows(source, metadata, elements, local);
+  const localTimeColumn = isLocal || columns.some(({ role }) => role === 'time of day') ? timeColumn : undefined;
+  const read = (): AsyncIterable<readonly TableRow[]> => readRows(source, metadata, elements, localTimeColumn);
   return { ...(await openTable({ columns, format: 'parquet', read }, options)), rowCount: Number(metadata.num_rows) };
 }
 
@@ -80,7 +82,7 @@ async function* readRows(
   source: ParquetSource,
   metadata: FileMetaData,
   elements: readonly SchemaElement[],
-  local?: SchemaElement,
+  localTimeColumn?: SchemaElement,
 ): AsyncGenerator<readonly TableRow[], undefined> {
   let rowStart = 0;
   for (const group of metadata.row_groups) {
@@ -93,7 +95,7 @@ async function* readRows(
     for (let at = 0; at < objects.length; at += batchRows) {
       yield objects.slice(at, at + batchRows).map((object, index) => {
         const cells = elements.map(({ name }): unknown =>
-          name === local?.name ? toLocalText(object[name]) : object[name],
+          name === localTimeColumn?.name ? toLocalText(object[name]) : object[name],
         );
         return { line: first + at + index, cells };
       });

@@ -49,14 +49,14 @@ export class RepeatedHours {
 
   /**
    * Returns the hour of each line that can be resolved. Where the order does not decide, the first row with a time gets
-   * `given`, and later ones get the other hour.
+   * `defaultHour`, and later ones get the other hour.
    */
-  resolve(given: RepeatedHour | undefined): ReadonlyMap<number, RepeatedHour> {
+  resolve(defaultHour: RepeatedHour | undefined): ReadonlyMap<number, RepeatedHour> {
     const hours = new Map<number, RepeatedHour>();
     for (const series of this.#series.values()) {
       const direction = findDirection(series);
       for (const rows of series.nights?.values() ?? []) {
-        for (const [line, hour] of resolveNight(rows, direction, given)) hours.set(line, hour);
+        for (const [line, hour] of resolveNight(rows, direction, defaultHour)) hours.set(line, hour);
       }
     }
     return hours;
@@ -66,15 +66,15 @@ export class RepeatedHours {
 function* resolveNight(
   rows: readonly Row[],
   direction: number,
-  given: RepeatedHour | undefined,
+  defaultHour: RepeatedHour | undefined,
 ): Generator<[line: number, hour: RepeatedHour]> {
-  const turn = direction === 0 ? undefined : findTurn(rows, direction);
-  if (turn === undefined && given === undefined) return;
-  const beginsWithFirst = turn === undefined ? given === 'first' : direction > 0;
+  const clockChangeIndex = direction === 0 ? undefined : findClockChange(rows, direction);
+  if (clockChangeIndex === undefined && defaultHour === undefined) return;
+  const beginsWithFirst = clockChangeIndex === undefined ? defaultHour === 'first' : direction > 0;
   const seen = new Set<number>();
   for (const [at, { line, clockMs }] of rows.entries()) {
-    const isBeforeTurn = turn === undefined ? !seen.has(clockMs) : at < turn;
-    yield [line, isBeforeTurn === beginsWithFirst ? 'first' : 'second'];
+    const isBeforeChange = clockChangeIndex === undefined ? !seen.has(clockMs) : at < clockChangeIndex;
+    yield [line, isBeforeChange === beginsWithFirst ? 'first' : 'second'];
     seen.add(clockMs);
   }
 }
@@ -82,15 +82,15 @@ function* resolveNight(
 /** Returns 1 for an ascending series, -1 for a descending one, and 0 for an unsorted one. */
 function findDirection({ rises, falls, nights }: Series): number {
   // Each repeated hour explains one step against the sort order.
-  const strays = Math.min(rises, falls) - (nights?.size ?? 0);
-  return strays > strayStepsMax * (rises + falls) ? 0 : Math.sign(rises - falls);
+  const outOfOrderSteps = Math.min(rises, falls) - (nights?.size ?? 0);
+  return outOfOrderSteps > strayStepsMax * (rises + falls) ? 0 : Math.sign(rises - falls);
 }
 
 /**
  * Returns the index of the row at which the clock goes back, if there is exactly one. The same time twice counts only
  * if there are just two rows, as with hourly readings. Among more rows, it is a duplicate.
  */
-function findTurn(rows: readonly Row[], direction: number): number | undefined {
+function findClockChange(rows: readonly Row[], direction: number): number | undefined {
   const [turn, other] = rows.flatMap(({ clockMs }, at) => {
     const stepMs = direction * (clockMs - (rows[at - 1]?.clockMs ?? Number.NaN));
     return stepMs < 0 || (stepMs === 0 && rows.length === 2) ? [at] : [];

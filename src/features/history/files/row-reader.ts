@@ -60,10 +60,10 @@ export class RowReader {
 
   /** Throws `invalid-value` or `invalid-options`. */
   constructor({ columns, format, delimiter, exact }: TableLayout, options: FileOptions) {
-    const point = options.decimalPoint === true ? '.' : undefined;
+    const decimalPoint = options.decimalPoint === true ? '.' : undefined;
     this.times = new TimeReader(columns, options);
     this.values = new ValueReader(
-      { delimiter, exact, given: options.decimalComma === true ? ',' : point },
+      { delimiter, exact, given: options.decimalComma === true ? ',' : decimalPoint },
       options.unit,
     );
     this.#columns = columns;
@@ -102,8 +102,10 @@ export class RowReader {
     if (skipped !== undefined) return { line, skipped };
     try {
       if (this.#isCsv) checkCells(cells.map(cellToText));
-      const stray = cells.findIndex((cell, at) => this.#isStray(cell, at));
-      if (stray >= 0) throw invalid(`cell ${stray + 1} has no column; put text with a delimiter in quotes`);
+      const untitledIndex = cells.findIndex((cell, at) => this.#isUntitledContent(cell, at));
+      if (untitledIndex >= 0) {
+        throw invalid(`cell ${untitledIndex + 1} has no column; put text with a delimiter in quotes`);
+      }
       const [device, timeMs, readings] = [
         this.#readDevice(cells),
         this.#readTime(cells, hour),
@@ -138,7 +140,7 @@ export class RowReader {
    * Whether a cell has content but no column title. Row numbers are allowed in untitled columns that come before all
    * others.
    */
-  #isStray(cell: unknown, at: number): boolean {
+  #isUntitledContent(cell: unknown, at: number): boolean {
     if (cell === '' || (this.#columns[at]?.role ?? 'unused') !== 'unused') return false;
     return at >= this.#columns.findIndex(({ role }) => role !== 'unused') || !/^\d+$/.test(cellToText(cell));
   }
@@ -178,7 +180,9 @@ export class RowReader {
     const path = this.#readName(cells, 'property');
     if (path === undefined && this.#indexes.has('property')) throw invalid('the property is empty');
     const readings = this.#listValues(cells).flatMap((value) => this.#readCell(...value));
-    if (readings.filter(([own]) => own === path).length > 1) throw invalid('the row has more than one value');
+    if (readings.filter(([readingPath]) => readingPath === path).length > 1) {
+      throw invalid('the row has more than one value');
+    }
     return readings;
   }
 
@@ -189,7 +193,7 @@ export class RowReader {
       // A nested Parquet value becomes one reading for each leaf. `cell` is a temporary root, which `path` replaces.
       const { properties, why } = flattenReadings({ cell });
       if (why !== undefined) throw invalid(`${path}: ${why}`);
-      return Object.entries(properties).map(([own, value]) => [path + own.slice('cell'.length), value]);
+      return Object.entries(properties).map(([nestedPath, value]) => [path + nestedPath.slice('cell'.length), value]);
     }
     if (!this.#isCsv && (type === '' || type === 'text')) return [[path, cell]];
     try {

@@ -22,8 +22,8 @@ export function describeSimilarProperties(columns: readonly FileColumn[], produc
     const name = missing.get(toKey(title)) ?? missing.get(toKey(label));
     if (name === undefined || Object.hasOwn(properties, title)) return [];
     const declared = unitToText(properties[name]?.unit ?? unit ?? '');
-    const check =
+    const unitAdvice =
       unit === undefined || unitToText(unit) === declared ? '' : `make sure that its values are in ${declared}, and `;
-    return `warning: the product ${product.name} does not declare ${title}; to store it as ${name}, ${check}give ${pairToFlag('rename', title, name)}`;
+    return `warning: the product ${product.name} does not declare ${title}; to store it as ${name}, ${unitAdvice}give ${pairToFlag('rename', title, name)}`;
   });
 }

@@ -56,7 +56,7 @@ export function isHour(cell: string): boolean {
 }
 
 /** Whether a cell could be a numeric timestamp, in days, or in seconds or fractions of them. */
-export function isTimeCount(cell: string): boolean {
+export function isNumericTime(cell: string): boolean {
   return /^(?:\d{5}|\d{8,19})(?:[.,]\d+)?$/.test(cell);
 }
 
@@ -66,20 +66,24 @@ export function isTimeCount(cell: string): boolean {
  */
 export function findTimeColumns(head: TableHead, named: readonly string[] = []): TimeColumns {
   const { titles } = head;
-  const clocks = findFilledWith(head, (cell) => findClockCell(cell) !== undefined);
-  const dates = findFilledWith(head, isDateCell).filter((at) => !clocks.includes(at));
+  const clocks = findColumnsMatching(head, (cell) => findClockCell(cell) !== undefined);
+  const dates = findColumnsMatching(head, isDateCell).filter((at) => !clocks.includes(at));
   const chosen = named.map((name) => findNamed(titles, name));
-  const ofDay = new Set([...clocks, ...findFilledWith(head, isHour)]);
+  const timeOfDayColumns = new Set([...clocks, ...findColumnsMatching(head, isHour)]);
   // The user may name a date and a time-of-day column in either order. Sort the date first.
-  const [first, second] = chosen.toSorted((one, other) => Number(ofDay.has(one)) - Number(ofDay.has(other)));
+  const [first, second] = chosen.toSorted(
+    (one, other) => Number(timeOfDayColumns.has(one)) - Number(timeOfDayColumns.has(other)),
+  );
   const time =
     first !== undefined && !clocks.includes(first) ? first : chooseOne(titles, findCandidates(head, dates, clocks));
-  const isOwn = isTimeTitle(titles[time] ?? '');
-  const isDay = findFilledWith(head, (cell) => !/:|\d{9}/.test(cell.replace(midnight, ''))).includes(time);
-  const partners = isDay ? clocks.filter((at) => (isOwn ? isTimeTitle : isBoundOrTime)(titles[at] ?? '')) : [];
+  const hasStandardTitle = isTimeTitle(titles[time] ?? '');
+  const isDateOnly = findColumnsMatching(head, (cell) => !/:|\d{9}/.test(cell.replace(midnight, ''))).includes(time);
+  const clockCandidates = isDateOnly
+    ? clocks.filter((at) => (hasStandardTitle ? isTimeTitle : isBoundOrTime)(titles[at] ?? ''))
+    : [];
   const namedClock = first === time ? second : first;
-  const clock = namedClock ?? (partners.length > 0 ? chooseOne(titles, partners) : undefined);
-  const ends = isOwn ? [] : [...dates, ...clocks].filter((at) => isBound(titles[at] ?? ''));
+  const clock = namedClock ?? (clockCandidates.length > 0 ? chooseOne(titles, clockCandidates) : undefined);
+  const ends = hasStandardTitle ? [] : [...dates, ...clocks].filter((at) => isBound(titles[at] ?? ''));
   return { time, clock, ends };
 }
 
@@ -88,13 +92,18 @@ export const midnight = /[T ]0?0:00(?::00(?:\.0+)?)?$/;
 
 function findCandidates(head: TableHead, dates: readonly number[], clocks: readonly number[]): readonly number[] {
   const titled = head.titles.flatMap((title, at) => (isTimeTitle(title) && !clocks.includes(at) ? [at] : []));
-  const counts = findFilledWith(head, isTimeCount).filter((at) => soundsLikeTime(head.titles[at] ?? ''));
-  const epochs = counts.filter((at) => head.sample.some((cells) => /^\d{9}/.test(cells[at] ?? '')));
+  const numericTimes = findColumnsMatching(head, isNumericTime).filter((at) => soundsLikeTime(head.titles[at] ?? ''));
+  const epochs = numericTimes.filter((at) => head.sample.some((cells) => /^\d{9}/.test(cells[at] ?? '')));
   // A `time` column is only demoted if it has small numbers, which are durations. Invalid cells must not make it lose
   // to another date column.
-  const durations = findFilledWith(head, (cell) => /^\d{1,4}(?:[.,]\d+)?$/.test(cell));
-  const lists = [titled.filter((at) => !durations.includes(at)), [...dates, ...epochs], counts, titled];
-  return lists.find((list) => list.length > 0) ?? [];
+  const durations = findColumnsMatching(head, (cell) => /^\d{1,4}(?:[.,]\d+)?$/.test(cell));
+  const candidatesByPriority = [
+    titled.filter((at) => !durations.includes(at)),
+    [...dates, ...epochs],
+    numericTimes,
+    titled,
+  ];
+  return candidatesByPriority.find((list) => list.length > 0) ?? [];
 }
 
 /** Chooses among candidate columns. An interval is dated by its start, like the periods of a query. */
@@ -120,7 +129,7 @@ function findNamed(titles: readonly string[], name: string): number {
  * Returns the columns in which at least half of the non-empty cells pass. A title that starts with an apostrophe is
  * always a property.
  */
-function findFilledWith({ titles, sample }: TableHead, passes: (cell: string) => boolean): readonly number[] {
+function findColumnsMatching({ titles, sample }: TableHead, passes: (cell: string) => boolean): readonly number[] {
   return titles.flatMap((title, at) => {
     const cells = sample.map((row) => row[at] ?? '').filter((cell) => cell !== '');
     return !title.startsWith("'") && cells.length > 0 && 2 * cells.filter(passes).length >= cells.length ? [at] : [];

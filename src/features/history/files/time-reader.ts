@@ -29,11 +29,11 @@ const orderLabels = { dmy: 'day first', mdy: 'month first', ymd: 'year first' };
 const orderRemedy = 'give --date-format with the right order';
 /** A date without separators, such as `202601310800`. */
 const compactDate = /^(20[0-6]\d)(0[1-9]|1[0-2])(0[1-9]|[12]\d|3[01])(?:([01]\d|2[0-4])([0-5]\d)?([0-5]\d)?)?$/;
-const epochCount = /^\d{9,19}(?:[.,]\d+)?$/;
+const epochPattern = /^\d{9,19}(?:[.,]\d+)?$/;
 /** A zone in a column title, as in `Date/time UTC` or `Date Time, GMT-04:00`, but not `Time (GMT/BST)`. */
 const titleZone = /(?:^|[\s_,([])((?:UTC|GMT) ?(?:[+-][\d:]{1,5})?)(?:[)\]]|[ _](?:date|time)\w*)?$/i;
 /** Size of the cache of zone offsets: the days of a century. */
-const knownDaysMax = 36_500;
+const cachedDaysMax = 36_500;
 
 /**
  * Parses the time of each row of a file whose readings are imported into a history. A time may be a date, an epoch
@@ -59,15 +59,15 @@ export class TimeReader {
   /** True if some date begins with its year, and so needs no order of day and month. */
   #hasYearFirst = false;
   /** The bare hours seen in a time-of-day column that the user has named. */
-  readonly #hours = new Set<number>();
+  readonly #bareHours = new Set<number>();
   /** True if that column has other numbers too. Next to `48` or `130`, `15` is a period or a minute, not an hour. */
-  #hasOtherClock = false;
+  #hasNonHourNumbers = false;
 
   /** Throws `invalid-options` for an unknown zone. */
   constructor(columns: readonly FileColumn[], options: FileOptions) {
     const { dateFormat: format, zone } = options;
     const countsDays = format === 'days1900' || format === 'days1904';
-    const named = zone === undefined ? undefined : { name: zone, offsetAt: cacheByDay(openZone(zone)) };
+    const optionZone = zone === undefined ? undefined : { name: zone, offsetAt: cacheByDay(openZone(zone)) };
     this.#options = options;
     this.#timeIndex = columns.findIndex(({ role }) => role === 'time');
     this.#clockIndex = columns.findIndex(({ role }) => role === 'time of day');
@@ -76,32 +76,35 @@ export class TimeReader {
     this.#hasEpoch = this.#isMs;
     this.#dates = new DateColumn(countsDays ? undefined : format, title);
     this.#epochDay = countsDays ? epochDays[format] : undefined;
-    this.#zone = chooseZone(named, findTitleZone(columns[this.#clockIndex]) ?? findTitleZone(columns[this.#timeIndex]));
+    this.#zone = chooseZone(
+      optionZone,
+      findTitleZone(columns[this.#clockIndex]) ?? findTitleZone(columns[this.#timeIndex]),
+    );
   }
 
   /** True if the meaning of a row's time depends on what `learn` saw in other rows. */
   get dependsOnFile(): boolean {
-    return this.#hours.size > 0 || (this.#options.dateFormat === undefined && this.#dates.example !== undefined);
+    return this.#bareHours.size > 0 || (this.#options.dateFormat === undefined && this.#dates.example !== undefined);
   }
 
   /** True if the bare hours never include 0, so that hour 1 could also mean the first hour of the day. */
   get isHourZeroMissing(): boolean {
-    return this.#hasHours && !this.#hours.has(0);
+    return this.#hasHours && !this.#bareHours.has(0);
   }
 
   get #hasHours(): boolean {
-    return this.#hours.size > 0 && !this.#hasOtherClock;
+    return this.#bareHours.size > 0 && !this.#hasNonHourNumbers;
   }
 
   learn(cells: readonly unknown[]): void {
     const text = cellToText(cells[this.#timeIndex]).trim();
-    if (epochCount.test(text)) this.#hasEpoch ||= !compactDate.test(text);
+    if (epochPattern.test(text)) this.#hasEpoch ||= !compactDate.test(text);
     else if (/^\d{4}\D/.test(text)) this.#hasYearFirst = true;
     else this.#dates.learn(text);
     if (this.#options.timeColumn?.length !== 2) return;
     const clock = cellToText(cells[this.#clockIndex]).trim();
-    if (isHour(clock)) this.#hours.add(Number(clock));
-    else this.#hasOtherClock ||= /\d/.test(clock);
+    if (isHour(clock)) this.#bareHours.add(Number(clock));
+    else this.#hasNonHourNumbers ||= /\d/.test(clock);
   }
 
   /**
@@ -126,11 +129,11 @@ export class TimeReader {
     if (dateMs !== undefined) return { timesMs: [dateMs] };
     const text = this.toText(cells);
     if (text === '') throw invalid('the time is empty');
-    if (epochCount.test(text) && (this.#hasEpoch || !compactDate.test(text))) {
+    if (epochPattern.test(text) && (this.#hasEpoch || !compactDate.test(text))) {
       return { timesMs: [epochToMs(text, this.#isMs)] };
     }
-    const dated = text.replace(/^\d{5,}(?:[.,]\d+)?(?= |$)/, (number) => this.#numberToDate(number));
-    return this.#readIso(this.#dates.findIso(dated, orderRemedy) ?? '', text);
+    const withDate = text.replace(/^\d{5,}(?:[.,]\d+)?(?= |$)/, (number) => this.#numberToDate(number));
+    return this.#readIso(this.#dates.findIso(withDate, orderRemedy) ?? '', text);
   }
 
   #readIso(iso: string, text: string): RowTime {
@@ -187,9 +190,9 @@ export class TimeReader {
 }
 
 /** `--zone` wins over the title, because a title such as `Time (GMT)` is often left unchanged in summer. */
-function chooseZone(named: Zone | undefined, titled: Zone | undefined): Zone | undefined {
-  if (named === undefined || titled === undefined) return named ?? titled;
-  return { ...named, name: `${named.name} from --zone, instead of ${titled.name}` };
+function chooseZone(optionZone: Zone | undefined, zoneOfTitle: Zone | undefined): Zone | undefined {
+  if (optionZone === undefined || zoneOfTitle === undefined) return optionZone ?? zoneOfTitle;
+  return { ...optionZone, name: `${optionZone.name} from --zone, instead of ${zoneOfTitle.name}` };
 }
 
 function findTitleZone(column: FileColumn | undefined): Zone | undefined {
@@ -200,11 +203,11 @@ function findTitleZone(column: FileColumn | undefined): Zone | undefined {
 
 /** Caches zone offsets by day. Getting an offset from the runtime takes longer than parsing the rest of a row. */
 function cacheByDay(offsetAt: Offsets): Offsets {
-  const known = new BoundedMap<number, readonly [startMs: number, endMs: number]>(knownDaysMax);
+  const cache = new BoundedMap<number, readonly [startMs: number, endMs: number]>(cachedDaysMax);
   return (timeMs) => {
     const day = Math.floor(timeMs / dayMs);
-    let offsets = known.get(day);
-    if (offsets === undefined) known.set(day, (offsets = [offsetAt(day * dayMs), offsetAt((day + 1) * dayMs)]));
+    let offsets = cache.get(day);
+    if (offsets === undefined) cache.set(day, (offsets = [offsetAt(day * dayMs), offsetAt((day + 1) * dayMs)]));
     // If the offset changes during this day, look up the exact time.
     return offsets[0] === offsets[1] ? offsets[0] : offsetAt(timeMs);
   };
@@ -215,8 +218,8 @@ function cacheByDay(offsetAt: Offsets): Offsets {
  * times since 1973.
  */
 function epochToMs(text: string, isMs: boolean): number {
-  const [whole = '', part = ''] = text.split(/[.,]/);
+  const [whole = '', fraction = ''] = text.split(/[.,]/);
   if (isMs) return Number(whole);
-  if (whole.length <= 11) return Number(whole + part.padEnd(3, '0').slice(0, 3));
+  if (whole.length <= 11) return Number(whole + fraction.padEnd(3, '0').slice(0, 3));
   return Number(whole.slice(0, whole.length - 3 * Math.floor((whole.length - 12) / 3)));
 }

@@ -38,7 +38,7 @@ export function isFlat(fields: Fields): fields is Readonly<Record<string, Histor
     const value = fields[key];
     const isPlain =
       typeof value === 'number' ? Number.isFinite(value) && !Object.is(value, -0) : typeof value === 'boolean';
-    if (!isPlain || !(plainKeys.has(key) || learnKey(key))) return false;
+    if (!isPlain || !(plainKeys.has(key) || checkAndCacheKey(key))) return false;
     count += 1;
     if (count > readingLimits.readingsMax) return false;
   }
@@ -49,7 +49,7 @@ export function isFlat(fields: Fields): fields is Readonly<Record<string, Histor
 const plainKeys = new Set<string>();
 const plainKeysMax = 10_000;
 
-function learnKey(key: string): boolean {
+function checkAndCacheKey(key: string): boolean {
   if (key.includes('.') || key.includes('\\') || !isStorablePath(key)) return false;
   if (plainKeys.size >= plainKeysMax) plainKeys.clear();
   plainKeys.add(key);
@@ -69,20 +69,20 @@ function addFields(readings: Readings, prefix: string, fields: Fields): void {
     const value = fields[key];
     if (value === null || value === undefined) continue;
     if (readings.count >= readingLimits.readingsMax) {
-      drop(readings, tooMany);
+      drop(readings, tooManyReason);
       continue;
     }
     const path = prefix + keyToPath(key);
     // The limit on path length also bounds the recursion.
-    if (!isStorablePath(path)) drop(readings, badPath);
+    if (!isStorablePath(path)) drop(readings, badPathReason);
     else if (hasFields(value)) addFields(readings, `${path}.`, value);
     else addValue(readings, path, value);
   }
 }
 
-function addValue(readings: Readings, path: string, given: unknown): void {
-  const value = findStorable(toValue(given));
-  if (value === undefined) return drop(readings, `${JSON.stringify(path)} ${badValue}`);
+function addValue(readings: Readings, path: string, raw: unknown): void {
+  const value = findStorable(toValue(raw));
+  if (value === undefined) return drop(readings, `${JSON.stringify(path)} ${badValueReason}`);
   readings.properties[path] = value;
   readings.count += 1;
 }
@@ -104,6 +104,6 @@ function drop(readings: Readings, reason: string): void {
   readings.why ??= reason;
 }
 
-const tooMany = `a report has more than ${readingLimits.readingsMax} readings`;
-const badPath = `a path is empty, is not valid Unicode, or has more than ${readingLimits.pathLengthMax} characters`;
-const badValue = `is not a finite number, a 64-bit integer, or a valid string of at most ${readingLimits.textBytesMax} bytes`;
+const tooManyReason = `a report has more than ${readingLimits.readingsMax} readings`;
+const badPathReason = `a path is empty, is not valid Unicode, or has more than ${readingLimits.pathLengthMax} characters`;
+const badValueReason = `is not a finite number, a 64-bit integer, or a valid string of at most ${readingLimits.textBytesMax} bytes`;

@@ -52,10 +52,10 @@ export interface IntakeOptions {
   readonly onDrop: (topic: string, count: number, reason: string) => void;
 }
 
-const none: readonly never[] = [];
-const nothing: EventRows = { points: none, entries: none };
+const emptyList: readonly never[] = [];
+const noRows: EventRows = { points: emptyList, entries: emptyList };
 /** Size at which the cache of parsed topics is cleared. */
-const meaningsMax = 100_000;
+const parsedTopicsMax = 100_000;
 const burstTooLongReason =
   'it replaces an earlier one: more than one in a millisecond have come for too long, so give each its own timeMs';
 const tooOldReason = 'its timeMs is older than all that the history keeps: give milliseconds, and check the clock';
@@ -66,7 +66,7 @@ const tooOldReason = 'its timeMs is older than all that the history keeps: give 
  */
 export class HistoryIntake {
   readonly #options: IntakeOptions;
-  readonly #meanings = new Map<string, TopicMeaning>();
+  readonly #parsedTopics = new Map<string, TopicMeaning>();
 
   constructor(options: IntakeOptions) {
     this.#options = options;
@@ -78,24 +78,24 @@ export class HistoryIntake {
    */
   take(event: RecordedEvent, times?: OwnTimes, hasDevice?: (device: string) => boolean): EventRows {
     const { topic, value } = event;
-    const meaning = this.#meanings.get(topic) ?? this.#learn(topic);
+    const meaning = this.#parsedTopics.get(topic) ?? this.#parseAndCacheTopic(topic);
     if (meaning === undefined) return this.#drop(topic, 'its topic names no device of this history');
-    if (this.#isForeign(meaning) || hasDevice?.(meaning.device) === false) return nothing;
+    if (this.#belongsToOtherHistory(meaning) || hasDevice?.(meaning.device) === false) return noRows;
     if (!hasFields(value)) return this.#drop(topic, 'its value is not an object');
     const { kind, device } = meaning;
-    if (kind === 'points') return this.#takePoints(topic, device, value['points']);
-    const given = value['timeMs'] ?? undefined;
-    const timeMs = toTimeMs(given ?? event.timeMs);
+    if (kind === 'points') return this.#convertPoints(topic, device, value['points']);
+    const reportedTime = value['timeMs'] ?? undefined;
+    const timeMs = toTimeMs(reportedTime ?? event.timeMs);
     if (!isStorableTime(timeMs)) return this.#drop(topic, 'its timeMs is not a time between 1970 and 2200');
     this.#reportIfTooOld(event, kind, timeMs);
     const rows =
       kind === 'report'
-        ? this.#takeReport(topic, device, timeMs, value)
-        : this.#takeEntry(topic, { ...meaning, kind }, timeMs, value);
-    return given === undefined && times !== undefined ? this.#giveOwnTime(rows, event, times) : rows;
+        ? this.#convertReport(topic, device, timeMs, value)
+        : this.#convertEntry(topic, { ...meaning, kind }, timeMs, value);
+    return reportedTime === undefined && times !== undefined ? this.#assignTime(rows, event, times) : rows;
   }
 
-  #isForeign({ product }: TopicMeaning): boolean {
+  #belongsToOtherHistory({ product }: TopicMeaning): boolean {
     return product !== '' && this.#options.hasProduct?.(product) === false;
   }
 
@@ -109,9 +109,9 @@ export class HistoryIntake {
     }
   }
 
-  #giveOwnTime({ points, entries }: EventRows, { topic, recordId }: RecordedEvent, times: OwnTimes): EventRows {
+  #assignTime({ points, entries }: EventRows, { topic, recordId }: RecordedEvent, times: OwnTimes): EventRows {
     const first = points[0] ?? entries[0];
-    if (first === undefined) return nothing;
+    if (first === undefined) return noRows;
     // A series is the unit within which times must be unique: one property of a device, or all of its entries of one
     // kind, so that they keep their order. The prefixes `!` and `.` and the length of the name keep series names
     // distinct.
@@ -125,7 +125,7 @@ export class HistoryIntake {
     };
   }
 
-  #takeEntry(
+  #convertEntry(
     topic: string,
     meaning: TopicMeaning & { readonly kind: HistoryEntryKind },
     timeMs: number,
@@ -138,51 +138,53 @@ export class HistoryIntake {
     }
     const stored = toEntryValue(valueOf(kind, value), kind !== 'event');
     if (stored.isCut) this.#drop(topic, `its value has more than ${readingLimits.textBytesMax} bytes, and is omitted`);
-    return { points: none, entries: [{ device, timeMs, kind, name, value: stored.value }] };
+    return { points: emptyList, entries: [{ device, timeMs, kind, name, value: stored.value }] };
   }
 
-  #takeReport(topic: string, device: string, timeMs: number, report: Readonly<Record<string, unknown>>): EventRows {
-    const given = report['properties'];
-    if (!hasFields(given)) return this.#drop(topic, 'its value has no object `properties`');
+  #convertReport(topic: string, device: string, timeMs: number, report: Readonly<Record<string, unknown>>): EventRows {
+    const reported = report['properties'];
+    if (!hasFields(reported)) return this.#drop(topic, 'its value has no object `properties`');
     const { quality } = report;
-    if (!hasFields(quality) && isFlat(given)) return { points: [{ device, timeMs, properties: given }], entries: none };
-    if (isTooHeavy(given)) return this.#drop(topic, tooHeavyMessage);
+    if (!hasFields(quality) && isFlat(reported)) {
+      return { points: [{ device, timeMs, properties: reported }], entries: emptyList };
+    }
+    if (isTooHeavy(reported)) return this.#drop(topic, tooHeavyMessage);
     // `quality` marks values that the device does not vouch for. Only the good ones are stored.
-    const { properties, count, dropped, why } = flattenReadings(goodValues(given, quality));
+    const { properties, count, dropped, why } = flattenReadings(goodValues(reported, quality));
     if (why !== undefined) this.#options.onDrop(topic, dropped, why);
-    return count === 0 ? nothing : { points: [{ device, timeMs, properties }], entries: none };
+    return count === 0 ? noRows : { points: [{ device, timeMs, properties }], entries: emptyList };
   }
 
-  #takePoints(topic: string, device: string, given: unknown): EventRows {
-    const points = findDevicePoints(device, given);
-    if (points !== undefined) return { points, entries: none };
+  #convertPoints(topic: string, device: string, rawPoints: unknown): EventRows {
+    const points = findDevicePoints(device, rawPoints);
+    if (points !== undefined) return { points, entries: emptyList };
     this.#options.onDrop(
       topic,
-      Array.isArray(given) ? given.length : 1,
+      Array.isArray(rawPoints) ? rawPoints.length : 1,
       'its value has no list of valid points, or too many',
     );
-    return nothing;
+    return noRows;
   }
 
-  #learn(topic: string): TopicMeaning | undefined {
+  #parseAndCacheTopic(topic: string): TopicMeaning | undefined {
     const meaning = findMeaning(topic, this.#options.tenant);
-    if (this.#meanings.size >= meaningsMax) this.#meanings.clear();
-    if (meaning !== undefined) this.#meanings.set(topic, meaning);
+    if (this.#parsedTopics.size >= parsedTopicsMax) this.#parsedTopics.clear();
+    if (meaning !== undefined) this.#parsedTopics.set(topic, meaning);
     return meaning;
   }
 
   #drop(topic: string, reason: string): EventRows {
     this.#options.onDrop(topic, 1, reason);
-    return nothing;
+    return noRows;
   }
 }
 
 /** Parses a time in any of the forms that a rule can produce. Returns NaN for anything else. */
-function toTimeMs(given: unknown): number {
-  if (typeof given === 'number') return Math.floor(given);
-  if (typeof given === 'string') return findIsoTimeMs(given) ?? Number.NaN;
-  const isCount = typeof given === 'bigint' || (typeof given === 'object' && given !== null && isDate(given));
-  return isCount ? Number(given) : Number.NaN;
+function toTimeMs(time: unknown): number {
+  if (typeof time === 'number') return Math.floor(time);
+  if (typeof time === 'string') return findIsoTimeMs(time) ?? Number.NaN;
+  const isNumeric = typeof time === 'bigint' || (typeof time === 'object' && time !== null && isDate(time));
+  return isNumeric ? Number(time) : Number.NaN;
 }
 
 function valueOf(kind: HistoryEntryKind, value: Readonly<Record<string, unknown>>): unknown {
@@ -209,13 +211,13 @@ const unboundedFields: ReadonlySet<string> = new Set(['input', 'output', 'value'
  * Replaces a value that is too large by `{ omitted: true }`. With `keepsMetadata`, the fields other than `unboundedFields` are
  * kept, because they say who did what.
  */
-function toEntryValue(given: unknown, keepsMetadata: boolean): EntryValue {
-  const text = findStorableJson(given);
+function toEntryValue(original: unknown, keepsMetadata: boolean): EntryValue {
+  const text = findStorableJson(original);
   if (text !== undefined) return { value: JSON.parse(text), isCut: false };
-  const fields = keepsMetadata && hasFields(given) ? given : {};
+  const fields = keepsMetadata && hasFields(original) ? original : {};
   // More fields than this cannot fit within the limit.
   const names = Object.keys(fields).slice(0, readingLimits.textBytesMax / 4);
   const metadata = names.filter((name) => !unboundedFields.has(name)).map((name) => [name, fields[name]]);
-  const rest = findStorableJson({ ...Object.fromEntries(metadata), omitted: true });
-  return { value: rest === undefined ? { omitted: true } : JSON.parse(rest), isCut: true };
+  const metadataJson = findStorableJson({ ...Object.fromEntries(metadata), omitted: true });
+  return { value: metadataJson === undefined ? { omitted: true } : JSON.parse(metadataJson), isCut: true };
 }

@@ -31,14 +31,14 @@ export interface OwnTime {
  */
 export class OwnTimes {
   /** The last time assigned to each series, by the hash of its name. */
-  readonly #last = new BoundedMap<number, number>(seriesMax);
+  readonly #lastTimeBySeries = new BoundedMap<number, number>(seriesMax);
   /** The time assigned to each recent record, by its id. */
-  readonly #ofId = new BoundedMap<string, number>(idsMax);
+  readonly #timeByRecordId = new BoundedMap<string, number>(idsMax);
   /** Recording time of the last event that was given a time. */
   #recordedMs = -Infinity;
 
   constructor(saved: LastTimes = []) {
-    for (const [hash, timeMs] of saved) this.#last.set(hash, timeMs);
+    for (const [hash, timeMs] of saved) this.#lastTimeBySeries.set(hash, timeMs);
   }
 
   /**
@@ -46,27 +46,29 @@ export class OwnTimes {
    * device. An event with a known `id` gets the same time as before.
    */
   take(series: readonly string[], recordedMs: number, id?: string): OwnTime {
-    const knownMs = id === undefined ? undefined : this.#ofId.get(id);
+    const knownMs = id === undefined ? undefined : this.#timeByRecordId.get(id);
     if (knownMs !== undefined) return { timeMs: knownMs, isFree: true };
     const endMs = recordedMs + aheadMaxMs;
     const hashes = series.map((one) => hashText(one));
-    let freeMs = recordedMs;
+    let firstUnusedMs = recordedMs;
     for (const hash of hashes) {
-      const lastMs = this.#last.get(hash) ?? -Infinity;
+      const lastMs = this.#lastTimeBySeries.get(hash) ?? -Infinity;
       // Ignore a last time beyond the limit. That only happens after the clock was set back, or for a late record from
       // an edge.
-      if (lastMs <= endMs) freeMs = Math.max(freeMs, lastMs + 1);
+      if (lastMs <= endMs) firstUnusedMs = Math.max(firstUnusedMs, lastMs + 1);
     }
-    const timeMs = Math.min(freeMs, endMs);
-    for (const hash of hashes) this.#last.set(hash, timeMs);
-    if (id !== undefined) this.#ofId.set(id, timeMs);
+    const timeMs = Math.min(firstUnusedMs, endMs);
+    for (const hash of hashes) this.#lastTimeBySeries.set(hash, timeMs);
+    if (id !== undefined) this.#timeByRecordId.set(id, timeMs);
     this.#recordedMs = recordedMs;
-    return { timeMs, isFree: timeMs === freeMs };
+    return { timeMs, isFree: timeMs === firstUnusedMs };
   }
 
   /** Returns the series whose burst may continue. If there are too many, those that are furthest ahead are kept. */
   save(): LastTimes {
-    const open = [...this.#last].filter(([, timeMs]) => timeMs >= this.#recordedMs);
-    return open.length > savedMax ? open.toSorted((left, right) => right[1] - left[1]).slice(0, savedMax) : open;
+    const ongoing = [...this.#lastTimeBySeries].filter(([, timeMs]) => timeMs >= this.#recordedMs);
+    return ongoing.length > savedMax
+      ? ongoing.toSorted((left, right) => right[1] - left[1]).slice(0, savedMax)
+      : ongoing;
   }
 }

@@ -22,7 +22,7 @@ export interface TopicMeaning {
 }
 
 /** A parsed topic, without tenant and edge prefix. `product` and `id` are still encoded as topic segments. */
-interface Shape extends Pick<TopicMeaning, 'kind' | 'name'> {
+interface ParsedTopic extends Pick<TopicMeaning, 'kind' | 'name'> {
   readonly product: string;
   readonly id: string;
 }
@@ -37,20 +37,20 @@ export function findMeaning(topic: string, tenant: string | undefined): TopicMea
   if ((segments[0] === '$tenant' ? segments.splice(0, 2)[1] : undefined) !== tenant) return undefined;
   // The topics of an edge have a prefix of unknown length, so try each position.
   for (let start = 0; start < segments.length; start += 1) {
-    const shape = findShape(segments.slice(start));
-    if (shape === undefined) continue;
-    const { kind, name } = shape;
-    if (shape.product === '') return { kind, name, product: '', device: '' };
-    const product = toClusterName(tenant, segmentToText(shape.product));
+    const parsed = parseSegments(segments.slice(start));
+    if (parsed === undefined) continue;
+    const { kind, name } = parsed;
+    if (parsed.product === '') return { kind, name, product: '', device: '' };
+    const product = toClusterName(tenant, segmentToText(parsed.product));
     // The prefix of an edge becomes part of the id, as it does in the device directory.
-    const device = findName({ product, id: [...segments.slice(0, start), segmentToText(shape.id)].join('/') });
+    const device = findName({ product, id: [...segments.slice(0, start), segmentToText(parsed.id)].join('/') });
     return device === undefined || findTenant(product) !== tenant ? undefined : { kind, name, product, device };
   }
   return undefined;
 }
 
-function findShape([root, ...rest]: readonly string[]): Shape | undefined {
-  if (root === 'scalebus') return rest[0] === 'history' ? findInternalShape(rest.slice(1)) : undefined;
+function parseSegments([root, ...rest]: readonly string[]): ParsedTopic | undefined {
+  if (root === 'scalebus') return rest[0] === 'history' ? parseInternalSegments(rest.slice(1)) : undefined;
   const [product, id, ...below] = rest;
   if (product === undefined || id === undefined) return undefined;
   if (root === 'history') return below.length === 0 ? { kind: 'report', name: '', product, id } : undefined;
@@ -63,7 +63,7 @@ function findShape([root, ...rest]: readonly string[]): Shape | undefined {
 }
 
 /** Parses the segments below `/scalebus/history`. */
-function findInternalShape([product = '', id, kind, more]: readonly string[]): Shape | undefined {
+function parseInternalSegments([product = '', id, kind, more]: readonly string[]): ParsedTopic | undefined {
   if (id === undefined) return product === 'alarm' ? { kind: 'alarm', name: '', product: '', id: '' } : undefined;
   const isKnown = kind === 'command' || kind === 'alarm' || kind === 'points';
   return more === undefined && isKnown ? { kind, name: '', product, id } : undefined;

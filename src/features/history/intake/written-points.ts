@@ -32,25 +32,28 @@ export function toDeviceRecords(points: readonly HistoryPoint[]): readonly Devic
   for (const { device, ...point } of points) {
     if (byDevice.get(device)?.push(point) === undefined) byDevice.set(device, [point]);
   }
-  return Array.from(byDevice, ([device, own]) => ({ topic: topicOf(device), value: { points: own } }));
+  return Array.from(byDevice, ([device, devicePoints]) => ({
+    topic: topicOf(device),
+    value: { points: devicePoints },
+  }));
 }
 
 /**
  * Returns the points in the value of a `DeviceRecord`, or `undefined` if any cannot be stored or there are too many.
  */
-export function findDevicePoints(device: string, given: unknown): readonly HistoryPoint[] | undefined {
-  if (!Array.isArray(given) || hasTooManyParts(given) || !given.every(hasFields)) return undefined;
-  const points = given.map(({ timeMs, properties }) => ({ device, timeMs, properties }));
+export function findDevicePoints(device: string, rawPoints: unknown): readonly HistoryPoint[] | undefined {
+  if (!Array.isArray(rawPoints) || hasTooManyParts(rawPoints) || !rawPoints.every(hasFields)) return undefined;
+  const points = rawPoints.map(({ timeMs, properties }) => ({ device, timeMs, properties }));
   return points.every(isPoint) ? points : undefined;
 }
 
 function hasTooManyParts(points: readonly unknown[]): boolean {
-  let left = recordPartsMax - points.length;
-  for (let at = 0; at < points.length && left >= 0; at += 1) {
+  let partsLeft = recordPartsMax - points.length;
+  for (let at = 0; at < points.length && partsLeft >= 0; at += 1) {
     const properties = readField(points[at], 'properties');
-    if (hasFields(properties)) left -= Object.keys(properties).length;
+    if (hasFields(properties)) partsLeft -= Object.keys(properties).length;
   }
-  return left < 0;
+  return partsLeft < 0;
 }
 
 /**

@@ -64,9 +64,9 @@ function createExtremes(field: 'min' | 'max', length: number): AggregateCells {
       for (const [at, summary] of summaries.entries()) {
         if (summary.numbers === 0) continue;
         const period = periods[at] ?? 0;
-        const known = cells[period] ?? null;
+        const extreme = cells[period] ?? null;
         const value = summary[field];
-        if (known === null || (field === 'min' ? value < known : value > known)) cells[period] = value;
+        if (extreme === null || (field === 'min' ? value < extreme : value > extreme)) cells[period] = value;
       }
     },
     finish: () => cells,
@@ -82,11 +82,11 @@ function createFirstOrLast(field: 'first' | 'last', length: number): AggregateCe
     add({ device, periods, summaries }) {
       for (const [at, summary] of summaries.entries()) {
         const period = periods[at] ?? 0;
-        const known = devices[period] ?? null;
-        const knownMs = timesMs[period] ?? 0;
+        const chosenDevice = devices[period] ?? null;
+        const chosenMs = timesMs[period] ?? 0;
         const timeMs = field === 'first' ? summary.firstMs : summary.lastMs;
-        const isEarlier = timeMs === knownMs ? device < (known ?? '') : timeMs < knownMs;
-        if (known !== null && isEarlier !== (field === 'first')) continue;
+        const isEarlier = timeMs === chosenMs ? device < (chosenDevice ?? '') : timeMs < chosenMs;
+        if (chosenDevice !== null && isEarlier !== (field === 'first')) continue;
         cells[period] = summary[field];
         devices[period] = device;
         timesMs[period] = timeMs;
@@ -167,9 +167,9 @@ function createPercentiles(length: number, fraction: number): AggregateCells {
   };
   return {
     addResults({ numbers }) {
-      for (const [period, some] of numbers) {
-        const all = (cells[period] ??= []);
-        for (const number of some) all.push(number);
+      for (const [period, deviceReadings] of numbers) {
+        const periodReadings = (cells[period] ??= []);
+        for (const number of deviceReadings) periodReadings.push(number);
       }
     },
     finish: () => cells.map((numbers) => numbers && pick(numbers)),

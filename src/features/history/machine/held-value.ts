@@ -43,30 +43,30 @@ export class HeldValue {
   /** Adds a single reading or a summary, in time order. Returns false if the summary only allows an estimate. */
   add(summary: Summary): boolean {
     const { count, firstMs, lastMs } = summary;
-    this.#holdLast(firstMs);
+    this.#extendLastReading(firstMs);
     this.#last = summary;
     if (count === 1 || lastMs <= this.#plan.fromMs || firstMs >= this.#plan.toMs) return true;
     const mean = meanBeforeLast(summary);
-    this.#hold(firstMs, lastMs, mean, this.#estimateShare(summary, mean));
+    this.#addSpan(firstMs, lastMs, mean, this.#estimateShare(summary, mean));
     // The result is also exact if all readings are strings and no `state` is queried, because they then add nothing.
     return isConstant(summary) || (summary.numbers === 0 && this.#plan.state === undefined);
   }
 
   /** Extends the last reading to the end of the range. */
   finish(): void {
-    this.#holdLast(Infinity);
+    this.#extendLastReading(Infinity);
   }
 
-  #holdLast(untilMs: number): void {
+  #extendLastReading(untilMs: number): void {
     if (this.#last === undefined) return;
     const { last, lastMs } = this.#last;
     const number = valueToNumber(last);
     const toMs = Math.min(untilMs, lastMs + heldMsMax);
-    this.#hold(lastMs, toMs, number === undefined ? undefined : Number(number), this.#shareOf(last));
+    this.#addSpan(lastMs, toMs, number === undefined ? undefined : Number(number), this.#stateFractionOf(last));
   }
 
   /** Returns 1 if a value is in the queried state, and 0 otherwise. Without a `state`, any non-zero value is. */
-  #shareOf(value: HistoryValue): number {
+  #stateFractionOf(value: HistoryValue): number {
     const { state } = this.#plan;
     return Number(state === undefined ? Number(valueToNumber(value) ?? 0) !== 0 : String(value) === state);
   }
@@ -76,28 +76,30 @@ export class HeldValue {
    * the fraction of readings that are on. For other values, only the first and last are known.
    */
   #estimateShare({ first, last, min, max }: Summary, mean: number | undefined): number {
-    if (mean === undefined || min !== 0 || max !== 1) return (this.#shareOf(first) + this.#shareOf(last)) / 2;
+    if (mean === undefined || min !== 0 || max !== 1) {
+      return (this.#stateFractionOf(first) + this.#stateFractionOf(last)) / 2;
+    }
     const [off, on] = typeof last === 'boolean' ? [false, true] : [0, 1];
-    return (1 - mean) * this.#shareOf(off) + mean * this.#shareOf(on);
+    return (1 - mean) * this.#stateFractionOf(off) + mean * this.#stateFractionOf(on);
   }
 
   /**
    * Adds a time span to the periods that it overlaps. `number` is the value during the span, or `undefined` for a
    * string. `share` is the fraction of the span that was spent in the queried state.
    */
-  #hold(fromMs: number, toMs: number, number: number | undefined, share: number): void {
+  #addSpan(fromMs: number, toMs: number, number: number | undefined, share: number): void {
     const plan = this.#plan;
     const { integral, hours, hoursInState, sumOfLast } = this.#results;
     const limitMs = Math.min(plan.toMs, plan.nowMs + 1);
     let atMs = Math.max(fromMs, plan.fromMs);
     for (let period = periodOf(plan, atMs); atMs < Math.min(toMs, limitMs); period += 1) {
       const endMs = Math.min(plan.startsMs[period + 1] ?? limitMs, limitMs);
-      const length = (Math.min(endMs, toMs) - atMs) / hourMs;
+      const spanHours = (Math.min(endMs, toMs) - atMs) / hourMs;
       atMs = endMs;
-      hoursInState.add(period, share * length);
+      hoursInState.add(period, share * spanHours);
       if (number === undefined) continue;
-      integral.add(period, number * length);
-      hours.add(period, length);
+      integral.add(period, number * spanHours);
+      hours.add(period, spanHours);
       // The span reaches the end of the period, so its value is the period's last one.
       if (endMs <= toMs) sumOfLast.add(period, number);
     }

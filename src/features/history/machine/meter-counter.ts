@@ -10,7 +10,7 @@
 import { advance, isNear, type Meter, undo } from '../api/machine/meter.js';
 import { hourMs } from './periods.js';
 import { type Amounts, periodOf, type Periods } from './series-results.js';
-import { falls, isRising, SteadyRun, stepsKnown, sumFallen } from './steady-run.js';
+import { falls, isRising, SteadyRun, stepsRemembered, sumFallen } from './steady-run.js';
 import { meterStep, replacedMarker, type Summary } from './summary.js';
 
 /** Factor by which a meter may speed up within an hour, compared with its previous steps. */
@@ -44,7 +44,7 @@ export class MeterCounter {
    */
   #meter: Meter | undefined;
   /** `#meter.from` with full precision, which a long integer loses as a `number`. */
-  #exact: number | bigint = 0;
+  #exactBaseline: number | bigint = 0;
   /** Number of rises since the meter became steady. */
   #steadySteps = 0;
   /** Whether the meter has been steady before the range, and after it. */
@@ -52,7 +52,7 @@ export class MeterCounter {
   /** Number of restarts in the range whose first reading was far above 0. */
   #highRestarts = 0;
   /** Whether the latest restart is counted in `#highRestarts`, so that it can be subtracted if it is undone. */
-  #isLastHigh = false;
+  #isLastRestartHigh = false;
 
   constructor(periods: Periods, increase: Amounts) {
     this.#periods = periods;
@@ -89,7 +89,7 @@ export class MeterCounter {
     // The summary's own `increase` is exact for a boolean, and after a replacement of the meter. A replacement shows as
     // a fall with a string among the readings and an `increase` below the last number, because a fall that was counted
     // as a restart would have added at least that number.
-    if (isSwitch(summary) || (hasFallen && count > numbers && increase < lastNumber)) {
+    if (isBooleanSeries(summary) || (hasFallen && count > numbers && increase < lastNumber)) {
       this.#addAsStored(summary);
       return true;
     }
@@ -108,10 +108,10 @@ export class MeterCounter {
    */
   #estimate(summary: Summary): void {
     const { firstNumber, lastNumber, min, max, firstMs, lastMs } = summary;
-    const isHigh = staysHigh(summary, this.#meter);
-    if (!isHigh && seemsToRestartOften(summary, this.#meter?.step)) return this.#addAsStored(summary);
+    const isTooHighForRestart = staysHigh(summary, this.#meter);
+    if (!isTooHighForRestart && seemsToRestartOften(summary, this.#meter?.step)) return this.#addAsStored(summary);
     this.#addReading(firstMs, firstNumber);
-    if (!isHigh) this.#addReading(firstMs, max);
+    if (!isTooHighForRestart) this.#addReading(firstMs, max);
     // If neither the first nor the last number is near the minimum, both may be spikes.
     else if ([firstNumber, lastNumber].every((end) => !isNear(Number(end), Number(min)))) {
       this.#addReading(firstMs, min);
@@ -123,13 +123,14 @@ export class MeterCounter {
   #addAsStored(summary: Summary): void {
     const { firstMs, firstNumber, lastNumber, increase } = summary;
     const period = periodOf(this.#periods, firstMs);
-    if (isSwitch(summary) && this.#meter !== undefined) this.#increase.add(period, meterStep(this.#exact, firstNumber));
-    else this.#addReading(firstMs, firstNumber);
+    if (isBooleanSeries(summary) && this.#meter !== undefined) {
+      this.#increase.add(period, meterStep(this.#exactBaseline, firstNumber));
+    } else this.#addReading(firstMs, firstNumber);
     this.#increase.add(period, increase);
-    this.#start(lastNumber);
+    this.#resetMeter(lastNumber);
   }
 
-  #start(number: number | bigint): void {
+  #resetMeter(number: number | bigint): void {
     this.#meter = {
       from: Number(number),
       step: undefined,
@@ -137,7 +138,7 @@ export class MeterCounter {
       before: undefined,
       earlierStep: undefined,
     };
-    this.#exact = number;
+    this.#exactBaseline = number;
     this.#run.end();
   }
 
@@ -146,48 +147,48 @@ export class MeterCounter {
     const period = periodOf(this.#periods, timeMs);
     const meter = this.#meter;
     if (meter === undefined) {
-      this.#start(number);
+      this.#resetMeter(number);
       this.#run.add(number);
       return this.#increase.add(period, 0);
     }
-    this.#followRun(meter, period, number);
+    this.#resetIfSteady(meter, period, number);
     this.#run.add(number, count);
     const reading = Number(number);
     const { total } = meter;
-    this.#increase.takeBack(undo(meter, reading));
+    this.#increase.subtractLatest(undo(meter, reading));
     // `undo` changes `total` if the last restart has turned out to be a wrong reading.
-    if (total !== meter.total && this.#isLastHigh) this.#highRestarts -= 1;
+    if (total !== meter.total && this.#isLastRestartHigh) this.#highRestarts -= 1;
     // Follow the baseline if `undo` has rolled it back.
-    if (meter.from !== Number(this.#exact)) this.#exact = meter.from;
+    if (meter.from !== Number(this.#exactBaseline)) this.#exactBaseline = meter.from;
     const consumption = advance(meter, reading);
-    const hasRisen = number >= this.#exact;
-    this.#increase.add(period, hasRisen ? meterStep(this.#exact, number) : consumption);
-    if (hasRisen || consumption !== 0) this.#exact = number;
+    const hasRisen = number >= this.#exactBaseline;
+    this.#increase.add(period, hasRisen ? meterStep(this.#exactBaseline, number) : consumption);
+    if (hasRisen || consumption !== 0) this.#exactBaseline = number;
     // A fall that counts as consumption is a restart.
     if (!hasRisen && consumption !== 0) this.#noteRestart(meter, period);
   }
 
   #noteRestart({ from, step = 0 }: Meter, period: number): void {
     const isInRange = period >= 0 && period < this.#periods.startsMs.length;
-    this.#isLastHigh = isInRange && step > 0 && from > restartStepsMax * step;
-    this.#highRestarts += Number(this.#isLastHigh);
+    this.#isLastRestartHigh = isInRange && step > 0 && from > restartStepsMax * step;
+    this.#highRestarts += Number(this.#isLastRestartHigh);
   }
 
   /**
    * If the meter is steady, makes it count from its last reading, and forget any total from before a restart. `period`
    * is -1 before the range, and the number of periods after it.
    */
-  #followRun(meter: Meter, period: number, number: number | bigint): void {
+  #resetIfSteady(meter: Meter, period: number, number: number | bigint): void {
     const { last } = this.#run;
     if (!this.#run.isSteadyAt(number)) {
       this.#steadySteps = 0;
       return;
     }
     if (meter.from !== Number(last)) meter.before = undefined;
-    [meter.from, meter.total, this.#exact] = [Number(last), undefined, last];
+    [meter.from, meter.total, this.#exactBaseline] = [Number(last), undefined, last];
     if (number <= last) return;
     this.#steadySteps += 1;
-    if (period < 0 && this.#steadySteps >= stepsKnown) this.#wasSteady.before = true;
+    if (period < 0 && this.#steadySteps >= stepsRemembered) this.#wasSteady.before = true;
     if (period === this.#periods.startsMs.length) this.#wasSteady.after = true;
   }
 }
@@ -200,20 +201,20 @@ export class MeterCounter {
  * - those with a string, which may be `replacedMarker`.
  */
 export function findAmbiguous(all: readonly Summary[]): Set<Summary> {
-  const summaries = all.filter((summary) => summary.numbers > 0 && !isSwitch(summary));
+  const summaries = all.filter((summary) => summary.numbers > 0 && !isBooleanSeries(summary));
   const ambiguous = new Set(all.filter(({ count, numbers }) => count > numbers && summaries.length > 0));
   const run = new SteadyRun();
   // The latest summaries with steps, which become ambiguous if a fall follows.
   let rising: Summary[] = [];
-  let isDisturbed = false;
+  let isUnsteadyAfterFall = false;
   for (const [at, summary] of summaries.entries()) {
     const { firstNumber, min, max } = summary;
     if (firstNumber < (summaries[at - 1]?.lastNumber ?? firstNumber) || !isRising(summary)) {
       for (const one of rising) ambiguous.add(one);
-      [rising, isDisturbed] = [[], true];
-    } else if (run.isSteadyAt(firstNumber)) isDisturbed = false;
-    if (min < max && isDisturbed) ambiguous.add(summary);
-    else if (min < max && rising.push(summary) > stepsKnown) rising.shift();
+      [rising, isUnsteadyAfterFall] = [[], true];
+    } else if (run.isSteadyAt(firstNumber)) isUnsteadyAfterFall = false;
+    if (min < max && isUnsteadyAfterFall) ambiguous.add(summary);
+    else if (min < max && rising.push(summary) > stepsRemembered) rising.shift();
     run.addSummary(summary);
   }
   return ambiguous;
@@ -223,7 +224,7 @@ export function findAmbiguous(all: readonly Summary[]): Set<Summary> {
  * Whether the series is boolean. Unlike the 0 of a meter, `false` is never a missing reading, so the increase is the
  * number of changes to `true`.
  */
-export function isSwitch({ last }: Summary): boolean {
+export function isBooleanSeries({ last }: Summary): boolean {
   return typeof last === 'boolean';
 }
 
@@ -237,9 +238,9 @@ function staysHigh({ firstNumber, lastNumber, min }: Summary, meter: Meter | und
   if (lastNumber > 0 && lastNumber < start && !isNear(start, Number(lastNumber))) return false;
   const steps = [meter?.step ?? 0, meter?.earlierStep ?? 0].filter((step) => step > 0);
   if (min > speedUpFactorMax * Math.min(...steps)) return true;
-  const known = [meter?.from ?? 0, firstNumber, lastNumber];
+  const nearbyReadings = [meter?.from ?? 0, firstNumber, lastNumber];
   // Without any known step, a positive minimum is no restart if at least two of these readings are close to it.
-  return steps.length === 0 && min > 0 && known.filter((one) => isNear(Number(min), Number(one))).length > 1;
+  return steps.length === 0 && min > 0 && nearbyReadings.filter((one) => isNear(Number(min), Number(one))).length > 1;
 }
 
 /**

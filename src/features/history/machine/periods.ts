@@ -141,6 +141,6 @@ function startOfDay(day: number, offsetAt: Offsets): number {
 }
 
 function modulo(number: number, divisor: number): number {
-  const rest = number % divisor;
-  return rest < 0 ? rest + divisor : rest;
+  const remainder = number % divisor;
+  return remainder < 0 ? remainder + divisor : remainder;
 }

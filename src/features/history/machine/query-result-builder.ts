@@ -38,9 +38,9 @@ export class QueryResultBuilder {
   /** For each series that may begin with a gap, the last period before the range that has readings. */
   readonly #before = new Map<SeriesCells, { readonly startMs: number; readonly cells: SeriesCells }>();
   /** The number of series so far. */
-  #series = 0;
+  #seriesCount = 0;
   /** Number of readings that are held for percentiles. */
-  #numbers = 0;
+  #percentileReadingCount = 0;
 
   constructor(plan: QueryResultPlan) {
     this.#plan = { ...plan, aggregates: [...new Set(plan.aggregates)] };
@@ -49,20 +49,20 @@ export class QueryResultBuilder {
   /** Estimated heap use of the series. */
   get heapBytes(): number {
     const { startsMs, aggregates } = this.#plan;
-    const seriesBytes = this.#series * (cellsBytes + periodBytes * startsMs.length);
-    return aggregates.length * (seriesBytes + this.#before.size * cellsBytes + this.#numbers * 8);
+    const seriesBytes = this.#seriesCount * (cellsBytes + periodBytes * startsMs.length);
+    return aggregates.length * (seriesBytes + this.#before.size * cellsBytes + this.#percentileReadingCount * 8);
   }
 
   /** Adds summaries of one property of a device. Throws `too-large` if the result would exceed its limits. */
   add(group: string, item: DeviceSummaries): void {
     if (item.summaries.length === 0) return;
-    for (const cells of this.#open(group, item.property).values()) cells.add?.(item);
+    for (const cells of this.#getOrCreateSeries(group, item.property).values()) cells.add?.(item);
   }
 
   /** Adds the computed results for one property of a device. Throws like `add`. */
   addResults(group: string, property: string, results: SeriesResults): void {
-    for (const cells of this.#open(group, property).values()) cells.addResults?.(results);
-    for (const { length } of results.numbers.values()) this.#numbers += length;
+    for (const cells of this.#getOrCreateSeries(group, property).values()) cells.addResults?.(results);
+    for (const { length } of results.numbers.values()) this.#percentileReadingCount += length;
   }
 
   /**
@@ -75,7 +75,7 @@ export class QueryResultBuilder {
     startMs: number,
     summary: Summary,
   ): void {
-    const series = this.#open(group, property);
+    const series = this.#getOrCreateSeries(group, property);
     let before = this.#before.get(series);
     if (before === undefined || before.startMs < startMs) {
       const names = this.#plan.aggregates.filter((name) => filledFromBefore.has(name));
@@ -114,15 +114,15 @@ export class QueryResultBuilder {
     }
   }
 
-  #open(group: string, property: string): SeriesCells {
-    const known = this.#groups.get(group)?.get(property);
-    if (known !== undefined) return known;
+  #getOrCreateSeries(group: string, property: string): SeriesCells {
+    const existing = this.#groups.get(group)?.get(property);
+    if (existing !== undefined) return existing;
     const { startsMs, aggregates } = this.#plan;
     checkResultCost(
-      { periods: startsMs.length, series: this.#series + 1, aggregates: aggregates.length },
+      { periods: startsMs.length, series: this.#seriesCount + 1, aggregates: aggregates.length },
       this.#plan.valuesMax,
     );
-    this.#series += 1;
+    this.#seriesCount += 1;
     const series = new Map(aggregates.map((aggregate) => [aggregate, createCells(aggregate, startsMs.length)]));
     this.#groups.set(group, (this.#groups.get(group) ?? new Map<string, SeriesCells>()).set(property, series));
     return series;

@@ -46,14 +46,14 @@ export class SeriesCalculator {
   readonly #needs: SeriesNeeds;
   readonly #results = new SeriesResults();
   readonly #meter: MeterCounter | undefined;
-  readonly #held: HeldValue | undefined;
+  readonly #timeWeighted: HeldValue | undefined;
   #isExact = true;
 
   constructor(plan: HeldPlan, needs: SeriesNeeds) {
     this.#plan = plan;
     this.#needs = needs;
     this.#meter = needs.meter ? new MeterCounter(plan, this.#results.increase) : undefined;
-    this.#held = needs.held ? new HeldValue(plan, this.#results) : undefined;
+    this.#timeWeighted = needs.held ? new HeldValue(plan, this.#results) : undefined;
   }
 
   /** False if a summary in the range was used where its single readings were needed. */
@@ -79,16 +79,19 @@ export class SeriesCalculator {
    * must be in time order.
    */
   findCoarse(summaries: readonly Summary[]): ReadonlySet<Summary> {
-    const { meter, changes, percentiles: sorts } = this.#needs;
+    const { meter, changes, percentiles: percentileCount } = this.#needs;
     const coarse = meter ? findAmbiguous(summaries) : new Set<Summary>();
     for (const summary of summaries) {
       const spansPeriods = periodOf(this.#plan, summary.firstMs) !== periodOf(this.#plan, summary.lastMs);
       // `numbers` counts the numeric readings. Strings matter only if `hoursInState` measures the time in a given
       // `state`.
-      const matters = summary.numbers > 0 ? changes || sorts > 0 : changes && this.#plan.state !== undefined;
+      const needsSingleReadings =
+        summary.numbers > 0 ? changes || percentileCount > 0 : changes && this.#plan.state !== undefined;
       // A summary of up to two readings contains both of them, as its first and last.
       if (summary.count <= 2) coarse.delete(summary);
-      else if (spansPeriods || (matters && this.#isInRange(summary) && !isConstant(summary))) coarse.add(summary);
+      else if (spansPeriods || (needsSingleReadings && this.#isInRange(summary) && !isConstant(summary))) {
+        coarse.add(summary);
+      }
     }
     return coarse;
   }
@@ -99,14 +102,16 @@ export class SeriesCalculator {
       this.add(startSummary(summary.firstMs, summary.first));
       return this.add(startSummary(summary.lastMs, summary.last));
     }
-    const isCounted = this.#meter?.add(summary) ?? true;
-    const isHeld = (this.#held?.add(summary) ?? true) || !this.#needs.changes;
-    const isCollected = this.#needs.percentiles === 0 || this.#collectNumbers(summary);
-    if (!(isCounted && isHeld && isCollected) && this.#isInRange(summary)) this.#isExact = false;
+    const isIncreaseExact = this.#meter?.add(summary) ?? true;
+    const isTimeWeightedExact = (this.#timeWeighted?.add(summary) ?? true) || !this.#needs.changes;
+    const arePercentilesExact = this.#needs.percentiles === 0 || this.#collectNumbers(summary);
+    if (!(isIncreaseExact && isTimeWeightedExact && arePercentilesExact) && this.#isInRange(summary)) {
+      this.#isExact = false;
+    }
   }
 
   finish(): SeriesResults {
-    this.#held?.finish();
+    this.#timeWeighted?.finish();
     return this.#results;
   }
 

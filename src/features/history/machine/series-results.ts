@@ -32,12 +32,12 @@ export class Amounts {
   }
 
   /** Subtracts an amount that was added last, going back through as many periods as necessary. */
-  takeBack(amount: number): void {
-    for (let at = this.amounts.length - 1, rest = amount; at >= 0 && rest > 0; at -= 1) {
-      const had = this.amounts[at] ?? 0;
-      const taken = Math.min(rest, Math.max(0, had));
-      this.amounts[at] = had - taken;
-      rest -= taken;
+  subtractLatest(amount: number): void {
+    for (let at = this.amounts.length - 1, remaining = amount; at >= 0 && remaining > 0; at -= 1) {
+      const current = this.amounts[at] ?? 0;
+      const subtracted = Math.min(remaining, Math.max(0, current));
+      this.amounts[at] = current - subtracted;
+      remaining -= subtracted;
     }
   }
 }

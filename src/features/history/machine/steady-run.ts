@@ -7,7 +7,7 @@
 import type { Summary } from './summary.js';
 
 /** Number of previous steps that a meter uses to classify a reading. */
-export const stepsKnown = 2;
+export const stepsRemembered = 2;
 /**
  * Length of the run that makes a meter steady. A rising sequence of wrong readings is recognized only if it is shorter.
  */
@@ -67,7 +67,7 @@ export function showsSteadyMeter(summaries: readonly Summary[]): boolean {
     if (numbers === 0) continue;
     if (!run.isSteadyAt(firstNumber) || !isRising(summary)) steps = 0;
     else steps += Number(firstNumber > run.last) + Number(lastNumber > firstNumber);
-    if (steps >= stepsKnown) return true;
+    if (steps >= stepsRemembered) return true;
     run.addSummary(summary);
   }
   return false;

@@ -50,7 +50,7 @@ const batchDevicesMax = 1024;
  * filling gaps, it processes the devices in batches that fit into memory:
  * 1. It collects the summaries in the range (`#collect`).
  * 2. It searches for the readings around the range that affect the result (`#searchOutsideRange`).
- * 3. It runs a `SeriesCalculator` for each series, and fetches finer data where a summary is too coarse (`#add`).
+ * 3. It runs a `SeriesCalculator` for each series, and fetches finer data where a summary is too coarse (`#addSeries`).
  *
  * Fetching finer data has a budget. When that is used up, the query does not fail: its result has estimates, and a note
  * that explains this to the user.
@@ -72,7 +72,7 @@ export class AggregateReader {
   /** Number of single readings that the query may read. */
   readonly #budget: number;
   /** The part of the budget that is used, in readings. Requests and hourly summaries are converted to readings. */
-  #spent = 0;
+  #budgetUsed = 0;
   /** The number of readings multiplied by the number of percentiles, summed over all series so far. */
   #percentileReadings = 0;
   /** Estimated heap size of the summaries that are buffered for the current batch. */
@@ -92,8 +92,8 @@ export class AggregateReader {
     this.#groupOf = groupOf;
     this.#needs = needs;
     this.#needsCalculator = needs.meter || needs.held || needs.percentiles > 0;
-    const hasFilled = aggregates.some((name) => filledFromBefore.has(name));
-    this.#fill = hasFilled && (fill === 'previous' || fill === 'linear') ? fill : undefined;
+    const hasFillableAggregate = aggregates.some((name) => filledFromBefore.has(name));
+    this.#fill = hasFillableAggregate && (fill === 'previous' || fill === 'linear') ? fill : undefined;
     this.#budget = historyLimits[needs.changes || needs.percentiles > 0 ? 'singleReadingsMax' : 'meterReadingsMax'];
   }
 
@@ -104,25 +104,28 @@ export class AggregateReader {
 
   /** Reads these devices from a store, and adds them to the result. */
   async read(store: NamedStore, devices: readonly string[]): Promise<void> {
-    const plain = this.#open(store);
+    const untrackedSource = this.#createSource(store);
     const { fromMs, toMs, properties, startsMs } = this.#plan;
     const query = { fromMs, toMs, properties, startsMs, devices };
     if (!this.#needsCalculator && this.#fill === undefined) {
-      for await (const items of plain.summarize(query)) {
+      for await (const items of untrackedSource.summarize(query)) {
         for (const item of items) {
           this.#builder.add(this.#groupOf(item.device), item);
-          await plain.pause();
+          await untrackedSource.pause();
         }
       }
       return;
     }
-    const source: SeriesSource = { ...plain, summarize: (part) => this.#trackBytes(plain.summarize(part)) };
+    const source: SeriesSource = {
+      ...untrackedSource,
+      summarize: (part) => this.#trackBytes(untrackedSource.summarize(part)),
+    };
     let batchSize = Math.min(
       batchDevicesMax,
       Math.ceil(batchBytes / summaryBytes / 2 / startsMs.length / (properties?.length ?? 1)),
     );
     // A store rejects an oversized query before its first batch, but only if it sees the whole query.
-    if (devices.length > batchSize) for await (const _ of plain.summarize(query)) break;
+    if (devices.length > batchSize) for await (const _ of untrackedSource.summarize(query)) break;
     for (let at = 0; at < devices.length;) {
       const batch = devices.slice(at, at + batchSize);
       this.#bufferedBytes = 0;
@@ -132,7 +135,7 @@ export class AggregateReader {
         continue;
       }
       await this.#searchOutsideRange(source, store, table);
-      for (const series of listSeries(table)) await this.#add(source, store, series);
+      for (const series of listSeries(table)) await this.#addSeries(source, store, series);
       if (this.#fill !== undefined) await this.#addPeriodsBefore(source, table);
       at += batch.length;
     }
@@ -142,7 +145,7 @@ export class AggregateReader {
    * Binds a store to this query and its budget. `promised` has each store's earlier statement on how complete its data
    * is, which is passed back to the store with every read.
    */
-  #open(store: NamedStore): SeriesSource {
+  #createSource(store: NamedStore): SeriesSource {
     const { cancel, promised, pause, notes } = this.#context;
     const { aggregates: requested, nowMs } = this.#plan;
     const fields: readonly HistoryAggregate[] = ['min', 'max', 'sum', 'first', 'last'];
@@ -156,8 +159,9 @@ export class AggregateReader {
         const cost = readings + requestReadings;
         // Hourly summaries always get the larger limit: without them, a counter that resets each day would seem to
         // stand still.
-        const isAffordable = this.#spent + cost <= (what === 'hours' ? historyLimits.singleReadingsMax : this.#budget);
-        if (isAffordable) this.#spent += cost;
+        const isAffordable =
+          this.#budgetUsed + cost <= (what === 'hours' ? historyLimits.singleReadingsMax : this.#budget);
+        if (isAffordable) this.#budgetUsed += cost;
         else notes.add(tooManyNote);
         return isAffordable;
       },
@@ -217,7 +221,7 @@ export class AggregateReader {
    * Adds one series to the result, with notes on what is only estimated. `before`, `inside` and `after` are its
    * summaries relative to the range.
    */
-  async #add(source: SeriesSource, store: NamedStore, series: Series): Promise<void> {
+  async #addSeries(source: SeriesSource, store: NamedStore, series: Series): Promise<void> {
     const { device, property, periods, before, inside, after } = series;
     const group = this.#groupOf(device);
     this.#builder.add(group, { device, property, periods, summaries: inside });
@@ -243,7 +247,7 @@ export class AggregateReader {
     if (calculator.hasHighRestart) this.#context.notes.add(highRestartNote);
     if (calculator.isExact || this.#context.notes.has(tooManyNote)) return;
     const retention = `history ${store.name} keeps single readings for ${durationToText(store.keepMs)}`;
-    this.#context.notes.add(`${retention}, so ${estimated} for earlier hours`);
+    this.#context.notes.add(`${retention}, so ${estimatesClause} for earlier hours`);
   }
 
   /**
@@ -253,7 +257,7 @@ export class AggregateReader {
   async #addPeriodsBefore(source: SeriesSource, table: SeriesTable): Promise<void> {
     const { every, zone, aggregates, fromMs, properties } = this.#plan;
     // For `last`, the last reading is enough. The other aggregates need the summary of its whole period.
-    const needsPeriod = aggregates.some((name) => name !== 'last' && filledFromBefore.has(name));
+    const needsWholePeriod = aggregates.some((name) => name !== 'last' && filledFromBefore.has(name));
     const byStart = new Map<number, Set<Series>>();
     for (const series of listSeries(table)) {
       const latest = series.before.at(-1);
@@ -262,7 +266,7 @@ export class AggregateReader {
       if (this.#fill === 'linear' && series.inside.length === 0) continue;
       const { last, lastMs } = latest;
       const [startMs = lastMs] = listPeriods({ fromMs: lastMs, toMs: lastMs + 1, every, zone });
-      if (needsPeriod) byStart.set(startMs, (byStart.get(startMs) ?? new Set<Series>()).add(series));
+      if (needsWholePeriod) byStart.set(startMs, (byStart.get(startMs) ?? new Set<Series>()).add(series));
       else this.#builder.addBefore(this.#groupOf(series.device), series, startMs, startSummary(lastMs, last));
       await source.pause();
     }
@@ -295,9 +299,9 @@ function estimateItemBytes({ property, summaries }: DeviceSummaries): number {
   return bytes;
 }
 
-const estimated =
+const estimatesClause =
   'the increase of a meter that falls and aggregates over time are estimates, and percentiles are missing,';
-const tooManyNote = `the question needs too many single readings, so ${estimated} for some series: select fewer devices or a shorter range`;
+const tooManyNote = `the question needs too many single readings, so ${estimatesClause} for some series: select fewer devices or a shorter range`;
 const unsteadyNote =
   'a series falls too often for a meter, so its increases in neighbouring ranges may not add up to that of the whole';
 const highRestartNote =

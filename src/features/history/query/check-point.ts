@@ -21,9 +21,9 @@ import {
  * Validates a point (the readings of one device at one time) that was given to a history's `write`, and normalizes it
  * for the stores. Throws `invalid-value`.
  */
-export function checkPoint(given: unknown): HistoryPoint {
-  const device = toName(readField(given, 'device'));
-  const [timeMs, properties] = [readField(given, 'timeMs'), readField(given, 'properties')];
+export function checkPoint(input: unknown): HistoryPoint {
+  const device = toName(readField(input, 'device'));
+  const [timeMs, properties] = [readField(input, 'timeMs'), readField(input, 'properties')];
   if (typeof timeMs !== 'number' || !isStorableTime(timeMs)) {
     throw invalid(`give whole milliseconds between the years 1970 and 2200 as timeMs, not ${describeGiven(timeMs)}`);
   }

@@ -97,17 +97,20 @@ export async function chooseDevices(
   needsLabels = false,
 ): Promise<ChosenDevices> {
   const { scope } = criteria;
-  const named = criteria.devices?.map(toName);
-  if (named !== undefined) await requireDevices(context, scope, named);
+  const namedDevices = criteria.devices?.map(toName);
+  if (namedDevices !== undefined) await requireDevices(context, scope, namedDevices);
   const stores = chooseStores(context.stores, criteria);
   // Only the device directory knows labels and parents. Without such a filter, the devices are those that the query
   // names, or those that have data in the stores.
-  const isByDirectory = criteria.parent !== undefined || Object.keys(criteria.labels ?? {}).length > 0;
-  const hasLabelScope = named === undefined && hasLabelSelector(scope);
-  const isLabelled = isByDirectory || needsLabels || hasLabelScope;
-  const labels = isLabelled ? await readLabels(context, criteria) : new Map<string, Labels>();
-  const isAllowed = (device: string): boolean => named !== undefined || isInScope(scope, device, labels.get(device));
-  const found = isByDirectory ? labels.keys() : (named ?? (await listStored(context, criteria, stores, isAllowed)));
+  const filtersByDirectory = criteria.parent !== undefined || Object.keys(criteria.labels ?? {}).length > 0;
+  const hasLabelScope = namedDevices === undefined && hasLabelSelector(scope);
+  const mustReadLabels = filtersByDirectory || needsLabels || hasLabelScope;
+  const labels = mustReadLabels ? await readLabels(context, criteria) : new Map<string, Labels>();
+  const isAllowed = (device: string): boolean =>
+    namedDevices !== undefined || isInScope(scope, device, labels.get(device));
+  const found = filtersByDirectory
+    ? labels.keys()
+    : (namedDevices ?? (await listStoredDevices(context, criteria, stores, isAllowed)));
   const devices = [...new Set<string>(found)].filter(isAllowed).toSorted();
   return { parts: await toParts(context, criteria, devices), labels };
 }
@@ -117,13 +120,13 @@ async function toParts(
   criteria: DeviceCriteria,
   devices: readonly string[],
 ): Promise<readonly StorePart[]> {
-  const [named] = criteria.history === undefined ? [] : chooseStores(context.stores, criteria);
+  const [namedStore] = criteria.history === undefined ? [] : chooseStores(context.stores, criteria);
   const parts: { readonly store: NamedStore; readonly devices: string[] }[] = [];
   for (const [index, device] of devices.entries()) {
     if (index % 1024 === 1023) await context.pause();
     const product = productOf(device);
     if (product !== (criteria.product ?? product)) continue;
-    const [store, part] = [named ?? context.stores.find(product), parts.at(-1)];
+    const [store, part] = [namedStore ?? context.stores.find(product), parts.at(-1)];
     if (store === undefined) context.notes.add(`product ${product} has no history`);
     else if (part?.store.name === store.name) part.devices.push(device);
     else parts.push({ store, devices: [device] });
@@ -138,10 +141,10 @@ export async function requireDevices(
   devices: readonly string[],
 ): Promise<void> {
   // A device that the scope does not allow by its name may still be allowed by its labels.
-  const open = [...new Set(devices)].filter((device) => !isInScope(scope, device));
+  const notAllowedByName = [...new Set(devices)].filter((device) => !isInScope(scope, device));
   const hasLabels = hasLabelSelector(scope);
-  for (let at = 0; at < open.length; at += 1000) {
-    const batch = open.slice(at, at + 1000);
+  for (let at = 0; at < notAllowedByName.length; at += 1000) {
+    const batch = notAllowedByName.slice(at, at + 1000);
     const labels = hasLabels ? await readLabels(context, { devices: batch }) : undefined;
     const forbidden = batch.find((device) => !isInScope(scope, device, labels?.get(device)));
     if (forbidden === undefined) continue;
@@ -187,7 +190,7 @@ async function readLabels(
  * Lists the allowed devices that have data in the stores. Unless the query names a history, products that another
  * history now records are omitted with a note.
  */
-async function listStored(
+async function listStoredDevices(
   { stores: all, cancel, pause, notes, promised }: QueryContext,
   { product, history }: DeviceCriteria,
   stores: readonly NamedStore[],
@@ -198,9 +201,9 @@ async function listStored(
     for await (const devices of store.open().listDevices(product, cancel, promised.get(store.name))) {
       for (const device of devices) {
         if (!isAllowed(device) || findTenant(device) !== store.tenant) continue;
-        const own = productOf(device);
-        if (history !== undefined || all.find(own)?.name === store.name) found.push(device);
-        else notes.add(toMovedNote(store, own));
+        const deviceProduct = productOf(device);
+        if (history !== undefined || all.find(deviceProduct)?.name === store.name) found.push(device);
+        else notes.add(toMovedNote(store, deviceProduct));
       }
       checkCount(found.length);
       await pause();

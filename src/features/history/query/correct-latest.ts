@@ -60,14 +60,14 @@ function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: str
   // replace this one.
   const isOrdered = order !== undefined && order[0] > 0;
   // Rebuilds a possibly nested value, with each deleted field replaced by its earlier reading or omitted.
-  const restore = (path: string, own: unknown): unknown => {
-    if (hasFields(own)) {
-      const fields = Object.entries(own)
+  const restore = (path: string, field: unknown): unknown => {
+    if (hasFields(field)) {
+      const fields = Object.entries(field)
         .map(([key, inner]) => [key, restore(`${path}.${keyToPath(key)}`, inner)] as const)
         .filter(([, inner]) => inner !== undefined);
       return fields.length === 0 ? undefined : Object.fromEntries(fields);
     }
-    if (!isDeleted(path)) return own;
+    if (!isDeleted(path)) return field;
     const last = isOrdered ? earlier.get(path)?.last : undefined;
     // `nestReadings` converts a stored reading back to the form that it had in the report.
     return last === undefined ? undefined : nestReadings({ last })['last'];
@@ -76,10 +76,10 @@ function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: str
     isDeleted(path) ? (earlier.get(path)?.lastMs ?? 0) : toReadingMs(stale),
   );
   // The replacement gets the time of its newest field, or keeps the old time if no field is left.
-  const place = isOrdered
+  const ordering = isOrdered
     ? { timeMs: Math.max(...timesMs) || timeMs, order: toNextOrder(order) }
     : { timeMs: timeMs + 1 };
-  return toLastValue(name, restore(keyToPath(name), value), false, place);
+  return toLastValue(name, restore(keyToPath(name), value), false, ordering);
 }
 
 /**

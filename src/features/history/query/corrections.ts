@@ -39,12 +39,12 @@ const moveFields = fields({
 const allTime = { fromMs: 0, toMs: readingLimits.timeMsMax, properties: undefined };
 
 /** Implements `History.removeRange`. */
-export async function removeRange(given: unknown, context: QueryContext, nowMs: number): Promise<HistoryCorrected> {
-  const request = read(rangeFields, given ?? {}, { of: 'removeRange' });
+export async function removeRange(input: unknown, context: QueryContext, nowMs: number): Promise<HistoryCorrected> {
+  const request = read(rangeFields, input ?? {}, { of: 'removeRange' });
   const device = toName(request.device);
   // Both ends must be explicit, so that the default range of a query never decides what is deleted.
-  const ends = [request.from, request.to].filter((end) => end !== undefined).length;
-  if (ends !== (request.time === undefined ? 2 : 0)) {
+  const boundCount = [request.from, request.to].filter((end) => end !== undefined).length;
+  if (boundCount !== (request.time === undefined ? 2 : 0)) {
     throw invalidOptions('give both from and to, or the time of one reading');
   }
   const times = request.time === undefined ? readRange(request, nowMs) : toMoment(request.time, request.zone, nowMs);
@@ -68,32 +68,35 @@ export async function removeRange(given: unknown, context: QueryContext, nowMs: 
  * `replacedMarker` reading between the two devices' readings, so that the jump from one counter to the other does not
  * count as consumption.
  */
-export async function move(given: unknown, context: QueryContext): Promise<HistoryCorrected> {
-  const request = read(moveFields, given ?? {}, { of: 'move' });
+export async function move(input: unknown, context: QueryContext): Promise<HistoryCorrected> {
+  const request = read(moveFields, input ?? {}, { of: 'move' });
   const [device, target] = [toName(request.device), toName(request.target)];
   if (device === target) throw invalidOptions(`give another device than ${device} as the target`);
   const store = await chooseStore(context, request, [device, target]);
-  const own = { device, ...(await measure(context, store, { ...allTime, device })) };
-  const other = { device: target, ...(await measure(context, store, { ...allTime, device: target })) };
-  const [earlier, later] = other.firstMs < own.firstMs ? [other, own] : [own, other];
+  const sourceExtent = { device, ...(await measure(context, store, { ...allTime, device })) };
+  const targetExtent = { device: target, ...(await measure(context, store, { ...allTime, device: target })) };
+  const [earlier, later] =
+    targetExtent.firstMs < sourceExtent.firstMs ? [targetExtent, sourceExtent] : [sourceExtent, targetExtent];
   const { meters, merge, dryRun } = request;
-  const markMs = earlier.lastMs + 1;
+  const markerMs = earlier.lastMs + 1;
   // A marker needs a free millisecond between the readings of the two devices.
-  if (meters.length > 0 ? later.firstMs <= markMs : later.firstMs < markMs && !merge) {
-    const both = `from ${timeToText(later.firstMs)} to ${timeToText(Math.min(own.lastMs, other.lastMs))}`;
+  if (meters.length > 0 ? later.firstMs <= markerMs : later.firstMs < markerMs && !merge) {
+    const both = `from ${timeToText(later.firstMs)} to ${timeToText(Math.min(sourceExtent.lastMs, targetExtent.lastMs))}`;
     const remedy = `delete those of one device${meters.length > 0 ? '' : ', or give merge to mix them'}`;
     throw invalidOptions(`${device} and ${target} both have readings ${both}: ${remedy}`);
   }
-  const unknown = meters.find((meter) => !earlier.counted.has(meter));
-  if (unknown !== undefined) throw invalidOptions(`meters: ${earlier.device} has no numbers of a property ${unknown}`);
-  if (dryRun) return { readings: own.readings };
+  const unknownMeter = meters.find((meter) => !earlier.counted.has(meter));
+  if (unknownMeter !== undefined) {
+    throw invalidOptions(`meters: ${earlier.device} has no numbers of a property ${unknownMeter}`);
+  }
+  if (dryRun) return { readings: sourceExtent.readings };
   const unmarked = meters.filter((meter) => !earlier.marked.has(meter));
-  if (unmarked.length > 0 && own.readings > 0) {
+  if (unmarked.length > 0 && sourceExtent.readings > 0) {
     const marks = Object.fromEntries(unmarked.map((meter) => [meter, replacedMarker]));
-    await store.open().write([{ device: earlier.device, timeMs: markMs, properties: marks }], context.cancel);
+    await store.open().write([{ device: earlier.device, timeMs: markerMs, properties: marks }], context.cancel);
   }
   await store.open().move(device, target, context.cancel);
-  return { readings: own.readings };
+  return { readings: sourceExtent.readings };
 }
 
 function toMoment(time: unknown, zoneName: string, nowMs: number): TimeRange {
@@ -125,8 +128,8 @@ async function measure(
   const { fromMs, toMs } = range;
   if (fromMs === toMs) return extent;
   const query = { ...range, devices: [device], startsMs: [fromMs], aggregates: ['count', 'last'] } as const;
-  const promised = await store.open().catchUp({ fromMs, toMs }, cancel, [device]);
-  for await (const items of store.open().summarize(query, cancel, promised)) {
+  const completeness = await store.open().catchUp({ fromMs, toMs }, cancel, [device]);
+  for await (const items of store.open().summarize(query, cancel, completeness)) {
     for (const { property, summaries } of items) {
       for (const { count, numbers, firstMs, lastMs, last } of summaries) {
         extent.readings += count;

@@ -49,15 +49,18 @@ interface Run {
 export async function feedSeries(
   source: SeriesSource,
   name: SeriesName,
-  given: readonly Summary[],
+  periodSummaries: readonly Summary[],
   calculator: SeriesCalculator,
 ): Promise<void> {
-  let summaries = given;
+  let summaries = periodSummaries;
   let coarse = calculator.findCoarse(summaries);
   // The condition on the times selects summaries that cross the start of an hour.
-  const longRuns = findRuns(summaries, (one) => coarse.has(one) && one.firstMs < one.lastMs - (one.lastMs % hourMs));
-  if (longRuns.length > 0) {
-    summaries = await splitIntoHours(source, name, summaries, longRuns);
+  const multiHourRuns = findRuns(
+    summaries,
+    (one) => coarse.has(one) && one.firstMs < one.lastMs - (one.lastMs % hourMs),
+  );
+  if (multiHourRuns.length > 0) {
+    summaries = await splitIntoHours(source, name, summaries, multiHourRuns);
     coarse = calculator.findCoarse(summaries);
   }
   let at = 0;
@@ -78,16 +81,16 @@ export async function feedSeries(
  */
 function findRuns(summaries: readonly Summary[], isSelected: (summary: Summary) => boolean): readonly Run[] {
   const runs: Run[] = [];
-  let between = 0;
+  let skippedReadings = 0;
   for (const [at, summary] of summaries.entries()) {
     const last = runs.at(-1);
     if (!isSelected(summary)) {
-      between += summary.count;
+      skippedReadings += summary.count;
       continue;
     }
-    if (last !== undefined && between <= requestReadings) last.end = at + 1;
+    if (last !== undefined && skippedReadings <= requestReadings) last.end = at + 1;
     else runs.push({ start: at, end: at + 1 });
-    between = 0;
+    skippedReadings = 0;
   }
   return runs;
 }
@@ -133,12 +136,12 @@ async function feedReadings(
   run: readonly Summary[],
   calculator: SeriesCalculator,
 ): Promise<void> {
-  let [at, found] = [0, 0];
+  let [at, arrivedCount] = [0, 0];
   let buffered: Summary[] = [];
-  const passUntil = (timeMs: number): void => {
+  const finishSummariesBefore = (timeMs: number): void => {
     for (let summary = run[at]; summary !== undefined && summary.lastMs < timeMs; summary = run[(at += 1)]) {
-      if (found < countRequired(summary)) calculator.add(summary);
-      [found, buffered] = [0, []];
+      if (arrivedCount < countRequired(summary)) calculator.add(summary);
+      [arrivedCount, buffered] = [0, []];
     }
   };
   const range = { fromMs: run[0]?.firstMs ?? 0, toMs: (run.at(-1)?.lastMs ?? 0) + 1 };
@@ -146,12 +149,12 @@ async function feedReadings(
     for (const { timeMs, properties } of points) {
       const value = Object.hasOwn(properties, property) ? properties[property] : undefined;
       if (value === undefined) continue;
-      passUntil(timeMs);
+      finishSummariesBefore(timeMs);
       buffered.push(startSummary(timeMs, value));
-      found += 1;
-      if (found >= countRequired(run[at])) for (const reading of buffered.splice(0)) calculator.add(reading);
+      arrivedCount += 1;
+      if (arrivedCount >= countRequired(run[at])) for (const reading of buffered.splice(0)) calculator.add(reading);
     }
     await source.pause();
   }
-  passUntil(Infinity);
+  finishSummariesBefore(Infinity);
 }

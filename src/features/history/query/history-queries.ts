@@ -113,8 +113,8 @@ export class HistoryQueries {
     return infos.toSorted((one, other) => (one.name < other.name ? -1 : 1));
   }
 
-  async query(given: unknown, cancel: CancelToken): Promise<HistoryAnswer> {
-    const request = read(queryFields.query, given ?? {}, { of: 'a query' });
+  async query(input: unknown, cancel: CancelToken): Promise<HistoryAnswer> {
+    const request = read(queryFields.query, input ?? {}, { of: 'a query' });
     const { zone, by, fill, properties, valuesMax } = request;
     const aggregates = [...new Set(request.aggregates)];
     // `majorityMs` is the current time according to most machines of the cluster.
@@ -130,10 +130,10 @@ export class HistoryQueries {
     });
     const isByLabel = label !== undefined || (by === 'all' && Object.keys(request.labels ?? {}).length > 0);
     // Labels are private to each tenant, so equal labels of different tenants must form different groups.
-    const namesTenants =
+    const groupsByTenant =
       isByLabel && new Set(chooseStores(asking.stores, request).map(({ tenant }) => tenant)).size > 1;
     const groupOf = (device: string): string =>
-      toClusterName(namesTenants ? findTenant(device) : undefined, toGroup(by, label, device, labels.get(device)));
+      toClusterName(groupsByTenant ? findTenant(device) : undefined, toGroup(by, label, device, labels.get(device)));
     const groups = new Set(parts.flatMap(({ devices }) => devices.map(groupOf))).size;
     const checkCost = (series: number): void =>
       checkResultCost({ periods: startsMs.length, series, aggregates: aggregates.length }, valuesMax);
@@ -147,7 +147,7 @@ export class HistoryQueries {
     const plan = { ...range, properties, startsMs, aggregates, every, zone, fill, state, nowMs };
     const reader = new AggregateReader(plan, { ...asking, pause }, builder, groupOf);
     try {
-      for (const { store, devices } of startsMs.length === 0 ? [] : joinParts(parts)) {
+      for (const { store, devices } of startsMs.length === 0 ? [] : mergePartsByStore(parts)) {
         noteSplitHours(asking.notes, store, plan, nowMs);
         await reader.read(store, devices);
       }
@@ -162,8 +162,8 @@ export class HistoryQueries {
     }
   }
 
-  async points(given: unknown, cancel: CancelToken): Promise<HistoryPage<HistoryPoint>> {
-    const request = read(queryFields.points, given ?? {}, { of: 'points' });
+  async points(input: unknown, cancel: CancelToken): Promise<HistoryPage<HistoryPoint>> {
+    const request = read(queryFields.points, input ?? {}, { of: 'points' });
     const position = readToken(request.after, 'string');
     const { asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, { range: position });
     const completeness = toCompleteness(completeUntilMs, asking.notes);
@@ -188,8 +188,8 @@ export class HistoryQueries {
   }
 
   /** Streams all points of a range. The first page is empty, and has the notes. */
-  async *read(given: unknown, cancel: CancelToken): AsyncGenerator<HistoryPage<HistoryPoint>> {
-    const request = read(queryFields.read, given ?? {}, { of: 'read' });
+  async *read(input: unknown, cancel: CancelToken): AsyncGenerator<HistoryPage<HistoryPoint>> {
+    const request = read(queryFields.read, input ?? {}, { of: 'read' });
     const { asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, {});
     yield { items: [], ...toCompleteness(completeUntilMs, asking.notes) };
     for await (const items of readPoints(asking, parts, { ...range, properties: request.properties })) {
@@ -197,13 +197,13 @@ export class HistoryQueries {
     }
   }
 
-  async entries(given: unknown, cancel: CancelToken): Promise<HistoryPage<HistoryEntry>> {
-    const request = read(queryFields.entries, given ?? {}, { of: 'entries' });
+  async entries(input: unknown, cancel: CancelToken): Promise<HistoryPage<HistoryEntry>> {
+    const request = read(queryFields.entries, input ?? {}, { of: 'entries' });
     const position = readToken(request.after, 'number');
     const isAll = choosesAll(request);
     const { asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, { range: position, isAll });
     const stores = chooseStores(asking.stores, request);
-    const sources = isAll ? stores.map((store) => ({ store, devices: undefined })) : joinParts(parts);
+    const sources = isAll ? stores.map((store) => ({ store, devices: undefined })) : mergePartsByStore(parts);
     const completeness = toCompleteness(completeUntilMs, asking.notes);
     const query = { ...range, fromMs: position?.timeMs ?? range.fromMs, kinds: request.kinds, name: request.name };
     const items: HistoryEntry[] = [];
@@ -227,8 +227,8 @@ export class HistoryQueries {
    * Writes points. One invalid point fails the whole call, unless `skipsFaults` is set: invalid points are then listed
    * in the result's `faults`.
    */
-  async write(given: unknown, cancel: CancelToken): Promise<WriteResult> {
-    const { points, scope, dryRun, skipsFaults } = read(writeFields, given ?? {}, { of: 'write' });
+  async write(input: unknown, cancel: CancelToken): Promise<WriteResult> {
+    const { points, scope, dryRun, skipsFaults } = read(writeFields, input ?? {}, { of: 'write' });
     const context = this.#createContext(cancel);
     const nowMs = majorityMs(this.#deps.clock);
     const errors: WriteResult['faults'][number][] = [];
@@ -258,8 +258,8 @@ export class HistoryQueries {
   /**
    * Deletes the data of a device from all histories of its tenant, including those that recorded its product earlier.
    */
-  async remove(given: unknown, cancel: CancelToken): Promise<void> {
-    const request = read(removeFields, given ?? {}, { of: 'remove' });
+  async remove(input: unknown, cancel: CancelToken): Promise<void> {
+    const request = read(removeFields, input ?? {}, { of: 'remove' });
     const device = toName(request.device);
     await requireDevices(this.#createContext(cancel), request.scope, [device]);
     const tenant = findTenant(device);
@@ -269,12 +269,12 @@ export class HistoryQueries {
     for (const store of stores) await store.open().remove(device, cancel);
   }
 
-  removeRange(given: unknown, cancel: CancelToken): Promise<HistoryCorrected> {
-    return removeRange(given, this.#createContext(cancel), majorityMs(this.#deps.clock));
+  removeRange(input: unknown, cancel: CancelToken): Promise<HistoryCorrected> {
+    return removeRange(input, this.#createContext(cancel), majorityMs(this.#deps.clock));
   }
 
-  move(given: unknown, cancel: CancelToken): Promise<HistoryCorrected> {
-    return move(given, this.#createContext(cancel));
+  move(input: unknown, cancel: CancelToken): Promise<HistoryCorrected> {
+    return move(input, this.#createContext(cancel));
   }
 
   /** Compacts the histories one at a time, so that the disks need little free space. Resolves with their names. */
@@ -311,8 +311,10 @@ export class HistoryQueries {
     for (const store of fromMs > 0 ? stores : []) noteAge(context.notes, store, kept, nowMs - fromMs - 1000);
     // A product that has not reported since it moved to another history has no devices in the new one. `devices:
     // undefined` makes `#noteMoved` list them in the old one.
-    const isSilent = chosen.parts.length === 0 && request.product !== undefined;
-    const sources = isSilent ? stores.map((store) => ({ store, devices: undefined })) : joinParts(chosen.parts);
+    const hasNoDevices = chosen.parts.length === 0 && request.product !== undefined;
+    const sources = hasNoDevices
+      ? stores.map((store) => ({ store, devices: undefined }))
+      : mergePartsByStore(chosen.parts);
     if (request.history === undefined) await this.#noteMoved(context, request, sources, range);
     return { asking: context, range, completeUntilMs, ...chosen };
   }
@@ -328,12 +330,12 @@ export class HistoryQueries {
     range: TimeRange,
   ): Promise<void> {
     const { stores, notes, cancel } = context;
-    for (const { store, devices: known } of sources) {
+    for (const { store, devices: knownDevices } of sources) {
       const catchAll = stores.list(store.tenant).find(({ products, tenant }) => !products && tenant === store.tenant);
       if (catchAll === undefined || catchAll.name === store.name) continue;
       const checkMoved = async (): Promise<void> => {
         const devices =
-          known ?? (await chooseDevices(context, { ...request, history: catchAll.name })).parts[0]?.devices;
+          knownDevices ?? (await chooseDevices(context, { ...request, history: catchAll.name })).parts[0]?.devices;
         if (devices === undefined) return;
         for await (const [point] of catchAll.open().readPoints({ ...range, devices, properties: undefined }, cancel)) {
           if (point !== undefined) return void notes.add(toMovedNote(catchAll, productOf(point.device)));
@@ -362,7 +364,7 @@ function toInfo({ name, products, keepMs, keepSummariesMs, database }: NamedStor
 }
 
 /** Merges the parts of each store into one, so that the store sees the whole cost of the query. */
-function joinParts(parts: readonly StorePart[]): readonly StorePart[] {
+function mergePartsByStore(parts: readonly StorePart[]): readonly StorePart[] {
   const stores = new Map(parts.map(({ store }) => [store.name, store]));
   return Array.from(stores.values(), (store) => ({
     store,

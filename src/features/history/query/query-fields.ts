@@ -98,43 +98,43 @@ export function readRange({ from, to, zone }: Pick<RangeRequest, 'from' | 'to' |
 }
 
 /** Parses `every` into a period length in milliseconds, or a calendar unit. Throws `invalid-options`. */
-export function readEvery(given: unknown, zone: string): number | 'day' | 'week' | 'month' | undefined {
-  if (given === undefined || given === 'day' || given === 'week' || given === 'month') return given;
+export function readEvery(value: unknown, zone: string): number | 'day' | 'week' | 'month' | undefined {
+  if (value === undefined || value === 'day' || value === 'week' || value === 'month') return value;
   // With a time zone, `1d` is meant as a local calendar day.
-  if (given === '1d' && zone !== 'UTC') return 'day';
-  const everyMs = typeof given === 'string' ? findDurationMs(given) : given;
+  if (value === '1d' && zone !== 'UTC') return 'day';
+  const everyMs = typeof value === 'string' ? findDurationMs(value) : value;
   if (typeof everyMs === 'number' && Number.isSafeInteger(everyMs) && everyMs >= 1) return everyMs;
-  throw optionError('every', 'give a duration such as 5m, or day, week or month', given);
+  throw optionError('every', 'give a duration such as 5m, or day, week or month', value);
 }
 
 /**
  * Converts `state` to a string, because command-line flags and URL parameters have no other type. Throws
  * `invalid-options`.
  */
-export function readState(given: unknown): string | undefined {
-  if (given === undefined) return undefined;
-  if (typeof given === 'string' || typeof given === 'number' || typeof given === 'boolean') return String(given);
-  throw optionError('state', 'give a string, a number or a boolean', given);
+export function readState(value: unknown): string | undefined {
+  if (value === undefined) return undefined;
+  if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean') return String(value);
+  throw optionError('state', 'give a string, a number or a boolean', value);
 }
 
 /** Parses an absolute or relative time, and clamps it to the times that can be stored. Throws `invalid-options`. */
-export function readTime(option: string, given: unknown, zone: string, nowMs: number): number {
-  const timeMs = typeof given === 'string' ? parseTimeMs(given, zone, nowMs) : (findDateMs(given) ?? given);
+export function readTime(option: string, value: unknown, zone: string, nowMs: number): number {
+  const timeMs = typeof value === 'string' ? parseTimeMs(value, zone, nowMs) : (findDateMs(value) ?? value);
   if (typeof timeMs === 'number' && Number.isFinite(timeMs)) {
     return Math.min(Math.max(0, Math.ceil(timeMs)), readingLimits.timeMsMax);
   }
-  throw optionError(option, 'give a time such as 2026-01-31T08:00Z, or a duration before now such as 2h', given);
+  throw optionError(option, 'give a time such as 2026-01-31T08:00Z, or a duration before now such as 2h', value);
 }
 
-function parseTimeMs(given: string, zone: string, nowMs: number): number | undefined {
-  if (given === 'now') return nowMs + 1;
+function parseTimeMs(timeText: string, zone: string, nowMs: number): number | undefined {
+  if (timeText === 'now') return nowMs + 1;
   // Only long numbers are timestamps. A short one is probably a year, or a duration without its unit.
-  if (/^(?:0|\d{11,})$/.test(given)) return Number(given);
-  const written = findWrittenTime(given);
+  if (/^(?:0|\d{11,})$/.test(timeText)) return Number(timeText);
+  const dateTime = findWrittenTime(timeText);
   // Anything that is not a date is a duration before now. `NaN` makes the caller reject it.
-  if (written === undefined) return nowMs - (findDurationMs(given.replace(/^-/, '')) ?? Number.NaN);
+  if (dateTime === undefined) return nowMs - (findDurationMs(timeText.replace(/^-/, '')) ?? Number.NaN);
   // `clockMs` is the written date and time, read as if it were UTC. Without a written offset, it is a local time in
   // `zone`.
-  const { clockMs, offsetMs } = written;
+  const { clockMs, offsetMs } = dateTime;
   return offsetMs === undefined ? toTimeInZone(clockMs, openZone(zone)) : clockMs - offsetMs;
 }

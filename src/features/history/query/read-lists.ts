@@ -25,18 +25,20 @@ export async function* readPoints(
   position?: PagePosition,
 ): AsyncGenerator<readonly HistoryPoint[]> {
   for (const { store, devices } of parts) {
-    const last = String(position?.mark ?? '');
-    const rest = {
+    const lastDevice = String(position?.mark ?? '');
+    const laterDevices = {
       ...selection,
-      devices: position === undefined ? devices : devices.filter((device) => device > last),
+      devices: position === undefined ? devices : devices.filter((device) => device > lastDevice),
     };
-    const resumed =
-      position && devices.includes(last) ? [{ ...selection, devices: [last], fromMs: position.timeMs + 1 }] : [];
-    for (const one of [...resumed, rest]) {
-      if (one.devices.length === 0 || one.fromMs >= one.toMs) continue;
+    const restOfLastDevice =
+      position && devices.includes(lastDevice)
+        ? [{ ...selection, devices: [lastDevice], fromMs: position.timeMs + 1 }]
+        : [];
+    for (const request of [...restOfLastDevice, laterDevices]) {
+      if (request.devices.length === 0 || request.fromMs >= request.toMs) continue;
       // `promised` has each store's earlier statement on how complete its data is, which is passed back with every
       // read.
-      for await (const points of store.open().readPoints(one, cancel, promised.get(store.name))) {
+      for await (const points of store.open().readPoints(request, cancel, promised.get(store.name))) {
         for (const batch of toBatches(points)) {
           yield batch;
           await pause();

@@ -9,7 +9,7 @@
 import { isSelected } from '../blocks/columns.js';
 import type { StoreSelection } from '../history-store.js';
 import { heldMsMax } from '../machine/held-value.js';
-import { isSwitch } from '../machine/meter-counter.js';
+import { isBooleanSeries } from '../machine/meter-counter.js';
 import { hourMs } from '../machine/periods.js';
 import type { SeriesNeeds } from '../machine/series-calculator.js';
 import { falls, showsSteadyMeter, steadyReadings } from '../machine/steady-run.js';
@@ -103,12 +103,12 @@ export async function searchOutsideRange(
     const { wanting, searched, ...selection } = await listSearchTargets(source, plan, table, { side, reachedMs });
     if (selection.devices.length === 0) return;
     const found = new Map<Series, Summary[]>();
-    const startsMs = listParts(plan, fromMs, toMs);
+    const startsMs = splitSearchStep(plan, fromMs, toMs);
     for await (const items of source.summarize({ ...selection, fromMs, toMs, startsMs })) {
       for (const item of items) {
-        const known = table.get(item.device)?.get(item.property);
+        const existing = table.get(item.device)?.get(item.property);
         // Keep only series that need more summaries, and new series of the devices that are scanned for them.
-        if (known === undefined ? !searched.has(item.device) : !wanting.has(known)) continue;
+        if (existing === undefined ? !searched.has(item.device) : !wanting.has(existing)) continue;
         const series = openSeries(table, item);
         wanting.add(series);
         found.set(series, [...(found.get(series) ?? []), ...item.summaries]);
@@ -122,7 +122,7 @@ export async function searchOutsideRange(
 }
 
 /** Splits a search step into periods, and returns their starts. All but the first are whole hours. */
-function listParts({ needs }: SearchPlan, fromMs: number, toMs: number): readonly number[] {
+function splitSearchStep({ needs }: SearchPlan, fromMs: number, toMs: number): readonly number[] {
   if (!needs.meter) return [fromMs];
   const partMs = Math.ceil((toMs - fromMs) / meterParts / hourMs) * hourMs;
   const startsMs = [fromMs];
@@ -150,21 +150,21 @@ async function listSearchTargets(
   table: SeriesTable,
   progress: Progress,
 ): Promise<SearchTargets> {
-  const [wanting, searched, names] = [new Set<Series>(), new Set<string>(), new Set<string>()];
+  const [incomplete, devicesToScan, names] = [new Set<Series>(), new Set<string>(), new Set<string>()];
   const devices: string[] = [];
   for (const [device, byProperty] of table) {
-    const { size } = wanting;
+    const { size } = incomplete;
     for (const series of byProperty.values()) {
       if (!needsMore(series, plan, progress)) continue;
-      wanting.add(series);
+      incomplete.add(series);
       names.add(series.property);
     }
-    if (mayHaveMoreSeries(byProperty, plan, progress)) searched.add(device);
-    if (wanting.size > size || searched.has(device)) devices.push(device);
+    if (mayHaveMoreSeries(byProperty, plan, progress)) devicesToScan.add(device);
+    if (incomplete.size > size || devicesToScan.has(device)) devices.push(device);
     await source.pause();
   }
-  const properties = searched.size > 0 || names.size > namesMax ? plan.properties : [...names];
-  return { devices, properties, wanting, searched };
+  const properties = devicesToScan.size > 0 || names.size > namesMax ? plan.properties : [...names];
+  return { devices, properties, wanting: incomplete, searched: devicesToScan };
 }
 
 /**
@@ -172,17 +172,19 @@ async function listSearchTargets(
  * effect.
  */
 function mayHaveMoreSeries(
-  known: ReadonlyMap<string, Series>,
+  foundSeries: ReadonlyMap<string, Series>,
   plan: SearchPlan,
   { side, reachedMs }: Progress,
 ): boolean {
   const { needs, fill, properties } = plan;
-  const searchedMs = needs.held ? heldMsMax : fill === 'previous' ? previousMs : 0;
-  if (side === 'after' || reachedMs >= searchedMs) return false;
+  const distanceMaxMs = needs.held ? heldMsMax : fill === 'previous' ? previousMs : 0;
+  if (side === 'after' || reachedMs >= distanceMaxMs) return false;
   // Without a list of properties, nothing shows that one is missing. A device that already has a series is then scanned
   // for one day at most.
-  if (properties === undefined) return known.size === 0 || (needs.held && reachedMs < dayMs);
-  return properties.some((path) => !known.has(path) && ![...known.keys()].some((name) => isSelected(name, [path])));
+  if (properties === undefined) return foundSeries.size === 0 || (needs.held && reachedMs < dayMs);
+  return properties.some(
+    (path) => !foundSeries.has(path) && ![...foundSeries.keys()].some((name) => isSelected(name, [path])),
+  );
 }
 
 /**
@@ -214,8 +216,8 @@ function needsSteadyMeter(series: Series, side: Progress['side']): boolean {
   const inside = series.inside.filter(({ numbers }) => numbers > 0);
   const before = series.before.findLast(({ numbers }) => numbers > 0)?.lastNumber;
   if (inside.length === 0) return false;
-  // A boolean (`isSwitch`) needs only the one reading before the range.
-  if (inside.every(isSwitch)) return side === 'before' && before === undefined;
+  // A boolean (`isBooleanSeries`) needs only the one reading before the range.
+  if (inside.every(isBooleanSeries)) return side === 'before' && before === undefined;
   // A reading that equals its predecessor adds nothing, whatever the meter does before or after.
   if (inside.every(({ min, max }) => min === before && max === before)) return false;
   return !showsSteadyMeter(series[side]);

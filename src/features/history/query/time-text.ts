@@ -45,8 +45,8 @@ export function openZone(zone: string): Offsets {
   }
 }
 
-function toIsoClock([, hour = '', minute = '', second = '00', part = '']: readonly (string | undefined)[]): string {
-  return `${hour.padStart(2, '0')}:${minute}:${second}.${part.padEnd(3, '0').slice(0, 3)}`;
+function toIsoClock([, hour = '', minute = '', second = '00', fraction = '']: readonly (string | undefined)[]): string {
+  return `${hour.padStart(2, '0')}:${minute}:${second}.${fraction.padEnd(3, '0').slice(0, 3)}`;
 }
 
 function findOffsetMs([utc, sign, hours, minutes = '0']: readonly (string | undefined)[]): number | undefined {

@@ -84,7 +84,7 @@ export class Bucket {
   readonly #records = new Map<string, KeyRecord | undefined>();
   readonly #expired: string[] = [];
   /** The unexpired records whose handlers no longer run. Only these can be evicted. */
-  readonly #ended: RegistryEntry[] = [];
+  readonly #evictable: RegistryEntry[] = [];
   readonly #bytes: number = 0;
 
   /** Expiry is checked against `cautiousMs`, which is earlier than `nowMs` if the wall clock may be ahead. */
@@ -103,7 +103,7 @@ export class Bucket {
         continue;
       }
       this.#records.set(entry.path, record);
-      if (isEnded) this.#ended.push(entry);
+      if (isEnded) this.#evictable.push(entry);
       this.#bytes += countBytes([entry]);
     }
   }
@@ -111,7 +111,7 @@ export class Bucket {
   /** Decides what an attempt does next. Throws `incompatible` if its record has an unknown format. */
   decide({ path, input, idempotent }: Attempt): Step {
     if (!this.#records.has(path)) {
-      return { kind: this.#bytes - countBytes(this.#ended) < bucketBytesMax ? 'run' : 'full' };
+      return { kind: this.#bytes - countBytes(this.#evictable) < bucketBytesMax ? 'run' : 'full' };
     }
     const record = this.#records.get(path);
     if (record === undefined) throw new ClusterError('incompatible', `this release cannot read the record ${path}`);
@@ -128,7 +128,7 @@ export class Bucket {
   listEvicted({ path }: Attempt): readonly RegistryEntry[] {
     const evicted: RegistryEntry[] = [];
     let bytes = this.#bytes;
-    for (const entry of this.#ended.toSorted((one, other) => one.revision - other.revision)) {
+    for (const entry of this.#evictable.toSorted((one, other) => one.revision - other.revision)) {
       if (bytes < bucketBytesMax || evicted.length === deletesMax) break;
       if (entry.path === path) continue;
       evicted.push(entry);

@@ -9,9 +9,9 @@ import type { StartedRun } from '../wires.js';
 /** Formats a job with its nodes and the counts of its runs. */
 export function jobToLine({ name, nodes, runs, error }: JobSummary): string {
   const counts = listStates.filter((state) => runs[state] > 0).map((state) => `${runs[state]} ${state}`);
-  const place = nodes.length === 0 ? pc.yellow('on no node') : `on ${escapeControls(nodes.join(', '))}`;
+  const nodesText = nodes.length === 0 ? pc.yellow('on no node') : `on ${escapeControls(nodes.join(', '))}`;
   const content = error === undefined ? counts.join(', ') || 'no runs' : pc.yellow(escapeControls(error));
-  return `${pc.cyan(escapeControls(name))} ${place}: ${content}`;
+  return `${pc.cyan(escapeControls(name))} ${nodesText}: ${content}`;
 }
 
 /** Formats a run without its input and result. */

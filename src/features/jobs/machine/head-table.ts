@@ -109,11 +109,11 @@ export class HeadTable {
 
   delete(cell: number): void {
     const bucket = this.#int(cell, ints.hash) % this.#buckets.length;
-    let before = this.#buckets[bucket] ?? 0;
-    if (before === cell) this.#buckets[bucket] = this.#int(cell, ints.next);
+    let previous = this.#buckets[bucket] ?? 0;
+    if (previous === cell) this.#buckets[bucket] = this.#int(cell, ints.next);
     else {
-      while (this.#int(before, ints.next) !== cell) before = this.#int(before, ints.next);
-      this.#setInt(before, ints.next, this.#int(cell, ints.next));
+      while (this.#int(previous, ints.next) !== cell) previous = this.#int(previous, ints.next);
+      this.#setInt(previous, ints.next, this.#int(cell, ints.next));
     }
     const words = countWords(this.#int(cell, ints.keyBytes));
     this.#setInt(cell, ints.next, this.#free.get(words) ?? 0);
@@ -198,9 +198,9 @@ export class HeadTable {
   }
 
   #grow(): void {
-    const before = this.#buckets;
-    this.#buckets = new Int32Array(4 * before.length);
-    for (let cell of before) {
+    const oldBuckets = this.#buckets;
+    this.#buckets = new Int32Array(4 * oldBuckets.length);
+    for (let cell of oldBuckets) {
       while (cell > 0) {
         const next = this.#int(cell, ints.next);
         this.#link(cell);

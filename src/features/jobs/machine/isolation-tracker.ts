@@ -15,12 +15,12 @@ export class IsolationTracker {
 
   findWorkers(queue: JobQueue, takeoversMax: number, nowMs: number): ReadonlySet<string> {
     const workers = new Set<string>();
-    const known = this.#sinceMs;
+    const previous = this.#sinceMs;
     this.#sinceMs = new Map();
     for (const { version, losses, claim } of queue.claimed.values()) {
       // Skip runs that have lost no worker. `losses` includes the running attempt.
       if (losses <= 1 || claim === undefined) continue;
-      const sinceMs = known.get(version) ?? nowMs;
+      const sinceMs = previous.get(version) ?? nowMs;
       this.#sinceMs.set(version, sinceMs);
       if (nowMs < sinceMs + isolationMs(losses - 1, takeoversMax)) workers.add(claim.worker);
     }

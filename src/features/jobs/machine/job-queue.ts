@@ -34,8 +34,8 @@ export function toHead(
   const { attempt } = record;
   if (isEndedRecord(record)) {
     const state = record.isCancelled === true ? 'cancelled' : record.state;
-    const [own, atMs] = [toQueueKey(key, true), Math.floor(record.endedAtMs)];
-    return { key: own, state, version, order, priority: 0, atMs, attempt, losses: 0, claim, size, body };
+    const [queueKey, atMs] = [toQueueKey(key, true), Math.floor(record.endedAtMs)];
+    return { key: queueKey, state, version, order, priority: 0, atMs, attempt, losses: 0, claim, size, body };
   }
   const { dueAtMs: atMs, priority = 0 } = record;
   const state = atMs === undefined ? (claim === undefined ? 'waiting' : 'running') : 'delayed';
@@ -80,25 +80,25 @@ export class JobQueue {
    * The waiting runs by priority, in one list for each number of losses (attempts whose node has died). A run with many
    * losses may have to wait until it can be tried alone, and a search then never has to skip over such runs.
    */
-  readonly #ready = new Map<number, SortedList<number>>();
+  readonly #waitingByLosses = new Map<number, SortedList<number>>();
   /** The delayed runs by due time. */
-  readonly #due = this.#sortBy(
+  readonly #due = this.#createIndex(
     (table, left, right) => table.atMs(left) - table.atMs(right) || byStart(table, left, right),
   );
   /** The ended runs that can expire, newest first. */
-  readonly #ended = this.#sortBy(byEnd);
+  readonly #ended = this.#createIndex(byEnd);
   /** The runs of each state in list order. */
   readonly #lists: Readonly<Record<JobListState, SortedList<number>>> = {
-    delayed: this.#sortBy(byStart),
-    waiting: this.#sortBy(byStart),
-    running: this.#sortBy(byStart),
-    done: this.#sortBy(byEnd),
-    failed: this.#sortBy(byEnd),
-    cancelled: this.#sortBy(byEnd),
+    delayed: this.#createIndex(byStart),
+    waiting: this.#createIndex(byStart),
+    running: this.#createIndex(byStart),
+    done: this.#createIndex(byEnd),
+    failed: this.#createIndex(byEnd),
+    cancelled: this.#createIndex(byEnd),
   };
 
   get firstDueAtMs(): number {
-    return this.#find(this.#due.first)?.atMs ?? Infinity;
+    return this.#readHead(this.#due.first)?.atMs ?? Infinity;
   }
 
   /** The `order` of the first and the last waiting run. */
@@ -108,24 +108,24 @@ export class JobQueue {
   }
 
   get oldestEnded(): RunHead | undefined {
-    return this.#find(this.#ended.last);
+    return this.#readHead(this.#ended.last);
   }
 
   get(key: string): RunHead | undefined {
-    return this.#find(this.#table.find(key));
+    return this.#readHead(this.#table.find(key));
   }
 
   set(head: RunHead): void {
-    const known = this.#table.find(head.key);
-    this.#index(known, this.#find(known), 'delete');
-    const cell = known || this.#table.add(head.key);
+    const existingCell = this.#table.find(head.key);
+    this.#updateIndexes(existingCell, this.#readHead(existingCell), 'delete');
+    const cell = existingCell || this.#table.add(head.key);
     this.#table.write(cell, head);
-    this.#index(cell, head, 'add');
+    this.#updateIndexes(cell, head, 'add');
   }
 
   delete(key: string): void {
     const cell = this.#table.find(key);
-    this.#index(cell, this.#find(cell), 'delete');
+    this.#updateIndexes(cell, this.#readHead(cell), 'delete');
     if (cell > 0) this.#table.delete(cell);
   }
 
@@ -133,12 +133,12 @@ export class JobQueue {
   noteStored(head: RunHead, sequence: number): void {
     head.body = sequence;
     const cell = this.#table.find(head.key);
-    if (this.#find(cell) === head) this.#table.write(cell, head);
+    if (this.#readHead(cell) === head) this.#table.write(cell, head);
   }
 
   /** The first `count` waiting runs for each number of losses, merged in the order in which they should begin. */
   findReady(count: number): readonly RunHead[] {
-    const cells = [...this.#ready.values()].flatMap((list) => list.slice(count));
+    const cells = [...this.#waitingByLosses.values()].flatMap((list) => list.slice(count));
     return cells.toSorted(this.#breakTies(byPriority)).map((cell) => this.#table.read(cell));
   }
 
@@ -163,11 +163,11 @@ export class JobQueue {
       .slice(0, count);
   }
 
-  #find(cell = 0): RunHead | undefined {
+  #readHead(cell = 0): RunHead | undefined {
     return cell === 0 ? undefined : this.#table.read(cell);
   }
 
-  #sortBy(compare: typeof byStart): SortedList<number> {
+  #createIndex(compare: typeof byStart): SortedList<number> {
     return new SortedList(this.#breakTies(compare));
   }
 
@@ -177,23 +177,23 @@ export class JobQueue {
       left === right ? 0 : compare(table, left, right) || (table.key(left) < table.key(right) ? -1 : 1);
   }
 
-  #readyOf({ losses }: RunHead): SortedList<number> {
-    const list = this.#ready.get(losses) ?? this.#sortBy(byPriority);
-    this.#ready.set(losses, list);
+  #waitingListOf({ losses }: RunHead): SortedList<number> {
+    const list = this.#waitingByLosses.get(losses) ?? this.#createIndex(byPriority);
+    this.#waitingByLosses.set(losses, list);
     return list;
   }
 
-  #index(cell: number, head: RunHead | undefined, step: 'add' | 'delete'): void {
+  #updateIndexes(cell: number, head: RunHead | undefined, action: 'add' | 'delete'): void {
     if (head === undefined) return;
-    this.#lists[head.state][step](cell);
+    this.#lists[head.state][action](cell);
     if (head.key === lastScheduledKey) return;
-    const sign = step === 'add' ? 1 : -1;
+    const sign = action === 'add' ? 1 : -1;
     const sums = isEndedState(head.state) ? this.ended : this.open;
     sums.count += sign;
     sums.size += sign * head.size;
-    if (sums === this.ended) this.#ended[step](cell);
-    else if (head.claim === undefined) (head.state === 'waiting' ? this.#readyOf(head) : this.#due)[step](cell);
-    else if (step === 'add') this.claimed.set(head.key, head);
+    if (sums === this.ended) this.#ended[action](cell);
+    else if (head.claim === undefined) (head.state === 'waiting' ? this.#waitingListOf(head) : this.#due)[action](cell);
+    else if (action === 'add') this.claimed.set(head.key, head);
     else this.claimed.delete(head.key);
   }
 }

@@ -53,19 +53,19 @@ export function assignRuns(
 ): ReadonlyMap<string, readonly RunHead[]> {
   const assigned = new Map<string, RunHead[]>();
   if (queue.count().waiting === 0) return assigned;
-  const free = new Map(concurrencies);
-  const isolationsMax = countAllowedIsolations(free, limits);
-  const take = (worker = ''): unknown => free.set(worker, (free.get(worker) ?? 0) - 1);
-  for (const { claim } of queue.claimed.values()) take(claim?.worker);
-  const freeSlots = [...free.values()].reduce((sum, count) => sum + Math.max(0, count), 0);
-  let freest: string[] = [];
+  const freeCapacity = new Map(concurrencies);
+  const isolationsMax = countAllowedIsolations(freeCapacity, limits);
+  const useCapacity = (worker = ''): unknown => freeCapacity.set(worker, (freeCapacity.get(worker) ?? 0) - 1);
+  for (const { claim } of queue.claimed.values()) useCapacity(claim?.worker);
+  const freeSlots = [...freeCapacity.values()].reduce((sum, count) => sum + Math.max(0, count), 0);
+  let leastBusy: string[] = [];
   for (const run of findNext(queue, Math.min(freeSlots, limits.countMax), isolationsMax, limits)) {
-    if (freest.length === 0) {
-      const freeMax = Math.max(...free.values());
-      freest = [...free.keys()].filter((worker) => free.get(worker) === freeMax);
+    if (leastBusy.length === 0) {
+      const freeMax = Math.max(...freeCapacity.values());
+      leastBusy = [...freeCapacity.keys()].filter((worker) => freeCapacity.get(worker) === freeMax);
     }
-    const [chosen = ''] = freest.splice(freest.length > 1 ? findRendezvous(toHashKey(run.key), freest) : 0, 1);
-    take(chosen);
+    const [chosen = ''] = leastBusy.splice(leastBusy.length > 1 ? findRendezvous(toHashKey(run.key), leastBusy) : 0, 1);
+    useCapacity(chosen);
     if (assigned.get(chosen)?.push(run) === undefined) assigned.set(chosen, [run]);
   }
   return assigned;
@@ -83,8 +83,8 @@ function countAllowedIsolations(concurrencies: ReadonlyMap<string, number>, { tr
 
 /** The first `count` waiting runs, of which at most `isolationsMax` need isolation. */
 function findNext(queue: JobQueue, count: number, isolationsMax: number, claimLimits: ClaimLimits): readonly RunHead[] {
-  let left = isolationsMax;
-  const next = queue.findReady(count).filter((run) => !needsIsolation(run, claimLimits) || (left -= 1) >= 0);
+  let isolationsLeft = isolationsMax;
+  const next = queue.findReady(count).filter((run) => !needsIsolation(run, claimLimits) || (isolationsLeft -= 1) >= 0);
   return next.slice(0, count);
 }
 
@@ -121,7 +121,7 @@ export function findAllowance(
 ): { readonly count: number; readonly nextMs: number } {
   if (rateLimit === undefined) return { count: Infinity, nextMs: Infinity };
   const groups = withinPeriod(recent, rateLimit.perMs, nowMs);
-  const count = groups.reduce((left, [, claims]) => left - claims, rateLimit.runs);
+  const count = groups.reduce((remaining, [, claims]) => remaining - claims, rateLimit.runs);
   if (count > 0) return { count, nextMs: Infinity };
   return { count: 0, nextMs: Math.min(...groups.map(([atMs]) => atMs)) + rateLimit.perMs };
 }
@@ -168,9 +168,9 @@ export function expireRuns(
   const runs: RunHead[] = [];
   let isEarly = false;
   for (let run = queue.oldestEnded; run !== undefined && runs.length < stepMax; run = queue.oldestEnded) {
-    const isYoung = (run.atMs ?? 0) >= sinceMs;
-    if (isYoung && queue.ended.count <= countMax && queue.ended.size <= sizeMax) break;
-    isEarly ||= isYoung;
+    const isUnexpired = (run.atMs ?? 0) >= sinceMs;
+    if (isUnexpired && queue.ended.count <= countMax && queue.ended.size <= sizeMax) break;
+    isEarly ||= isUnexpired;
     queue.delete(run.key);
     runs.push(run);
   }

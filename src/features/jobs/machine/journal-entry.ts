@@ -115,8 +115,8 @@ export function findEntry(text: string, sequence: number): JournalEntry | undefi
 export function readBodies(text: string): ReadonlyMap<string, string> {
   const { rows, sequence } = readHeader(text);
   const lines = text.split('\n');
-  const own = rows.filter((row) => typeof row !== 'string').filter((row) => row[10] === sequence);
-  return new Map(own.map(([key], index) => [key, lines[index + 1] ?? '']));
+  const rowsWithBody = rows.filter((row) => typeof row !== 'string').filter((row) => row[10] === sequence);
+  return new Map(rowsWithBody.map(([key], index) => [key, lines[index + 1] ?? '']));
 }
 
 function readHeader(text: string): Header {

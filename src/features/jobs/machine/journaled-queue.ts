@@ -98,10 +98,10 @@ export class JournaledQueue {
    */
   change(id: string, changes: readonly SentChange[], openMax: number): ChangeResult[] {
     const applied = this.#applied.get(id) ?? [];
-    const earlier = new Set(applied);
+    const alreadyApplied = new Set(applied);
     this.#applied.set(copyText(id), applied);
     return changes.map((change, index) => {
-      if (earlier.has(index)) return true;
+      if (alreadyApplied.has(index)) return true;
       const result = this.#check(change, openMax);
       if (result !== true) return result;
       this.#apply(change);
@@ -113,10 +113,10 @@ export class JournaledQueue {
   }
 
   /** Imports a run from the registry with its version and claim, unless its key is already known. */
-  adopt(head: RunHead): void {
+  importRun(head: RunHead): void {
     if (this.queue.get(head.key) !== undefined) return;
     this.state.version = Math.max(this.state.version, head.version);
-    this.#set({ ...head, order: this.#nextVersion(), size: measure(head.key, String(head.body)) });
+    this.#set({ ...head, order: this.#nextVersion(), size: estimateSize(head.key, String(head.body)) });
     this.#endEntry();
   }
 
@@ -194,7 +194,7 @@ export class JournaledQueue {
       next === 'claimed' && before ? before : { version: this.#nextVersion(), claim: undefined };
     // A new or retried run goes to the end of the queue.
     const order = before === undefined || expected === 'ended' ? version : before.order;
-    const head = this.#set(toHead(record, { key, version, order, claim, size: measure(key, body), body }));
+    const head = this.#set(toHead(record, { key, version, order, claim, size: estimateSize(key, body), body }));
     if (before !== undefined && before.key !== head.key) this.#delete(before.key);
   }
 
@@ -234,6 +234,6 @@ function toClaimState(head: RunHead | undefined): ClaimState {
   return head.claim === undefined ? 'unclaimed' : 'claimed';
 }
 
-function measure(key: string, body: string): number {
+function estimateSize(key: string, body: string): number {
   return headSize + utf8Length(key) + utf8Length(body);
 }

@@ -33,7 +33,7 @@ export function isolationMs(losses: number, takeoversMax: number): number {
  */
 export class Probation {
   readonly #clock: Pick<Clock, 'now'>;
-  #held: { readonly job: string; readonly untilMs: number } | undefined;
+  #current: { readonly job: string; readonly untilMs: number } | undefined;
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock;
@@ -41,15 +41,15 @@ export class Probation {
 
   /** The job whose run is in isolation, if any. */
   get job(): string | undefined {
-    return this.#held !== undefined && this.#clock.now() < this.#held.untilMs ? this.#held.job : undefined;
+    return this.#current !== undefined && this.#clock.now() < this.#current.untilMs ? this.#current.job : undefined;
   }
 
   /** Begins an isolation, which replaces any earlier one. Returns a function that ends it early. */
-  hold(job: string, durationMs: number): () => void {
-    const held = { job, untilMs: this.#clock.now() + durationMs };
-    this.#held = held;
+  begin(job: string, durationMs: number): () => void {
+    const isolation = { job, untilMs: this.#clock.now() + durationMs };
+    this.#current = isolation;
     return () => {
-      if (this.#held === held) this.#held = undefined;
+      if (this.#current === isolation) this.#current = undefined;
     };
   }
 }

@@ -125,13 +125,22 @@ export function findRun(text: string): RunRecord | undefined {
 }
 
 function toRun(value: unknown): RunRecord | undefined {
-  const { format: _format, id, attempt, failures, handovers, dueAtMs, priority, ...rest }: Fields = Object(value);
+  const {
+    format: _format,
+    id,
+    attempt,
+    failures,
+    handovers,
+    dueAtMs,
+    priority,
+    ...otherFields
+  }: Fields = Object(value);
   if (typeof id !== 'string' || typeof attempt !== 'number') return undefined;
   if (typeof failures !== 'number' || typeof handovers !== 'number') return undefined;
   if (dueAtMs !== undefined && typeof dueAtMs !== 'number') return undefined;
   return {
     id,
-    ...rest,
+    ...otherFields,
     attempt,
     failures,
     handovers,
@@ -158,10 +167,10 @@ export function findEnded(text: string): EndedRecord | undefined {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-function readFields(text: string, known: readonly unknown[] = [format]): Fields {
+function readFields(text: string, knownFormats: readonly unknown[] = [format]): Fields {
   try {
     const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null && 'format' in value && known.includes(value.format)
+    return typeof value === 'object' && value !== null && 'format' in value && knownFormats.includes(value.format)
       ? value
       : {};
   } catch {

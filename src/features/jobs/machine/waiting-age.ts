@@ -1,9 +1,9 @@
 import type { JobQueue } from './job-queue.js';
 
 /** Minimum time between two samples. */
-const markMs = 1000;
+const sampleIntervalMs = 1000;
 /** Number of samples above which every second one is dropped. */
-const marksMax = 1000;
+const samplesMax = 1000;
 
 /**
  * Estimates how long the oldest waiting run of a job has waited, for the lag that `scalebus status` shows. Runs do not
@@ -12,7 +12,7 @@ const marksMax = 1000;
  */
 export class WaitingAge {
   /** Each sample records that the runs up to `order` existed at `atMs`. Oldest first. */
-  #marks: { readonly order: number; readonly atMs: number }[] = [];
+  #samples: { readonly order: number; readonly atMs: number }[] = [];
 
   /**
    * Updates the samples, and returns the age in milliseconds. `waitingOrders` has the orders of the first and the last
@@ -20,10 +20,12 @@ export class WaitingAge {
    */
   measure({ waitingOrders }: Pick<JobQueue, 'waitingOrders'>, nowMs: number): number {
     const [first, last] = waitingOrders ?? [Infinity, -Infinity];
-    while ((this.#marks[0]?.order ?? Infinity) < first) this.#marks.shift();
-    const newest = this.#marks.at(-1) ?? { order: -Infinity, atMs: -Infinity };
-    if (last > newest.order && nowMs >= newest.atMs + markMs) this.#marks.push({ order: last, atMs: nowMs });
-    if (this.#marks.length > marksMax) this.#marks = this.#marks.filter((_mark, index) => index % 2 === 0);
-    return nowMs - (this.#marks[0]?.atMs ?? nowMs);
+    while ((this.#samples[0]?.order ?? Infinity) < first) this.#samples.shift();
+    const newest = this.#samples.at(-1) ?? { order: -Infinity, atMs: -Infinity };
+    if (last > newest.order && nowMs >= newest.atMs + sampleIntervalMs) {
+      this.#samples.push({ order: last, atMs: nowMs });
+    }
+    if (this.#samples.length > samplesMax) this.#samples = this.#samples.filter((_mark, index) => index % 2 === 0);
+    return nowMs - (this.#samples[0]?.atMs ?? nowMs);
   }
 }

@@ -35,7 +35,7 @@ export class EndedCleaner {
   readonly #warnEarly: () => void;
   readonly #serialize = createSerializer();
   /** Characters of ended runs that this node has stored since `noteEnded` last started a cleaning. */
-  #written = 0;
+  #sizeSinceCleaning = 0;
   /** Selects the next shard for `noteEnded`. It starts from the clock, so that nodes begin with different shards. */
   #round: number;
 
@@ -49,9 +49,9 @@ export class EndedCleaner {
 
   /** Records that this node has stored an ended run of this size, and cleans a shard when enough have accumulated. */
   noteEnded(size: number): void {
-    this.#written += size;
-    if (this.#written < sizePerCleaning) return;
-    this.#written = 0;
+    this.#sizeSinceCleaning += size;
+    if (this.#sizeSinceCleaning < sizePerCleaning) return;
+    this.#sizeSinceCleaning = 0;
     // A `keepMs` of `Infinity` applies only the count and size limits.
     this.clean((this.#round += 1), Infinity, true);
   }
@@ -72,10 +72,10 @@ export class EndedCleaner {
     for (const head of await this.#registryRuns.readShard(shard)) queue.set(head);
     const path = nameToPath(sizesRoot, this.#name);
     const { entries } = await registry.list(sizesRoot);
-    const others = entries.flatMap((entry) => (entry.path === path ? [] : Number(entry.value) || 0));
-    const rest = others.reduce((left, size) => left - size, endedKeysSizeMax);
+    const otherJobSizes = entries.flatMap((entry) => (entry.path === path ? [] : Number(entry.value) || 0));
+    const unusedSize = otherJobSizes.reduce((left, size) => left - size, endedKeysSizeMax);
     // A job may use what the others leave, but at least an equal part of half the limit.
-    const share = Math.max(rest, endedKeysSizeMax / 2 / (others.length + 1));
+    const share = Math.max(unusedSize, endedKeysSizeMax / 2 / (otherJobSizes.length + 1));
     const [countMax, sizeMax] = isLimited ? [endedKeysMax / shardCount, share / shardCount] : [Infinity, Infinity];
     // `cautiousMs` is the current time minus a margin for clock errors.
     const { runs, isEarly } = expireRuns(queue, { sinceMs: cautiousMs(clock) - keepMs, countMax, sizeMax });

@@ -86,13 +86,13 @@ export class JobBoard {
   }
 
   #set(path: string, entry: RegistryEntry | undefined): void {
-    const [kind, key = '', below] = path.slice(this.#root.length + 1).split('/');
+    const [kind, key = '', subkey] = path.slice(this.#root.length + 1).split('/');
     const single = singleKeys.find((name) => name === kind);
     if (single !== undefined) this[single] = entry;
     // The blocker is a dummy worker that only workers of earlier releases should see.
     else if ((kind === 'nodes' || kind === 'leases') && key !== blockerName) setOrDelete(this[kind], key, entry);
-    else if (kind === 'runs' && (below === undefined || below === 'claim')) {
-      setOrDelete(below === undefined ? this.#runs : this.claims, key, entry);
+    else if (kind === 'runs' && (subkey === undefined || subkey === 'claim')) {
+      setOrDelete(subkey === undefined ? this.#runs : this.claims, key, entry);
       this.#update(key);
     }
   }

@@ -48,13 +48,13 @@ export interface JobCommit extends RegistryCommit {
  */
 export function findCommit(job: JobContext, board: JobBoard, session: string, isQuiet: boolean): JobCommit | undefined {
   const { paths, workerName, concurrency } = job;
-  const own = board.nodes.get(workerName);
+  const registration = board.nodes.get(workerName);
   // A worker registers with its concurrency. Once the runs have moved to a stream, it takes none from the registry, so
   // that is 0.
   const value = `${streamSupportPrefix}${board.moved === undefined ? concurrency : 0}`;
-  if (own?.session !== session || own.value !== value) {
+  if (registration?.session !== session || registration.value !== value) {
     const path = paths.node(workerName);
-    return { conditions: [unchanged(path, own)], writes: [{ type: 'put', path, value, session }] };
+    return { conditions: [unchanged(path, registration)], writes: [{ type: 'put', path, value, session }] };
   }
   if (board.moved !== undefined) return undefined;
   const sizeMax = board.hasLegacyWorker ? legacySizeMax : boardSizeMax;
@@ -63,7 +63,7 @@ export function findCommit(job: JobContext, board: JobBoard, session: string, is
     findFullMarkerCommit(paths.full, board.full, (board.queue.open.size - board.delayedSize) / sizeMax) ??
     findFullMarkerCommit(paths.fullOfDelayed, board.fullOfDelayed, board.delayedSize / delayedSizeMax) ??
     findDueCommit(job, board) ??
-    findClaimCommit(job, board, { ...own, session }, isQuiet);
+    findClaimCommit(job, board, { ...registration, session }, isQuiet);
   return commit && { ...commit, conditions: [...(commit.conditions ?? []), unchanged(paths.moved, undefined)] };
 }
 
@@ -92,11 +92,11 @@ function findScheduleCommit(job: JobContext, board: JobBoard): RegistryCommit | 
 function findFullMarkerCommit(
   path: string,
   marker: RegistryEntry | undefined,
-  share: number,
+  usedFraction: number,
 ): RegistryCommit | undefined {
   const conditions = [unchanged(path, marker)];
-  if (marker === undefined && share > 1) return { conditions, writes: [{ type: 'put', path, value: '' }] };
-  if (marker !== undefined && share < 0.9) return { conditions, writes: [{ type: 'delete', path }] };
+  if (marker === undefined && usedFraction > 1) return { conditions, writes: [{ type: 'put', path, value: '' }] };
+  if (marker !== undefined && usedFraction < 0.9) return { conditions, writes: [{ type: 'delete', path }] };
   return undefined;
 }
 
@@ -116,12 +116,12 @@ function findDueCommit({ paths, clock }: JobContext, board: JobBoard): RegistryC
 function findClaimCommit(
   job: JobContext,
   board: JobBoard,
-  own: Required<RegistryEntry>,
+  registration: Required<RegistryEntry>,
   isQuiet: boolean,
 ): JobCommit | undefined {
   const { paths, nodeName: node, workerName: worker, probation, settings, clock } = job;
   const { takeoversMax } = settings;
-  const trying = board.hasLegacyWorker
+  const isolatedWorkers = board.hasLegacyWorker
     ? undefined
     : job.store.isolations.findWorkers(board.queue, takeoversMax, clock.now());
   // Claim nothing while a run of any job is in isolation, because the new runs would die with it.
@@ -130,9 +130,9 @@ function findClaimCommit(
   const { count } = findAllowance(recent, settings, clock.wallMs());
   // Workers of earlier releases ignore priorities, so an old and a new worker may each assign a run to the other, and
   // neither claims it. If the board has stalled, this worker therefore ignores the others.
-  const workers = isQuiet && board.hasLegacyWorker ? new Map([[worker, own]]) : board.nodes;
+  const workers = isQuiet && board.hasLegacyWorker ? new Map([[worker, registration]]) : board.nodes;
   const concurrencies = Array.from(workers, ([name, { value }]) => [name, Number(value) || 0] as const).filter(
-    ([name]) => name === worker || trying?.has(name) !== true,
+    ([name]) => name === worker || isolatedWorkers?.has(name) !== true,
   );
   // The key for rendezvous hashing, which must be the same as in earlier releases. It uses the id of the run.
   const toHashKey = (key: string): string => {
@@ -140,16 +140,18 @@ function findClaimCommit(
     return paths.live + (scheduled === undefined ? keyToName(key) : headToRun(scheduled).id);
   };
   const assigned =
-    assignRuns(board.queue, concurrencies, toHashKey, { countMax: count, takeoversMax, trying }).get(worker) ?? [];
+    assignRuns(board.queue, concurrencies, toHashKey, { countMax: count, takeoversMax, trying: isolatedWorkers }).get(
+      worker,
+    ) ?? [];
   const runs = chooseClaims(assigned, settings, runsPerCommit);
   if (runs.length === 0) return undefined;
   // A claim that arrives after this worker has withdrawn must fail.
-  const conditions = [unchanged(own.path, own)];
+  const conditions = [unchanged(registration.path, registration)];
   const writes: RegistryWrite[] = [];
   for (const run of runs) {
     conditions.push({ path: paths.run(run.key), revision: run.version });
     writes.push(putRecord(paths.run(run.key), headToRun(toClaimed(run, { node, worker }))));
-    writes.push({ type: 'put', path: paths.claim(run.key), value: worker, session: own.session });
+    writes.push({ type: 'put', path: paths.claim(run.key), value: worker, session: registration.session });
   }
   if (settings.rateLimit !== undefined) {
     conditions.push(unchanged(paths.rate, board.rate));

@@ -74,9 +74,9 @@ export class RegistryRuns {
         // exists, the job may be full.
         const found = await Promise.all(batch.map(({ key }) => this.read(key)));
         if (await this.isMoved()) return false;
-        const rest = batch.filter((_run, index) => found[index] === undefined);
-        if (rest.length === batch.length) await this.#checkCapacity(rest, isFull || tries >= triesMax);
-        batch = rest;
+        const unstored = batch.filter((_run, index) => found[index] === undefined);
+        if (unstored.length === batch.length) await this.#checkCapacity(unstored, isFull || tries >= triesMax);
+        batch = unstored;
       }
       for (const { key, record } of batch) {
         added.add(key);
@@ -105,15 +105,15 @@ export class RegistryRuns {
   /** Lists a page of runs. Keys of an unknown format are skipped. */
   async list(query: RunQuery): Promise<readonly RunHead[]> {
     const isEnded = isEndedState(query.state);
-    let first = isEnded ? [] : (await this.readBoard()).queue.list(query);
-    if ((!isEnded && query.state !== undefined) || first.length >= query.count) return first;
+    let page = isEnded ? [] : (await this.readBoard()).queue.list(query);
+    if ((!isEnded && query.state !== undefined) || page.length >= query.count) return page;
     // The registry has no index by time, so all shards are read. Reading one at a time keeps each response small.
     for (let shard = 0; shard < shardCount; shard += 1) {
       const queue = new JobQueue();
-      for (const head of [...first, ...(await this.readShard(shard))]) queue.set(head);
-      first = queue.list(query);
+      for (const head of [...page, ...(await this.readShard(shard))]) queue.set(head);
+      page = queue.list(query);
     }
-    return first;
+    return page;
   }
 
   async readBoard(): Promise<JobBoard> {

@@ -30,12 +30,16 @@ const runsPerStep = 1000;
  * True if a worker of the job might not support the move: it runs an earlier release, or shares only the registry with
  * this cluster.
  */
-export async function hasForeignWorker(job: string, registry: Registry, members: readonly string[]): Promise<boolean> {
+export async function hasIncompatibleWorker(
+  job: string,
+  registry: Registry,
+  members: readonly string[],
+): Promise<boolean> {
   const paths = new JobPaths(job);
   const workers = (await registry.list(paths.nodes)).entries.filter(({ path }) => path !== paths.node(blockerName));
-  const canFollow = ({ path, value }: RegistryEntry): boolean =>
+  const supportsMove = ({ path, value }: RegistryEntry): boolean =>
     value.startsWith(streamSupportPrefix) && members.includes(workerToNode(path.slice(paths.nodes.length + 1)));
-  if (workers.length > 0) return !workers.every(canFollow);
+  if (workers.length > 0) return !workers.every(supportsMove);
   // A schedule or ended runs show that the job has had a worker, which may only be restarting.
   for (const path of [paths.schedule, ...Array.from({ length: shardCount }, (_none, shard) => paths.shard(shard))]) {
     if ((await registry.list(path)).entries.length > 0) return true;
@@ -56,7 +60,7 @@ export async function markMoved(job: string, registry: Registry, members: readon
       writes: [{ ...blocker, session: (await registry.session()).id }],
     });
     if (!blocked.committed) return await hasMovedMarker(paths, registry);
-    if (await hasForeignWorker(job, registry, members)) return false;
+    if (await hasIncompatibleWorker(job, registry, members)) return false;
     const { value = '', revision = 0 } = (await registry.get(paths.schedule)) ?? {};
     const unneeded = [paths.full, paths.fullOfDelayed, nameToPath(sizesRoot, job)];
     // The blocker is written again without a session, which makes it permanent. The marker takes over the stored
@@ -100,7 +104,7 @@ export async function importEnded(
   let hasLeftovers = false;
   for (let shard = 0; shard < shardCount; shard += 1) {
     const runs = await registryRuns.readShard(shard);
-    for (const run of runs) machine.adopt(run);
+    for (const run of runs) machine.importRun(run);
     hasLeftovers ||= runs.length > 0;
     await journal.stored();
   }
@@ -127,7 +131,7 @@ export async function importOpen(journal: QueueJournal, registryRuns: RegistryRu
     const runs = board.queue.list({ after, count: runsPerStep });
     const last = runs.at(-1);
     if (last === undefined) return;
-    for (const run of runs) journal.machine.adopt(run);
+    for (const run of runs) journal.machine.importRun(run);
     await journal.confirmed();
     await registryRuns.delete(runs);
     after = toCursor(last);

@@ -28,9 +28,9 @@ const restartGraceMs = 180_000;
  * unique.
  */
 export function jobToStream(job: string): string {
-  const plain = job.toLowerCase().replaceAll(/[^a-z\d_-]/g, '_');
-  if (plain === job) return `scalebus-job.${job}`;
-  return `scalebus-job.${plain}.${[job, `${job}/${job}`].map((text) => hashText(text).toString(36)).join('-')}`;
+  const sanitized = job.toLowerCase().replaceAll(/[^a-z\d_-]/g, '_');
+  if (sanitized === job) return `scalebus-job.${job}`;
+  return `scalebus-job.${sanitized}.${[job, `${job}/${job}`].map((text) => hashText(text).toString(36)).join('-')}`;
 }
 
 /**
@@ -40,7 +40,7 @@ export function jobToStream(job: string): string {
 export class QueueCalls {
   readonly #host: FeatureHost;
   readonly #client: Client;
-  #ids = 0;
+  #idCount = 0;
   /** When a member of an earlier release without a data directory was last seen. */
   #legacySeenAtMs = -Infinity;
 
@@ -55,9 +55,9 @@ export class QueueCalls {
 
   /** Creates an id that is unique in the cluster, also across restarts. */
   createId(): string {
-    this.#ids += 1;
+    this.#idCount += 1;
     // The epoch is higher after each restart of the node.
-    return `${this.#host.name}.${this.#host.epoch.toString(36)}.${this.#ids}`;
+    return `${this.#host.name}.${this.#host.epoch.toString(36)}.${this.#idCount}`;
   }
 
   /** The nodes that can host a job's stream: those with a data directory and a registry. */
@@ -75,8 +75,8 @@ export class QueueCalls {
     // `byHello` tests a capability that a member announces in its handshake. Its last argument is what to assume while
     // that is unknown.
     const legacy = findMissingCapability(others, byHello(links, jobStreamsCapability, 'lacking'));
-    const mayStore = byHello(links, dataDirectoryCapability, 'capable');
-    if (legacy.some((name) => !mayStore({ name }))) this.#legacySeenAtMs = nowMs;
+    const mayHaveDataDirectory = byHello(links, dataDirectoryCapability, 'capable');
+    if (legacy.some((name) => !mayHaveDataDirectory({ name }))) this.#legacySeenAtMs = nowMs;
     return (legacy.length > 0 || nowMs < this.#legacySeenAtMs + restartGraceMs) && this.listServers().length > 0;
   }
 
@@ -97,12 +97,12 @@ export class QueueCalls {
   async call<T>(stream: string, call: QueueCall<T>): Promise<T> {
     const host = this.#host;
     if (host.state === 'stopped') throw new ClusterError('stopped', 'the node has stopped');
-    const place = (host.find(streams) ?? (await host.use(streams))).directory.find(stream);
-    if (place?.present !== true) {
+    const placement = (host.find(streams) ?? (await host.use(streams))).directory.find(stream);
+    if (placement?.present !== true) {
       throw new ClusterError('unavailable', `stream ${stream} has the runs of this job, and no member serves it now`);
     }
     // `home` is the leader of the stream. `retriedByCaller` names the errors that the caller will retry itself.
-    const options = { node: place.home, timeoutMs: callTimeoutMs, [retriedByCaller]: isTransient };
+    const options = { node: placement.home, timeoutMs: callTimeoutMs, [retriedByCaller]: isTransient };
     return runOutside(() => call(this.#client, options));
   }
 }

@@ -8,7 +8,7 @@ import { JournaledQueue } from '../machine/journaled-queue.js';
 
 const topic = '/scalebus/job';
 /** The metadata of the stream's records, which journal entries do not use. */
-const head = { source: '', headers: {}, id: undefined, key: undefined, edge: undefined, missed: undefined };
+const emptyEventHead = { source: '', headers: {}, id: undefined, key: undefined, edge: undefined, missed: undefined };
 /** The stream consumer whose position controls retention: the stream deletes the entries before it. */
 const consumer = '$job';
 /** Maximum entries in one write. The log rejects records while too many bytes wait for the disk. */
@@ -37,12 +37,12 @@ export class QueueJournal {
   readonly #cache = new Map<number, string | ReadonlyMap<string, string>>();
   #cacheSize = 0;
   /** The latest write, which may be finished, in flight or queued. */
-  #written: Promise<void> = Promise.resolve();
+  #lastWrite: Promise<void> = Promise.resolve();
   /** True if a write is queued but has not taken its entries yet, so that new changes can still join it. */
   #isWriteQueued = false;
   #isClosed = false;
   /** The sequence of the oldest entry that a run may still need. */
-  #first = 0;
+  #firstNeededSequence = 0;
 
   constructor(hosted: HostedStream, streams: NodeStreams) {
     this.#hosted = hosted;
@@ -67,7 +67,7 @@ export class QueueJournal {
     const { clock, logger } = this.#streams.parts;
     await this.#hosted.consumer({ stream, consumer, settings: {} });
     await log.stored();
-    this.#first = log.first;
+    this.#firstNeededSequence = log.first;
     const replay = (sequence: number, text: string): void => {
       const entry = findEntry(text, sequence);
       // The entry was written for another sequence, so it comes from a diverged log.
@@ -83,10 +83,10 @@ export class QueueJournal {
    * share the next one.
    */
   stored(): Promise<void> {
-    if (this.#isWriteQueued || !this.machine.hasChanges) return this.#written;
+    if (this.#isWriteQueued || !this.machine.hasChanges) return this.#lastWrite;
     this.#isWriteQueued = true;
-    this.#written = this.#written.then(() => this.#writeAll());
-    return this.#written;
+    this.#lastWrite = this.#lastWrite.then(() => this.#writeAll());
+    return this.#lastWrite;
   }
 
   /** Like `stored`, but also rejects if another leader may have newer changes. */
@@ -98,9 +98,11 @@ export class QueueJournal {
   async load(runs: readonly RunHead[]): Promise<RunHead[]> {
     const loaded: RunHead[] = [];
     for (const run of runs) {
-      const { key, body: place } = run;
+      const { key, body: bodyOrSequence } = run;
       const body =
-        typeof place === 'string' ? place : (this.#findBodies(place) ?? (await this.#readBodies(place)))?.get(key);
+        typeof bodyOrSequence === 'string'
+          ? bodyOrSequence
+          : (this.#findBodies(bodyOrSequence) ?? (await this.#readBodies(bodyOrSequence)))?.get(key);
       if (body === undefined) {
         throw new ClusterError('damaged', `stream ${this.#hosted.leader.name} lacks the run ${key}`);
       }
@@ -118,9 +120,9 @@ export class QueueJournal {
     const { machine } = this;
     while (
       this.isOpen &&
-      log.bytesFrom(this.#first) > 2 * (machine.queue.open.size + machine.queue.ended.size) + slackBytes
+      log.bytesFrom(this.#firstNeededSequence) > 2 * (machine.queue.open.size + machine.queue.ended.size) + slackBytes
     ) {
-      const next = await this.#read(this.#first, scanBytes, (sequence, text) =>
+      const next = await this.#read(this.#firstNeededSequence, scanBytes, (sequence, text) =>
         machine.rewriteBodies(sequence, readBodies(text)),
       );
       // Force a new entry, so that the current state outlives the deleted ones.
@@ -128,7 +130,7 @@ export class QueueJournal {
       await this.stored();
       this.checkOpen();
       await this.#streams.hostOf(stream).acknowledge({ stream, consumer, settings: {} }, next - 1);
-      this.#first = next;
+      this.#firstNeededSequence = next;
     }
   }
 
@@ -150,8 +152,8 @@ export class QueueJournal {
     const first = leader.log.next;
     for (const [index, entry] of entries.entries()) {
       const text = entryToText(entry, first + index);
-      leader.write({ topic, head, value: this.#streams.parts.codec.encode(text), expect: undefined });
-      this.#remember(first + index, text);
+      leader.write({ topic, head: emptyEventHead, value: this.#streams.parts.codec.encode(text), expect: undefined });
+      this.#cacheEntry(first + index, text);
     }
     await leader.stored();
     for (const [index, { rows }] of entries.entries()) {
@@ -172,13 +174,13 @@ export class QueueJournal {
   async #readBodies(requested: number): Promise<ReadonlyMap<string, string> | undefined> {
     let bodies: ReadonlyMap<string, string> | undefined;
     await this.#read(requested, readBytes, (sequence, text) => {
-      this.#remember(sequence, text);
+      this.#cacheEntry(sequence, text);
       if (sequence === requested) bodies = this.#findBodies(sequence);
     });
     return bodies;
   }
 
-  #remember(sequence: number, text: string): void {
+  #cacheEntry(sequence: number, text: string): void {
     if (this.#cacheSize > cacheSizeMax) {
       this.#cache.clear();
       this.#cacheSize = 0;

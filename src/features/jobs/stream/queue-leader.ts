@@ -10,7 +10,7 @@ import { Listeners } from '../../../base/listeners.js';
 import { Alarm } from '../../../base/time/alarm.js';
 import { cautiousMs, dueNowMs } from '../../../base/time/cautious-time.js';
 import { waitFor, within } from '../../../base/time/waiting.js';
-import type { FoundLag } from '../../../host/lags.js';
+import type { PartialLag } from '../../../host/lags.js';
 import { createExpiryWarning } from '../early-expiry.js';
 import type { JobsDeps } from '../job-deps.js';
 import { checkSchedule } from '../job-schedule.js';
@@ -88,7 +88,7 @@ export class QueueLeader {
   readonly #board: JobBoard;
   readonly #polls: WorkerPolls;
   /** The timer for the next `#step`. */
-  readonly #alarm: Alarm;
+  readonly #stepTimer: Alarm;
   readonly #warnEarly: () => void;
   /** The pending `wait` calls, by run key. */
   readonly #waiters = new Map<string, Listeners<void>>();
@@ -97,7 +97,7 @@ export class QueueLeader {
   #isServing = false;
   /** The earliest time for the next `#maintain`. `Infinity` while one is running. */
   #maintainAtMs = 0;
-  #reviewAtMs = 0;
+  #nextCheckAtMs = 0;
   #hasWarned = false;
 
   constructor(job: string, journal: QueueJournal, deps: JobsDeps, host: LeaderHost) {
@@ -108,7 +108,7 @@ export class QueueLeader {
     this.#registryRuns = new RegistryRuns(job, deps.registry);
     this.#board = new JobBoard(this.#registryRuns.paths.live);
     this.#polls = new WorkerPolls(journal.machine, deps.clock);
-    this.#alarm = new Alarm(deps.clock, () => this.#step());
+    this.#stepTimer = new Alarm(deps.clock, () => this.#step());
     this.#warnEarly = createExpiryWarning(job, deps);
   }
 
@@ -128,13 +128,13 @@ export class QueueLeader {
     }
     if (queue.open.count > 0) await importOpen(journal, this.#registryRuns, board);
     this.#isServing = true;
-    this.#releaseLost();
+    this.#requeueLostRuns();
   }
 
   close(): void {
     this.journal.close();
     this.#watch?.unsubscribe();
-    this.#alarm.stop();
+    this.#stepTimer.stop();
     this.#polls.close();
     for (const waiters of this.#waiters.values()) waiters.tell();
   }
@@ -200,7 +200,7 @@ export class QueueLeader {
     return counts;
   }
 
-  findLags(): readonly FoundLag[] {
+  findLags(): readonly PartialLag[] {
     if (!this.#isServing || !this.journal.isOpen) return [];
     const { queue } = this.journal.machine;
     const findOldestMs = (): number => this.#age.measure(queue, this.#deps.clock.now());
@@ -219,7 +219,7 @@ export class QueueLeader {
       this.#watch = this.#deps.registry.watch(this.#registryRuns.paths.live).subscribe({
         next: (event) => {
           this.#board.apply(event);
-          if (this.#isServing) this.#releaseLost();
+          if (this.#isServing) this.#requeueLostRuns();
           resolve();
         },
         error: (error: unknown) => {
@@ -234,7 +234,7 @@ export class QueueLeader {
    * Puts back the runs whose worker's lease is gone. A claim without a `fence` (the registry key that guards a
    * handler's writes) was made before the move to the stream, and lasts as long as its own registry key.
    */
-  #releaseLost(): void {
+  #requeueLostRuns(): void {
     const { machine } = this.journal;
     const { claims, leases } = this.#board;
     const isLost = ({ key, claim }: RunHead): boolean =>
@@ -257,7 +257,7 @@ export class QueueLeader {
     this.#age.measure(machine.queue, clock.now());
     const sleepMs = this.#expire() ? 0 : Math.min(tickMs, nextMs - dueNowMs(clock));
     clock.expect?.(nextMs, tickMs);
-    this.#alarm.set(clock.now() + Math.max(1, sleepMs));
+    this.#stepTimer.set(clock.now() + Math.max(1, sleepMs));
     if (machine.hasChanges) journal.stored().catch((error: unknown) => this.#fail(error));
     if (clock.now() < this.#maintainAtMs) return;
     this.#maintainAtMs = Infinity;
@@ -269,11 +269,11 @@ export class QueueLeader {
   /** Deletes a batch of old runs. Returns true if more may have to be deleted. */
   #expire(): boolean {
     const { machine } = this.journal;
-    const fitting = Math.max(endedRunsMin, machine.queue.ended.count + this.#host.measureRoom().all);
+    const endedCapacity = Math.max(endedRunsMin, machine.queue.ended.count + this.#host.measureRoom().all);
     // Round to whole seconds, so that runs expire together and share a write. `cautiousMs` is the current time minus a
     // margin for clock errors.
     const sinceMs = Math.floor(cautiousMs(this.#deps.clock) / 1000) * 1000 - this.#polls.keepMs;
-    const retention = { sinceMs, countMax: Math.min(endedRunsMax, fitting), sizeMax: endedBytesMax };
+    const retention = { sinceMs, countMax: Math.min(endedRunsMax, endedCapacity), sizeMax: endedBytesMax };
     const { runs, isEarly } = machine.expire(retention, runsPerStep);
     if (isEarly) this.#warnEarly();
     return runs.length === runsPerStep;
@@ -295,8 +295,8 @@ export class QueueLeader {
       await journal.stored();
       await registry.put(registryRuns.paths.schedule, movedSchedule);
     }
-    if (clock.now() < this.#reviewAtMs) return;
-    this.#reviewAtMs = clock.now() + reviewMs;
+    if (clock.now() < this.#nextCheckAtMs) return;
+    this.#nextCheckAtMs = clock.now() + reviewMs;
     if (schedule !== undefined) checkSchedule(schedule, registryRuns.paths.schedule, this.#deps);
     await this.#host.reviewReplicas();
   }

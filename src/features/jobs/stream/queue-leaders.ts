@@ -6,14 +6,14 @@ import { shareOfHeap } from '../../../base/heap-table.js';
 import { healthOf } from '../../../host/node-health.js';
 import { replicationFactorOf } from '../../../host/replication-factor.js';
 import type { FeatureHost } from '../../../host/feature.js';
-import type { FoundLag } from '../../../host/lags.js';
+import type { PartialLag } from '../../../host/lags.js';
 import { runOutside } from '../../../io/nodejs/async-context.js';
 import { registry } from '../../../state/registry/feature.js';
 import type { NodeStreams } from '../../../state/streams/api/engine.js';
 import { streams as streamsFeature } from '../../../state/streams/feature.js';
 import type { JobsDeps } from '../job-deps.js';
 import { JobPaths } from '../job-records.js';
-import { hasForeignWorker, hasMovedMarker, markMoved, renewedMarker } from './job-move.js';
+import { hasIncompatibleWorker, hasMovedMarker, markMoved, renewedMarker } from './job-move.js';
 import { jobToStream } from './queue-calls.js';
 import { type LeaderHost, QueueLeader } from './queue-leader.js';
 import { QueueJournal } from './queue-journal.js';
@@ -73,17 +73,17 @@ export class QueueLeaders {
    * the job has a stream.
    */
   move(job: string): Promise<boolean> {
-    const { calls, registry: keys } = this.#deps;
+    const { calls, registry: registryClient } = this.#deps;
     return runOutside(async () => {
       const state = await this.#serialize(() => this.#prepareMove(job));
       if (state !== 'prepared') return state === 'moved';
       // Wait outside the serializer, so that other moves can proceed meanwhile.
       if (!(await this.#awaitFollowers(job))) return false;
-      return this.#serialize(async () => calls.isRunning && markMoved(job, keys, this.#listMembers()));
+      return this.#serialize(async () => calls.isRunning && markMoved(job, registryClient, this.#listMembers()));
     });
   }
 
-  findLags(): readonly FoundLag[] {
+  findLags(): readonly PartialLag[] {
     return [...this.#leaders.values()].flatMap(({ leader }) => leader.findLags());
   }
 
@@ -99,18 +99,18 @@ export class QueueLeaders {
     if (hosted === undefined) {
       throw new ClusterError('unavailable', `node ${this.#host.name} does not lead stream ${stream}`);
     }
-    const { copies: present = 1, strict } = hosted.definition;
+    const { copies: replicaCount = 1, strict } = hosted.definition;
     // Otherwise both sides of a partition would assign the same runs.
-    if (present > 1 && strict !== true) {
+    if (replicaCount > 1 && strict !== true) {
       throw new ClusterError('incompatible', `stream ${stream} of a job has replicas, so it must be strict`);
     }
     const reviewReplicas = async (): Promise<void> => {
       const replicas = await this.#findReplicaCount();
-      if (replicas !== undefined && replicas > present) await streams.update(stream, toSettings(replicas));
+      if (replicas !== undefined && replicas > replicaCount) await streams.update(stream, toSettings(replicas));
     };
     return new QueueLeader(job, new QueueJournal(hosted, streams), this.#deps, {
       reviewReplicas,
-      measureRoom: () => this.#measureRoom(),
+      measureRoom: () => this.#measureCapacity(),
     });
   }
 
@@ -121,9 +121,9 @@ export class QueueLeaders {
       await leader.open();
       this.#clearWarnings.get(job)?.();
     } catch (error) {
-      const hasMoved = !leader.journal.isOpen && readField(error, 'code') !== 'disk-full';
+      const hasLostLeadership = !leader.journal.isOpen && readField(error, 'code') !== 'disk-full';
       leader.close();
-      if (hasMoved || isTransient(error)) {
+      if (hasLostLeadership || isTransient(error)) {
         throw new ClusterError('unavailable', `the runs of ${job} cannot be read yet: ${errorText(error)}`, {
           cause: error,
         });
@@ -145,7 +145,7 @@ export class QueueLeaders {
   }
 
   /** Returns how many more runs fit into memory: `open` if ended runs are deleted to make room, and `all` if not. */
-  #measureRoom(): ReturnType<LeaderHost['measureRoom']> {
+  #measureCapacity(): ReturnType<LeaderHost['measureRoom']> {
     let [open, ended] = [0, 0];
     for (const { leader } of this.#leaders.values()) {
       open += leader.journal.machine.queue.open.count;
@@ -159,11 +159,13 @@ export class QueueLeaders {
   }
 
   async #prepareMove(job: string): Promise<'refused' | 'prepared' | 'moved'> {
-    const { calls, registry: keys } = this.#deps;
+    const { calls, registry: registryClient } = this.#deps;
     const replicas = await this.#findReplicaCount();
     if (replicas === undefined) return 'refused';
-    const isMoved = await hasMovedMarker(new JobPaths(job), keys);
-    if (!isMoved && (calls.isUpgrading() || (await hasForeignWorker(job, keys, this.#listMembers())))) return 'refused';
+    const isMoved = await hasMovedMarker(new JobPaths(job), registryClient);
+    if (!isMoved && (calls.isUpgrading() || (await hasIncompatibleWorker(job, registryClient, this.#listMembers())))) {
+      return 'refused';
+    }
     await this.#prepareStream(job, replicas, isMoved);
     return isMoved ? 'moved' : 'prepared';
   }
@@ -175,16 +177,16 @@ export class QueueLeaders {
   async #awaitFollowers(job: string): Promise<boolean> {
     const { directory, streams } = await this.#host.use(streamsFeature);
     const areInSync = (): boolean => {
-      const place = directory.find(jobToStream(job));
+      const placement = directory.find(jobToStream(job));
       // `present` means that the leader is available. The placement's `copies` lists its in-sync followers, and that of
       // the definition is the desired number of replicas.
-      return place?.present === true && (place.copies?.length ?? 0) + 1 >= (place.definition.copies ?? 1);
+      return placement?.present === true && (placement.copies?.length ?? 0) + 1 >= (placement.definition.copies ?? 1);
     };
     return waitUntil(this.#deps.clock, followersTimeoutMs, areInSync, (check) => streams.listen(check));
   }
 
   async #prepareStream(job: string, replicas: 1 | 2 | 3, isMoved: boolean): Promise<void> {
-    const { calls, registry: keys, logger } = this.#deps;
+    const { calls, registry: registryClient, logger } = this.#deps;
     const stream = jobToStream(job);
     const { streams } = await this.#host.use(streamsFeature);
     try {
@@ -193,7 +195,7 @@ export class QueueLeaders {
       if (readField(error, 'code') !== 'not-found' || !calls.isRunning) throw error;
       // The job had a stream that no longer exists. Mark that, so that the new leader issues fencing tokens above those
       // of the lost stream.
-      if (isMoved) await keys.put(new JobPaths(job).moved, renewedMarker);
+      if (isMoved) await registryClient.put(new JobPaths(job).moved, renewedMarker);
       await streams.join(stream, toSettings(replicas));
       if (isMoved) {
         logger.warn('the stream of a job was removed or lost, so the job continues without its runs', { job, stream });

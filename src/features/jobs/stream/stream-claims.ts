@@ -3,19 +3,19 @@ import { retryWhile } from '../../../base/time/retry.js';
 import { nextTurn } from '../../../base/time/waiting.js';
 import type { RegistrySession } from '../../../state/registry/api.js';
 import type { RegistryWrite } from '../../../state/registry/api/registry-backend.js';
-import type { Grant, JobAttempt } from '../job-attempt.js';
+import type { ClaimedRun, JobAttempt } from '../job-attempt.js';
 import type { JobContext } from '../job-context.js';
 import { idToKey } from '../job-records.js';
 import type { RunHead } from '../machine/job-queue.js';
 import type { RunChange } from '../machine/run-records.js';
 
 /** The worker for which runs are claimed. */
-export interface ClaimTaker {
+export interface ClaimingWorker {
   /**
    * Starts the attempt for a claimed run. If `isNeeded` is false, the attempt puts the run back without calling the
    * handler.
    */
-  readonly begin: (grant: Grant, isNeeded: boolean) => JobAttempt;
+  readonly begin: (grant: ClaimedRun, isNeeded: boolean) => JobAttempt;
   /** The number of runs that the worker may hold from the stream, including those that it has already. */
   readonly getCapacity: () => number;
 }
@@ -40,12 +40,12 @@ const triesBeforeWarning = 40;
 export class StreamClaims {
   readonly session: RegistrySession;
   readonly #job: JobContext;
-  readonly #taker: ClaimTaker;
-  readonly #worker: string;
+  readonly #claimingWorker: ClaimingWorker;
+  readonly #workerId: string;
   /** The attempts by token. An attempt stays until the leader reports that its claim has ended. */
   readonly #attempts = new Map<number, JobAttempt>();
   /** The attempts whose outcome has not been submitted yet. */
-  readonly #unsettled = new Set<JobAttempt>();
+  readonly #awaitingOutcome = new Set<JobAttempt>();
   /** The revisions of the unused fences, by fence number. */
   readonly #fences = new Map<number, number>();
   readonly #ended: Promise<void>;
@@ -53,25 +53,27 @@ export class StreamClaims {
   /**
    * The concurrency that the open poll has offered. Undefined if no poll is open, or it is already being interrupted.
    */
-  #offered: number | undefined;
+  #offeredConcurrency: number | undefined;
   #hasLease = false;
   #isLeaving = false;
 
-  constructor(job: JobContext, session: RegistrySession, taker: ClaimTaker) {
+  constructor(job: JobContext, session: RegistrySession, claimingWorker: ClaimingWorker) {
     this.session = session;
     this.#job = job;
-    this.#taker = taker;
-    this.#worker = idToKey(job.calls.createId());
+    this.#claimingWorker = claimingWorker;
+    this.#workerId = idToKey(job.calls.createId());
     this.#ended = this.#run();
   }
 
   /** Interrupts the open poll if its concurrency is out of date, or the worker has finished leaving. */
   refresh(): void {
-    if (this.#offered === undefined || (this.#offered === this.#capacity && !this.#isDone)) return;
-    this.#offered = undefined;
+    if (this.#offeredConcurrency === undefined || (this.#offeredConcurrency === this.#capacity && !this.#isDone)) {
+      return;
+    }
+    this.#offeredConcurrency = undefined;
     const { store, name: job, logger } = this.#job;
     store.stream
-      .call((client, options) => client.interrupt({ job, worker: this.#worker }, options))
+      .call((client, options) => client.interrupt({ job, worker: this.#workerId }, options))
       .catch((error: unknown) => logger.debug('a poll for runs stays open until its time is over', { job, error }));
   }
 
@@ -83,29 +85,29 @@ export class StreamClaims {
   }
 
   get #capacity(): number {
-    return this.#isLeaving ? 0 : this.#taker.getCapacity();
+    return this.#isLeaving ? 0 : this.#claimingWorker.getCapacity();
   }
 
   get #isDone(): boolean {
-    return this.#isLeaving && this.#unsettled.size === 0;
+    return this.#isLeaving && this.#awaitingOutcome.size === 0;
   }
 
   async #run(): Promise<void> {
     const { paths, clock } = this.#job;
     const isNeeded = (): boolean => !this.#isDone;
     while (this.session.isValid && isNeeded()) {
-      await this.#persist(() => this.#poll(), isNeeded);
+      await this.#retry(() => this.#poll(), isNeeded);
       // Yield one turn, so that outcomes that were stored together with these claims free their fences before the next
       // poll.
       await nextTurn(clock);
     }
     const keys = [
-      paths.lease(this.#worker),
-      ...Array.from(this.#fences.keys(), (one) => paths.fence(this.#worker, one)),
+      paths.lease(this.#workerId),
+      ...Array.from(this.#fences.keys(), (one) => paths.fence(this.#workerId, one)),
     ];
     while (keys.length > 0) {
       const writes = keys.splice(0, fencesPerCommit).map((path) => ({ type: 'delete', path }) as const);
-      await this.#persist(
+      await this.#retry(
         () => this.#commit(writes),
         () => true,
       );
@@ -114,14 +116,14 @@ export class StreamClaims {
 
   async #poll(): Promise<void> {
     const { store, name: job, nodeName: node, settings, probation } = this.#job;
-    await this.#addKeys();
+    await this.#createLeaseAndFences();
     if (this.#isDone) return;
     const { takeoversMax, rateLimit, keepMs, lateMsMax } = settings;
     const schedule = this.#isLeaving ? undefined : settings.schedule?.source;
     const [concurrency, fences, tokens] = [this.#capacity, [...this.#fences.keys()], [...this.#attempts.keys()]];
     const poll = {
       job,
-      worker: this.#worker,
+      worker: this.#workerId,
       node,
       concurrency,
       fences,
@@ -132,24 +134,24 @@ export class StreamClaims {
       lateMsMax,
       schedule,
     };
-    this.#offered = concurrency;
+    this.#offeredConcurrency = concurrency;
     const { claimed, ended } = await store.stream
       .call((client, options) => client.poll(poll, options))
-      .finally(() => (this.#offered = undefined));
+      .finally(() => (this.#offeredConcurrency = undefined));
     for (const token of ended) {
       this.#attempts.get(token)?.revoke();
       this.#attempts.delete(token);
     }
     // `probation.job` is set while the node isolates a run that is suspected of killing its process. No other run may
     // start then, so the claimed runs are put back.
-    if (this.session.isValid) for (const head of claimed) this.#take(head, probation.job === undefined);
+    if (this.session.isValid) for (const head of claimed) this.#startAttempt(head, probation.job === undefined);
   }
 
   /**
    * Creates the lease, and tops up the unused fences. A busy worker needs fences for its next runs while the current
    * ones still have theirs.
    */
-  async #addKeys(): Promise<void> {
+  async #createLeaseAndFences(): Promise<void> {
     const { paths } = this.#job;
     const put = (path: string): RegistryWrite => ({ type: 'put', path, value: '', session: this.session.id });
     const desired = Math.min(this.#capacity, Math.max(idleFencesMax, 2 * this.#attempts.size));
@@ -157,51 +159,51 @@ export class StreamClaims {
     if (this.#hasLease && length <= 0) return;
     // A commit whose response is lost may still be applied, so no fence number is used twice.
     const fences = Array.from({ length }, () => (this.#nextFence += 1));
-    const keys = fences.map((fence) => paths.fence(this.#worker, fence));
-    const revision = await this.#commit((this.#hasLease ? keys : [paths.lease(this.#worker), ...keys]).map(put));
+    const keys = fences.map((fence) => paths.fence(this.#workerId, fence));
+    const revision = await this.#commit((this.#hasLease ? keys : [paths.lease(this.#workerId), ...keys]).map(put));
     this.#hasLease = true;
     for (const fence of fences) this.#fences.set(fence, revision);
   }
 
   /**
-   * Begins the attempt for a claimed run. If `isNeeded` is false, or the claim's fence is not available, the attempt
+   * Begins the attempt for a claimed run. If `shouldRun` is false, or the claim's fence is not available, the attempt
    * puts the run back without calling the handler.
    */
-  #take(head: RunHead, isNeeded: boolean): void {
+  #startAttempt(head: RunHead, shouldRun: boolean): void {
     const { paths, store, registry } = this.#job;
     const { version: token } = head;
     const fence = head.claim?.fence ?? 0;
-    const path = paths.fence(this.#worker, fence);
+    const path = paths.fence(this.#workerId, fence);
     const revision = this.#fences.get(fence) ?? 0;
     // The fence may already be in use: an abandoned poll may have reached the leader late, and offered fences that
     // other claims have taken since.
     const hasFence = this.#fences.delete(fence);
     // If the handler reads the condition before the attempt ends, it may still use the fence later, which must then be
     // deleted and not reused.
-    let [isSeen, isOver] = [false, false];
-    const condition: Grant['condition'] = () => {
+    let [wasConditionRead, hasEnded] = [false, false];
+    const condition: ClaimedRun['condition'] = () => {
       // A first read after the end does not count, because the fence may belong to another claim by then.
-      isSeen ||= !isOver;
+      wasConditionRead ||= !hasEnded;
       // No fence has the number 0, so a condition that is first read after the attempt has ended always fails.
-      return { path: isSeen ? path : paths.fence(this.#worker, 0), revision };
+      return { path: wasConditionRead ? path : paths.fence(this.#workerId, 0), revision };
     };
     const settle = async (change: RunChange): Promise<boolean> => {
-      isOver = true;
-      if (isSeen) await registry.delete(path);
+      hasEnded = true;
+      if (wasConditionRead) await registry.delete(path);
       const isStored = await store.change(change);
-      if (hasFence && !isSeen) {
+      if (hasFence && !wasConditionRead) {
         // If the outcome was rejected, the run may have been cancelled. The cancelling node deletes its fence, perhaps
         // later, so it must not be reused.
         if (isStored) this.#fences.set(fence, revision);
         else await registry.delete(path);
       }
-      this.#unsettled.delete(attempt);
+      this.#awaitingOutcome.delete(attempt);
       return isStored;
     };
     const grant = { head, token, session: this.session, condition, settle };
-    const attempt = this.#taker.begin(grant, isNeeded && hasFence);
+    const attempt = this.#claimingWorker.begin(grant, shouldRun && hasFence);
     this.#attempts.set(token, attempt);
-    this.#unsettled.add(attempt);
+    this.#awaitingOutcome.add(attempt);
   }
 
   async #commit(writes: readonly RegistryWrite[]): Promise<number> {
@@ -211,7 +213,7 @@ export class StreamClaims {
   }
 
   /** Retries `work` until it succeeds, the session ends, or `isNeeded` reports that the work no longer matters. */
-  async #persist(work: () => Promise<unknown>, isNeeded: () => boolean): Promise<void> {
+  async #retry(work: () => Promise<unknown>, isNeeded: () => boolean): Promise<void> {
     const { clock, logger, name: job } = this.#job;
     const onRetry = (error: unknown, tries: number): void => {
       if (tries === triesBeforeWarning) logger.warn('a job waits for its stream', { job, error });

@@ -20,7 +20,7 @@ const countTimeoutMs = 3000;
 /** Minimum time between two requests for a move. */
 const moveAgainMs = 5000;
 
-interface Unsent {
+interface QueuedChange {
   readonly change: SentChange;
   readonly resolve: (result: ChangeResult | undefined) => void;
   readonly reject: (error: unknown) => void;
@@ -35,14 +35,14 @@ export class StreamRuns {
   readonly #job: string;
   readonly #stream: string;
   readonly #deps: JobsDeps;
-  readonly #unsent: Unsent[] = [];
+  readonly #unsent: QueuedChange[] = [];
   /**
    * Queued changes to claimed runs. They are sent before `#unsent`, so that a node that starts many runs still
    * completes some.
    */
-  readonly #outcomes: Unsent[] = [];
+  readonly #outcomes: QueuedChange[] = [];
   #isSending = false;
-  #moveAtMs = -Infinity;
+  #nextMoveRequestAtMs = -Infinity;
 
   constructor(job: string, deps: JobsDeps) {
     this.#job = job;
@@ -53,8 +53,8 @@ export class StreamRuns {
   /** Requests a stream for the job in the background. The request has no effect if the cluster cannot host one. */
   requestMove(): void {
     const { clock, calls, logger } = this.#deps;
-    if (clock.now() < this.#moveAtMs || !calls.isRunning) return;
-    this.#moveAtMs = clock.now() + moveAgainMs;
+    if (clock.now() < this.#nextMoveRequestAtMs || !calls.isRunning) return;
+    this.#nextMoveRequestAtMs = clock.now() + moveAgainMs;
     calls.move(this.#job).catch((error: unknown) => logger.debug('a job has no stream yet', { job: this.#job, error }));
   }
 
@@ -121,11 +121,11 @@ export class StreamRuns {
 
   #callWithRetries<T>(
     call: QueueCall<T>,
-    own?: { untilMs?: () => number; onRetry?: (error: unknown) => void },
+    overrides?: { untilMs?: () => number; onRetry?: (error: unknown) => void },
   ): Promise<T> {
     const { clock } = this.#deps;
     const pause = { backoffMs: 20, backoffMaxMs: 250 };
-    const plan = { budget: 'jobs', pause, isIdempotent: true, untilMs: clock.now() + failoverMs, ...own };
+    const plan = { budget: 'jobs', pause, isIdempotent: true, untilMs: clock.now() + failoverMs, ...overrides };
     return retry(clock, plan, () => this.call(call));
   }
 
@@ -138,7 +138,7 @@ export class StreamRuns {
     this.#isSending = false;
   }
 
-  async #sendBatch(batch: readonly Unsent[]): Promise<void> {
+  async #sendBatch(batch: readonly QueuedChange[]): Promise<void> {
     const request = { job: this.#job, id: this.#deps.calls.createId(), changes: batch.map(({ change }) => change) };
     // Remember an error with an unknown outcome: the last error describes only the last try, and an earlier one may
     // have been applied.
@@ -158,7 +158,7 @@ export class StreamRuns {
 }
 
 /** Removes the changes for one batch from the start of a queue. `change[4]` is the serialized record. */
-function takeBatch(queue: Unsent[]): readonly Unsent[] {
+function takeBatch(queue: QueuedChange[]): readonly QueuedChange[] {
   let size = 0;
   const end = queue.findIndex(
     ({ change }, index) => (size += change[4].length) > batchSizeMax || index === batchChangesMax,

@@ -10,7 +10,7 @@ import type { Poll, PollResponse } from './queue-contract.js';
  * Maximum age of a poll that gets new claims. An older one gets a response without them, because its worker may be
  * dead, and each claim would count towards its run's `takeoversMax`.
  */
-const freshMs = 250;
+const pollAgeMsMax = 250;
 /** Maximum time that a poll stays open. A worker also keeps its share of the runs for this long between two polls. */
 const pollMs = 1000;
 /** Maximum bytes of the runs in one response. */
@@ -52,9 +52,9 @@ export class WorkerPolls {
 
   /** Registers a poll, and ends the worker's previous one. The response may contain changes that are not stored yet. */
   add(poll: Poll): Promise<PollResponse> {
-    const known = this.#workers.get(poll.worker);
-    known?.respond?.(emptyResponse);
-    const schedule = poll.schedule && (known?.schedule ?? new JobSchedule(...poll.schedule));
+    const previous = this.#workers.get(poll.worker);
+    previous?.respond?.(emptyResponse);
+    const schedule = poll.schedule && (previous?.schedule ?? new JobSchedule(...poll.schedule));
     return new Promise((respond) => {
       this.#workers.set(poll.worker, { poll, schedule, atMs: this.#clock.now(), respond });
     });
@@ -77,17 +77,21 @@ export class WorkerPolls {
     const machine = this.#machine;
     const nowMs = this.#clock.wallMs();
     const workers = [...this.#workers.values()].filter(({ poll }) => hasLease(poll.worker));
-    const times = workers.map((worker) => this.#schedule(worker));
-    const allow = ({ poll }: Worker) => findAllowance(machine.state.claims, poll, nowMs);
-    const eligible = workers.filter((worker) => allow(worker).count > 0);
+    const nextTimesMs = workers.map((worker) => this.#schedule(worker));
+    const rateAllowanceOf = ({ poll }: Worker) => findAllowance(machine.state.claims, poll, nowMs);
+    const eligible = workers.filter((worker) => rateAllowanceOf(worker).count > 0);
     const takeoversMax = Math.max(0, ...workers.map(({ poll }) => poll.takeoversMax));
     // The workers that are trying a run alone, because it may have crashed earlier workers.
-    const trying = this.#isolations.findWorkers(machine.queue, takeoversMax, this.#clock.now());
+    const isolatedWorkers = this.#isolations.findWorkers(machine.queue, takeoversMax, this.#clock.now());
     const assigned = assignRuns(
       machine.queue,
       eligible.map(({ poll }) => [poll.worker, poll.concurrency]),
       (key) => `${key}${machine.queue.get(key)?.order}`,
-      { countMax: Math.max(0, ...eligible.map((worker) => allow(worker).count)), takeoversMax, trying },
+      {
+        countMax: Math.max(0, ...eligible.map((worker) => rateAllowanceOf(worker).count)),
+        takeoversMax,
+        trying: isolatedWorkers,
+      },
     );
     const claims = new Map<string | undefined, RunHead[]>();
     for (const run of machine.queue.claimed.values()) {
@@ -98,10 +102,10 @@ export class WorkerPolls {
       else if (this.#clock.now() - worker.atMs >= pollMs) {
         this.#workers.delete(name);
         // The runs that were assigned to this worker can now go to others, so step again immediately.
-        times.push(nowMs);
+        nextTimesMs.push(nowMs);
       }
     }
-    return Math.min(...times, ...workers.map((worker) => allow(worker).nextMs));
+    return Math.min(...nextTimesMs, ...workers.map((worker) => rateAllowanceOf(worker).nextMs));
   }
 
   #schedule({ schedule, poll }: Worker): number {
@@ -123,7 +127,7 @@ export class WorkerPolls {
     if (undelivered.length + ended.size + assigned.length === 0 && ageMs < pollMs) return;
     let size = 0;
     const fitting = assigned.filter((run) => (size += run.size) <= responseSizeMax);
-    const mayClaim = undelivered.length === 0 && ageMs <= freshMs;
+    const mayClaim = undelivered.length === 0 && ageMs <= pollAgeMsMax;
     const claimed = mayClaim ? this.#machine.claim(fitting, worker.poll, this.#clock.wallMs()) : undelivered;
     worker.respond?.({ claimed, ended: [...ended] });
     worker.respond = undefined;

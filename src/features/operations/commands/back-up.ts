@@ -29,19 +29,19 @@ export async function backUp(work: GuestCommandRuntime, directory: string): Prom
   const conditions = await waitForMembers(work);
   const nodes = findNodesWithData(work, conditions);
   if (nodes.length === 0) throw new ClusterError('not-found', 'no node has a data directory; start nodes with --data');
-  const majority = await findMissingMajority(work, conditions);
-  const missingData = majority === undefined ? listUnserved(conditions) : [majority];
+  const missingMajority = await findMissingMajority(work, conditions);
+  const missingData = missingMajority === undefined ? listUnserved(conditions) : [missingMajority];
   const metadata = { lacks: missingData, recordedMs: missingData.length > 0 ? undefined : findRecordedMs(conditions) };
   for (const [node, bytes] of await writeBackup(directory, { caller: guest, nodes, timeoutMs }, metadata)) {
     print({ node, bytes }, `copied ${node}: ${bytes} bytes`);
   }
   // The incomplete backup is not deleted, because a copy of what is left is most needed during an outage.
   if (missingData.length > 0) {
-    const todo =
-      majority === undefined
+    const advice =
+      missingMajority === undefined
         ? 'start these nodes, or declare them lost with scalebus lose'
         : 'it cannot be restored, so start them';
-    const text = `${directory} is written, but is missing ${listNames(missingData)}: ${todo}, and make another backup`;
+    const text = `${directory} is written, but is missing ${listNames(missingData)}: ${advice}, and make another backup`;
     throw new ClusterError('unavailable', text);
   }
 }
@@ -69,8 +69,8 @@ async function findMissingMajority(
   if (missing <= 0) return undefined;
   const voting = (await guest.members()).filter(({ name }) => conditions.get(name)?.voters?.join() === voters.join());
   // The list may contain host names, which cannot be matched with the addresses of the members.
-  const unseen = voters.filter((voter) => !voting.some(({ address }) => address === voter));
-  const description = `${missing} of ${voters.length} voters (${unseen.length > missing ? 'among ' : ''}${unseen.join(', ')})`;
+  const unmatched = voters.filter((voter) => !voting.some(({ address }) => address === voter));
+  const description = `${missing} of ${voters.length} voters (${unmatched.length > missing ? 'among ' : ''}${unmatched.join(', ')})`;
   if (2 * missing >= voters.length) return description;
   terminal.note(
     `the backup is missing ${description}; in a restore, a missing node starts with an empty data directory`,
@@ -132,13 +132,13 @@ async function fetchConditions(
   statuses: ReadonlyMap<string, string>,
   untilMs: number,
 ): Promise<Conditions | ClusterError> {
-  const able = new Set((await guest.instances(operationsContract.name)).map(({ node }) => node));
+  const capableNodes = new Set((await guest.instances(operationsContract.name)).map(({ node }) => node));
   for (const [node, status] of statuses) {
     if (status === 'gone') {
       return missingNodeError(node, 'it has left the cluster or failed; the next backup leaves it out');
     }
     if (status !== 'alive') return missingNodeError(node, `it is ${status}; see scalebus members`);
-    if (!able.has(node)) {
+    if (!capableNodes.has(node)) {
       return missingNodeError(node, 'it is still starting, has no link, or its release has no backup');
     }
   }

@@ -1,6 +1,6 @@
 import { ClusterError, errorText, readField } from '../../../base/errors.js';
 import { endsInTime, sleep } from '../../../base/time/waiting.js';
-import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { GuestNode, MemberView } from '../../../host/commands/guest-node.js';
 import { fetchCondition } from '../../../host/operations-service/legacy-condition.js';
 import { findDrainObstacles, obstaclesToText } from '../../../host/operations-service/drain-obstacles.js';
@@ -12,7 +12,7 @@ const stopMaxMs = 120_000;
 const explainIntervalMs = 3000;
 const pollIntervalMs = 100;
 const checkEveryMs = 500;
-const settleMs = 5000;
+const replicaWaitMs = 5000;
 
 /**
  * Implements `scalebus drain`, which moves the work of a node to the others and then stops it. The node itself waits
@@ -27,7 +27,7 @@ export async function drainNode(work: GuestCommandRuntime, name: string, waitMs:
   if (member === undefined) throw new ClusterError('not-found', `there is no node ${name}; see scalebus members`);
   await awaitService(work, name);
   await explainWait(work, name, requestDrain(work, name, waitMs));
-  const clock = holdProcess(new NodeClock());
+  const clock = withProcessKeptAlive(new NodeClock());
   const untilMs = clock.now() + stopMaxMs;
   while (await isMember(guest, member)) {
     if (clock.now() > untilMs) {
@@ -47,7 +47,7 @@ async function warnIfUnsettled({ guest, pause, terminal }: GuestCommandRuntime, 
   const advice = 'keep its data directory, and stop no other node until you have checked scalebus status';
   try {
     let unsettled = await findUnsettled(guest, name);
-    for (let waitedMs = 0; unsettled.length > 0 && waitedMs < settleMs; waitedMs += checkEveryMs) {
+    for (let waitedMs = 0; unsettled.length > 0 && waitedMs < replicaWaitMs; waitedMs += checkEveryMs) {
       await pause(checkEveryMs);
       unsettled = await findUnsettled(guest, name);
     }
@@ -92,12 +92,12 @@ async function awaitService({ guest, pause, timeoutMs }: GuestCommandRuntime, na
 async function requestDrain(work: GuestCommandRuntime, name: string, waitMs: number): Promise<void> {
   const clock = new NodeClock();
   const untilMs = clock.now() + waitMs;
-  const leftMs = (): number => untilMs - clock.now();
+  const remainingMs = (): number => untilMs - clock.now();
   // A node of release 0.2.0 misjudges partitioned streams, so this command does the waiting for it, and then skips the
   // node's own check.
-  const waitsHere = waitMs > 0 && (await misjudgesPartitions(work, name, leftMs));
-  if (waitsHere) await awaitSafeStop(work, name, leftMs, () => describeWait(work.guest, name));
-  const request = { waitMs: waitsHere ? 0 : waitMs };
+  const checksInCommand = waitMs > 0 && (await misjudgesPartitions(work, name, remainingMs));
+  if (checksInCommand) await awaitSafeStop(work, name, remainingMs, () => describeWait(work.guest, name));
+  const request = { waitMs: checksInCommand ? 0 : waitMs };
   await invokeOnNode(work.guest, { node: name, timeoutMs: request.waitMs + work.timeoutMs }, 'drain', request);
 }
 

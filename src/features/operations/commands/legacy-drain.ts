@@ -8,12 +8,12 @@ const checkEveryMs = 500;
 
 /**
  * Whether `scalebus drain` has to check on behalf of the node that it is safe to stop. A busy node is retried while
- * `leftMs`, the remaining wait, is positive. If the login may not list streams, the node runs its own checks.
+ * `remainingMs`, the remaining wait, is positive. If the login may not list streams, the node runs its own checks.
  */
 export async function misjudgesPartitions(
   { guest, pause }: GuestCommandRuntime,
   name: string,
-  leftMs: () => number,
+  remainingMs: () => number,
 ): Promise<boolean> {
   for (;;) {
     try {
@@ -21,7 +21,7 @@ export async function misjudgesPartitions(
       return (await fetchCondition(guest, name, singleAttempt)).isCorrected;
     } catch (error) {
       if (readField(error, 'code') === 'unauthorized') return false;
-      if (leftMs() <= 0) throw error;
+      if (remainingMs() <= 0) throw error;
     }
     await pause(checkEveryMs);
   }
@@ -31,13 +31,13 @@ export async function misjudgesPartitions(
 export async function awaitSafeStop(
   { pause, terminal }: GuestCommandRuntime,
   name: string,
-  leftMs: () => number,
+  remainingMs: () => number,
   describeWait: () => Promise<string>,
 ): Promise<void> {
   // Only a node can announce that it stops next, so two such commands could pass their checks at the same moment.
   terminal.note(`${name} runs 0.2.0, so this command checks the partitions for it: start no other drain meanwhile`);
   for (let reasons = await describeWait(); reasons !== ''; reasons = await describeWait()) {
-    if (leftMs() <= 0) throw new ClusterError('unavailable', `${name} keeps running, ${reasons}`);
+    if (remainingMs() <= 0) throw new ClusterError('unavailable', `${name} keeps running, ${reasons}`);
     await pause(checkEveryMs);
   }
 }

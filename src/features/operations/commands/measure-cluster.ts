@@ -14,20 +14,21 @@ import { readSecretPairs } from '../../../host/commands/read-pairs.js';
 export async function measureCluster(
   work: GuestCommandRuntime,
   targets: { readonly to?: string; readonly mqtt?: string },
-  given: Omit<LoadRequest, 'kind' | 'to'>,
+  options: Omit<LoadRequest, 'kind' | 'to'>,
 ): Promise<void> {
   const { guest, terminal } = work;
   const { name } = guest.host;
-  const other = targets.to ?? (await guest.instances(operationsContract.name)).find(({ node }) => node !== name)?.node;
-  if (other === undefined && targets.mqtt === undefined) {
+  const receiver =
+    targets.to ?? (await guest.instances(operationsContract.name)).find(({ node }) => node !== name)?.node;
+  if (receiver === undefined && targets.mqtt === undefined) {
     throw new ClusterError('not-found', 'there is nothing to measure: start a second node, or give --mqtt');
   }
-  const loads = Array.from(new Set([1, given.inFlight]), (inFlight) => ({ ...given, inFlight }));
-  const sender = { node: name, timeoutMs: 2 * given.durationMs + work.timeoutMs };
-  if (other !== undefined) {
+  const loads = Array.from(new Set([1, options.inFlight]), (inFlight) => ({ ...options, inFlight }));
+  const sender = { node: name, timeoutMs: 2 * options.durationMs + work.timeoutMs };
+  if (receiver !== undefined) {
     for (const kind of ['events', 'calls'] as const) {
       for (const load of loads) {
-        const request = { kind, from: name, to: other, ...load };
+        const request = { kind, from: name, to: receiver, ...load };
         show(work, { ...request, ...(await invokeOnNode(guest, sender, 'sendLoad', request)) });
       }
     }

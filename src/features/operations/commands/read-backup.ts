@@ -33,9 +33,9 @@ export async function readBackup(root: string, signal: AbortSignal): Promise<Bac
     if (sum !== sums.get(name)) throw corruptionError(`${name} has a wrong checksum`);
   };
   const files = [...sums.keys()].flatMap((name) => {
-    const [node = '', ...rest] = name.split('/');
+    const [node = '', ...pathSegments] = name.split('/');
     // Files at the top level, such as the metadata, belong to no node.
-    return rest.length === 0 ? [] : { name, node, path: rest.join('/') };
+    return pathSegments.length === 0 ? [] : { name, node, path: pathSegments.join('/') };
   });
   if (files.length === 0) throw corruptionError('it has no data directory');
   if (sums.has(metadataFile)) await check(metadataFile);

@@ -11,7 +11,7 @@ import { readPairs } from '../../../host/commands/read-pairs.js';
 import { listNames } from '../../../host/node-health.js';
 import { writeRestoreNote } from '../../../host/restore-note.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.js';
 import { openDataDirectoryAt } from '../../../io/nodejs/node-storage.js';
 import type { DataDirectory } from '../../../io/storage/data-directory.js';
 import { readStoredSlots } from '../../../state/placement/api/read-stored-slots.js';
@@ -28,7 +28,7 @@ export interface RestoreRequest {
 }
 
 /** What the config of the restored nodes needs to know about their data. */
-interface Prepared {
+interface RestoredCluster {
   readonly label: string;
   readonly voters: readonly NamedVoter[];
   /** True if the original cluster had the option `copies`, which the restored one then needs too. */
@@ -88,8 +88,8 @@ async function restoreCluster(
   newVoters: readonly NamedVoter[],
 ): Promise<void> {
   const { nodes } = backup;
-  const { label, voters } = await writeNewDirectory(directory, async (draft) => {
-    const prepared = await prepare(backup, (node) => join(draft, node), newVoters);
+  const { label, voters } = await writeNewDirectory(directory, async (tempDirectory) => {
+    const prepared = await restoreDirectories(backup, (node) => join(tempDirectory, node), newVoters);
     if (prepared.voters.length > 0 || newVoters.length === 0) return prepared;
     throw new ClusterError('invalid-options', '--voter: the backup has no embedded registry');
   });
@@ -108,9 +108,9 @@ async function restoreCluster(
  */
 async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup, directory: string): Promise<void> {
   const { nodes } = backup;
-  const label = await writeNewDirectory(directory, async (draft) => {
-    const pathOf = (node: string): string => join(draft, 'data', String(nodes.indexOf(node) + 1));
-    const prepared = await prepare(backup, pathOf, [{ node: nodes[0], address: singleAddress }]);
+  const label = await writeNewDirectory(directory, async (tempDirectory) => {
+    const pathOf = (node: string): string => join(tempDirectory, 'data', String(nodes.indexOf(node) + 1));
+    const prepared = await restoreDirectories(backup, pathOf, [{ node: nodes[0], address: singleAddress }]);
     if (prepared.voters.length === 0) {
       terminal.note(
         'the backup has no embedded registry, so the copy starts with an empty one: apply your files to it',
@@ -136,7 +136,7 @@ async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup
             `  slots: ${prepared.brokerSlots}`,
           ]),
     ];
-    await writeFile(join(draft, 'node.yaml'), `${lines.join('\n')}\n`, { flush: true });
+    await writeFile(join(tempDirectory, 'node.yaml'), `${lines.join('\n')}\n`, { flush: true });
     return prepared.label;
   });
   const config = join(directory, 'node.yaml');
@@ -151,11 +151,11 @@ async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup
  * Copies the data directories, and turns them into a separate cluster. If `newVoters` is empty, the voters keep their
  * addresses.
  */
-async function prepare(
+async function restoreDirectories(
   backup: Backup,
   pathOf: (node: string) => string,
   newVoters: readonly NamedVoter[],
-): Promise<Prepared> {
+): Promise<RestoredCluster> {
   await backup.copy(({ node, path }) => join(pathOf(node), path));
   const label = restoredLabelPrefix + createId();
   return withDirectories(backup.nodes, pathOf, async (directories) => {
@@ -167,9 +167,9 @@ async function prepare(
       await state.stored();
     }
     // Only the nodes of a cluster with the option `copies` have this table.
-    const hasSinks = [...directories.values()].some(({ state }) => state.table('takers').size > 0);
+    const hasReplication = [...directories.values()].some(({ state }) => state.table('takers').size > 0);
     const [brokerSlots] = [...directories.values()].flatMap(({ state }) => readStoredSlots(state, 'mqtt') ?? []);
-    return { label, voters: registry?.voters ?? [], hasSinks, brokerSlots };
+    return { label, voters: registry?.voters ?? [], hasSinks: hasReplication, brokerSlots };
   });
 }
 
@@ -178,7 +178,7 @@ async function withDirectories<Result>(
   pathOf: (node: string) => string,
   use: (directories: DataDirectories) => Promise<Result>,
 ): Promise<Result> {
-  const parts = { clock: holdProcess(new NodeClock()), logger: silentLogger, metrics: noMetrics };
+  const parts = { clock: withProcessKeptAlive(new NodeClock()), logger: silentLogger, metrics: noMetrics };
   const directories = new Map<string, DataDirectory>();
   try {
     for (const nodeName of nodes) {

@@ -130,7 +130,7 @@ export class DeviceRows {
   /** Number of checks in flight. */
   checksInFlight = 0;
   /** Number of checks in flight that may lead to an order. */
-  candidates = 0;
+  candidateChecks = 0;
   readonly #byName = new Map<string, DeviceRow>();
   readonly #rounds = new Map<number, { ordered: number; failed: number }>();
   readonly #changedPages = new Set<number>();
@@ -183,15 +183,15 @@ export class DeviceRows {
     };
     this.all.push(row);
     this.#byName.set(device, row);
-    this.#count(row, 1);
+    this.#updateCounts(row, 1);
     return row;
   }
 
   change(row: DeviceRow, changes: Partial<DeviceRow>): void {
     const { state, has } = row;
-    this.#count(row, -1);
+    this.#updateCounts(row, -1);
     Object.assign(row, changes);
-    this.#count(row, 1);
+    this.#updateCounts(row, 1);
     // Only these two changes cause a write to the registry.
     if (row.state !== state || (row.has === 'yes' && has !== 'yes')) this.#markChanged(row);
     setMembership(this.open, row, isOpen(row));
@@ -208,7 +208,7 @@ export class DeviceRows {
    * gap between stored pages.
    */
   takeChangedPages(): readonly number[] {
-    const pages = [...this.#changedPages].toSorted((bytesLeft, right) => bytesLeft - right);
+    const pages = [...this.#changedPages].toSorted((left, right) => left - right);
     this.#changedPages.clear();
     return pages;
   }
@@ -221,10 +221,10 @@ export class DeviceRows {
     this.#changedPages.add(Math.floor(index / rowsPerPage));
   }
 
-  #count(row: DeviceRow, by: 1 | -1): void {
+  #updateCounts(row: DeviceRow, by: 1 | -1): void {
     this.counts[shownStateOf(row)] += by;
     if (row.work === 'look') this.checksInFlight += by;
-    if (row.work === 'look' && row.state === 'waiting' && row.isOnline) this.candidates += by;
+    if (row.work === 'look' && row.state === 'waiting' && row.isOnline) this.candidateChecks += by;
     if (row.round === 0) return;
     const round = this.#rounds.get(row.round) ?? { ordered: 0, failed: 0 };
     this.#rounds.set(row.round, round);

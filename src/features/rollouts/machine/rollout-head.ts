@@ -84,8 +84,8 @@ export function isSameUpdate({ settings, sha256 }: RolloutHead, next: RolloutSet
 export function replaces(head: RolloutHead, other: RolloutHead): boolean {
   if (head.state === 'retired' || head.state === 'cancelled') return false;
   if (head.settings.property !== other.settings.property) return false;
-  const later = head.startRevision - other.startRevision;
-  return later === 0 ? head.settings.name > other.settings.name : later > 0;
+  const revisionDifference = head.startRevision - other.startRevision;
+  return revisionDifference === 0 ? head.settings.name > other.settings.name : revisionDifference > 0;
 }
 
 /**
@@ -106,12 +106,12 @@ export function countWaves(
   head: RolloutHead,
   { total, ordered, waiting }: { readonly total: number; readonly ordered: number; readonly waiting: number },
 ): readonly { readonly size: number; readonly ordered: number }[] {
-  let before = 0;
+  let cumulative = 0;
   return head.settings.waves.map((_size, wave) => {
-    const start = before;
+    const start = cumulative;
     // A wave given as a count can be larger than the percentage that follows it.
-    before = Math.max(start, Math.min(countWave({ ...head, wave }, total), ordered + waiting));
-    return { size: before - start, ordered: Math.max(0, Math.min(ordered, before) - start) };
+    cumulative = Math.max(start, Math.min(countWave({ ...head, wave }, total), ordered + waiting));
+    return { size: cumulative - start, ordered: Math.max(0, Math.min(ordered, cumulative) - start) };
   });
 }
 

@@ -27,11 +27,11 @@ export interface RolloutEnvironment extends DeviceQuirks {
 export const quietMs = 30_000;
 const sendsMax = 3;
 /** Time within which a device that retries by itself must report new progress. After that, its failure is final. */
-const ownRetryMs = 10_000;
+const deviceRetryMs = 10_000;
 const noReason = 'the device gave no reason';
 const concurrentChecksMax = 64;
 /** Maximum number of devices that become ready in one step. It bounds the work when a whole fleet connects together. */
-const wokenMax = 10_000;
+const readyPerStepMax = 10_000;
 const checkBackoff = { backoffMs: 2000, backoffMaxMs: quietMs };
 const attemptBackoff = { backoffMs: 1000, backoffMaxMs: 300_000 };
 /**
@@ -107,8 +107,9 @@ export class RolloutMachine {
     if (this.fileError !== undefined) return this.fileError;
     if (!this.#isListed) return 'it lists the devices';
     if (nowMs < waveStartMs) return 'it waits between two waves';
-    const isTime = settings.hours === undefined || isInHours(settings, nowMs + this.#environment.offsetMs(nowMs));
-    return isTime ? undefined : 'it waits for its hours';
+    const isWithinHours =
+      settings.hours === undefined || isInHours(settings, nowMs + this.#environment.offsetMs(nowMs));
+    return isWithinHours ? undefined : 'it waits for its hours';
   }
 
   orderIdOf({ attempt }: DeviceRow): string {
@@ -134,7 +135,7 @@ export class RolloutMachine {
     if (this.#head.state !== 'running' || Math.abs(durationMs) < leaderlessMaxMs) return;
     const minutes = Math.floor(Math.abs(durationMs) / 60_000);
     const haltReason = `no node has led it for ${minutes} minutes, so it may come from a backup: check that it is still wanted`;
-    this.#set({ state: 'halted', haltReason });
+    this.#updateHead({ state: 'halted', haltReason });
   }
 
   /**
@@ -156,7 +157,7 @@ export class RolloutMachine {
     for (const row of rows.open) if (this.#isDue(row, nowMs)) check(row);
     if (this.blockedReason === undefined) {
       // Checks in flight that may lead to an order already use capacity.
-      let capacity = this.#countCapacity() - rows.candidates;
+      let capacity = this.#countCapacity() - rows.candidateChecks;
       for (const row of rows.ready) {
         if ((capacity -= 1) < 0 || rows.checksInFlight >= concurrentChecksMax) break;
         check(row);
@@ -165,11 +166,11 @@ export class RolloutMachine {
     // There can be very many rows in `scheduled`, so scan them only once per second.
     if (Math.abs(nowMs - this.#lastScanMs) < 1000) return checks;
     this.#lastScanMs = nowMs;
-    let left = wokenMax;
+    let remaining = readyPerStepMax;
     for (const row of rows.scheduled) {
       if (row.state === 'waiting' && row.isOnline && row.dueMs <= nowMs) {
         rows.change(row, { dueMs: 0 });
-        if ((left -= 1) === 0) break;
+        if ((remaining -= 1) === 0) break;
       } else if (this.#isDue(row, nowMs)) check(row);
     }
     return checks;
@@ -190,17 +191,17 @@ export class RolloutMachine {
    */
   onListed(row: DeviceRow, listed: 'online' | 'absent' | 'missing', newer?: string): void {
     if (row.state === 'skipped' && listed !== 'missing') this.rows.change(row, { state: 'waiting', reason: undefined });
-    if (row.state !== 'waiting' || this.#yieldsToNewer(row, newer)) return;
+    if (row.state !== 'waiting' || this.#cedeToNewer(row, newer)) return;
     // The directory may only have lost the record when a node failed, so a check decides.
     if (listed === 'missing') this.rows.change(row, { isOnline: false, dueMs: this.#environment.nowMs() });
     else if (listed === 'online' && !row.isOnline) this.rows.change(row, { isOnline: true, dueMs: 0 });
   }
 
-  /** Called after a listing. `isWhole` is false if devices were omitted. */
-  onListEnd(isWhole: boolean): void {
+  /** Called after a listing. `isComplete` is false if devices were omitted. */
+  onListEnd(isComplete: boolean): void {
     this.#isListed = true;
     this.#evaluateWave();
-    if (isWhole && this.hasNoWorkLeft) this.#set({ state: 'done' });
+    if (isComplete && this.hasNoWorkLeft) this.#updateHead({ state: 'done' });
   }
 
   onPresence(row: DeviceRow, isOnline: boolean): void {
@@ -213,7 +214,7 @@ export class RolloutMachine {
 
   /** Called when the device has reported the target version. That also counts after its deadline. */
   onVersion(row: DeviceRow): void {
-    if (isUnfinished(row)) this.#end(row, 'done');
+    if (isUnfinished(row)) this.#finishRow(row, 'done');
   }
 
   /**
@@ -221,11 +222,13 @@ export class RolloutMachine {
    * `downloading`.
    */
   onProgress(row: DeviceRow, { state, percent, error, orderId, version }: Progress): void {
-    const isOurs = (orderId ?? this.orderIdOf(row)) === this.orderIdOf(row);
-    if (!isOpen(row) || !isOurs || (version ?? this.#head.settings.version) !== this.#head.settings.version) return;
+    const isCurrentOrder = (orderId ?? this.orderIdOf(row)) === this.orderIdOf(row);
+    if (!isOpen(row) || !isCurrentOrder || (version ?? this.#head.settings.version) !== this.#head.settings.version) {
+      return;
+    }
     if (state === 'failed' && error === undefined && this.#environment.retriesItself === true) {
-      this.rows.change(row, { state: 'downloading', has: 'yes', dueMs: this.#environment.nowMs() + ownRetryMs });
-    } else if (state === 'failed') this.#end(row, 'failed', error ?? noReason);
+      this.rows.change(row, { state: 'downloading', has: 'yes', dueMs: this.#environment.nowMs() + deviceRetryMs });
+    } else if (state === 'failed') this.#finishRow(row, 'failed', error ?? noReason);
     else if (state === 'installing' || row.state !== 'installing') {
       this.rows.change(row, { state, has: 'yes', percent });
     }
@@ -251,7 +254,7 @@ export class RolloutMachine {
     if (outcome.kind === 'taken') row.isInterrupted = false;
     if (row.state !== 'ordered' || row.has === 'yes') return;
     if (outcome.kind !== 'unsent') row.sends += 1;
-    if (row.has === 'no' && outcome.kind === 'refused') this.#end(row, 'failed', outcome.reason);
+    if (row.has === 'no' && outcome.kind === 'refused') this.#finishRow(row, 'failed', outcome.reason);
     else if (row.has === 'no' && outcome.kind === 'unsent') {
       this.rows.change(row, { state: 'waiting', round: 0, orderedMs: 0 });
       this.#backOff(row);
@@ -279,7 +282,7 @@ export class RolloutMachine {
     // While I/O is in flight, the device waits for the reply to its request, so it must not be sent a command as well.
     row.isAsking = row.work !== undefined;
     if (row.state !== 'waiting' || row.work !== undefined || this.blockedReason !== undefined) return false;
-    if (this.#countCapacity() <= this.rows.candidates) return false;
+    if (this.#countCapacity() <= this.rows.candidateChecks) return false;
     this.rows.change(row, { isOnline: true, isAsking: true });
     this.#beginCheck(row);
     return true;
@@ -304,7 +307,7 @@ export class RolloutMachine {
 
   /** Checks the hash of the firmware file. The first hash is pinned, and a different one blocks the rollout. */
   onFile(sha256: string): void {
-    if (this.#head.sha256 === undefined) this.#set({ sha256 });
+    if (this.#head.sha256 === undefined) this.#updateHead({ sha256 });
     this.fileError =
       sha256 === this.#head.sha256
         ? undefined
@@ -313,12 +316,12 @@ export class RolloutMachine {
 
   /** Applies a changed document that describes the same update. */
   configure(settings: RolloutSettings): void {
-    const { state, wave, settings: before } = this.#head;
+    const { state, wave, settings: previous } = this.#head;
     const isSameFilter =
-      JSON.stringify([before.labels, before.devices]) === JSON.stringify([settings.labels, settings.devices]);
+      JSON.stringify([previous.labels, previous.devices]) === JSON.stringify([settings.labels, settings.devices]);
     this.#isListed &&= isSameFilter;
     const next = state === 'done' && !isSameFilter ? 'running' : state;
-    this.#set({ settings, state: next, wave: Math.min(wave, settings.waves.length - 1) });
+    this.#updateHead({ settings, state: next, wave: Math.min(wave, settings.waves.length - 1) });
   }
 
   /**
@@ -328,35 +331,35 @@ export class RolloutMachine {
   control(action: 'pause' | 'resume' | 'cancel'): void {
     const { state, round } = this.#head;
     // A cancelled rollout allows only `cancel`, and one that is done only `resume`.
-    if (state === 'cancelled' ? action !== 'cancel' : state === 'done' && action !== 'resume') this.#refuse();
-    if (action === 'cancel') this.#set({ state: 'cancelled', haltReason: undefined });
-    else if (action === 'pause') this.#set({ state: state === 'halted' ? state : 'paused' });
-    else this.#set({ state: 'running', haltReason: undefined, round: state === 'halted' ? round + 1 : round });
+    if (state === 'cancelled' ? action !== 'cancel' : state === 'done' && action !== 'resume') this.#throwConflict();
+    if (action === 'cancel') this.#updateHead({ state: 'cancelled', haltReason: undefined });
+    else if (action === 'pause') this.#updateHead({ state: state === 'halted' ? state : 'paused' });
+    else this.#updateHead({ state: 'running', haltReason: undefined, round: state === 'halted' ? round + 1 : round });
   }
 
   /**
    * Returns a failed device to `waiting`, so that it gets a new order. Throws `conflict` if the rollout is cancelled.
    */
   retry(row: DeviceRow): void {
-    if (this.#head.state === 'cancelled') this.#refuse();
+    if (this.#head.state === 'cancelled') this.#throwConflict();
     if (row.state !== 'failed') return;
     const attempt = row.attempt + 1;
     // Assume that the device is online. The check before the order verifies that.
     this.rows.change(row, { state: 'waiting', attempt, round: 0, orderedMs: 0, reason: undefined, isOnline: true });
     this.rows.change(row, { pauses: 0, dueMs: 0 });
-    if (this.#head.state === 'done') this.#set({ state: 'running' });
+    if (this.#head.state === 'done') this.#updateHead({ state: 'running' });
   }
 
   retire(): void {
-    this.#set({ state: 'retired', haltReason: undefined });
+    this.#updateHead({ state: 'retired', haltReason: undefined });
   }
 
-  #refuse(): never {
+  #throwConflict(): never {
     const message = `the rollout is ${this.#head.state}; another version in its document starts it again`;
     throw new ClusterError('conflict', message, { ran: false });
   }
 
-  #set(changes: Partial<RolloutHead>): void {
+  #updateHead(changes: Partial<RolloutHead>): void {
     this.#head = { ...this.#head, ...changes };
   }
 
@@ -391,10 +394,13 @@ export class RolloutMachine {
     const { state, settings, wave, round } = this.#head;
     if (state !== 'running') return;
     const { ordered, failed } = this.rows.countRound(round);
-    const rest = Math.min(this.#countWaveRemainder(), this.rows.waiting);
-    if (failed * 100 > settings.failedPercentMax * Math.max(ordered, Math.min(ordered + rest, failureSampleMin))) {
+    const remainingOrders = Math.min(this.#countWaveRemainder(), this.rows.waiting);
+    if (
+      failed * 100 >
+      settings.failedPercentMax * Math.max(ordered, Math.min(ordered + remainingOrders, failureSampleMin))
+    ) {
       const haltReason = `${failed} of ${ordered} devices have failed in wave ${wave + 1}, which is more than ${settings.failedPercentMax}%`;
-      this.#set({ state: 'halted', haltReason });
+      this.#updateHead({ state: 'halted', haltReason });
     } else if (
       this.#isListed &&
       this.rows.open.size === 0 &&
@@ -402,14 +408,14 @@ export class RolloutMachine {
       this.#countWaveRemainder() === 0
     ) {
       const waveStartMs = this.#environment.nowMs() + settings.wavePauseMs;
-      this.#set({ wave: wave + 1, round: round + 1, waveStartMs });
+      this.#updateHead({ wave: wave + 1, round: round + 1, waveStartMs });
     }
   }
 
   #onWaitingChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
     if (snapshot === undefined) return this.#backOff(row);
-    if (snapshot.leftBecause !== undefined) return this.#end(row, 'skipped', snapshot.leftBecause);
-    if (this.#yieldsToNewer(row, snapshot.newer)) return;
+    if (snapshot.leftBecause !== undefined) return this.#finishRow(row, 'skipped', snapshot.leftBecause);
+    if (this.#cedeToNewer(row, snapshot.newer)) return;
     // If the device connected during the check, it stays online and is checked again soon.
     if (!snapshot.isOnline) return this.rows.change(row, { isOnline: row.hasReturned });
     this.rows.change(row, { isOnline: true });
@@ -421,7 +427,7 @@ export class RolloutMachine {
     const orderedMs = Math.floor(Math.max(nowMs, ...snapshot.progress.map(({ atMs }) => atMs + 1)));
     const has = row.isAsking ? 'maybe' : 'no';
     this.rows.change(row, { state: 'ordered', round: this.#head.round, orderedMs, has, sends: 0 });
-    this.#order(row, nowMs);
+    this.#issueOrder(row, nowMs);
   }
 
   #onOpenChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
@@ -431,19 +437,19 @@ export class RolloutMachine {
       if (progress.orderId !== undefined || progress.atMs >= row.orderedMs) this.onProgress(row, progress);
     }
     if (!isOpen(row)) return;
-    if (this.#hasGivenUp(row, snapshot, nowMs)) return this.#end(row, 'failed', noReason);
+    if (this.#hasStoppedRetrying(row, snapshot, nowMs)) return this.#finishRow(row, 'failed', noReason);
     // A device that has reconnected during the check gets another one first, because it may report the new version.
     if (nowMs >= row.deadlineMs && !row.hasReturned) {
       const reason = row.has === 'yes' ? `it was still ${row.state} at its deadline` : 'it has not answered its order';
-      return this.#end(row, 'failed', reason);
+      return this.#finishRow(row, 'failed', reason);
     }
     this.#resendOrWait(row, snapshot, nowMs);
   }
 
-  #hasGivenUp({ orderedMs }: DeviceRow, { progress }: DeviceSnapshot, nowMs: number): boolean {
+  #hasStoppedRetrying({ orderedMs }: DeviceRow, { progress }: DeviceSnapshot, nowMs: number): boolean {
     const last = progress.at(-1);
     if (this.#environment.retriesItself !== true || last?.state !== 'failed') return false;
-    return last.atMs >= orderedMs && nowMs >= last.atMs + ownRetryMs;
+    return last.atMs >= orderedMs && nowMs >= last.atMs + deviceRetryMs;
   }
 
   /**
@@ -455,7 +461,7 @@ export class RolloutMachine {
     const isQuiet = snapshot.isPartial !== true && nowMs >= row.quietSinceMs + quietMs;
     const mayRepeat = isQuiet && row.sends < sendsMax;
     if (mayRepeat && this.#mayHaveDropped(row)) this.rows.change(row, { state: 'ordered', has: 'maybe' });
-    if (mayRepeat && this.maySend(row)) this.#order(row, nowMs);
+    if (mayRepeat && this.maySend(row)) this.#issueOrder(row, nowMs);
     else this.#scheduleCheck(row, nowMs);
   }
 
@@ -476,9 +482,9 @@ export class RolloutMachine {
     // The reconnect has already scheduled a check.
     if (row.hasReturned) return;
     const pauseMs = retryDelayMs(checkBackoff, row.pauses);
-    const isSure = row.has === 'yes' && !this.#mayHaveDropped(row);
+    const isDeliveryCertain = row.has === 'yes' && !this.#mayHaveDropped(row);
     // The next check is at the earliest future time of these: the backoff, the deadline, and the time for a resend.
-    const timesMs = [nowMs + pauseMs, row.deadlineMs, isSure ? 0 : row.quietSinceMs + quietMs];
+    const timesMs = [nowMs + pauseMs, row.deadlineMs, isDeliveryCertain ? 0 : row.quietSinceMs + quietMs];
     this.rows.change(row, { pauses: row.pauses + 1, dueMs: Math.min(...timesMs.filter((atMs) => atMs > nowMs)) });
   }
 
@@ -488,7 +494,7 @@ export class RolloutMachine {
     this.rows.change(row, { delayMs, deadlineMs: nowMs + this.#head.settings.timeoutMs });
   }
 
-  #order(row: DeviceRow, nowMs: number): void {
+  #issueOrder(row: DeviceRow, nowMs: number): void {
     this.#restartTimeout(row, nowMs);
     const dueMs = Math.min(row.deadlineMs, nowMs + checkBackoff.backoffMs);
     this.rows.change(row, { dueMs, quietSinceMs: nowMs, work: row.isAsking ? undefined : 'send' });
@@ -499,9 +505,9 @@ export class RolloutMachine {
    * Ends the row as `replaced`, and returns true, if a newer rollout has the device. `selecting` is the name of a newer
    * rollout whose filter selects it.
    */
-  #yieldsToNewer(row: DeviceRow, selecting?: string): boolean {
+  #cedeToNewer(row: DeviceRow, selecting?: string): boolean {
     const newer = this.#environment.findNewer(row.device) ?? selecting;
-    if (newer !== undefined) this.#end(row, 'replaced', `the newer rollout ${newer} has it`);
+    if (newer !== undefined) this.#finishRow(row, 'replaced', `the newer rollout ${newer} has it`);
     return newer !== undefined;
   }
 
@@ -510,7 +516,7 @@ export class RolloutMachine {
     this.rows.change(row, { dueMs, pauses: row.pauses + 1 });
   }
 
-  #end(row: DeviceRow, state: 'done' | 'failed' | 'skipped' | 'replaced', reason?: string): void {
+  #finishRow(row: DeviceRow, state: 'done' | 'failed' | 'skipped' | 'replaced', reason?: string): void {
     this.rows.change(row, { state, reason: reason && toReason(reason), percent: undefined, dueMs: 0 });
   }
 }

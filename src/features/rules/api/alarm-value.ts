@@ -20,23 +20,23 @@ export type AlarmCause = Pick<Alarm, 'reason' | 'readings' | 'value'> & Partial<
 export function findReasonText(alarm: AlarmCause): string | undefined {
   const { reason, active = true } = alarm;
   if (reason === undefined) return undefined;
-  const now = findNewerText(alarm, reason);
-  if (active && now === undefined) return reason;
+  const newerText = findNewerText(alarm, reason);
+  if (active && newerText === undefined) return reason;
   // The first alternative skips quoted strings, so that only the sentence's own "is" changes.
   const past = reason.replaceAll(/("(?:\\.|[^"\\])*")| is /g, (_all, quoted?: string) => quoted ?? ' was ');
-  return now === undefined ? past : `${past}, now ${now}`;
+  return newerText === undefined ? past : `${past}, now ${newerText}`;
 }
 
 /** Describes how the current value differs from what the reason says, or returns `undefined` if it does not. */
 function findNewerText({ value, readings = [] }: AlarmCause, reason: string): string | undefined {
   const state = findStateText(value);
-  const namesState = readings[0] === undefined || !reason.startsWith(`${readings[0].name} is `);
-  if (state !== undefined && namesState) return reason.startsWith(state) ? undefined : state;
+  const reasonIsAboutState = readings[0] === undefined || !reason.startsWith(`${readings[0].name} is `);
+  if (state !== undefined && reasonIsAboutState) return reason.startsWith(state) ? undefined : state;
   const changed = readings.flatMap(({ name, property, unit, value: before }) => {
     // A stored path escapes special characters with a backslash.
-    const now = property && valueAt(readField(value, 'properties'), property.replaceAll(/\\(.)/g, '$1'));
-    if (now === before || (typeof now !== 'number' && typeof now !== 'boolean')) return [];
-    return (readings.length > 1 ? `${name} ` : '') + readingToText(now, unit);
+    const currentValue = property && valueAt(readField(value, 'properties'), property.replaceAll(/\\(.)/g, '$1'));
+    if (currentValue === before || (typeof currentValue !== 'number' && typeof currentValue !== 'boolean')) return [];
+    return (readings.length > 1 ? `${name} ` : '') + readingToText(currentValue, unit);
   });
   return changed.length === 0 ? undefined : changed.join(', ');
 }

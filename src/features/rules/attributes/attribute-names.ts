@@ -40,20 +40,22 @@ export function findTopicDevice(rule: string, topic: string): string | undefined
     const product = toClusterName(findTenant(rule), segmentToText(stateProduct));
     return findName({ product, id: segmentToText(stateId) });
   }
-  const [, named, prefix = '', product, id] = deviceStart.exec(topic) ?? [];
-  const own = findTenant(rule);
-  if (product === undefined || id === undefined || (own !== undefined && named !== undefined)) return undefined;
+  const [, topicTenant, prefix = '', product, id] = deviceStart.exec(topic) ?? [];
+  const ruleTenant = findTenant(rule);
+  if (product === undefined || id === undefined || (ruleTenant !== undefined && topicTenant !== undefined)) {
+    return undefined;
+  }
   // The device `boiler/b1` of the edge with the prefix `/hall1` is `boiler/hall1/b1` at the hub.
   const device = prefix === '' ? id : `${prefix.slice(1)}/${id}`;
-  return findCapturedName({ tenant: own ?? named, product, device });
+  return findCapturedName({ tenant: ruleTenant ?? topicTenant, product, device });
 }
 
 /**
  * Returns the pattern for the reports of all devices that a pattern selects, or `undefined` if it does not select
  * devices.
  */
-export function findReportPattern({ segments: given }: TopicPattern): string | undefined {
-  const segments = given[0] === 'device-state' ? given.with(0, 'device') : given;
+export function findReportPattern({ segments: patternSegments }: TopicPattern): string | undefined {
+  const segments = patternSegments[0] === 'device-state' ? patternSegments.with(0, 'device') : patternSegments;
   const at = segments.indexOf('device');
   if (at < 0 || segments.slice(0, at).includes('**')) return undefined;
   const [product, id] = segments.slice(at + 1);

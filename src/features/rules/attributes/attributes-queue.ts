@@ -31,7 +31,7 @@ export interface QueueItem {
   /** The attributes of its device: from the cache when the item was queued, or else from the next completed read. */
   known: KnownDevice | undefined;
   /** Processes the item. It throws or rejects only if `isAwaited` is set. */
-  run(known: KnownDevice): void | Promise<void>;
+  run(attributes: KnownDevice): void | Promise<void>;
 }
 
 interface QueuedItem {
@@ -49,7 +49,7 @@ interface DeviceQueue {
 /** Maximum wait of an awaited item. A device resends its report after this time, so a longer wait is useless. */
 const awaitedMsMax = 20_000;
 /** Maximum wait of an event for which no sender waits. It is longer, because such an event is never resent. */
-const plainMsMax = 600_000;
+const unawaitedMsMax = 600_000;
 const loadBackoff: Backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 /**
  * Maximum number of items per event loop turn. The node's budget of evaluation steps does not limit them, because small
@@ -107,24 +107,28 @@ export class AttributesQueue {
    */
   add(device: string, item: QueueItem): Promise<void> | undefined {
     const { clock, monitor } = this.#deps;
-    const end = item.isAwaited ? new Pending() : undefined;
-    const waiting = { item, end, untilMs: after(clock.now(), item.isAwaited ? awaitedMsMax : plainMsMax) };
-    const refusal = this.#findRefusal(item);
-    this.#count(item.bytes);
+    const completion = item.isAwaited ? new Pending() : undefined;
+    const queued = {
+      item,
+      end: completion,
+      untilMs: after(clock.now(), item.isAwaited ? awaitedMsMax : unawaitedMsMax),
+    };
+    const refusal = this.#findCapacityError(item);
+    this.#addBytes(item.bytes);
     if (refusal !== undefined) {
       monitor.report(refusal);
-      this.#dropItem(waiting, refusal);
-      return end?.promise;
+      this.#dropItem(queued, refusal);
+      return completion?.promise;
     }
-    const known = this.#queues.get(device);
+    const existingQueue = this.#queues.get(device);
     // The limit on bytes bounds the queue, so its own limit is never reached.
-    const queue = known ?? { device, items: new BoundedQueue<QueuedItem>(2 ** 30) };
-    queue.items.push(waiting);
-    if (known !== undefined) return end?.promise;
+    const queue = existingQueue ?? { device, items: new BoundedQueue<QueuedItem>(2 ** 30) };
+    queue.items.push(queued);
+    if (existingQueue !== undefined) return completion?.promise;
     this.#queues.set(device, queue);
-    this.#count(deviceBytes);
+    this.#addBytes(deviceBytes);
     this.#advance(queue);
-    return end?.promise;
+    return completion?.promise;
   }
 
   /** Drops all items. */
@@ -133,7 +137,7 @@ export class AttributesQueue {
     const error = new ClusterError('stopped', 'the rule has stopped or changed before it took the event');
     for (const { items } of this.#queues.values()) {
       for (let next = items.shift(); next !== undefined; next = items.shift()) this.#dropItem(next, error);
-      this.#count(-deviceBytes);
+      this.#addBytes(-deviceBytes);
     }
     this.#queues.clear();
     this.#ready.clear();
@@ -143,7 +147,7 @@ export class AttributesQueue {
    * Returns an error if there is no capacity for the item. An awaited event needs only one free byte, because one that
    * is larger than the whole capacity could otherwise never pass.
    */
-  #findRefusal({ bytes, isAwaited }: QueueItem): ClusterError | undefined {
+  #findCapacityError({ bytes, isAwaited }: QueueItem): ClusterError | undefined {
     const { account } = this.#deps;
     if (account !== undefined) return account.hasCapacity(isAwaited ? 1 : bytes) ? undefined : account.refuse();
     if (this.#turn.waitingBytes <= shareOfHeap('ruleEvents', readHeapLimit())) return undefined;
@@ -156,7 +160,7 @@ export class AttributesQueue {
     const first = queue.items.peek();
     if (first === undefined) {
       this.#queues.delete(queue.device);
-      this.#count(-deviceBytes);
+      this.#addBytes(-deviceBytes);
     } else if (first.item.known === undefined) void this.#load(queue, failures);
     else {
       this.#ready.add(queue);
@@ -167,8 +171,8 @@ export class AttributesQueue {
   async #load(queue: DeviceQueue, failures: number): Promise<void> {
     const { clock, monitor } = this.#deps;
     try {
-      const known = await this.#deps.load(queue.device);
-      for (const waiting of queue.items.toArray()) if (waiting !== undefined) waiting.item.known ??= known;
+      const attributes = await this.#deps.load(queue.device);
+      for (const waiting of queue.items.toArray()) if (waiting !== undefined) waiting.item.known ??= attributes;
     } catch (cause) {
       if (queue.items.size === 0) return;
       const why = `events wait, because their device cannot be read: ${withoutCode(errorText(cause))}`;
@@ -182,7 +186,7 @@ export class AttributesQueue {
 
   #expire({ items }: DeviceQueue, error: ClusterError): void {
     const nowMs = this.#deps.clock.now();
-    for (let left = items.size; left > 0; left -= 1) {
+    for (let remaining = items.size; remaining > 0; remaining -= 1) {
       const waiting = items.shift();
       if (waiting === undefined) return;
       if (waiting.untilMs > nowMs) items.push(waiting);
@@ -192,7 +196,7 @@ export class AttributesQueue {
 
   #schedule(): void {
     if (this.#ready.size === 0 || this.#isRetryScheduled) return;
-    if (!this.#deps.isFull()) return this.#turn.plan(this.#runSome);
+    if (!this.#deps.isFull()) return this.#turn.scheduleQueue(this.#runSome);
     const { clock } = this.#deps;
     this.#isRetryScheduled = true;
     return void clock.setTimer(after(clock.now(), fullRetryMs), () => {
@@ -203,32 +207,32 @@ export class AttributesQueue {
 
   /** Runs ready items. A queue with more items is added to the end of the set again, so this loop revisits it. */
   readonly #runSome = (): void => {
-    let left = turnItemsMax;
+    let remaining = turnItemsMax;
     for (const queue of this.#ready) {
       if (this.#deps.isFull()) break;
       this.#ready.delete(queue);
       const waiting = queue.items.shift();
       if (waiting?.item.known !== undefined) this.#run(waiting, waiting.item.known);
       this.#advance(queue);
-      left -= 1;
-      if (left === 0 || this.#turn.stepsLeft === 0) break;
+      remaining -= 1;
+      if (remaining === 0 || this.#turn.stepsLeft === 0) break;
     }
     this.#schedule();
   };
 
-  #run({ item, end }: QueuedItem, known: KnownDevice): void {
-    this.#count(-item.bytes);
-    const run = async (): Promise<void> => item.run(known);
+  #run({ item, end }: QueuedItem, attributes: KnownDevice): void {
+    this.#addBytes(-item.bytes);
+    const run = async (): Promise<void> => item.run(attributes);
     run().then(end?.resolve, end?.reject ?? ((error: unknown) => this.#deps.monitor.report(error)));
   }
 
   #dropItem({ item, end }: QueuedItem, error: ClusterError): void {
-    this.#count(-item.bytes);
+    this.#addBytes(-item.bytes);
     if (end === undefined) this.#deps.monitor.lost(1, withoutCode(error.message));
     else end.reject(error);
   }
 
-  #count(bytes: number): void {
+  #addBytes(bytes: number): void {
     const { account } = this.#deps;
     if (account === undefined) this.#turn.waitingBytes += bytes;
     else account.bytes += bytes;

@@ -162,9 +162,9 @@ export class DeviceCache {
    */
   async load(name: string, needsValues: boolean, ready?: Promise<unknown>): Promise<KnownDevice> {
     for (;;) {
-      const read = (own: string, reading: PendingRead): Promise<KnownDevice> =>
-        Promise.resolve(ready).then(() => this.#readUnlessFailing(own, reading, needsValues));
-      const known = await (this.#pendingReads.get(name)?.end ?? this.#begin(name, read)).catch((error: unknown) => {
+      const read = (ownedName: string, pendingRead: PendingRead): Promise<KnownDevice> =>
+        Promise.resolve(ready).then(() => this.#readUnlessFailing(ownedName, pendingRead, needsValues));
+      const known = await (this.#pendingReads.get(name)?.end ?? this.#startRead(name, read)).catch((error: unknown) => {
         const entry = this.#findUsable(name, needsValues);
         if (entry === undefined) throw error;
         return entry.known;
@@ -177,9 +177,11 @@ export class DeviceCache {
   /** Starts a background read, unless one is in flight or many others are queued. */
   prefetch(name: string, needsValues: boolean): void {
     if (this.#pendingReads.has(name) || this.#slotWaiters.size > 4 * concurrentReadsMax) return;
-    this.#begin(name, (own, reading) => this.#read(own, reading, needsValues)).catch((error: unknown) => {
-      this.#deps.logger.debug('a device was not read for the rules; its next event retries', { error });
-    });
+    this.#startRead(name, (ownedName, pendingRead) => this.#read(ownedName, pendingRead, needsValues)).catch(
+      (error: unknown) => {
+        this.#deps.logger.debug('a device was not read for the rules; its next event retries', { error });
+      },
+    );
   }
 
   /**
@@ -193,24 +195,24 @@ export class DeviceCache {
   }
 
   #applyState(name: string, event: unknown): void {
-    const reading = this.#pendingReads.get(name);
-    if (reading !== undefined) reading.changeCount += 1;
+    const pendingRead = this.#pendingReads.get(name);
+    if (pendingRead !== undefined) pendingRead.changeCount += 1;
     const entry = this.#entries.get(name);
     if (entry === undefined) return;
-    const [place, version] = [toConnectionKey(event), Number(readField(event, 'version'))];
+    const [connectionKey, version] = [toConnectionKey(event), Number(readField(event, 'version'))];
     // A known device that is now `unknown` may have been removed, together with its values.
-    if (readField(event, 'state') === 'unknown' && place !== entry.place) return this.#delete(name);
+    if (readField(event, 'state') === 'unknown' && connectionKey !== entry.place) return this.#delete(name);
     const hasDesiredChanged = readField(readField(event, 'wanted'), 'version') !== entry.wantedVersion;
     // A version that does not increase means that events arrived out of order, so the entry is not trusted either.
-    entry.isOutdated ||= place === entry.place || hasDesiredChanged || !(version > entry.version);
-    [entry.place, entry.version] = [place, version];
+    entry.isOutdated ||= connectionKey === entry.place || hasDesiredChanged || !(version > entry.version);
+    [entry.place, entry.version] = [connectionKey, version];
   }
 
   /** Merges a report into the latest values. A second call with the same report has no effect. */
   onReport(name: string, report: unknown, order?: ReportOrder): void {
-    const [entry, reading] = [this.#entries.get(name), this.#pendingReads.get(name)];
+    const [entry, pendingRead] = [this.#entries.get(name), this.#pendingReads.get(name)];
     // Nothing needs the report unless the device's values are cached or being read.
-    if ((entry?.known.values ?? reading) === undefined) return;
+    if ((entry?.known.values ?? pendingRead) === undefined) return;
     const timeMs = findReportMs(report, this.#deps.clock.wallMs());
     if (!hasFields(report) || this.#appliedReports.get(report) === `${timeMs} ${name}`) return;
     // Replace the weak map regularly, because a large one causes long garbage collection pauses.
@@ -218,14 +220,14 @@ export class DeviceCache {
     if (this.#appliedCount % appliedReportsMax === 0) this.#appliedReports = new WeakMap();
     this.#appliedReports.set(report, `${timeMs} ${name}`);
     const values = reportToValues(report, timeMs, order);
-    if (reading !== undefined) reading.values = mergeValues(reading.values, values);
+    if (pendingRead !== undefined) pendingRead.values = mergeValues(pendingRead.values, values);
     if (entry?.known.values === undefined) return;
-    this.#change(name, entry, { ...entry.known, values: mergeValues(entry.known.values, values) });
+    this.#updateEntry(name, entry, { ...entry.known, values: mergeValues(entry.known.values, values) });
   }
 
   /** Marks all entries as stale, because changes may have been missed. */
   markStale(): void {
-    this.#endGrace();
+    this.#expireGracePeriod();
     this.#staleGeneration += 1;
     this.#graceStartedAt = Math.min(this.#graceStartedAt, this.#deps.clock.now());
   }
@@ -251,11 +253,11 @@ export class DeviceCache {
   }
 
   #isOverdue({ doubtCount, readAt }: Entry): boolean {
-    this.#endGrace();
+    this.#expireGracePeriod();
     return doubtCount < this.#overdueGeneration || this.#deps.clock.now() - readAt > staleAfterMs + graceMs;
   }
 
-  #endGrace(): void {
+  #expireGracePeriod(): void {
     if (this.#deps.clock.now() - this.#graceStartedAt < graceMs) return;
     [this.#overdueGeneration, this.#graceStartedAt] = [this.#staleGeneration, Infinity];
   }
@@ -283,12 +285,15 @@ export class DeviceCache {
     return doubtCount !== this.#staleGeneration || this.#deps.clock.now() - readAt > staleAfterMs;
   }
 
-  #begin(given: string, read: (name: string, reading: PendingRead) => Promise<KnownDevice>): Promise<KnownDevice> {
+  #startRead(
+    deviceName: string,
+    read: (name: string, reading: PendingRead) => Promise<KnownDevice>,
+  ): Promise<KnownDevice> {
     // Copy the name, because in V8 a substring retains the whole topic.
-    const name = copyText(given);
-    const reading: PendingRead = { changeCount: 0, values: [] };
-    const end = this.#withSlot(() => read(name, reading)).finally(() => this.#pendingReads.delete(name));
-    this.#pendingReads.set(name, Object.assign(reading, { end }));
+    const name = copyText(deviceName);
+    const pendingRead: PendingRead = { changeCount: 0, values: [] };
+    const end = this.#withSlot(() => read(name, pendingRead)).finally(() => this.#pendingReads.delete(name));
+    this.#pendingReads.set(name, Object.assign(pendingRead, { end }));
     return end;
   }
 
@@ -313,30 +318,31 @@ export class DeviceCache {
    * Reads a device, but returns a stale entry while the directory is failing. Events would otherwise wait for one
    * timeout after another during an outage.
    */
-  async #readUnlessFailing(name: string, reading: PendingRead, needsValues: boolean): Promise<KnownDevice> {
+  async #readUnlessFailing(name: string, pendingRead: PendingRead, needsValues: boolean): Promise<KnownDevice> {
     if (this.#isFailing) await nextTurn(this.#deps.clock);
     const entry = this.#isFailing ? this.#findUsable(name, needsValues) : undefined;
     // An entry whose desired values are still unknown is always read again.
-    if (entry?.known.wanted === undefined || !this.#isStale(entry)) return this.#read(name, reading, needsValues);
+    if (entry?.known.wanted === undefined || !this.#isStale(entry)) return this.#read(name, pendingRead, needsValues);
     return entry.known;
   }
 
-  async #read(name: string, reading: PendingRead, needsValues: boolean): Promise<KnownDevice> {
+  async #read(name: string, pendingRead: PendingRead, needsValues: boolean): Promise<KnownDevice> {
     const deps = this.#deps;
     const begin = { readAt: deps.clock.now(), doubtCount: this.#staleGeneration, awaitsRepair: false };
-    const [before, valuesCount] = [this.#entries.get(name), this.#valuesGeneration];
-    const followed = before?.known.values;
+    const [cachedEntry, valuesGeneration] = [this.#entries.get(name), this.#valuesGeneration];
+    const cachedValues = cachedEntry?.known.values;
     // Reports keep cached values current, so they are read again only if the entry is stale.
-    const mustRead = before === undefined || followed === undefined ? needsValues : this.#isStale(before);
-    const stored = mustRead ? await deps.readValues(name) : undefined;
+    const mustReadValues =
+      cachedEntry === undefined || cachedValues === undefined ? needsValues : this.#isStale(cachedEntry);
+    const stored = mustReadValues ? await deps.readValues(name) : undefined;
     for (let reads = 1; ; reads += 1) {
-      const { changeCount } = reading;
+      const { changeCount } = pendingRead;
       const device = await deps.readDevice(name);
-      const isOutdated = reading.changeCount !== changeCount;
+      const isOutdated = pendingRead.changeCount !== changeCount;
       if (isOutdated && reads < readAttemptsMax) continue;
-      const base = stored === undefined ? followed : mergeValues(followed ?? [], stored);
-      const known = toKnown(device, base && mergeValues(base, reading.values));
-      if (this.#isClosed || valuesCount !== this.#valuesGeneration) return known;
+      const base = stored === undefined ? cachedValues : mergeValues(cachedValues ?? [], stored);
+      const known = toKnown(device, base && mergeValues(base, pendingRead.values));
+      if (this.#isClosed || valuesGeneration !== this.#valuesGeneration) return known;
       const desiredVersion = device.wanted?.version;
       const entry = {
         ...begin,
@@ -349,14 +355,14 @@ export class DeviceCache {
       };
       this.#delete(name);
       this.#entries.set(name, entry);
-      this.#change(name, entry, known);
+      this.#updateEntry(name, entry, known);
       return known;
     }
   }
 
-  #change(name: string, entry: Entry, known: KnownDevice): void {
+  #updateEntry(name: string, entry: Entry, known: KnownDevice): void {
     const bytes = entryBytes + 2 * name.length + weighKnown(known);
-    this.#count(bytes - entry.bytes);
+    this.#addBytes(bytes - entry.bytes);
     [entry.known, entry.bytes] = [known, bytes];
     const bytesMax = this.#deps.findBytesMax();
     if (this.#bytes <= bytesMax) return;
@@ -368,16 +374,16 @@ export class DeviceCache {
   }
 
   #delete(name: string): void {
-    this.#count(-(this.#entries.get(name)?.bytes ?? 0));
+    this.#addBytes(-(this.#entries.get(name)?.bytes ?? 0));
     this.#entries.delete(name);
   }
 
   #clear(): void {
-    this.#count(-this.#bytes);
+    this.#addBytes(-this.#bytes);
     this.#entries.clear();
   }
 
-  #count(bytes: number): void {
+  #addBytes(bytes: number): void {
     this.#bytes += bytes;
     if (this.#deps.account !== undefined) this.#deps.account.bytes += bytes;
   }

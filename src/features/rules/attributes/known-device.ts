@@ -70,18 +70,18 @@ export function weighKnown(known: KnownDevice): number {
  * values.
  */
 export function findReportMs(report: unknown, nowMs: number): number {
-  const givenMs = readField(report, 'timeMs');
-  return typeof givenMs === 'number' && givenMs < nowMs ? givenMs : nowMs;
+  const reportedMs = readField(report, 'timeMs');
+  return typeof reportedMs === 'number' && reportedMs < nowMs ? reportedMs : nowMs;
 }
 
 /** Returns the values of a report that become latest values, all with this time. */
 export function reportToValues(report: unknown, timeMs: number, order?: ReportOrder): readonly LastValue[] {
-  const good: Fields = findGoodValues(report) ?? none;
+  const validValues: Fields = findGoodValues(report) ?? none;
   const isPartial = readField(report, 'partial') === true;
-  return Object.keys(good)
+  return Object.keys(validValues)
     .slice(0, propertiesMax)
-    .filter((name) => good[name] !== undefined && isSmall(name, good[name]))
-    .map((name) => toLastValue(name, good[name], isPartial, { timeMs, order }));
+    .filter((name) => validValues[name] !== undefined && isSmall(name, validValues[name]))
+    .map((name) => toLastValue(name, validValues[name], isPartial, { timeMs, order }));
 }
 
 /** Merges values as the directory does, with the same limits. */
@@ -98,9 +98,9 @@ export function toAttributes(known: KnownDevice, names: readonly string[], { top
   for (const name of names) {
     if (name === 'labels' || name === 'settings' || name === 'wanted') attributes[name] = known[name];
     else if (known.values !== undefined) {
-      const own = topic.endsWith(reportEnd) ? reportToValues(value, Number.MAX_SAFE_INTEGER) : [];
+      const reportValues = topic.endsWith(reportEnd) ? reportToValues(value, Number.MAX_SAFE_INTEGER) : [];
       // Sort by name instead of time, so that equal values produce an identical record.
-      const all = mergeValues(known.values, own).toSorted(([one], [other]) => (one < other ? -1 : 1));
+      const all = mergeValues(known.values, reportValues).toSorted(([one], [other]) => (one < other ? -1 : 1));
       attributes[name] = Object.fromEntries(all.map(([property, , last]) => [property, last]));
     }
   }

@@ -30,11 +30,11 @@ export class AttributesReader implements OfferedAttributes {
     if (this.used.size === 0) return noAttributes;
     const reports = patterns.map((pattern) => findReportPattern(pattern));
     const hasDevices = reports.length > 0 && !reports.includes(undefined);
-    for (const [name, place] of this.used) {
+    for (const [name, position] of this.used) {
       if (!hasDevices) {
-        report(place, `a "from" below /device/{product}/{device} in a rule that reads ${name}`, 'other topics');
+        report(position, `a "from" below /device/{product}/{device} in a rule that reads ${name}`, 'other topics');
       } else if (stepNames.includes(name)) {
-        report(place, `another name for the step ${name}, because this reads ${name} of the device`, 'both');
+        report(position, `another name for the step ${name}, because this reads ${name} of the device`, 'both');
       }
     }
     return { names: [...this.used.keys()], reports: [...new Set(reports.filter((one) => one !== undefined))] };

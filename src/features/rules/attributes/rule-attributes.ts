@@ -56,7 +56,7 @@ export class RuleAttributes {
   // Separate queues for new events, for events that the rule has already accepted, and for outputs. With a single
   // queue, a message in a later stage would wait behind newer events.
   readonly #newEvents: AttributesQueue;
-  readonly #takenEvents: AttributesQueue;
+  readonly #acceptedEvents: AttributesQueue;
   readonly #outputs: AttributesQueue;
   #name = '';
   /** The attributes that the current version reads. */
@@ -66,7 +66,7 @@ export class RuleAttributes {
   #isClosed = false;
   #reports: BusSubscription | undefined;
   /** The patterns of `#reports`, joined into one string for comparison. */
-  #followed = '';
+  #subscribedPatterns = '';
   /**
    * Resolves when the subscriptions are known throughout the cluster. Reads wait for it, so that they miss no change.
    */
@@ -77,8 +77,8 @@ export class RuleAttributes {
     const load = (device: string): Promise<KnownDevice> => this.#load(device);
     const create = (isFull: () => boolean): AttributesQueue =>
       new AttributesQueue({ ...deps, account: deps.quota?.events, load, isFull });
-    this.#newEvents = create(() => deps.isFull() || this.#isOutOfSteps());
-    this.#takenEvents = create(() => deps.isFull());
+    this.#newEvents = create(() => deps.isFull() || this.#isBudgetLow());
+    this.#acceptedEvents = create(() => deps.isFull());
     this.#outputs = create(() => false);
   }
 
@@ -87,7 +87,7 @@ export class RuleAttributes {
    * predict whether a later event would change it.
    */
   get holdsTaken(): boolean {
-    return !this.#takenEvents.isEmpty;
+    return !this.#acceptedEvents.isEmpty;
   }
 
   /**
@@ -99,7 +99,7 @@ export class RuleAttributes {
     [this.#name, this.#names] = [rule.name, names];
     this.#needsValues = names.includes('latest');
     if (!hasSameTopics) this.#dropEvents();
-    this.#ready = Promise.all([this.#deps.lease.ready(), this.#follow(this.#needsValues ? reports : [])]);
+    this.#ready = Promise.all([this.#deps.lease.ready(), this.#subscribeToReports(this.#needsValues ? reports : [])]);
   }
 
   /** Calls the listener with the name of each device whose directory entry or state has changed. */
@@ -115,16 +115,16 @@ export class RuleAttributes {
   admit(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     const { topic, value, headers, source, captures } = event;
     const copy: BusEvent & RuleMessage = { topic, value, headers, source, captures, facts: undefined };
-    return this.#pass(this.#newEvents, copy, id !== undefined, (one) => take(one, id, isOwn));
+    return this.#attachAndContinue(this.#newEvents, copy, id !== undefined, (one) => take(one, id, isOwn));
   }
 
   /** Like `admit`, for an event that has been queued in the rule, possibly since an earlier version. */
   complete(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
-    const queue = this.#takenEvents;
+    const queue = this.#acceptedEvents;
     if (queue.isEmpty && hasAttributes(event, this.#names)) return take(event, id, isOwn);
     const { topic, value, headers, source, captures } = event;
     const copy: BusEvent & RuleMessage = { ...event, topic, value, headers, source, captures };
-    return this.#pass(queue, copy, id !== undefined, (one) => take(one, id, isOwn));
+    return this.#attachAndContinue(queue, copy, id !== undefined, (one) => take(one, id, isOwn));
   }
 
   /**
@@ -133,15 +133,15 @@ export class RuleAttributes {
    * `undefined` if they must be read first. An event with an id is then retried by its sender, and any other is passed
    * to `keyed` later.
    */
-  completeForwarded(taken: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
-    const { event, id } = taken;
-    const queue = this.#takenEvents;
+  completeForwarded(forwarded: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
+    const { event, id } = forwarded;
+    const queue = this.#acceptedEvents;
     const device = queue.isEmpty && hasAttributes(event, this.#names) ? undefined : this.#findDevice(event);
     if (device === undefined) return event;
-    const known = this.#find(device);
+    const attributes = this.#findCached(device);
     if (!queue.has(device) && hasAttributes(event, this.#names)) return event;
-    if (!queue.has(device) && known !== undefined) return this.#attach(event, known);
-    if (id === undefined) void this.#pass(queue, event, false, (one) => keyed.take(taken.key, one));
+    if (!queue.has(device) && attributes !== undefined) return this.#attach(event, attributes);
+    if (id === undefined) void this.#attachAndContinue(queue, event, false, (one) => keyed.take(forwarded.key, one));
     else void this.#ready.then(() => this.#deps.lease.cache.prefetch(device, this.#needsValues));
     return undefined;
   }
@@ -155,7 +155,9 @@ export class RuleAttributes {
     if (queue.isEmpty && hasAttributes(output, this.#names)) return run(output);
     const device = this.#findDevice(output) ?? findDevice();
     const running =
-      device === undefined ? run(output) : this.#passAs(device, queue, { message: output, isAwaited: true }, run);
+      device === undefined
+        ? run(output)
+        : this.#attachForDevice(device, queue, { message: output, isAwaited: true }, run);
     return running?.catch(() => (this.#isClosed ? undefined : run(output)));
   }
 
@@ -166,7 +168,7 @@ export class RuleAttributes {
   runStored(event: RuleMessage, run: RunActions): Promise<void> | undefined {
     const device = this.#findDevice(event);
     if (device === undefined) return run(event);
-    return this.#passAs(device, this.#outputs, { message: event, isAwaited: true }, run)?.catch(
+    return this.#attachForDevice(device, this.#outputs, { message: event, isAwaited: true }, run)?.catch(
       async (error: unknown) => {
         const { clock } = this.#deps;
         if (!this.#isClosed) await sleep(clock, retryPauseMs(clock, { budget: 'facts', pause: retryMs }, error));
@@ -178,7 +180,7 @@ export class RuleAttributes {
   /** Waits up to `waitMs` for the queues to empty, and then drops the remaining events. */
   async drain(waitMs: number): Promise<void> {
     const { clock } = this.#deps;
-    const isEmpty = (): boolean => this.#newEvents.isEmpty && this.#takenEvents.isEmpty && this.#outputs.isEmpty;
+    const isEmpty = (): boolean => this.#newEvents.isEmpty && this.#acceptedEvents.isEmpty && this.#outputs.isEmpty;
     await waitUntil(clock, waitMs, isEmpty, (check) => every(clock, 10, check));
     this.#dropEvents();
   }
@@ -187,24 +189,26 @@ export class RuleAttributes {
     this.#isClosed = true;
     this.#dropEvents();
     this.#outputs.drop();
-    void this.#follow([]);
+    void this.#subscribeToReports([]);
     this.#deps.lease.close();
   }
 
   #dropEvents(): void {
     this.#newEvents.drop();
-    this.#takenEvents.drop();
+    this.#acceptedEvents.drop();
   }
 
-  #find(device: string): KnownDevice | undefined {
-    const known = this.#deps.lease.cache.find(device, this.#needsValues);
-    return known === undefined || this.#isDesiredMissing(known) ? undefined : known;
+  #findCached(device: string): KnownDevice | undefined {
+    const attributes = this.#deps.lease.cache.find(device, this.#needsValues);
+    return attributes === undefined || this.#isDesiredMissing(attributes) ? undefined : attributes;
   }
 
   async #load(device: string): Promise<KnownDevice> {
-    const known = await this.#deps.lease.cache.load(device, this.#needsValues, this.#ready);
-    if (this.#isDesiredMissing(known)) throw new ClusterError('unavailable', 'its desired values are out of reach');
-    return known;
+    const attributes = await this.#deps.lease.cache.load(device, this.#needsValues, this.#ready);
+    if (this.#isDesiredMissing(attributes)) {
+      throw new ClusterError('unavailable', 'its desired values are out of reach');
+    }
+    return attributes;
   }
 
   #isDesiredMissing({ wanted }: KnownDevice): boolean {
@@ -215,7 +219,7 @@ export class RuleAttributes {
     return findTopicDevice(this.#name, topic);
   }
 
-  #pass<Message extends RuleMessage>(
+  #attachAndContinue<Message extends RuleMessage>(
     queue: AttributesQueue,
     message: Message,
     isAwaited: boolean,
@@ -223,14 +227,14 @@ export class RuleAttributes {
   ): void | Promise<void> {
     const device = this.#findDevice(message);
     if (device === undefined) return next(message);
-    const passed = this.#passAs(device, queue, { message, isAwaited }, next);
+    const passed = this.#attachForDevice(device, queue, { message, isAwaited }, next);
     // Apply the report to the cache here too. The report subscription may receive it later, or may have received it
     // before the read began.
     if (this.#needsValues && queue === this.#newEvents) this.#onReport(device, message);
     return passed;
   }
 
-  #passAs<Message extends RuleMessage>(
+  #attachForDevice<Message extends RuleMessage>(
     device: string,
     queue: AttributesQueue,
     { message, isAwaited }: { readonly message: Message; readonly isAwaited: boolean },
@@ -238,23 +242,25 @@ export class RuleAttributes {
   ): Promise<void> | undefined {
     const isComplete = hasAttributes(message, this.#names);
     if (isComplete && !queue.has(device)) return next(message) ?? undefined;
-    const known = this.#find(device);
-    const mustWait = queue.has(device) || (queue === this.#newEvents && this.#isOutOfSteps());
-    if (known !== undefined && !mustWait) return next(this.#attach(message, known)) ?? undefined;
+    const attributes = this.#findCached(device);
+    const mustWait = queue.has(device) || (queue === this.#newEvents && this.#isBudgetLow());
+    if (attributes !== undefined && !mustWait) return next(this.#attach(message, attributes)) ?? undefined;
     const run = (read: KnownDevice): void | Promise<void> => next(this.#attach(message, read));
-    return queue.add(device, { bytes: messageToHeapBytes(message), isAwaited, known, run });
+    return queue.add(device, { bytes: messageToHeapBytes(message), isAwaited, known: attributes, run });
   }
 
   /** True if the tenant's budget is too low to pay for joining the latest values to an event. */
-  #isOutOfSteps(): boolean {
+  #isBudgetLow(): boolean {
     return this.#needsValues && this.#deps.quota?.budget.isLowFor('event') === true;
   }
 
-  #attach<Message extends RuleMessage>(message: Message, known: KnownDevice): Message {
-    if (this.#needsValues && !this.#isOutOfSteps()) {
-      this.#deps.quota?.budget.take(Math.min(latestStepsMax, toHeapBytes(known.values) / latestBytesPerStep));
+  #attach<Message extends RuleMessage>(message: Message, attributes: KnownDevice): Message {
+    if (this.#needsValues && !this.#isBudgetLow()) {
+      this.#deps.quota?.budget.spendOutsideEvaluation(
+        Math.min(latestStepsMax, toHeapBytes(attributes.values) / latestBytesPerStep),
+      );
     }
-    return { ...message, facts: Object.assign(toAttributes(known, this.#names, message), message.facts) };
+    return { ...message, facts: Object.assign(toAttributes(attributes, this.#names, message), message.facts) };
   }
 
   #onReport(device: string | undefined, report: RuleMessage): void {
@@ -266,10 +272,10 @@ export class RuleAttributes {
    * Subscribes to the reports that update `latest`. A device can report through any node, so each node of the rule
    * receives all reports.
    */
-  async #follow(patterns: readonly string[]): Promise<void> {
+  async #subscribeToReports(patterns: readonly string[]): Promise<void> {
     const { bus, logger, lease } = this.#deps;
-    if (patterns.join('\n') !== this.#followed) {
-      this.#followed = patterns.join('\n');
+    if (patterns.join('\n') !== this.#subscribedPatterns) {
+      this.#subscribedPatterns = patterns.join('\n');
       this.#reports?.stop();
       if (this.#reports !== undefined) lease.cache.forgetValues();
       const markStale = (): void => lease.cache.markStale();

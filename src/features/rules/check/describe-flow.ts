@@ -13,7 +13,7 @@ import { findChild, itemsOf, pairsOf, textOf } from '../fields/yaml-nodes.js';
  * available filters and actions by name. It yields regularly, because a rule can have thousands of steps.
  */
 export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> {
-  const isFull = countSteps(stepsPerSlice);
+  const isSliceFull = countSteps(stepsPerSlice);
   const [document] = parseYaml(text);
   const rule = document?.tree.contents ?? null;
   const actions = flowFields(steps).filter((name) => name !== 'retry' && name !== 'onFailure');
@@ -48,7 +48,7 @@ export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> 
     const boxes: FlowBox[] = [];
     for (const item of itemsOf(list)) {
       boxes.push(yield* toStep(item, `${path}.${boxes.length + 1}`));
-      if (isFull()) yield;
+      if (isSliceFull()) yield;
     }
     return boxes;
   }
@@ -69,13 +69,13 @@ const stages = ['from', 'at', 'total', 'time', 'each', 'with', 'where', 'window'
 
 function findFields(map: ParsedNode | null, names: readonly string[]): (readonly [string, ParsedNode])[] {
   // A rule can have thousands of steps, so each name is normalized only once. The first of two spellings wins.
-  const given = new Map(
+  const byName = new Map(
     pairsOf(map)
       .toReversed()
       .map(([name, node]) => [simplify(name), node]),
   );
   return names.flatMap((name) => {
-    const node = given.get(simplify(name));
+    const node = byName.get(simplify(name));
     return node === undefined ? [] : [[name, node] as const];
   });
 }

@@ -37,9 +37,9 @@ export class ModelCheck {
   readonly #findModel: FindModel;
   readonly #document: YamlDocument;
   readonly #report: ReportError;
-  readonly #isFull = countSteps(stepsPerSlice);
-  /** The work spent on searching for name suggestions since `#isFull` was last called. */
-  #searched = 0;
+  readonly #isSliceFull = countSteps(stepsPerSlice);
+  /** The work spent on searching for name suggestions since `#isSliceFull` was last called. */
+  #suggestionSteps = 0;
 
   constructor(findModel: FindModel, document: YamlDocument, report: ReportError) {
     this.#findModel = findModel;
@@ -48,7 +48,7 @@ export class ModelCheck {
   }
 
   *check(rule: ParsedNode): Sliced<void> {
-    const sources = itemsOf(findChild(rule, 'from')).map((node) => this.#readSource(node));
+    const sources = itemsOf(findChild(rule, 'from')).map((node) => this.#checkSource(node));
     const totals = pairsOf(findChild(findChild(rule, 'total'), 'properties'));
     // An event from a source without a model may have any property.
     if (totals.length > 0) yield* this.#checkTotals(rule, totals, sources);
@@ -59,18 +59,18 @@ export class ModelCheck {
   }
 
   #mustPause(steps: number): boolean {
-    const searched = this.#searched;
-    this.#searched = 0;
-    return this.#isFull(steps + searched);
+    const searched = this.#suggestionSteps;
+    this.#suggestionSteps = 0;
+    return this.#isSliceFull(steps + searched);
   }
 
   /** Checks the event name in a `from` pattern, and returns the properties of its product, if that has a model. */
-  #readSource(node: ParsedNode): Fields | undefined {
-    const [, product = '', rest = ''] = /^\/?device\/([^/*{]+)\/[^/]+(.*)$/.exec(textOf(node)) ?? [];
+  #checkSource(node: ParsedNode): Fields | undefined {
+    const [, product = '', topicSuffix = ''] = /^\/?device\/([^/*{]+)\/[^/]+(.*)$/.exec(textOf(node)) ?? [];
     const model = this.#findModel(segmentToText(product));
-    const event = /^\/message\/event\/([^/*{,]+)$/.exec(rest)?.[1];
+    const event = /^\/message\/event\/([^/*{,]+)$/.exec(topicSuffix)?.[1];
     if (event !== undefined) {
-      this.#expect(this.#place(node), `an event of ${product}`, segmentToText(event), model?.events);
+      this.#reportIfUnknown(this.#positionOf(node), `an event of ${product}`, segmentToText(event), model?.events);
     }
     return model?.properties;
   }
@@ -84,10 +84,14 @@ export class ModelCheck {
     totals: ReturnType<typeof pairsOf>,
     sources: readonly (Fields | undefined)[],
   ): Sliced<void> {
-    const known: Fields | undefined = sources.includes(undefined) ? undefined : Object.assign({}, ...sources);
+    const productProperties: Fields | undefined = sources.includes(undefined)
+      ? undefined
+      : Object.assign({}, ...sources);
     for (const [, node] of totals.flatMap(([, total]) => pairsOf(total))) {
       const [path, [root = '']] = [textOf(node), textOf(node).split('.', 1)];
-      if (known?.[path] === undefined) this.#expect(this.#place(node), 'a property of the product', root, known);
+      if (productProperties?.[path] === undefined) {
+        this.#reportIfUnknown(this.#positionOf(node), 'a property of the product', root, productProperties);
+      }
       if (this.#mustPause(1)) yield;
     }
     const names = Object.fromEntries(totals.map(([name]) => [name, { type: 'number' }] as const));
@@ -107,7 +111,7 @@ export class ModelCheck {
         const inner = maps.filter((map) => Object.hasOwn(map, name)).map((map) => map[name]?.fields);
         if (inner.length === 0) {
           const place = positionIn(this.#document, node, textOf(node), offset);
-          this.#expect(place, `a property of ${owner}`, name, Object.assign({}, ...maps));
+          this.#reportIfUnknown(place, `a property of ${owner}`, name, Object.assign({}, ...maps));
         }
         if (this.#mustPause(maps.length)) yield;
         if (inner.length === 0 || !inner.every((fields) => fields !== undefined)) break;
@@ -132,26 +136,26 @@ export class ModelCheck {
     if (!Object.hasOwn(model.commands, name)) {
       // Every device has the commands `read` and `write`.
       const commands = { read: {}, write: {}, ...model.commands };
-      this.#expect(this.#place(field), `a command of ${textOf(product)}`, name, commands);
+      this.#reportIfUnknown(this.#positionOf(field), `a command of ${textOf(product)}`, name, commands);
     }
     const fields =
       name === 'write' && !(name in model.commands) ? model.properties : model.commands[name]?.input?.fields;
-    for (const [given, value] of pairsOf(input)) {
-      this.#expect(this.#place(value), `an input of ${name}`, given, fields);
+    for (const [inputName, value] of pairsOf(input)) {
+      this.#reportIfUnknown(this.#positionOf(value), `an input of ${name}`, inputName, fields);
       if (this.#mustPause(1)) yield;
     }
   }
 
-  #place(node: ParsedNode | undefined): SourcePosition {
+  #positionOf(node: ParsedNode | undefined): SourcePosition {
     return this.#document.placeAt(node?.range[0] ?? 0);
   }
 
-  #expect(place: SourcePosition, what: string, name: string, known: object | undefined): void {
-    if (known === undefined || Object.hasOwn(known, name)) return;
-    const names = Object.keys(known);
-    this.#searched += commandSteps + names.length;
+  #reportIfUnknown(position: SourcePosition, what: string, name: string, declared: object | undefined): void {
+    if (declared === undefined || Object.hasOwn(declared, name)) return;
+    const names = Object.keys(declared);
+    this.#suggestionSteps += commandSteps + names.length;
     this.#report(
-      place,
+      position,
       `${what} (${names.slice(0, 20).join(', ')}${names.length > 20 ? ', …' : ''})`,
       suggestName(name, names),
     );

@@ -45,18 +45,18 @@ export function followProducts(node: HostNode): NonNullable<ResourceKind['follow
       return ({ source }) => finishWithPauses(findModelMismatch(source, findModel), createYield(clock));
     },
     review: (tenant) => {
-      const timed = listTimedProducts(node, tenant);
+      const timedProducts = listTimedProducts(node, tenant);
       return {
         take: async (product) => {
           const { timeField } = await finishWithPauses(readProductDocument(product), createYield(clock));
           const name = toOwnName(product.name);
-          if (timeField !== undefined) timed.add(name);
-          else if (!listTimedByProfiles(node, tenant).includes(name)) timed.delete(name);
+          if (timeField !== undefined) timedProducts.add(name);
+          else if (!listTimedByProfiles(node, tenant).includes(name)) timedProducts.delete(name);
         },
         findWarning: async (source) =>
-          timed.size === 0 || !source.includes('device/')
+          timedProducts.size === 0 || !source.includes('device/')
             ? undefined
-            : withYaml(clock, source, async () => findArrivalWarning(listArrivalProducts(source), timed)),
+            : withYaml(clock, source, async () => findArrivalWarning(listArrivalProducts(source), timedProducts)),
       };
     },
   };

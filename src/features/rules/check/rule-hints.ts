@@ -13,13 +13,17 @@ export function findHint(
 ): string | undefined {
   const missingFieldHint = findMissingFieldHint(counters, missingField);
   if (missingFieldHint !== undefined) return missingFieldHint;
-  const { in: taken = 0, filtered = 0, failed = 0, late = 0, unknown = 0 } = counters;
-  if (taken === 0 && from.length > 0) return `no event has come on ${from.join(', ')}${explainSilence(from, topics)}`;
-  if (taken === 0) return undefined;
-  if (filtered === taken) return 'where was false for every event; scalebus rule tap shows the values';
-  if (filtered + failed === taken) return 'no event has passed; see the last failure';
-  if (filtered + failed + unknown === taken) return 'no event had the fields that the alarm reads; check their names';
-  if (late > taken / 2) return 'most events were late; check that time gives milliseconds, or raise late';
+  const { in: eventCount = 0, filtered = 0, failed = 0, late = 0, unknown = 0 } = counters;
+  if (eventCount === 0 && from.length > 0) {
+    return `no event has come on ${from.join(', ')}${explainSilence(from, topics)}`;
+  }
+  if (eventCount === 0) return undefined;
+  if (filtered === eventCount) return 'where was false for every event; scalebus rule tap shows the values';
+  if (filtered + failed === eventCount) return 'no event has passed; see the last failure';
+  if (filtered + failed + unknown === eventCount) {
+    return 'no event had the fields that the alarm reads; check their names';
+  }
+  if (late > eventCount / 2) return 'most events were late; check that time gives milliseconds, or raise late';
   return findHintForPassed(counters);
 }
 
@@ -29,12 +33,12 @@ function findMissingFieldHint(
   field: string | undefined,
 ): string | undefined {
   if (field === undefined) return undefined;
-  const { in: taken = 0, filtered = 0, failed = 0, out = 0, unknown = 0, matched = 0 } = counters;
+  const { in: eventCount = 0, filtered = 0, failed = 0, out = 0, unknown = 0, matched = 0 } = counters;
   // `out` counts the events that produced an output.
-  if (out === 0 && unknown >= Math.max(taken - failed, matched)) {
+  if (out === 0 && unknown >= Math.max(eventCount - failed, matched)) {
     return `no event had the field ${field}; check its name`;
   }
-  return taken > 0 && filtered === taken ? `no event has passed, and some lacked ${field}` : undefined;
+  return eventCount > 0 && filtered === eventCount ? `no event has passed, and some lacked ${field}` : undefined;
 }
 
 /** `behind` counts events from a clock that was reset, and `unheard` published events that had no subscriber. */
@@ -67,7 +71,7 @@ type Strings = readonly string[];
 const nearMisses: readonly (readonly [string, (patterns: Strings, topic: Strings) => boolean])[] = [
   [
     'which differs in letter case or in the form of an accent',
-    (patterns, topic) => matchesSome(patterns.map(fold), topic.map(fold)),
+    (patterns, topic) => matchesSome(patterns.map(foldCase), topic.map(foldCase)),
   ],
   ['which begins with /mqtt', (patterns, [first, ...rest]) => first === 'mqtt' && matchesSome(patterns, rest)],
   [
@@ -87,6 +91,6 @@ function matchesSome(patterns: Strings, topic: Strings): boolean {
   return patterns.some((pattern) => matchesPattern(pattern, topic));
 }
 
-function fold(text: string): string {
+function foldCase(text: string): string {
   return text.normalize().toLowerCase();
 }

@@ -55,16 +55,16 @@ function findEndlessAlarm(rule: ParsedRule): string[] {
   const alarm = findChild(rule.node, 'alarm');
   const [raise, clear] = [findChild(alarm, 'raise'), findChild(alarm, 'clear')];
   // Without `clear`, an alarm clears when `raise` becomes false, unless it counts occurrences (`times`).
-  const end = clear ?? (plan.times === undefined ? raise : undefined);
+  const clearCondition = clear ?? (plan.times === undefined ? raise : undefined);
   // `clear: false` means that only a user clears the alarm.
-  if (end === undefined || /^false$/i.test(textOf(clear))) return [];
-  const ends: Constraint = [parse(rule, end), end === clear];
-  const lead = `the alarm can never clear, because ${end === clear ? 'clear is false' : 'raise is true'} for every event`;
-  if (!isSatisfiable([ends])) return [`${lead}; write clear: false if only a person shall end it`];
+  if (clearCondition === undefined || /^false$/i.test(textOf(clear))) return [];
+  const clearConstraint: Constraint = [parse(rule, clearCondition), clearCondition === clear];
+  const problem = `the alarm can never clear, because ${clearCondition === clear ? 'clear is false' : 'raise is true'} for every event`;
+  if (!isSatisfiable([clearConstraint])) return [`${problem}; write clear: false if only a person shall end it`];
   // An alarm on a window also evaluates windows that `where` leaves empty, so `where` cannot stop it from clearing.
   const where = window === undefined ? findChild(rule.node, 'where') : undefined;
-  if (where === undefined || isSatisfiable([ends, [parse(rule, where), true]])) return [];
-  return [`${lead} that passes where; let where pass the normal values too`];
+  if (where === undefined || isSatisfiable([clearConstraint, [parse(rule, where), true]])) return [];
+  return [`${problem} that passes where; let where pass the normal values too`];
 }
 
 /**

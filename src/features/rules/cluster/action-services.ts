@@ -33,8 +33,8 @@ const responsesPerTurn = 32;
 const mailConfirmMs = 600_000;
 
 function getSecretsDirectory(): string {
-  const given = process.env['SCALEBUS_RULE_SECRETS'] ?? '';
-  return given === '' ? '/run/secrets/rules' : given;
+  const configured = process.env['SCALEBUS_RULE_SECRETS'] ?? '';
+  return configured === '' ? '/run/secrets/rules' : configured;
 }
 
 /**
@@ -47,7 +47,7 @@ class ActionServices implements RuleServices {
   readonly #watchers = new Listeners<StepReport>();
   readonly #streams = new Map<string, Promise<EventStream>>();
   readonly #responseBudget: TurnBudget;
-  #ids = 0;
+  #idCount = 0;
 
   constructor(node: FeatureHost) {
     this.#node = node;
@@ -121,9 +121,9 @@ class ActionServices implements RuleServices {
   }
 
   createId(): string {
-    this.#ids += 1;
+    this.#idCount += 1;
     // The epoch is higher after each restart of the node.
-    return `${this.#node.name}/${this.#node.epoch}/${this.#ids}`;
+    return `${this.#node.name}/${this.#node.epoch}/${this.#idCount}`;
   }
 
   /** Runs a request to an external server. `extend` restarts its timeout with another duration. */

@@ -54,27 +54,27 @@ export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'> & Partial<
 export function activeAlarms(node: AlarmsNode): Pick<Alarms, 'list' | 'acknowledge' | 'clear'> {
   return {
     list: async (query) => list(node, readQuery(query)),
-    acknowledge: async (request) => change(node, readAlarmCommand('acknowledge', request)),
-    clear: async (request) => change(node, readAlarmCommand('clear', request)),
+    acknowledge: async (request) => changeAlarm(node, readAlarmCommand('acknowledge', request)),
+    clear: async (request) => changeAlarm(node, readAlarmCommand('clear', request)),
   };
 }
 
 /** Validates an alarm query. Throws `invalid-value`. */
-export function readQuery(given: unknown): AlarmQuery & { readonly limit: number } {
-  const limit = readField(given, 'limit') ?? 100;
+export function readQuery(input: unknown): AlarmQuery & { readonly limit: number } {
+  const limit = readField(input, 'limit') ?? 100;
   if (typeof limit !== 'number' || !Number.isInteger(limit) || limit < 1 || limit > pageMax) {
     throw new ClusterError('invalid-value', `limit must be an integer from 1 to ${pageMax}`);
   }
-  return { rule: findStringField(given, 'rule', 64), after: findStringField(given, 'after', 512), limit };
+  return { rule: findStringField(input, 'rule', 64), after: findStringField(input, 'after', 512), limit };
 }
 
 /** Validates a request to acknowledge or clear an alarm. Throws `invalid-value`. */
-export function readAlarmCommand(command: unknown, given: unknown): AlarmCommand {
-  const [rule, key] = [findStringField(given, 'rule', 64), findStringField(given, 'key', 256)];
+export function readAlarmCommand(command: unknown, input: unknown): AlarmCommand {
+  const [rule, key] = [findStringField(input, 'rule', 64), findStringField(input, 'key', 256)];
   if (rule === undefined || key === undefined) {
     throw new ClusterError('invalid-value', 'give the rule and the key of the alarm');
   }
-  return { ...readAlarmRequest(rule, key, given), wish: command === 'clear' ? command : 'acknowledge' };
+  return { ...readAlarmRequest(rule, key, input), wish: command === 'clear' ? command : 'acknowledge' };
 }
 
 async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Promise<AlarmPage> {
@@ -85,11 +85,11 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
   const found = new Map(newestLast.map((alarm) => [`${alarm.rule} ${alarm.key}`, alarm]));
   // A node truncates a response that gets too large (`isCut`). The page must end before the earliest such cut, or it
   // would skip alarms of that node.
-  const [cut] = parts
+  const [firstCutKey] = parts
     .flatMap(({ rule, alarms, isCut }) => (isCut === true ? `${rule} ${alarms.at(-1)?.key}` : []))
     .toSorted();
   const sortKeys = [...found.keys()]
-    .filter((sortKey) => cut === undefined || sortKey < cut)
+    .filter((sortKey) => firstCutKey === undefined || sortKey < firstCutKey)
     .toSorted()
     .slice(0, query.limit);
   // A lost node makes the list partial: it may be raising alarms on the other side of a partition.
@@ -110,10 +110,10 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
  * of all rounds are combined, because a different slot may be moving in each round.
  */
 async function queryOwners(
-  { rpc, parts: own }: AlarmsNode,
+  { rpc, parts: hostParts }: AlarmsNode,
   query: ReturnType<typeof readQuery>,
 ): Promise<OwnerResponses> {
-  const clock = own?.clock;
+  const clock = hostParts?.clock;
   const untilMs = (clock?.now() ?? 0) + movingMs;
   const parts: OwnAlarms[] = [];
   for (let round = 0; ; round += 1) {
@@ -154,15 +154,15 @@ function countBySlot(parts: readonly OwnAlarms[]): ReadonlyMap<string, ReadonlyM
 }
 
 /** Sends the command to the first node that confirms that it runs the rule. */
-async function change({ rpc }: AlarmsNode, command: AlarmCommand): Promise<Alarm> {
+async function changeAlarm({ rpc }: AlarmsNode, command: AlarmCommand): Promise<Alarm> {
   const { rule } = command;
   const client = rpc.client(peersContract);
   const missing = new ClusterError('not-found', `no node runs a rule ${rule} with an alarm`);
-  const offers = rpc.instances(peersContract).map(async ({ node }) => {
+  const candidates = rpc.instances(peersContract).map(async ({ node }) => {
     if ((await client.alarms({ rule, limit: 1 }, { node, timeoutMs: responseTimeoutMs })).length === 0) throw missing;
     return node;
   });
-  const node = await Promise.any(offers).catch(({ errors }: AggregateError) => {
+  const node = await Promise.any(candidates).catch(({ errors }: AggregateError) => {
     throw ClusterError.from(errors.find((error) => error !== missing) ?? missing, 'unavailable');
   });
   return client.change(command, { node });

@@ -43,28 +43,28 @@ export async function* eachPresent(
   patternStrings: readonly string[],
 ): AsyncGenerator<PresentTopic> {
   const patterns = patternStrings.flatMap((text) => parsePattern(text));
-  const below = (root: string): TopicPattern[] => patterns.filter(({ segments }) => segments[0] === root);
+  const patternsBelow = (root: string): TopicPattern[] => patterns.filter(({ segments }) => segments[0] === root);
   const matches = ({ topic }: PresentTopic): boolean => {
     const segments = topicToSegments(topic);
     return patterns.some(({ text }) => matchesPattern(text, segments));
   };
-  const ofDevices = [...below('device'), ...below('device-state')];
+  const ofDevices = [...patternsBelow('device'), ...patternsBelow('device-state')];
   if (ofDevices.length > 0 && hasDirectory(node)) {
     const selectors = [...new Set(ofDevices.map(toSelector))];
     const scope = (selectors.length > selectorsMax ? ['*'] : selectors).map((one) => toClusterName(tenant, one));
     for await (const page of eachSelected(node, scope, 1000)) {
-      const gone = await findGoneParents(node, below('device-state').length > 0 ? page : []);
-      yield* page.flatMap((info) => toTopics(node, tenant, info, gone)).filter(matches);
+      const offlineParents = await findGoneParents(node, patternsBelow('device-state').length > 0 ? page : []);
+      yield* page.flatMap((info) => toTopics(node, tenant, info, offlineParents)).filter(matches);
     }
   }
-  for (const filter of new Set(below('mqtt').map(toFilter))) {
+  for (const filter of new Set(patternsBelow('mqtt').map(toFilter))) {
     for await (const { topic, payload } of eachRetained(node, mqttRootOf(tenant) + filter)) {
-      const own = findBusTopic(topic)?.slice(busRootOf(tenant).length);
+      const tenantTopic = findBusTopic(topic)?.slice(busRootOf(tenant).length);
       const present = {
-        topic: own ?? '',
+        topic: tenantTopic ?? '',
         read: async () => ({ whole: payload, parts: [{ value: payload, headers: {} }] }),
       };
-      if (own !== undefined && matches(present)) yield present;
+      if (tenantTopic !== undefined && matches(present)) yield present;
     }
   }
 }
@@ -119,9 +119,9 @@ function toTopics(
   info: DeviceInfo,
   goneParents: ReadonlySet<string>,
 ): PresentTopic[] {
-  const own = tenant === undefined ? info : findOwnRow(info, tenant);
-  if (own === undefined) return [];
-  const { device, state, sinceMs, reason, via, edge, labels, parent } = own;
+  const visibleInfo = tenant === undefined ? info : findOwnRow(info, tenant);
+  if (visibleInfo === undefined) return [];
+  const { device, state, sinceMs, reason, via, edge, labels, parent } = visibleInfo;
   const { product, id } = nameToRef(device);
   const topics: PresentTopic[] = [];
   if (sinceMs !== undefined) {
@@ -180,8 +180,8 @@ function toReports(
   const parts = [...new Map(values.map((one) => [`${one.timeMs} ${one.header}`, one])).values()]
     .toSorted((left, right) => (isOlderValue(left.timeMs, right.timeMs, left.order, right.order) ? 1 : -1))
     .map(({ timeMs, header }) => {
-      const own = values.filter((one) => one.timeMs === timeMs && one.header === header);
-      const fields = Object.fromEntries(own.map(({ property, value }) => [property, value]));
+      const reportValues = values.filter((one) => one.timeMs === timeMs && one.header === header);
+      const fields = Object.fromEntries(reportValues.map(({ property, value }) => [property, value]));
       const value = { product: toOwnName(product), device: id, timeMs, properties: fields };
       return { value, headers: { [orderHeader]: header } };
     });

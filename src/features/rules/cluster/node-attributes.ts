@@ -23,26 +23,26 @@ export const nodeAttributesOf = perNode('facts of devices', (node) => new NodeAt
 class NodeAttributes {
   readonly #node: HostNode;
   readonly #caches = new Map<string | undefined, { readonly cache: DeviceCache; leaseCount: number }>();
-  #following: { readonly states: BusSubscription; stop(): void } | undefined;
+  #subscription: { readonly states: BusSubscription; stop(): void } | undefined;
 
   constructor(node: HostNode) {
     this.#node = node;
   }
 
   open(tenant: string | undefined, quota: TenantQuota | undefined): AttributesLease {
-    const { states } = (this.#following ??= this.#follow());
-    const used = this.#caches.get(tenant) ?? { cache: this.#createCache(quota), leaseCount: 0 };
-    this.#caches.set(tenant, used);
-    used.leaseCount += 1;
+    const { states } = (this.#subscription ??= this.#subscribe());
+    const entry = this.#caches.get(tenant) ?? { cache: this.#createCache(quota), leaseCount: 0 };
+    this.#caches.set(tenant, entry);
+    entry.leaseCount += 1;
     return {
-      cache: used.cache,
+      cache: entry.cache,
       ready: () =>
         states.ready({ scope: 'cluster' }).catch((error: unknown) => {
           this.#node.parts.logger.debug('not all nodes know yet that rules follow the directory', { error });
         }),
       close: () => {
-        used.leaseCount -= 1;
-        if (used.leaseCount === 0) this.#close(tenant);
+        entry.leaseCount -= 1;
+        if (entry.leaseCount === 0) this.#close(tenant);
       },
     };
   }
@@ -51,8 +51,8 @@ class NodeAttributes {
     this.#caches.get(tenant)?.cache.close();
     this.#caches.delete(tenant);
     if (this.#caches.size > 0) return;
-    this.#following?.stop();
-    this.#following = undefined;
+    this.#subscription?.stop();
+    this.#subscription = undefined;
   }
 
   #createCache(quota: TenantQuota | undefined): DeviceCache {
@@ -81,7 +81,7 @@ class NodeAttributes {
    * Subscribes to device changes. A membership change marks all caches as stale, because a node can die between a
    * change and its announcement.
    */
-  #follow(): { readonly states: BusSubscription; stop(): void } {
+  #subscribe(): { readonly states: BusSubscription; stop(): void } {
     const { bus, members$ } = this.#node;
     const markStale = (): void => {
       for (const { cache } of this.#caches.values()) cache.markStale();
@@ -91,18 +91,18 @@ class NodeAttributes {
     // The types of settings come from the product, so a product change makes the caches stale.
     const unlisten = productsOf(this.#node).added.add(markStale);
     let members = '';
-    const following = members$.subscribe(() => {
+    const membersSubscription = members$.subscribe(() => {
       // The epoch changes when a node restarts.
-      const now = this.#node.members().map(({ name, epoch }) => `${name} ${epoch}`);
-      if (members !== now.join()) markStale();
-      members = now.join();
+      const currentMembers = this.#node.members().map(({ name, epoch }) => `${name} ${epoch}`);
+      if (members !== currentMembers.join()) markStale();
+      members = currentMembers.join();
     });
     return {
       states,
       stop: () => {
         states.stop();
         unlisten();
-        following.unsubscribe();
+        membersSubscription.unsubscribe();
       },
     };
   }

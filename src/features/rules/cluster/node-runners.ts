@@ -81,14 +81,14 @@ export const nodeRunners = perNode('runners of rules', (node): NodeRunners => {
 });
 
 /**
- * Starts rules on a running node. `ownHost` overrides parts of the node's rule host. The rules of a `tenant` can access
+ * Starts rules on a running node. `hostOverrides` overrides parts of the node's rule host. The rules of a `tenant` can access
  * only that tenant's data.
  */
 export async function startRunner(
   node: HostNode,
   rules: readonly CompiledRule[],
   options: RuleRunnerOptions & RuleExtensions = {},
-  { tenant, ...ownHost }: Partial<RuleHost> & { readonly tenant?: string | undefined } = {},
+  { tenant, ...hostOverrides }: Partial<RuleHost> & { readonly tenant?: string | undefined } = {},
 ): Promise<StartedRunner> {
   const { bus, parts } = node;
   const { runners, host } = nodeRunners(node);
@@ -123,13 +123,13 @@ export async function startRunner(
       // The node's health warnings.
       concerns: healthOf(node),
       queues: receiversOf(node),
-      ...ownHost,
+      ...hostOverrides,
     },
   };
   const runner = new RuleRunner(tenant === undefined ? deps : toTenantDeps(deps, tenant, parts.access), rules, options);
   const served = serveRules(node);
   served.extend(options);
-  const unregister = served.add(runner, { ...host, ...ownHost });
+  const unregister = served.add(runner, { ...host, ...hostOverrides });
   await beginOutsideCalls(() => runner.start()).catch((error: unknown) => {
     unregister();
     throw error;
@@ -143,7 +143,7 @@ export async function startRunner(
     await runner.stop(reason);
     if (!runners.delete(runner)) return;
     metrics.stop();
-    if (reason === 'deleted') forgetSeries(node, runner);
+    if (reason === 'deleted') removeMetrics(node, runner);
   };
   return { runner, stop };
 }
@@ -157,7 +157,7 @@ function createFindRemovals(node: HostNode, tenant: string | undefined): FindRem
     );
 }
 
-function forgetSeries({ parts: { metrics } }: HostNode, runner: RuleRunner): void {
+function removeMetrics({ parts: { metrics } }: HostNode, runner: RuleRunner): void {
   const { events, keys, alarms, pending } = ruleMetrics;
   for (const { name: rule, counters } of runner.stats()) {
     for (const event of Object.keys(counters)) metrics.forget?.(events.name, { rule, event });

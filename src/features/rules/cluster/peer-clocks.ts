@@ -10,14 +10,14 @@ const measureIntervalMs = 30_000;
 /** Timeout of a clock query. A slower response gives too inaccurate an offset. */
 const responseMsMax = 500;
 /** Clocks that differ by less than this, plus the measurement error, count as equal. */
-const equalMs = 20;
+const toleranceMs = 20;
 const clocksMax = 4096;
 
 /**
  * The service tag of a node that understands held events in the stored state of a key. These are events that a rule
  * with `time` holds back in order to sort them. Earlier releases do not set the tag.
  */
-export const holdsTag = 'holds-events';
+export const heldEventsTag = 'holds-events';
 
 /** Returns the id of a node's clock, as stored in the records of rules. */
 export function nameToClockId(name: string): number {
@@ -30,7 +30,7 @@ export function nameToClockId(name: string): number {
  * keeps its remaining time.
  */
 export class PeerClocks {
-  /** The nodes that run an earlier release, which has no `holdsTag`. */
+  /** The nodes that run an earlier release, which has no `heldEventsTag`. */
   readonly oldNodes: Set<string> = new Set();
   readonly #node: HostNode;
   /** The measured clocks, by clock id. `baseMs` is the other node's wall clock minus this node's monotonic clock. */
@@ -41,7 +41,7 @@ export class PeerClocks {
   constructor(node: HostNode) {
     this.#node = node;
     this.#subscription = node.rpc.instances$(peersContract).subscribe(({ kind, instance: { node: name, tags } }) => {
-      if (kind === 'added' && tags[holdsTag] === undefined) this.oldNodes.add(name);
+      if (kind === 'added' && tags[heldEventsTag] === undefined) this.oldNodes.add(name);
       else this.oldNodes.delete(name);
       this.#timers.get(name)?.();
       this.#timers.delete(name);
@@ -58,7 +58,7 @@ export class PeerClocks {
     const other = this.#clocks.get(clockId);
     if (other === undefined) return 0;
     const aheadMs = Math.round(clock.wallMs() - clock.now() - other.baseMs);
-    return Math.abs(aheadMs) > other.errorMs + equalMs ? aheadMs : 0;
+    return Math.abs(aheadMs) > other.errorMs + toleranceMs ? aheadMs : 0;
   }
 
   stop(): void {
@@ -70,8 +70,8 @@ export class PeerClocks {
   #schedule(name: string, waitMs: number): void {
     const { clock } = this.#node.parts;
     const measure = async (): Promise<void> => {
-      const isKnown = await this.#measure(name);
-      if (this.#timers.get(name) === cancel) this.#schedule(name, isKnown ? measureIntervalMs : responseMsMax);
+      const isMeasured = await this.#measure(name);
+      if (this.#timers.get(name) === cancel) this.#schedule(name, isMeasured ? measureIntervalMs : responseMsMax);
     };
     const cancel = clock.setTimer(after(clock.now(), waitMs), () => void outsideCalls(measure));
     this.#timers.set(name, cancel);

@@ -10,7 +10,7 @@ import { SharedMutes } from '../mutes/shared-mutes.js';
 import { alarmsContract } from '../operations.js';
 import { addDeliveries } from '../receivers/add-deliveries.js';
 import { activeAlarms, readQuery, readAlarmCommand } from './cluster-alarms.js';
-import { holdsTag, nameToClockId, PeerClocks } from './peer-clocks.js';
+import { heldEventsTag, nameToClockId, PeerClocks } from './peer-clocks.js';
 import { PeerQueries } from './peer-queries.js';
 import { peersContract } from './peers-contract.js';
 import { placementOf } from '../../../state/placement/feature.js';
@@ -22,7 +22,7 @@ import { retainedRecordsOf } from '../../../state/placement/api/retained-records
  */
 const slots = 64;
 /** How long an alarm list waits for keys that are being loaded. It is below the caller's timeout of two seconds. */
-const readingMs = 1500;
+const loadWaitMs = 1500;
 
 /**
  * Sets up what the stateful rules of a node share, once per node: placement, which assigns their keys to nodes and
@@ -44,16 +44,16 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
       readMutes: (command) => mutes.read(command),
       tellMutes: (records) => mutes.take(records),
       clock: () => parts.clock.wallMs(),
-      alarms: async (given) => {
-        const query = readQuery(given);
-        const isRead = (): boolean =>
+      alarms: async (input) => {
+        const query = readQuery(input);
+        const areKeysLoaded = (): boolean =>
           [...alarmRules()].every(([name, keyed]) => name !== (query.rule ?? name) || keyed.isRead);
-        await waitUntil(parts.clock, readingMs, isRead, (check) => every(parts.clock, 20, check));
-        return listOwn(alarmRules(), query, readField(given, 'mayCut') === true);
+        await waitUntil(parts.clock, loadWaitMs, areKeysLoaded, (check) => every(parts.clock, 20, check));
+        return listLocalAlarms(alarmRules(), query, readField(input, 'mayCut') === true);
       },
-      change: (given) => {
+      change: (input) => {
         // `wish` is the action: `acknowledge` or `clear`.
-        const { wish, ...request } = readAlarmCommand(given.wish, given);
+        const { wish, ...request } = readAlarmCommand(input.wish, input);
         const keyed = alarmRules().get(request.rule);
         if (keyed === undefined) {
           throw new ClusterError('not-found', `${node.name} does not run the rule ${request.rule}`);
@@ -61,7 +61,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
         return keyed.request(wish, request);
       },
     },
-    { id: 'node', tags: { [holdsTag]: '1' } },
+    { id: 'node', tags: { [heldEventsTag]: '1' } },
   );
   const alarms = activeAlarms(node);
   const list: typeof alarms.list = async (query) => addDeliveries(node, placement, await alarms.list(query));
@@ -95,20 +95,20 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
  * Lists the alarms that this node owns. It returns one more than `limit`, which shows whether another page follows. The
  * cursor `after` is a rule name and a key, separated by a space. With `mayCut`, the list also ends at a size limit.
  */
-function listOwn(
+function listLocalAlarms(
   rules: ReadonlyMap<string, KeyedRule>,
   { rule, after = '', limit }: ReturnType<typeof readQuery>,
   mayCut: boolean,
 ): OwnAlarms[] {
   const [afterRule = ''] = after.split(' ', 1);
   const size = mayCut ? new PageSize() : undefined;
-  let left = limit + 1;
+  let remaining = limit + 1;
   return (rule === undefined ? [...rules.keys()].toSorted() : [rule]).flatMap((name) => {
-    const own = rules
+    const localAlarms = rules
       .get(name)
       // Rules before the cursor still report their counts, but no alarms.
-      ?.ownAlarms(name === afterRule ? after.slice(name.length + 1) : '', name < afterRule ? 0 : left, size);
-    left = own?.isCut === true ? 0 : left - (own?.alarms.length ?? 0);
-    return own ?? [];
+      ?.ownAlarms(name === afterRule ? after.slice(name.length + 1) : '', name < afterRule ? 0 : remaining, size);
+    remaining = localAlarms?.isCut === true ? 0 : remaining - (localAlarms?.alarms.length ?? 0);
+    return localAlarms ?? [];
   });
 }

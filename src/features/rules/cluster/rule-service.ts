@@ -50,8 +50,8 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
     remedy: 'wait for other checks and dry runs, or raise --max-old-space-size',
   };
   const readInfo = (name: string): Promise<RuleInfo> => gatherInfo(node, { name });
-  // Runs a rule over the stored history. `fills` also stores the readings that it publishes.
-  const runPast = async (request: PastRequest, cancel: CancelToken, fills: boolean): Promise<PastResult> => {
+  // Runs a rule over the stored history. `storesReadings` also stores the readings that it publishes.
+  const runPast = async (request: PastRequest, cancel: CancelToken, storesReadings: boolean): Promise<PastResult> => {
     const { servePast } = await import('../dry-run/serve-past.js');
     return withHeap(pool, (heap) =>
       servePast(
@@ -59,7 +59,7 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
           node,
           served: rules,
           cancel,
-          fills,
+          fills: storesReadings,
           readInfo,
           withSources: (text, use) => withSources(node, { text, heap }, use),
         },
@@ -170,8 +170,10 @@ async function gatherInfo(node: HostNode, query: { readonly name: string; readon
   );
   if (answers.length === 0) throw noResponseError(query.name, missing);
   const info = { ...withHint(answers.reduce((sum, one) => addRows(sum, one))), missing };
-  const others = answers.filter(({ text }) => text !== info.text).flatMap(({ nodes }) => nodes);
-  return others.length === 0 ? info : { ...info, hint: `the rule has another text on ${others.join(', ')}` };
+  const nodesWithOtherText = answers.filter(({ text }) => text !== info.text).flatMap(({ nodes }) => nodes);
+  return nodesWithOtherText.length === 0
+    ? info
+    : { ...info, hint: `the rule has another text on ${nodesWithOtherText.join(', ')}` };
 }
 
 async function pauseAll(node: HostNode, name: string, paused: boolean): Promise<Pick<RuleInfo, 'nodes' | 'missing'>> {
@@ -184,9 +186,9 @@ async function pauseAll(node: HostNode, name: string, paused: boolean): Promise<
 
 /** Adds one node's row of a rule to the sum over all nodes. */
 function addRows<Row extends ServedRow>(sum: Row, row: Row): Row {
-  const { nodes, pausedOn, counters: more, lastError, hasAlarm, hint, missingField } = row;
+  const { nodes, pausedOn, counters: rowCounters, lastError, hasAlarm, hint, missingField } = row;
   const counters = { ...sum.counters };
-  for (const [name, count] of Object.entries(more)) counters[name] = (counters[name] ?? 0) + count;
+  for (const [name, count] of Object.entries(rowCounters)) counters[name] = (counters[name] ?? 0) + count;
   const isNewer = lastError !== undefined && lastError.timeMs >= (sum.lastError?.timeMs ?? 0);
   return {
     ...sum,
@@ -245,15 +247,15 @@ async function withHeap<Result>(pool: HeapPool, use: (heap: HeapShare) => Promis
  */
 async function withSources<Result>(
   node: HostNode,
-  { text: given, heap }: { readonly text: unknown; readonly heap: HeapShare },
+  { text: rawText, heap }: { readonly text: unknown; readonly heap: HeapShare },
   use: (sources: readonly RuleSource[]) => Result | Promise<Result>,
 ): Promise<Result> {
-  if (typeof given !== 'string' || given.length > textLengthMax) {
+  if (typeof rawText !== 'string' || rawText.length > textLengthMax) {
     throw new ClusterError('invalid-options', `text: give the YAML of a rule, at most ${textLengthMax} characters`);
   }
   // Replace masked secrets, which is safe because a check or dry run sends nothing. This placeholder is valid for every
   // secret, and has the same length, so columns do not shift.
-  const text = given.replaceAll(hiddenPlaceholder, 'https://hidden');
+  const text = rawText.replaceAll(hiddenPlaceholder, 'https://hidden');
   // Apply the YAML limits here. The compiler has none, because it also reads stored rules.
   const options = { file: 'rule', limits: findYamlLimits(0) };
   const sources = [{ file: 'rule', text, otherFields: resourceFields, heap }];
@@ -280,7 +282,7 @@ async function tryRules(
   }
   checkInteger('waitMs', waitMs, 0, 366 * 86_400_000);
   const devices = readDryRunDevices(request.devices);
-  const given = { sources, events: events.map((event) => readDryRunEvent(event)), waitMs, answers, devices };
+  const input = { sources, events: events.map((event) => readDryRunEvent(event)), waitMs, answers, devices };
   const { clock } = node.parts;
   const cancel = new CancelSource();
   const activity: RuleActivity[] = [];
@@ -288,7 +290,7 @@ async function tryRules(
   caller.listen(() => cancel.cancel());
   let names: readonly string[] = [];
   const { faults, rules } = await runDryRun({
-    ...given,
+    ...input,
     cancel,
     pause: createYield(clock),
     onCompiled: (compiled) => void (names = compiled),

@@ -9,16 +9,16 @@ const lengthMax = 16 * 1024 * 1024;
  * Parses a CSV file into rows, keyed by the column `keyName` or else by the first column. The first line names the
  * columns. Throws `invalid-options`.
  */
-export function readTable(given: string, keyName?: string): ReadonlyMap<string, unknown> {
-  if (given.length > lengthMax) throw tableError(`a table has at most ${lengthMax} characters`);
+export function readTable(content: string, keyName?: string): ReadonlyMap<string, unknown> {
+  if (content.length > lengthMax) throw tableError(`a table has at most ${lengthMax} characters`);
   // Remove a byte order mark, and the `sep=` line with which Excel may declare the separator.
-  const text = given.replace(/^\uFEFF?(?:sep=.(?=\r|\n))?/i, '');
+  const text = content.replace(/^\uFEFF?(?:sep=.(?=\r|\n))?/i, '');
   // The delimiter is the first comma, semicolon or tab outside quotes in the first line.
   const delimiter = /[,;\t]/.exec(/\S.*/.exec(text)?.[0].replaceAll(/"[^"]*"/g, '') ?? '')?.[0] ?? ',';
   const [names, ...lines] = parseLines(text, delimiter);
   if (names === undefined) throw tableError('a table begins with the names of its columns, such as product,max');
-  const twice = names.find((name, index) => name !== '' && names.indexOf(name) < index);
-  if (twice !== undefined) throw tableError(`two columns are called ${JSON.stringify(twice)}`);
+  const duplicate = names.find((name, index) => name !== '' && names.indexOf(name) < index);
+  if (duplicate !== undefined) throw tableError(`two columns are called ${JSON.stringify(duplicate)}`);
   if (lines.length > rowsMax) throw tableError(`a table has at most ${rowsMax} rows, not ${lines.length}`);
   return linesToRows(
     names,

@@ -23,10 +23,10 @@ export async function sendHttp(
       answers: responseBudget,
     });
     const { status, bytes, contentType, retryAfter } = response;
-    const pause = (status === 429 || status === 503) && retryAfter !== undefined && { retryAfter };
+    const retryAfterField = (status === 429 || status === 503) && retryAfter !== undefined && { retryAfter };
     // The body of a failed request goes into an error message, and secrets can be masked only in a string.
     const isBinary = status < 300 && !isTextResponse(bytes, contentType);
-    return { status, body: isBinary ? new Uint8Array(bytes) : readBody(response), ...pause };
+    return { status, body: isBinary ? new Uint8Array(bytes) : readBody(response), ...retryAfterField };
   } catch (error) {
     if (error instanceof ClusterError) throw error;
     const why = findSystemCode(error) ?? errorText(error);

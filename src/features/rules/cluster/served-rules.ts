@@ -26,7 +26,7 @@ import { keepFirstParts, valueToText } from './value-text.js';
 import { createExcerpt, createSummary } from './tap-limits.js';
 import { watchRule } from './watch-rule.js';
 
-interface Served {
+interface RegisteredRunner {
   readonly runner: RuleRunner;
   readonly host: RuleHost;
   readonly ended: Listeners<undefined>;
@@ -44,12 +44,12 @@ export class ServedRules {
   readonly errorSources: WeakMap<RuleRunner, () => string | undefined> = new WeakMap();
   readonly #node: HostNode;
   /** The runners by rule name, newest first. A file and a resource may have a rule of the same name. */
-  readonly #rules = new Map<string, readonly Served[]>();
+  readonly #rules = new Map<string, readonly RegisteredRunner[]>();
   /**
    * One bus responder for each paused rule. All nodes see responders, so a node that starts the rule knows immediately
    * that it is paused.
    */
-  readonly #pauseMarks = new Map<string, BusSubscription>();
+  readonly #pauseResponders = new Map<string, BusSubscription>();
 
   constructor(node: HostNode) {
     this.#node = node;
@@ -72,7 +72,7 @@ export class ServedRules {
 
   /** Registers a runner. Call it before the runner starts. */
   add(runner: RuleRunner, host: RuleHost): Unlisten {
-    const served: Served = { runner, host, ended: new Listeners() };
+    const served: RegisteredRunner = { runner, host, ended: new Listeners() };
     const names = runner.compiled().map(({ name }) => name);
     for (const name of names) {
       this.#rules.set(name, [served, ...(this.#rules.get(name) ?? [])]);
@@ -118,10 +118,10 @@ export class ServedRules {
   pause(name: string, isPaused: boolean): void {
     // `#find` throws if the rule is unknown.
     for (const { runner } of this.#rules.get(name) ?? [this.#find(name)]) runner.pause(name, isPaused);
-    this.#unmark(name);
+    this.#stopPauseResponder(name);
     const group = { name: pauseGroup, strategy: 'local-first' } as const;
     if (isPaused) {
-      this.#pauseMarks.set(
+      this.#pauseResponders.set(
         name,
         this.#node.bus.respond(pauseTopic(name), () => true, { group }),
       );
@@ -203,21 +203,21 @@ export class ServedRules {
     );
   }
 
-  #find(name: string): Served {
+  #find(name: string): RegisteredRunner {
     const served = this.#rules.get(name)?.[0];
     if (served === undefined) throw unknownRule(name);
     return served;
   }
 
-  #remove(name: string, served: Served): void {
-    const rest = this.#rules.get(name)?.filter((other) => other !== served) ?? [];
-    if (rest.length > 0) this.#rules.set(name, rest);
-    else if (this.#rules.delete(name)) this.#unmark(name);
+  #remove(name: string, served: RegisteredRunner): void {
+    const remaining = this.#rules.get(name)?.filter((other) => other !== served) ?? [];
+    if (remaining.length > 0) this.#rules.set(name, remaining);
+    else if (this.#rules.delete(name)) this.#stopPauseResponder(name);
   }
 
-  #unmark(name: string): void {
-    this.#pauseMarks.get(name)?.stop();
-    this.#pauseMarks.delete(name);
+  #stopPauseResponder(name: string): void {
+    this.#pauseResponders.get(name)?.stop();
+    this.#pauseResponders.delete(name);
   }
 }
 
@@ -233,19 +233,19 @@ export function shortenActivity(activity: RuleActivity): RuleActivity {
 }
 
 const pauseGroup = 'paused-rules';
-const shownMax = 1000;
+const shownLengthMax = 1000;
 
 function pauseTopic(name: string): string {
   return `/rule/${name}/paused`;
 }
 
 function shorten(value: unknown): unknown {
-  if (value instanceof Uint8Array && value.length <= shownMax) return value;
-  const plain = toLoggable(keepFirstParts(value ?? null, shownMax));
+  if (value instanceof Uint8Array && value.length <= shownLengthMax) return value;
+  const plain = toLoggable(keepFirstParts(value ?? null, shownLengthMax));
   const text = toJson(plain);
-  return text.length <= shownMax ? plain : truncate(text);
+  return text.length <= shownLengthMax ? plain : truncate(text);
 }
 
 function truncate(text: string): string {
-  return text.length <= shownMax ? text : `${text.slice(0, shownMax).replace(/\p{Surrogate}$/u, '')}…`;
+  return text.length <= shownLengthMax ? text : `${text.slice(0, shownLengthMax).replace(/\p{Surrogate}$/u, '')}…`;
 }

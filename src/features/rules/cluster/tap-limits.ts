@@ -25,12 +25,12 @@ const periodMs = 1000;
 /** Sends the first 200 entries of each second, and a count of the omitted ones. */
 export function createExcerpt({ clock, shorten, send }: TapParts): TapLimit {
   const budget = new WindowLimit(entriesMax, periodMs);
-  let count = 0;
+  let omittedCount = 0;
   return {
     offer: (create) => {
-      if (!budget.take(clock.now())) return void (count += 1);
-      if (count > 0) send({ kind: 'omitted', atMs: clock.wallMs(), count });
-      count = 0;
+      if (!budget.take(clock.now())) return void (omittedCount += 1);
+      if (omittedCount > 0) send({ kind: 'omitted', atMs: clock.wallMs(), count: omittedCount });
+      omittedCount = 0;
       return send(shorten(create()));
     },
     stop: () => undefined,
@@ -44,7 +44,7 @@ export function createExcerpt({ clock, shorten, send }: TapParts): TapLimit {
 export function createSummary({ clock, shorten, send }: TapParts): TapLimit {
   // The entries of the current second, by step and then by outcome.
   const steps = new Map<string, Map<string, { readonly first: RuleActivity; count: number }>>();
-  let [size, omitted] = [0, 0];
+  let [entryCount, omitted] = [0, 0];
   let cancelTimer: (() => void) | undefined;
   const flush = (): void => {
     const entries: RuleActivity[] = [];
@@ -53,18 +53,18 @@ export function createSummary({ clock, shorten, send }: TapParts): TapLimit {
     }
     if (omitted > 0) entries.push({ kind: 'omitted', atMs: clock.wallMs(), count: omitted });
     steps.clear();
-    [size, omitted, cancelTimer] = [0, 0, undefined];
+    [entryCount, omitted, cancelTimer] = [0, 0, undefined];
     for (const entry of entries) send(entry);
   };
   return {
     offer: (create, step, outcome) => {
       const outcomes = steps.get(step);
-      const known = outcomes?.get(outcome);
-      if (known !== undefined) known.count += 1;
-      else if (size >= entriesMax) omitted += 1;
+      const counted = outcomes?.get(outcome);
+      if (counted !== undefined) counted.count += 1;
+      else if (entryCount >= entriesMax) omitted += 1;
       else {
         steps.set(step, (outcomes ?? new Map()).set(outcome, { first: shorten(create()), count: 1 }));
-        size += 1;
+        entryCount += 1;
         cancelTimer ??= clock.setTimer(after(clock.now(), periodMs), flush);
       }
     },

@@ -50,21 +50,21 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
   const quota = TenantQuota.of(Budget.of(parts.clock, tenant));
   quota.findBytesMax = () => parts.access.findTenant(tenant)?.ruleBytesMax ?? defaultRuleBytes;
   // A tenant has a `phase` only while it is blocked, and its rules are suspended for that time.
-  const unlisten = parts.access.whenTenants(() =>
+  const stopWatchingTenants = parts.access.whenTenants(() =>
     quota.suspension.set(parts.access.findTenant(tenant)?.phase !== undefined),
   );
   // Reset the counts, because the metrics already include those of the tenant's earlier rules.
   for (const account of quota.accounts) account.overCount = 0;
   const log = new LimitedLog(parts.logger, parts.clock, 1);
   const loggedCounts = new Map<string, number>();
-  const warn = (): void => {
+  const logNewOverflows = (): void => {
     for (const { part, overCount } of quota.accounts) {
       if (overCount === (loggedCounts.get(part) ?? 0)) continue;
       loggedCounts.set(part, overCount);
       log.warn(part === 'ids' ? idsEvictedMessage : memoryFullMessage, { tenant, part });
     }
   };
-  const cancelPoll = onGrid(parts.clock, pollIntervalMs, warn);
+  const cancelPoll = onGrid(parts.clock, pollIntervalMs, logNewOverflows);
   const metrics = new CounterMetrics(parts, () => toReadings(quota, tenant));
   const removeCheck = healthOf({ parts }).addCheck(() => [
     ...findStuckTargets(parts.clock, tenant),
@@ -72,9 +72,9 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
   ]);
   return () => {
     removeCheck();
-    unlisten();
+    stopWatchingTenants();
     cancelPoll();
-    warn();
+    logNewOverflows();
     metrics.stop();
   };
 }

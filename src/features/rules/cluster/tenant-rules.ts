@@ -102,7 +102,8 @@ export function toTenantServices(
     invoke: async () => refuse('call a service'),
     forward: async () => refuse('use a bridge'),
     readSecret: async () => refuse('read a variable or a file of a node'),
-    command: ({ product, id }, ...rest) => services.command({ product: toClusterName(tenant, product), id }, ...rest),
+    command: ({ product, id }, ...commandArgs) =>
+      services.command({ product: toClusterName(tenant, product), id }, ...commandArgs),
     append: async (stream, event) =>
       services.append(toClusterName(tenant, stream), { ...event, topic: toClusterTopic(tenant, event.topic) }),
     // The map in which `notify` steps record when they last sent a message is safe to share, because its keys begin

@@ -17,21 +17,21 @@ const smallValueBytes = 131_072;
  * preview then does not have to traverse all of it.
  */
 export function keepFirstParts(value: unknown, count: number): unknown {
-  let left = count;
-  const take = <Member, Copy>(members: Iterable<Member>, toCopy: (member: Member) => Copy): Copy[] => {
+  let remainingCount = count;
+  const copyMembers = <Member, Copy>(members: Iterable<Member>, toCopy: (member: Member) => Copy): Copy[] => {
     const copies: Copy[] = [];
     for (const member of members) {
-      if ((left -= 1) < 0) break;
+      if ((remainingCount -= 1) < 0) break;
       copies.push(toCopy(member));
     }
     return copies;
   };
   const copy = (part: unknown): unknown => {
     if (typeof part !== 'object' || part === null || part instanceof Uint8Array) return part;
-    if (part instanceof Map) return new Map(take(part, ([key, item]) => [key, copy(item)]));
-    if (isIterable(part)) return take(part, copy);
+    if (part instanceof Map) return new Map(copyMembers(part, ([key, item]) => [key, copy(item)]));
+    if (isIterable(part)) return copyMembers(part, copy);
     if (!isPlainObject(part)) return part;
-    return Object.fromEntries(take(Object.keys(part), (name) => [name, copy(Reflect.get(part, name))]));
+    return Object.fromEntries(copyMembers(Object.keys(part), (name) => [name, copy(Reflect.get(part, name))]));
   };
   return toLiveBytes(value, smallValueBytes, true) > smallValueBytes ? copy(value) : value;
 }

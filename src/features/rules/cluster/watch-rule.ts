@@ -26,13 +26,13 @@ export function watchRule({ runner, clock, services }: RuleSources, rule: string
   let hasStepFailed = false;
   const explain = ({ outcome, message, error }: RuleTrace): { why?: string } => {
     if (outcome !== 'filtered') return error === undefined ? {} : { why: error };
-    const part = runner
+    const falseClause = runner
       .compiled()
       .find(({ name }) => name === rule)
       ?.explainWhere(message);
-    return part === undefined ? {} : { why: `where is false: ${part}` };
+    return falseClause === undefined ? {} : { why: `where is false: ${falseClause}` };
   };
-  const endEvents = runner.watch(rule, (trace) => {
+  const stopWatchingEvents = runner.watch(rule, (trace) => {
     const { outcome, message } = trace;
     // Skip this trace if a step has just failed, because the runner reports that failure a second time.
     if (hasStepFailed) hasStepFailed = false;
@@ -52,13 +52,13 @@ export function watchRule({ runner, clock, services }: RuleSources, rule: string
       );
     }
   });
-  const endSteps = services.watchSteps((report) => {
+  const stopWatchingSteps = services.watchSteps((report) => {
     if (report.rule !== rule) return;
     hasStepFailed = report.outcome === 'failed';
     offer(() => ({ kind: 'step', atMs: clock.wallMs(), ...report }), report.step, report.outcome);
   });
   return () => {
-    endEvents();
-    endSteps();
+    stopWatchingEvents();
+    stopWatchingSteps();
   };
 }

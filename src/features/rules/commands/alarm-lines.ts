@@ -31,9 +31,9 @@ function toCause(alarm: Alarm): string {
 function deliveryToText({ receiver, step, state, change, sentMs, failures, error }: AlarmDelivery): string {
   const who = [receiver && `receiver ${receiver}`, step && `step ${step}`].filter(Boolean).join(', ');
   const sent = sentMs === undefined ? 'not told yet' : `told ${timeToText(sentMs)}`;
-  const open = { sent: '', waiting: `"${change}" waits`, failed: pc.red(`"${change}" was refused`) }[state];
+  const pendingText = { sent: '', waiting: `"${change}" waits`, failed: pc.red(`"${change}" was refused`) }[state];
   const failed = error && `failures: ${failures}, last error: ${escapeControls(error)}`;
-  return `${who}: ${[sent, open, failed].filter(Boolean).join('; ')}`;
+  return `${who}: ${[sent, pendingText, failed].filter(Boolean).join('; ')}`;
 }
 
 /** Formats a receiver for the terminal. */

@@ -42,10 +42,16 @@ export async function runPast(
 ): Promise<void> {
   const { file, from, to, zone, only = [], rule } = input;
   // `work.typed` lists the flags that the user has passed.
-  const isTyped = work.typed.some(({ flag }) => flag === 'timeout');
-  const deadlineMs = isTyped ? work.timeoutMs : work.usesLogin() ? undefined : commandDeadlineMs;
-  const more = withoutUndefined({ to, zone, rule, deadlineMs, devices: only.length === 0 ? undefined : only });
-  const request = { text: await readText(file), from, ...more };
+  const hasTimeoutFlag = work.typed.some(({ flag }) => flag === 'timeout');
+  const deadlineMs = hasTimeoutFlag ? work.timeoutMs : work.usesLogin() ? undefined : commandDeadlineMs;
+  const optionalFields = withoutUndefined({
+    to,
+    zone,
+    rule,
+    deadlineMs,
+    devices: only.length === 0 ? undefined : only,
+  });
+  const request = { text: await readText(file), from, ...optionalFields };
   const { faults, run } = await work.call(wire, request, toTimeout(request));
   if (run === undefined) throw combineRuleFileErrors(Array.from(faults, (error) => ({ ...error, file })));
   work.print(run, runToLines(run, wire.name === 'fill'));
@@ -58,7 +64,7 @@ export async function runPast(
 }
 
 /** Formats the alarms that differ, followed by the totals. */
-function runToLines(run: PastRun, isStored: boolean): string[] {
+function runToLines(run: PastRun, isFill: boolean): string[] {
   const { rule, fromMs, reachedMs, events, edited, stored, counts, points, notes } = run;
   const differing = run.alarms.filter(({ difference }) => difference !== 'same');
   const omitted = counts.added + counts.removed + counts.changed - differing.length;
@@ -69,9 +75,9 @@ function runToLines(run: PastRun, isStored: boolean): string[] {
     `${pc.cyan(rule)} from ${timeToText(fromMs)} to ${timeToText(reachedMs)}: ${events} events`,
     ...versionToLines('edited', edited),
     ...(stored === undefined ? [] : versionToLines('stored', stored)),
-    ...(isStored ? [] : [`alarms: ${stored === undefined ? `${counts.added}; no stored rule is compared` : sums}`]),
-    ...(isStored || points > 0
-      ? [`points for the history: ${points}, ${isStored ? 'stored' : 'which rule fill would store'}`]
+    ...(isFill ? [] : [`alarms: ${stored === undefined ? `${counts.added}; no stored rule is compared` : sums}`]),
+    ...(isFill || points > 0
+      ? [`points for the history: ${points}, ${isFill ? 'stored' : 'which rule fill would store'}`]
       : []),
     ...notes.map((note) => pc.yellow(`note: ${escapeControls(note)}`)),
   ];

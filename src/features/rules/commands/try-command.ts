@@ -13,9 +13,9 @@ export type LoadLanguage = (
 ) => Promise<Parameters<typeof tryRules>[2]>;
 
 /** The flags that apply only with `--from`, which replays the stored history of devices on a node. */
-const pastNames = Object.keys(pastFlags);
+const historyFlagNames = Object.keys(pastFlags);
 /** The flags that apply only without `--from`, when the rules run locally on the given events. */
-const localNames = ['event', 'replay', 'wait', 'answer', 'device', 'load', 'product'];
+const localFlagNames = ['event', 'replay', 'wait', 'answer', 'device', 'load', 'product'];
 
 /**
  * Creates `scalebus rule try`. It takes the same modules as `scalebus node`, so the command line supplies the function
@@ -48,7 +48,9 @@ export function createTryCommand(loadLanguage: LoadLanguage): Command {
     run: async (work, input) => {
       const { from, file: files } = input;
       // `work.typed` lists the flags that the user has passed.
-      const misplaced = work.typed.find((one) => (from === undefined ? pastNames : localNames).includes(one.flag));
+      const misplaced = work.typed.find((one) =>
+        (from === undefined ? historyFlagNames : localFlagNames).includes(one.flag),
+      );
       if (misplaced !== undefined) {
         const why = from === undefined ? 'needs --from' : 'cannot be used with --from';
         throw new ClusterError('invalid-options', `--${misplaced.flag} ${why}`);

@@ -42,7 +42,7 @@ export async function tryRules(
     files.map(async (file) => ({ file, text: await readText(file), otherFields: resourceFields })),
   );
   for (const warning of sources.flatMap(findYamlWarnings)) terminal.note(warning);
-  const end = await runDryRun({
+  const outcome = await runDryRun({
     sources,
     language,
     host: createLocalHost({ clock: terminal.clock, logger: silentLogger }),
@@ -63,10 +63,10 @@ export async function tryRules(
     warn: (warning) => terminal.note(`warning: ${warning}`),
   });
   terminal.signal.throwIfAborted();
-  if (end.hasPlans && waitMs === undefined) {
+  if (outcome.hasPlans && waitMs === undefined) {
     terminal.note('timers still run; --wait 10m lets time pass after the last event');
   }
-  printEnd(work, end);
+  printOutcome(work, outcome);
 }
 
 function printActivity({ print }: CommandRuntime, activity: RuleActivity): void {
@@ -74,7 +74,7 @@ function printActivity({ print }: CommandRuntime, activity: RuleActivity): void 
   print(activity, activity.kind === 'step' && activity.outcome === 'done' ? [] : activityToLine(activity));
 }
 
-function printEnd({ print, terminal }: CommandRuntime, { faults, rules, lacking }: DryRunOutcome): void {
+function printOutcome({ print, terminal }: CommandRuntime, { faults, rules, lacking }: DryRunOutcome): void {
   if (faults.length > 0) throw combineRuleFileErrors(faults);
   for (const rule of rules) {
     const hints = rule.hint === undefined ? [] : [`  hint: ${rule.hint}`];
@@ -93,16 +93,19 @@ function printEnd({ print, terminal }: CommandRuntime, { faults, rules, lacking 
 
 /** Parses `--event`. The payload of an MQTT client is bytes, so it is bytes in a dry run too. */
 function readEventFlag(text: string, toValue: (text: string | undefined) => unknown): DryRunEvent {
-  const [, topic, rest] = /^([^\s{["]\S*)(?:\s+(.*))?$/s.exec(text.trim()) ?? [];
+  const [, topic, valueText] = /^([^\s{["]\S*)(?:\s+(.*))?$/s.exec(text.trim()) ?? [];
   if (topic === undefined) {
     throw new ClusterError('invalid-options', `--event needs a topic and a value, as in '/room/1 {"t":31}'`);
   }
-  return readDryRunEvent({ topic, value: /^\/?mqtt\//.test(topic) ? textToBytes(rest ?? '') : toValue(rest) });
+  return readDryRunEvent({
+    topic,
+    value: /^\/?mqtt\//.test(topic) ? textToBytes(valueText ?? '') : toValue(valueText),
+  });
 }
 
 function readDeviceFlag(text: string, toValue: (text: string) => unknown): readonly [string, unknown] {
-  const [, name, rest] = /^([^{]+?)\s+(\{.*)$/s.exec(text.trim()) ?? [];
-  if (name !== undefined && rest !== undefined) return [name, toValue(rest)];
+  const [, name, json] = /^([^{]+?)\s+(\{.*)$/s.exec(text.trim()) ?? [];
+  if (name !== undefined && json !== undefined) return [name, toValue(json)];
   throw new ClusterError(
     'invalid-options',
     `--device needs a name and JSON, as in 'boiler/b1 {"settings":{"limit":90}}'`,
@@ -134,10 +137,10 @@ export async function readText(file: string): Promise<string> {
     throw new ClusterError('invalid-options', `${file} cannot be read: ${errorText(cause)}`, { cause });
   });
   if (bytes.length > fileBytesMax) throw new ClusterError('invalid-options', `${file} has more than 256 MiB; split it`);
-  const read = decodeTextFile(bytes);
-  if (read.kind === 'text') return read.text;
+  const decoded = decodeTextFile(bytes);
+  if (decoded.kind === 'text') return decoded.text;
   throw new ClusterError(
     'invalid-options',
-    `${file}:${read.line}:${read.column}: expected ${read.expected}, found ${read.found}`,
+    `${file}:${decoded.line}:${decoded.column}: expected ${decoded.expected}, found ${decoded.found}`,
   );
 }

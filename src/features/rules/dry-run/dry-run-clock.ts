@@ -52,11 +52,11 @@ export class DryRunClock implements Clock {
   }
 
   /** Fires the timers up to this time, and lets promises settle after each. The time never goes back. */
-  async runTo(wallMs: number, isOver: () => boolean): Promise<void> {
+  async runTo(wallMs: number, shouldStop: () => boolean): Promise<void> {
     const end = Math.max(this.#now, wallMs - this.#startMs);
     await nextTurn();
     for (let next = this.#timers[0]; next !== undefined && next.at <= end; next = this.#timers[0]) {
-      if (isOver()) return;
+      if (shouldStop()) return;
       this.#timers.shift();
       this.#now = next.at;
       next.fire();

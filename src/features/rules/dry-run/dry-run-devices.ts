@@ -22,12 +22,12 @@ const devicesMax = 1000;
 const cacheBytesMax = 16 * 2 ** 20;
 
 /** Validates the simulated devices from a request or from flags. Throws `invalid-options` or `invalid-value`. */
-export function readDryRunDevices(given: unknown = {}): ReadonlyMap<string, DryRunDevice> {
+export function readDryRunDevices(input: unknown = {}): ReadonlyMap<string, DryRunDevice> {
   const example = '{"boiler/b1": {"settings": {"limit": 90}}}';
-  if (!hasFields(given) || Object.keys(given).length > devicesMax) {
+  if (!hasFields(input) || Object.keys(input).length > devicesMax) {
     throw new ClusterError('invalid-options', `devices: give at most ${devicesMax} by name, as in ${example}`);
   }
-  return new Map(Object.entries(given).map(([name, device]) => [toName(name), readDevice(name, device)]));
+  return new Map(Object.entries(input).map(([name, device]) => [toName(name), readDevice(name, device)]));
 }
 
 /** The device attributes that the rules of a dry run read. */
@@ -83,25 +83,25 @@ export function createDryRunFeed(startMs: number, devices: ReadonlyMap<string, D
   };
 }
 
-function readDevice(name: string, given: unknown): DryRunDevice {
-  const known = Object.keys(attributeTypes);
+function readDevice(name: string, input: unknown): DryRunDevice {
+  const allowedFields = Object.keys(attributeTypes);
   const refuse = (what: string): ClusterError => new ClusterError('invalid-options', `device ${name}: give ${what}`);
-  if (!hasFields(given) || Object.keys(given).some((part) => !known.includes(part))) {
-    throw refuse(`an object with some of ${known.join(', ')}, as in {"settings": {"limit": 90}}`);
+  if (!hasFields(input) || Object.keys(input).some((part) => !allowedFields.includes(part))) {
+    throw refuse(`an object with some of ${allowedFields.join(', ')}, as in {"settings": {"limit": 90}}`);
   }
-  const read = (part: string): Readonly<Record<string, unknown>> => {
-    const fields = given[part] ?? {};
+  const readObjectField = (part: string): Readonly<Record<string, unknown>> => {
+    const fields = input[part] ?? {};
     if (hasFields(fields)) return fields;
     throw refuse(`${part} as an object`);
   };
-  const labels = Object.entries(read('labels')).map(([label, text]) => {
+  const labels = Object.entries(readObjectField('labels')).map(([label, text]) => {
     if (typeof text === 'string') return [label, text] as const;
     throw refuse(`the label ${label} as a string`);
   });
   return {
     labels: Object.fromEntries(labels),
-    settings: read('settings'),
-    wanted: read('wanted'),
-    latest: read('latest'),
+    settings: readObjectField('settings'),
+    wanted: readObjectField('wanted'),
+    latest: readObjectField('latest'),
   };
 }

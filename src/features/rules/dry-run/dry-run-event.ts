@@ -10,10 +10,10 @@ const timeMsMax = 253_402_300_799_000;
  * Validates an event from a file or a request. The value `{ base64 }` stands for bytes. Throws `invalid-options` or
  * `invalid-topic`.
  */
-export function readDryRunEvent(given: unknown): DryRunEvent {
+export function readDryRunEvent(input: unknown): DryRunEvent {
   // `null` counts as absent, except in `value`.
   const [atMs, topic, value, headers, request] = ['atMs', 'topic', 'value', 'headers', 'request'].map((name) =>
-    name === 'value' ? readField(given, name) : (readField(given, name) ?? undefined),
+    name === 'value' ? readField(input, name) : (readField(input, name) ?? undefined),
   );
   if (atMs !== undefined && !isTime(atMs)) {
     throw new ClusterError('invalid-options', 'atMs must be a number: the milliseconds since 1970');

@@ -30,7 +30,7 @@ export function createDryRunServices(
     const entry = entries.get(`${name}\n${key}`);
     return entry !== undefined && clock.now() < entry.until ? entry.value : undefined;
   };
-  let count = 0;
+  let appendCount = 0;
   return {
     answers: new Map(Object.entries(answers)),
     onStep: (report) => watchers.tell(report),
@@ -47,7 +47,7 @@ export function createDryRunServices(
     },
     append: async (stream, { value }) => {
       record('stream', stream, value);
-      return (count += 1);
+      return (appendCount += 1);
     },
     fetch: async ({ method, url, body, headers }) => {
       const isObject = headers['content-type'] === 'application/json' && typeof body === 'string';

@@ -29,8 +29,8 @@ export class PastAlarms {
   /** Records a change of an alarm: a raise, a clear or a higher severity. */
   take(alarm: Alarm): void {
     const { key, change, raisedMs, severity, atMs, reason } = alarm;
-    const own = this.byKey.get(key) ?? [];
-    const last = own.at(-1);
+    const keyAlarms = this.byKey.get(key) ?? [];
+    const last = keyAlarms.at(-1);
     if (change === 'raised') {
       const name = alarmToDevice(alarm);
       // A tenant sees the names of its devices without the tenant's prefix.
@@ -38,12 +38,20 @@ export class PastAlarms {
       const bytes = toLiveBytes(alarm.value, valueBytesMax, true);
       const value = bytes > valueBytesMax ? null : alarm.value;
       // Only a name of the form `product/id` is a device. `alarmSeverities`, used below, lists the most severe first.
-      own.push({ key, ...(device.includes('/') && { device }), raisedMs, severity, ...(reason && { reason }), value });
-      this.byKey.set(key, own);
+      keyAlarms.push({
+        key,
+        ...(device.includes('/') && { device }),
+        raisedMs,
+        severity,
+        ...(reason && { reason }),
+        value,
+      });
+      this.byKey.set(key, keyAlarms);
       this.bytes += 200 + 2 * (reason?.length ?? 0) + (value === null ? 0 : bytes);
-    } else if (last !== undefined && change === 'cleared') own[own.length - 1] = { ...last, clearedMs: atMs };
-    else if (last !== undefined && alarmSeverities.indexOf(severity) < alarmSeverities.indexOf(last.severity)) {
-      own[own.length - 1] = { ...last, severity };
+    } else if (last !== undefined && change === 'cleared') {
+      keyAlarms[keyAlarms.length - 1] = { ...last, clearedMs: atMs };
+    } else if (last !== undefined && alarmSeverities.indexOf(severity) < alarmSeverities.indexOf(last.severity)) {
+      keyAlarms[keyAlarms.length - 1] = { ...last, severity };
     }
   }
 }
@@ -72,18 +80,20 @@ export function* compareAlarms(
 
 function* pairAlarms(edited: readonly Raised[], stored: readonly Raised[]): Generator<PastAlarm> {
   for (let [left, right] = [0, 0]; left < edited.length || right < stored.length;) {
-    const [own, other] = [edited[left], stored[right]];
-    if (own !== undefined && (other === undefined || endsBefore(own, other))) {
-      yield { ...own, difference: 'added' };
+    const [editedAlarm, storedAlarm] = [edited[left], stored[right]];
+    if (editedAlarm !== undefined && (storedAlarm === undefined || endsBefore(editedAlarm, storedAlarm))) {
+      yield { ...editedAlarm, difference: 'added' };
       left += 1;
-    } else if (other !== undefined && (own === undefined || endsBefore(other, own))) {
-      yield { ...other, difference: 'removed' };
+    } else if (storedAlarm !== undefined && (editedAlarm === undefined || endsBefore(storedAlarm, editedAlarm))) {
+      yield { ...storedAlarm, difference: 'removed' };
       right += 1;
-    } else if (own !== undefined && other !== undefined) {
-      const { key: _key, device: _device, value: _value, reason: _reason, ...span } = other;
+    } else if (editedAlarm !== undefined && storedAlarm !== undefined) {
+      const { key: _key, device: _device, value: _value, reason: _reason, ...span } = storedAlarm;
       const isSame =
-        own.raisedMs === span.raisedMs && own.clearedMs === span.clearedMs && own.severity === span.severity;
-      yield isSame ? { ...own, difference: 'same' } : { ...own, difference: 'changed', stored: span };
+        editedAlarm.raisedMs === span.raisedMs &&
+        editedAlarm.clearedMs === span.clearedMs &&
+        editedAlarm.severity === span.severity;
+      yield isSame ? { ...editedAlarm, difference: 'same' } : { ...editedAlarm, difference: 'changed', stored: span };
       [left, right] = [left + 1, right + 1];
     }
   }

@@ -54,14 +54,14 @@ export class PastChart {
    * Counts the raised and the active alarms of each period. An alarm that was never cleared lasts until `reachedMs`.
    */
   *countAlarms({ byKey }: PastAlarms, reachedMs: number): Sliced<Pick<PastVersion, 'raised' | 'active'>> {
-    const isFull = countSteps(100_000);
+    const shouldYield = countSteps(100_000);
     const [raised, active] = [this.timesMs.map(() => 0), this.timesMs.map(() => 0)];
     for (const alarms of byKey.values()) {
       for (const { raisedMs, clearedMs = reachedMs } of alarms) {
         const [first, last] = [this.#periodOf(raisedMs), this.#periodOf(Math.max(raisedMs, clearedMs - 1))];
         raised[first] = (raised[first] ?? 0) + 1;
         for (let period = first; period <= last; period += 1) active[period] = (active[period] ?? 0) + 1;
-        if (isFull(1 + last - first)) yield;
+        if (shouldYield(1 + last - first)) yield;
       }
     }
     return { raised, active };

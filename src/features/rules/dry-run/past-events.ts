@@ -62,7 +62,7 @@ type Stored = HistoryPoint | HistoryEntry;
 type Kind = 'report' | 'event' | 'connection';
 
 /** A sequence of stored events of one device in time order. `at` is the index of the next one to merge. */
-interface Run {
+interface SortedSequence {
   readonly name: string;
   readonly items: Stored[];
   at: number;
@@ -96,7 +96,7 @@ export function toHistoryOptions({ rpc, name }: HostNode, cancel: CancelToken): 
 /**
  * Reads the stored reports and events of devices from the history in time order, so that `PastRunner` can replay them
  * through a rule. The history is sorted by device, so this class loads one time range at a time, and merges the sorted
- * sequences (`Run`) of its devices.
+ * sequences (`SortedSequence`) of its devices.
  */
 export class PastEvents {
   readonly #node: HostNode;
@@ -143,9 +143,12 @@ export class PastEvents {
   }
 
   /** Loads a time range. Stops early, with an incomplete result, once `bytes` exceeds the limit. */
-  async #readRange(from: number, to: number): Promise<{ readonly runs: readonly Run[]; readonly bytes: number }> {
+  async #readRange(
+    from: number,
+    to: number,
+  ): Promise<{ readonly runs: readonly SortedSequence[]; readonly bytes: number }> {
     const { bytesMax, tenant, note } = this.#selection;
-    const runs: Run[] = [];
+    const runs: SortedSequence[] = [];
     let bytes = 0;
     for await (const { items, notes = [] } of this.#eachBatch(from, to)) {
       for (const text of notes) note(tenant === undefined ? text : stripTenantPrefixes(tenant, text));
@@ -156,7 +159,7 @@ export class PastEvents {
           bytes += 200;
         }
         run.items.push(item);
-        bytes += 'kind' in item ? toLiveBytes(item, bytesMax, true) : weighPoint(item);
+        bytes += 'kind' in item ? toLiveBytes(item, bytesMax, true) : estimatePointBytes(item);
       }
       if (bytes > bytesMax) break;
     }
@@ -184,7 +187,7 @@ export class PastEvents {
   }
 
   /** Caches the devices of these sequences that have not been seen yet. */
-  async #loadDevices(runs: readonly Run[]): Promise<void> {
+  async #loadDevices(runs: readonly SortedSequence[]): Promise<void> {
     const { tenant, needsFacts, cancel } = this.#selection;
     const names = [...new Set(runs.map(({ name }) => name))].filter((name) => !this.#devices.has(name));
     const loadDevice = async (name: string): Promise<void> => {
@@ -194,11 +197,11 @@ export class PastEvents {
       const info: DeviceInfo = mustRead
         ? await readCompleteInfo(this.#node, name)
         : { device: name, state: 'unknown', registered: false };
-      const seen = findVisibleDevice(this.#node, tenant, info);
-      const device = seen && {
-        ...seen,
+      const visible = findVisibleDevice(this.#node, tenant, info);
+      const device = visible && {
+        ...visible,
         name,
-        reportTopic: seen.root + reportEnd,
+        reportTopic: visible.root + reportEnd,
         known: toKnown({ ...info, model: productsOf(this.#node).find(nameToRef(name).product)?.model }, undefined),
         labels: info.labels ?? {},
       };
@@ -212,8 +215,8 @@ export class PastEvents {
   }
 
   /** Merges the sequences in time order. `TimerQueue` serves as a priority queue by timestamp. */
-  *#merge(runs: readonly Run[]): Generator<PastEvent> {
-    const queue = new TimerQueue<readonly [Run, PastDevice]>();
+  *#merge(runs: readonly SortedSequence[]): Generator<PastEvent> {
+    const queue = new TimerQueue<readonly [SortedSequence, PastDevice]>();
     for (const run of runs) {
       const device = this.#devices.get(run.name);
       if (device !== undefined) queue.add(run.items[0]?.timeMs ?? 0, [run, device]);
@@ -229,7 +232,7 @@ export class PastEvents {
   }
 }
 
-function weighPoint({ properties }: HistoryPoint): number {
+function estimatePointBytes({ properties }: HistoryPoint): number {
   let bytes = 120;
   for (const path in properties) {
     const value = properties[path];
@@ -248,8 +251,8 @@ function pointToEvent(device: PastDevice, { timeMs, properties: readings }: Hist
 function isPlain(readings: HistoryPoint['properties']): boolean {
   for (const path in readings) {
     const value = readings[path];
-    const isChanged = typeof value === 'string' ? value.startsWith('[') : typeof value === 'bigint';
-    if (isChanged || path.includes('.') || path.includes('\\')) return false;
+    const needsConversion = typeof value === 'string' ? value.startsWith('[') : typeof value === 'bigint';
+    if (needsConversion || path.includes('.') || path.includes('\\')) return false;
   }
   return true;
 }

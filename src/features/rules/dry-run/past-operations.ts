@@ -38,20 +38,20 @@ export const pastFlags = {
 
 /** Adds the tenant and qualifies its scope. The serving node already uses the tenant's own names in the result. */
 const ofTenant: TenantCall<PastRequest, PastResult> = {
-  input: (given, tenant) => ({
-    ...given,
+  input: (request, tenant) => ({
+    ...request,
     tenant,
-    scope: (given.scope ?? ['*']).map((selector) => toClusterName(tenant, selector)),
+    scope: (request.scope ?? ['*']).map((selector) => toClusterName(tenant, selector)),
   }),
   output: unchanged,
 };
 
-const past = { right: ['manage', 'rules'], input: fields(pastInputs), tenants: ofTenant } as const;
+const commonDeclaration = { right: ['manage', 'rules'], input: fields(pastInputs), tenants: ofTenant } as const;
 
 /** The operations and commands that run a rule over the history. */
 export const pastOperations = [
   defineOperation({
-    ...past,
+    ...commonDeclaration,
     summary: 'run a rule over the history, compare its alarms with those of the stored rule, and send nothing',
     wire: tryPastWire,
     http: 'POST /api/rules/try-history',
@@ -62,7 +62,7 @@ export const pastOperations = [
     differs: 'also needs permission to view devices',
   }),
   defineOperation({
-    ...past,
+    ...commonDeclaration,
     summary: 'run a rule over the history, and store the readings that it derives',
     wire: fillWire,
     http: 'POST /api/rules/fill',

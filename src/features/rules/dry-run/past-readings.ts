@@ -31,35 +31,35 @@ export class PastReadings {
   count = 0;
   readonly #deps: PastReadingsDeps;
   readonly #intake: HistoryIntake;
-  readonly #waiting: HistoryPoint[] = [];
+  readonly #queuedPoints: HistoryPoint[] = [];
 
   constructor(deps: PastReadingsDeps) {
     this.#deps = deps;
-    this.#intake = new HistoryIntake({ tenant: deps.tenant, onDrop: (_topic, _count, why) => this.#refuse(why) });
+    this.#intake = new HistoryIntake({ tenant: deps.tenant, onDrop: (_topic, _count, why) => this.#noteDropped(why) });
   }
 
   /** True if `write` should be called now. */
   get isFull(): boolean {
-    return this.#waiting.length >= batchMax;
+    return this.#queuedPoints.length >= batchMax;
   }
 
   /** Converts a published event to the points that the history would have recorded at `timeMs`. */
-  take(given: string, value: unknown, timeMs: number): void {
+  take(localTopic: string, value: unknown, timeMs: number): void {
     const { tenant, stores } = this.#deps;
     // The history records only topics below `/history/` and the reports of devices.
-    if (!given.startsWith('/history/') && !given.endsWith(reportEnd)) return;
-    const topic = tenant === undefined ? given : toClusterTopic(tenant, given);
+    if (!localTopic.startsWith('/history/') && !localTopic.endsWith(reportEnd)) return;
+    const topic = tenant === undefined ? localTopic : toClusterTopic(tenant, localTopic);
     const { points } = this.#intake.take({ topic, value, timeMs });
-    if (stores) this.#waiting.push(...points);
+    if (stores) this.#queuedPoints.push(...points);
     else this.count += points.length;
   }
 
   /** Writes the queued points. Rejects with `unauthorized` for a device outside the scope. */
   async write(): Promise<void> {
     const { node, scope, tenant, cancel } = this.#deps;
-    while (this.#waiting.length > 0) {
+    while (this.#queuedPoints.length > 0) {
       const input = {
-        points: this.#waiting.splice(0, batchMax),
+        points: this.#queuedPoints.splice(0, batchMax),
         skipsFaults: true,
         ...withoutUndefined({ scope, tenant }),
       };
@@ -68,11 +68,11 @@ export class PastReadings {
         timeoutMs: queryTimeoutMs,
       });
       this.count += points;
-      if (faults[0] !== undefined) this.#refuse(faults[0].message);
+      if (faults[0] !== undefined) this.#noteDropped(faults[0].message);
     }
   }
 
-  #refuse(why: string): void {
+  #noteDropped(why: string): void {
     const { tenant, note } = this.#deps;
     note(`some readings are left out: ${tenant === undefined ? why : stripTenantPrefixes(tenant, why)}`);
   }

@@ -65,7 +65,7 @@ const topicsMax = 200_000;
  * The size of a key is estimated only once in this many uses, because that takes longer than processing an event. The
  * keys of a tenant's rule are estimated on every use.
  */
-const weighEvery = 64;
+const sizeEstimateInterval = 64;
 
 /**
  * Replays stored events through one version of a rule. It uses the same state machine as a running rule, but holds all
@@ -84,22 +84,22 @@ export class PastRule {
   readonly alarms: PastAlarms = new PastAlarms();
   readonly #deps: PastRuleDeps;
   readonly #machine: RuleMachine;
-  readonly #judge: EventEvaluator;
-  readonly #act: RunActions;
+  readonly #evaluateEvent: EventEvaluator;
+  readonly #runActions: RunActions;
   readonly #table: TotalTable | undefined;
   readonly #from: SubscriptionFilter | undefined;
   readonly #joined: SubscriptionFilter | undefined;
   readonly #topics = new Map<string, PastTopic>();
   readonly #keys = new Map<string, PastKey>();
   /** Timers of the keys. An entry is stale, and is skipped, if its time is not the key's `wakeMs`. */
-  readonly #wakes = new TimerQueue<PastKey>();
+  readonly #timers = new TimerQueue<PastKey>();
   /** Latest values by device. Undefined unless the rule reads `latest`. */
   readonly #latest: Map<string, { readonly values: readonly LastValue[]; readonly bytes: number }> | undefined;
   /**
    * Time at which a rule with `total` next aggregates the latest values of its devices. It is `Infinity` until the
    * first report arrives.
    */
-  #tickMs = Infinity;
+  #nextTotalMs = Infinity;
   /** Estimated heap size of the keys, the latest values and the table of totals. */
   #bytes = 0;
 
@@ -110,8 +110,8 @@ export class PastRule {
     const acting = deps.runsActions ? rule : { ...rule, buildActions: () => () => undefined };
     [this.rule, this.monitor, this.#deps] = [rule, monitor, deps];
     // Only a stateful rule has a `role`. Its actions run for its outputs, and those of a stateless rule for its events.
-    this.#act = (rule.role === undefined ? buildForEvents : buildForOutputs)(acting, parts, monitor);
-    this.#judge = createEventEvaluator(rule, rule.joins.length > 0 ? joins : undefined);
+    this.#runActions = (rule.role === undefined ? buildForEvents : buildForOutputs)(acting, parts, monitor);
+    this.#evaluateEvent = createEventEvaluator(rule, rule.joins.length > 0 ? joins : undefined);
     this.#machine = new RuleMachine(rule.plan, {
       ...createFinders(rule.name, undefined, () => removed),
       findModel: deps.findModel,
@@ -119,8 +119,8 @@ export class PastRule {
       output: (_key, output, isFired) => this.#onOutput(output, isFired),
       failed: (error, message) => monitor.outputFailed(error, message),
       count: (event) => void (monitor.counters[event] = (monitor.counters[event] ?? 0) + 1),
-      lacked: (field) => monitor.lacked(field),
-      behind: (key, timeMs) => monitor.onClockReset(key, timeMs),
+      lacked: (field) => monitor.recordMissingField(field),
+      onClockReset: (key, timeMs) => monitor.onClockReset(key, timeMs),
       mayHold: () => true,
     });
     this.#table = rule.total && new TotalTable(rule.total, (bytes) => void (this.#bytes += bytes));
@@ -135,15 +135,15 @@ export class PastRule {
 
   /** Estimated heap size of this rule's state. */
   get bytes(): number {
-    return this.#bytes + this.alarms.bytes + 100 * this.#wakes.size;
+    return this.#bytes + this.alarms.bytes + 100 * this.#timers.size;
   }
 
   /**
-   * Returns the next time at which `fire` has work. Events may still follow at `openMs` and later. A total includes the
+   * Returns the next time at which `fire` has work. Events may still follow at `incompleteMs` and later. A total includes the
    * readings with exactly its timestamp, so a total at or after that time is not due yet.
    */
-  findNextMs(openMs: number): number {
-    return Math.min(this.#wakes.nextMs, this.#tickMs < openMs ? this.#tickMs : Infinity);
+  findNextMs(incompleteMs: number): number {
+    return Math.min(this.#timers.nextMs, this.#nextTotalMs < incompleteMs ? this.#nextTotalMs : Infinity);
   }
 
   /**
@@ -152,16 +152,16 @@ export class PastRule {
    */
   *fire(nowMs: number): Sliced<void> {
     const { total, plan } = this.rule;
-    const key = this.#wakes.take(nowMs);
+    const key = this.#timers.take(nowMs);
     if (key?.wakeMs === nowMs) {
       key.wakeMs = Infinity;
       this.#resetBudget();
       this.#updateKey(key.state.key, (state) => this.#machine.advance(state, nowMs));
     }
     if (key !== undefined || total === undefined || this.#table === undefined) return;
-    this.#tickMs += total.everyMs;
+    this.#nextTotalMs += total.everyMs;
     for (const [name, sum] of yield* this.#table.sum(total, nowMs)) {
-      this.#take(totalToEvent(plan, name, nowMs, sum), nowMs, name);
+      this.#processEvent(totalToEvent(plan, name, nowMs, sum), nowMs, name);
       yield;
     }
   }
@@ -177,7 +177,7 @@ export class PastRule {
       this.monitor.report(error);
     }
     if (captures !== undefined && this.#table === undefined && timeMs >= this.#deps.fromMs) {
-      this.#take(this.#toEvent(past, captures), timeMs);
+      this.#processEvent(this.#toEvent(past, captures), timeMs);
     }
     this.#updateLatest(past);
   }
@@ -195,32 +195,36 @@ export class PastRule {
   #addToTotal(table: TotalTable, { device, value, timeMs }: PastEvent): void {
     const { everyMs = 1 } = this.rule.total ?? {};
     const sinceMs = Math.max(timeMs, this.#deps.fromMs) - 1;
-    this.#tickMs = Math.min(this.#tickMs, sinceMs - (sinceMs % everyMs) + everyMs);
+    this.#nextTotalMs = Math.min(this.#nextTotalMs, sinceMs - (sinceMs % everyMs) + everyMs);
     table.setLabels(device.name, device.labels);
-    table.take(device.name, value, timeMs);
+    table.addReport(device.name, value, timeMs);
   }
 
   #toEvent({ device, topic, value }: PastEvent, captures: RuleMessage['captures']): RuleEvent {
     const { names } = this.rule.attributes;
     const event = { topic, value, headers: noHeaders, source: '', captures: { ...captures }, variables: undefined };
     if (names.length === 0) return event;
-    const known = this.#latest
+    const withLatest = this.#latest
       ? { ...device.known, values: this.#latest.get(device.name)?.values ?? [] }
       : device.known;
-    return { ...event, facts: toAttributes(known, names, event) };
+    return { ...event, facts: toAttributes(withLatest, names, event) };
   }
 
-  /** Passes an event through the rule. `ownKey` is given for the result of a total, whose key is already known. */
-  #take(event: RuleEvent, nowMs: number, ownKey?: string): void {
+  /** Passes an event through the rule. `totalKey` is given for the result of a total, whose key is already known. */
+  #processEvent(event: RuleEvent, nowMs: number, totalKey?: string): void {
     const { monitor } = this;
     this.#resetBudget();
     this.#deps.onTaken?.(event);
     try {
       // The verdict is the event's key in a stateful rule, and otherwise whether the event passes `where`.
-      const verdict = ownKey ?? this.#judge(event, event);
-      if (verdict === true) void this.#act(event);
-      else if (typeof verdict !== 'string') monitor.ended('filtered', event);
-      else this.#updateKey(checkKey(verdict), (state) => monitor.ended(this.#machine.take(state, event, nowMs), event));
+      const verdict = totalKey ?? this.#evaluateEvent(event, event);
+      if (verdict === true) void this.#runActions(event);
+      else if (typeof verdict !== 'string') monitor.recordOutcome('filtered', event);
+      else {
+        this.#updateKey(checkKey(verdict), (state) =>
+          monitor.recordOutcome(this.#machine.take(state, event, nowMs), event),
+        );
+      }
     } catch (error) {
       monitor.failed(error, event);
     }
@@ -246,9 +250,9 @@ export class PastRule {
       change(key.state);
     } finally {
       const dueMs = Math.max(this.#machine.dueMs(key.state), this.#deps.parts.clock.wallMs());
-      if (dueMs < key.wakeMs) this.#wakes.add((key.wakeMs = dueMs), key);
-      if (key.useCount % weighEvery === 0 || this.rule.budget !== undefined) {
-        const bytes = weighKey(key.state);
+      if (dueMs < key.wakeMs) this.#timers.add((key.wakeMs = dueMs), key);
+      if (key.useCount % sizeEstimateInterval === 0 || this.rule.budget !== undefined) {
+        const bytes = estimateKeyBytes(key.state);
         this.#bytes += bytes - key.bytes;
         key.bytes = bytes;
       }
@@ -260,17 +264,17 @@ export class PastRule {
     if (isFired) this.monitor.fired(output);
     if (this.rule.plan.alarm !== undefined && isAlarm(output.output)) return this.alarms.take(output.output);
     // A window that began before the run is incomplete, and must not replace the correct result in the history.
-    if (!(Number(output.variables?.['windowStartMs']) < this.#deps.fromMs)) void this.#act(output);
+    if (!(Number(output.variables?.['windowStartMs']) < this.#deps.fromMs)) void this.#runActions(output);
   }
 
   #matchTopic(topic: string): PastTopic {
     const shared = new SharedEvent(topic, null, { headers: noHeaders, source: '', expiresAt: undefined });
     const from = this.#from?.accepts(topic) === true ? this.#from : undefined;
     const captures = from && this.rule.capturesOf(new OwnEvent(shared, null, from.patterns));
-    const known = { captures, isJoined: this.#joined?.accepts(topic) === true };
+    const match = { captures, isJoined: this.#joined?.accepts(topic) === true };
     if (this.#topics.size >= topicsMax) this.#topics.clear();
-    this.#topics.set(topic, known);
-    return known;
+    this.#topics.set(topic, match);
+    return match;
   }
 }
 
@@ -285,7 +289,17 @@ function toFilter(patterns: readonly string[]): SubscriptionFilter | undefined {
   return patterns.length === 0 ? undefined : createSubscriptionFilter(patterns);
 }
 
-function weighKey({ key, windows, heldBytes, hits, previous, published, event, cause, alarm }: KeyState): number {
+function estimateKeyBytes({
+  key,
+  windows,
+  heldBytes,
+  hits,
+  previous,
+  published,
+  event,
+  cause,
+  alarm,
+}: KeyState): number {
   const values = [key, windows.map((one) => [one.numbers, one.values]), hits, previous, published, event, cause, alarm];
   return 400 + 8 * heldBytes + toLiveBytes(values, Infinity, true);
 }

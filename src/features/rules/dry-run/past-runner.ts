@@ -57,7 +57,7 @@ export class PastRunner {
   readonly #setup: PastRunnerSetup;
   readonly #notes: Set<string>;
   /** Cancelled when the caller cancels or the run is cut short. */
-  readonly #end = new CancelSource();
+  readonly #cancelSource = new CancelSource();
   readonly #bus: ReturnType<typeof createLocalBus>;
   readonly #rules: readonly [PastRule, ...PastRule[]];
   readonly #events: PastEvents;
@@ -80,7 +80,7 @@ export class PastRunner {
       patterns,
       needsFacts: needsAttributes,
       note,
-      cancel: this.#end,
+      cancel: this.#cancelSource,
       bytesMax: bytesMax / 2,
     });
     this.#chart = new PastChart(edited.rule, fromMs, toMs);
@@ -95,7 +95,12 @@ export class PastRunner {
         },
       },
     });
-    const parts = { bus: this.#bus, clock, cancel: this.#end, services: createDryRunServices(clock, () => undefined) };
+    const parts = {
+      bus: this.#bus,
+      clock,
+      cancel: this.#cancelSource,
+      services: createDryRunServices(clock, () => undefined),
+    };
     const onTaken = ({ value }: { readonly value: unknown }): void => this.#chart.take(value, clock.wallMs());
     // The replay cannot wait for asynchronous steps (`mayWait`), so the actions of a rule with such steps do not run.
     this.#rules = [
@@ -107,12 +112,12 @@ export class PastRunner {
   async run(): Promise<PastRun> {
     const { node, cancel, deadlineMs } = this.#setup;
     const { clock } = node.parts;
-    const cancelTimer = clock.setTimer(after(clock.now(), deadlineMs), () => this.#cut('its deadline has passed'));
-    const unlisten = cancel.listen(() => this.#end.cancel());
+    const cancelTimer = clock.setTimer(after(clock.now(), deadlineMs), () => this.#abort('its deadline has passed'));
+    const unlisten = cancel.listen(() => this.#cancelSource.cancel());
     try {
-      await this.#play().catch((error: unknown) => {
+      await this.#replay().catch((error: unknown) => {
         // Cutting the run short aborts the read of the history with an error, which is expected.
-        if (!this.#end.cancelled || cancel.cancelled) throw error;
+        if (!this.#cancelSource.cancelled || cancel.cancelled) throw error;
       });
       await this.#readings.write();
       return await finishWithPauses(this.#summarize(), createYield(clock));
@@ -123,31 +128,31 @@ export class PastRunner {
     }
   }
 
-  #cut(why: string): void {
-    if (!this.#end.cancelled) this.#notes.add(`the run was cut, because ${why}`);
-    this.#end.cancel();
+  #abort(why: string): void {
+    if (!this.#cancelSource.cancelled) this.#notes.add(`the run was cut, because ${why}`);
+    this.#cancelSource.cancel();
   }
 
-  async #play(): Promise<void> {
+  async #replay(): Promise<void> {
     const { node, fromMs, toMs, bytesMax } = this.#setup;
     const { clock } = node.parts;
-    const leadMs = Math.max(...this.#rules.map(({ rule }) => findLeadMs(rule)));
-    for await (const { events, endMs } of this.#events.read(Math.max(0, fromMs - leadMs), toMs)) {
+    const warmUpMs = Math.max(...this.#rules.map(({ rule }) => findWarmUpMs(rule)));
+    for await (const { events, endMs } of this.#events.read(Math.max(0, fromMs - warmUpMs), toMs)) {
       let pauseAt = clock.now();
-      for (const _ of this.#playRange(events, endMs)) {
+      for (const _ of this.#replayRange(events, endMs)) {
         if (clock.now() < pauseAt && !this.#readings.isFull) continue;
         await nextTurn(clock);
         await this.#readings.write();
         if (this.#rules.reduce((sum, { bytes }) => sum + bytes, this.#events.bytes) > bytesMax) {
-          this.#cut('its keys and alarms fill their memory; choose some devices');
+          this.#abort('its keys and alarms fill their memory; choose some devices');
         }
-        if (this.#end.cancelled) return;
+        if (this.#cancelSource.cancelled) return;
         pauseAt = after(clock.now(), sliceMs);
       }
     }
   }
 
-  *#playRange(events: Iterable<PastEvent>, endMs: number): Sliced<void> {
+  *#replayRange(events: Iterable<PastEvent>, endMs: number): Sliced<void> {
     const { clock } = this.#setup;
     for (const event of events) {
       if (this.#findNextMs(event.timeMs) <= event.timeMs) yield* this.#fireUntil(event.timeMs);
@@ -162,18 +167,18 @@ export class PastRunner {
 
   /**
    * Fires the timers, and emits the totals (periodic aggregates over many devices), up to `untilMs`. Events may still
-   * follow at `openMs`, so a total at that time is not due yet.
+   * follow at `incompleteMs`, so a total at that time is not due yet.
    */
-  *#fireUntil(untilMs: number, openMs = untilMs): Sliced<void> {
-    for (let nextMs = this.#findNextMs(openMs); nextMs <= untilMs; nextMs = this.#findNextMs(openMs)) {
+  *#fireUntil(untilMs: number, incompleteMs = untilMs): Sliced<void> {
+    for (let nextMs = this.#findNextMs(incompleteMs); nextMs <= untilMs; nextMs = this.#findNextMs(incompleteMs)) {
       this.#setup.clock.jumpTo(nextMs);
-      for (const rule of this.#rules) if (rule.findNextMs(openMs) === nextMs) yield* rule.fire(nextMs);
+      for (const rule of this.#rules) if (rule.findNextMs(incompleteMs) === nextMs) yield* rule.fire(nextMs);
       yield;
     }
   }
 
-  #findNextMs(openMs: number): number {
-    return Math.min(this.#rules[0].findNextMs(openMs), this.#rules[1]?.findNextMs(openMs) ?? Infinity);
+  #findNextMs(incompleteMs: number): number {
+    return Math.min(this.#rules[0].findNextMs(incompleteMs), this.#rules[1]?.findNextMs(incompleteMs) ?? Infinity);
   }
 
   *#summarize(): Sliced<PastRun> {
@@ -218,7 +223,7 @@ export class PastRunner {
 /**
  * Returns how long before the start of the run the replay must begin. Totals, joins and `latest` need earlier values.
  */
-function findLeadMs(rule: CompiledRule): number {
+function findWarmUpMs(rule: CompiledRule): number {
   if (rule.total !== undefined && rule.total.maxAgeMs < Infinity) return rule.total.maxAgeMs;
   return rule.total !== undefined || findJoined(rule).length > 0 || rule.attributes.names.includes('latest')
     ? dayMs

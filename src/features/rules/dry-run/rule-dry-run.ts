@@ -63,8 +63,8 @@ class RuleDryRun {
   /** Attributes of the simulated devices. Created only if a rule reads them. */
   #attributes: DryRunAttributes | undefined;
   /** True while an input event is being published, so that it is not recorded as an output. */
-  #isFeeding = false;
-  #isEnded = false;
+  #isPublishingInput = false;
+  #hasEnded = false;
   readonly #record: RecordOutput = (action, target, value) =>
     this.#report({ kind: 'output', atMs: this.#clock.wallMs(), action, target, value });
 
@@ -76,8 +76,8 @@ class RuleDryRun {
       clock: this.#clock,
       hooks: {
         onPublish: (draft) => {
-          if (!this.#isFeeding) this.#record('publish', draft.topic, draft.value);
-          this.#isFeeding = false;
+          if (!this.#isPublishingInput) this.#record('publish', draft.topic, draft.value);
+          this.#isPublishingInput = false;
           return draft;
         },
       },
@@ -116,29 +116,29 @@ class RuleDryRun {
     }
     await runner.start();
     try {
-      await this.#play();
+      await this.#replayEvents();
       const lacking = runner.stats().flatMap(({ name, lacksFields }) => (lacksFields ? [name] : []));
       return { faults: [], rules: this.#summarize(runner), hasPlans: clock.hasPlans, lacking };
     } finally {
-      this.#isEnded = true;
+      this.#hasEnded = true;
       // Stopping may wait for timers, which fire only if the simulated clock keeps advancing.
       await Promise.all([runner.stop(), clock.runTo(clock.wallMs() + 10_000, () => false)]);
       bus.stop();
     }
   }
 
-  async #play(): Promise<void> {
+  async #replayEvents(): Promise<void> {
     const { events, waitMs = 0, cancel } = this.#setup;
-    const isOver = (): boolean => cancel.cancelled;
+    const isCancelled = (): boolean => cancel.cancelled;
     for (const event of events) {
-      await this.#clock.runTo(event.atMs ?? 0, isOver);
-      if (isOver()) return;
-      this.#feed(event);
+      await this.#clock.runTo(event.atMs ?? 0, isCancelled);
+      if (isCancelled()) return;
+      this.#publishInput(event);
     }
-    await this.#clock.runTo(this.#clock.wallMs() + waitMs, isOver);
+    await this.#clock.runTo(this.#clock.wallMs() + waitMs, isCancelled);
   }
 
-  #feed({ topic, value, headers = {}, request = false }: DryRunEvent): void {
+  #publishInput({ topic, value, headers = {}, request = false }: DryRunEvent): void {
     // An entry without a topic only advances the time.
     if (topic === undefined) return;
     const event = { kind: 'event', atMs: this.#clock.wallMs(), rule: '', topic, value } as const;
@@ -150,7 +150,7 @@ class RuleDryRun {
     }
     if (this.#topics.size < 1000) this.#topics.add(topic);
     this.#attributes?.onEvent(topic, value);
-    this.#isFeeding = true;
+    this.#isPublishingInput = true;
     const { local, groups } = this.#bus.publish(topic, value, { headers });
     // No subscriber and no subscription group got the event, so no rule listens to its topic.
     if (local + groups === 0) this.#report({ ...event, outcome: 'unmatched', why: 'the topic is not in from' });
@@ -161,7 +161,7 @@ class RuleDryRun {
     return runner.stats().map((stats, index) => {
       // `unheard` counts outputs that no subscriber received. A dry run has no subscribers, so it would be misleading.
       const counters = { ...stats.counters, unheard: 0 };
-      const found =
+      const counterHint =
         this.#topics.size === 0
           ? undefined
           : findHint(
@@ -170,8 +170,9 @@ class RuleDryRun {
               [...this.#topics],
               stats.missingField,
             );
-      const stuck = (stats.state?.alarms ?? 0) > 0 ? this.#explainActive(rules[index]?.plan.alarm) : undefined;
-      const hint = found ?? stuck ?? (this.#setup.warn === undefined ? rules[index]?.findWarnings()[0] : undefined);
+      const alarmHint = (stats.state?.alarms ?? 0) > 0 ? this.#explainActive(rules[index]?.plan.alarm) : undefined;
+      const hint =
+        counterHint ?? alarmHint ?? (this.#setup.warn === undefined ? rules[index]?.findWarnings()[0] : undefined);
       return hint === undefined ? { name: stats.name, counters } : { name: stats.name, counters, hint };
     });
   }
@@ -189,6 +190,6 @@ class RuleDryRun {
   }
 
   #report(activity: RuleActivity): void {
-    if (!this.#isEnded) this.#setup.onActivity(activity);
+    if (!this.#hasEnded) this.#setup.onActivity(activity);
   }
 }

@@ -9,7 +9,7 @@ import { finishWithPauses } from '../../../base/time/slices.js';
 import { createYield } from '../../../base/time/turns.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
 import { shareOfHeap } from '../../../base/heap-table.js';
-import { warnedSteps } from '../../../expression/work-meter.js';
+import { warningStepsMax } from '../../../expression/work-meter.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { callWire, nodesOf } from '../../../host/operations/call-nodes.js';
@@ -55,31 +55,31 @@ const requestFields = fields({ ...pastInputs, scope: list(text()), tenant: text(
 const runsMax = 3;
 const runBytesMax = 96 * 2 ** 20;
 /** The tenant of each active run, by node. `undefined` stands for the operator. */
-const running = new WeakMap<HostNode, (string | undefined)[]>();
+const activeRunsByNode = new WeakMap<HostNode, (string | undefined)[]>();
 
 /**
  * Handles `tryHistory` and `fill`, which replay the stored readings of devices through the rule in the request, called
  * the edited rule. `tryHistory` compares its alarms with those of the running version, the stored rule. `fill` writes
  * the readings that it derives to the history. Rejects with `overloaded` while the node has too many runs.
  */
-export async function servePast(service: PastService, given: PastRequest): Promise<PastResult> {
+export async function servePast(service: PastService, rawRequest: PastRequest): Promise<PastResult> {
   const { node } = service;
-  const request = read(requestFields, given, { of: 'a run over the history' });
-  const owners = running.get(node) ?? [];
+  const request = read(requestFields, rawRequest, { of: 'a run over the history' });
+  const runTenants = activeRunsByNode.get(node) ?? [];
   // A tenant may have one run, and never gets the last slot, which is reserved for the operator.
   if (
     request.tenant === undefined
-      ? owners.length >= runsMax
-      : owners.length >= runsMax - 1 || owners.includes(request.tenant)
+      ? runTenants.length >= runsMax
+      : runTenants.length >= runsMax - 1 || runTenants.includes(request.tenant)
   ) {
     throw new ClusterError('overloaded', 'other rules run over the history now: try again later', { ran: false });
   }
-  running.set(node, owners);
-  owners.push(request.tenant);
+  activeRunsByNode.set(node, runTenants);
+  runTenants.push(request.tenant);
   try {
-    return await new PastCall(service, request).answer();
+    return await new PastCall(service, request).execute();
   } finally {
-    owners.splice(owners.indexOf(request.tenant), 1);
+    runTenants.splice(runTenants.indexOf(request.tenant), 1);
   }
 }
 
@@ -104,7 +104,7 @@ class PastCall {
     this.#bytesMax = Math.min(runBytesMax, shareOfHeap('ruleTrial', heapLimitBytes));
   }
 
-  async answer(): Promise<PastResult> {
+  async execute(): Promise<PastResult> {
     const { node, fills, readInfo } = this.#service;
     const { from, to, zone = 'UTC', here } = this.#request;
     // Use the time on which most nodes agree, in case the clock of this node is ahead.
@@ -116,7 +116,7 @@ class PastCall {
     }
     const compiled = await this.#compile(this.#request.text, true);
     if (compiled.kind === 'faulty') return { faults: compiled.faults.slice(0, 200) };
-    const rule = this.#choose(compiled.rules);
+    const rule = this.#selectRule(compiled.rules);
     const info = await readInfo(rule.name).catch((error: unknown) => {
       if (readField(error, 'code') === 'not-found') return undefined;
       throw error;
@@ -159,8 +159,8 @@ class PastCall {
       deadlineMs,
       tenant: this.#tenant,
       clock: this.#clock,
-      edited: await this.#open(rule),
-      stored: storedRule && (await this.#open(storedRule)),
+      edited: await this.#openJoins(rule),
+      stored: storedRule && (await this.#openJoins(storedRule)),
       bytesMax: this.#bytesMax,
       notes: this.#notes,
     });
@@ -175,7 +175,7 @@ class PastCall {
   }
 
   /** Selects the requested rule from the text, and for `fill` checks that it is suitable. */
-  #choose(rules: readonly CompiledRule[]): CompiledRule {
+  #selectRule(rules: readonly CompiledRule[]): CompiledRule {
     const { rule: requestedName } = this.#request;
     const [rule, second] = rules.filter(({ name }) => requestedName === undefined || toOwnName(name) === requestedName);
     if (rule === undefined || second !== undefined) {
@@ -203,13 +203,13 @@ class PastCall {
    * Compiles the edited or the stored rule. Expressions get a hard step limit, because a run cannot yield while it
    * processes one event.
    */
-  #compile(given: string, isEdited: boolean): Promise<CompileResult> {
+  #compile(yaml: string, isEdited: boolean): Promise<CompileResult> {
     const { node, served, withSources } = this.#service;
-    return withSources(given, async (sources) => {
+    return withSources(yaml, async (sources) => {
       if (isEdited) this.#tenant ??= findNamedTenant(sources[0]?.text ?? '', this.#request.rule);
       const tenant = this.#tenant;
       const warnings: string[] = [];
-      const { findModel, steps = {}, expressionStepsMax = warnedSteps } = served.language;
+      const { findModel, steps = {}, expressionStepsMax = warningStepsMax } = served.language;
       const language: RuleLanguage = {
         ...served.language,
         tenant,
@@ -237,7 +237,7 @@ class PastCall {
     });
   }
 
-  async #open(rule: CompiledRule): Promise<OpenRule> {
+  async #openJoins(rule: CompiledRule): Promise<OpenRule> {
     const { node, served } = this.#service;
     const { codec } = createLocalHost(node.parts);
     const joins = new RuleJoins(new LatestValues(codec, undefined, 4 * this.#bytesMax));
@@ -273,15 +273,18 @@ function toPassThrough(step: RuleStep): RuleStep {
 
 /** Returns the `tenant` field of the rule's document, with which the operator assigns a rule to a tenant. */
 function findNamedTenant(source: string, name: string | undefined): string | undefined {
-  const fieldsOf = Array.from(
+  const fieldReaders = Array.from(
     parseYaml(source),
     ({ tree }) =>
       (field: string) =>
         textOf(findChild(tree.contents, field)),
   );
   // Find the document of kind `rule` (the default) with this name, or the first one if no name is given.
-  const found = fieldsOf.find(
-    (of) => /^(?:rule)?$/i.test(of('kind')) && of('name') === (name ?? of('name')) && of('name') !== '',
+  const found = fieldReaders.find(
+    (readTextField) =>
+      /^(?:rule)?$/i.test(readTextField('kind')) &&
+      readTextField('name') === (name ?? readTextField('name')) &&
+      readTextField('name') !== '',
   );
   return found?.('tenant') === '' ? undefined : found?.('tenant');
 }

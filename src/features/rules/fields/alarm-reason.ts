@@ -72,24 +72,25 @@ const summedKinds: ReadonlySet<string> = new Set(['sum', 'delta']);
 export function createExplain(rule: ExplainInput): AlarmPlan['explain'] {
   const { raise, roots, times, expressions } = rule;
   const [findOrigin, findFields] = [createFindOrigin(rule), createFindFields(rule.patterns)];
-  const often = times === undefined ? '' : `, ${times.count} times in ${toWords(times.withinMs)}`;
+  const timesText = times === undefined ? '' : `, ${times.count} times in ${toWords(times.withinMs)}`;
   let ast: ASTNode | undefined;
   return (raised) => {
     const { message, waitMs = 0 } = raised;
-    const lasting = waitMs > 0 ? ` for ${toWords(waitMs)}` : often;
-    if (raise === '') return { reason: `silent${lasting}` };
-    const read =
+    const durationText = waitMs > 0 ? ` for ${toWords(waitMs)}` : timesText;
+    if (raise === '') return { reason: `silent${durationText}` };
+    const conditionValues =
       raise.length > conditionLengthMax ? [] : findConditionValues((ast ??= expressions.parse(raise)), roots, message);
     // An event about a device's state, such as offline, is described by its state text instead of by readings.
     const state = findStateText(message.value);
-    const others = state === undefined ? read : read.filter(({ path }) => !statePaths.has(path.join('.')));
-    if (others.length === 0) return state === undefined ? {} : { reason: shorten(state) + lasting };
-    const values = others.slice(0, readingsMax);
+    const measurements =
+      state === undefined ? conditionValues : conditionValues.filter(({ path }) => !statePaths.has(path.join('.')));
+    if (measurements.length === 0) return state === undefined ? {} : { reason: shorten(state) + durationText };
+    const values = measurements.slice(0, readingsMax);
     const fields = findFields(raised);
     const readings = values.map((one) => toReading(one, findOrigin(one.path), fields));
     const clauses = readings.map((one, at) => toClause(one, values[at]?.bound));
-    if (state !== undefined && others.length < read.length) clauses.unshift(shorten(state));
-    return { reason: clauses.join(' and ') + lasting, readings };
+    if (state !== undefined && measurements.length < conditionValues.length) clauses.unshift(shorten(state));
+    return { reason: clauses.join(' and ') + durationText, readings };
   };
 }
 
@@ -141,9 +142,11 @@ function findProperty([root, ...names]: readonly string[]): readonly string[] | 
  */
 function createFindFields(patterns: readonly string[]): (raised: RaiseContext) => Fields {
   const products = new Set(patterns.map((one) => /^\/?device\/([^/*{,]+)\//.exec(one)?.[1]));
-  const [only] = products.size === 1 ? products : [];
+  const [onlyProduct] = products.size === 1 ? products : [];
   return ({ rule, message, findModel }) => {
-    if (only !== undefined) return findModel?.(toClusterName(findTenant(rule), segmentToText(only)))?.properties;
+    if (onlyProduct !== undefined) {
+      return findModel?.(toClusterName(findTenant(rule), segmentToText(onlyProduct)))?.properties;
+    }
     const device = findTopicDevice(rule, message.topic);
     return device === undefined ? undefined : findModel?.(nameToRef(device).product)?.properties;
   };
@@ -168,9 +171,9 @@ function describeProperty(path: readonly string[], fields: Fields = {}): { title
   let model: Pick<ValueModel, 'fields' | 'items' | 'unit'> | undefined = { fields };
   const titles: string[] = [];
   for (const name of path) {
-    const known: ValueModel | undefined = model?.fields?.[name];
-    titles.push(known?.title ?? name);
-    model = known ?? model?.items;
+    const fieldModel: ValueModel | undefined = model?.fields?.[name];
+    titles.push(fieldModel?.title ?? name);
+    model = fieldModel ?? model?.items;
   }
   return { title: titles.join('.'), unit: model?.unit };
 }

@@ -5,7 +5,7 @@ import type { CompileLater, RuleValue } from '../../../expression/api.js';
 /** Characters of expressions that are compiled in one time slice, which takes about 10 ms. */
 const sliceLength = 12_000;
 /** The fixed cost of an expression, in characters. */
-const expressionLength = 30;
+const overheadLength = 30;
 const bytesPerCharacter = 45;
 
 /**
@@ -13,7 +13,7 @@ const bytesPerCharacter = 45;
  * is compiled immediately and the rest in `finish`, all in source order.
  */
 export class DeferredExpressions implements CompileLater {
-  readonly #waiting: { readonly length: number; readonly run: () => unknown }[] = [];
+  readonly #pending: { readonly length: number; readonly run: () => unknown }[] = [];
   #length = 0;
   #isFinished = false;
 
@@ -27,19 +27,19 @@ export class DeferredExpressions implements CompileLater {
    * demand.
    */
   add<T>(textLength: number, compile: () => RuleValue<T> | undefined): RuleValue<T> | undefined {
-    const length = expressionLength + textLength;
+    const length = overheadLength + textLength;
     this.#length += length;
     if (this.#isFinished || this.#length <= sliceLength) return compile();
     let compiled: RuleValue<T> | undefined;
     const run = (): RuleValue<T> | undefined => (compiled ??= compile());
-    this.#waiting.push({ length, run });
+    this.#pending.push({ length, run });
     return (message) => must(run(), 'a rule without faults')(message);
   }
 
   /** Calls `run` after all expressions so far have been compiled, and before any later one. */
   afterEarlier(run: () => void): void {
-    if (this.#waiting.length === 0) run();
-    else this.#waiting.push({ length: 0, run });
+    if (this.#pending.length === 0) run();
+    else this.#pending.push({ length: 0, run });
   }
 
   /**
@@ -47,11 +47,11 @@ export class DeferredExpressions implements CompileLater {
    * are used.
    */
   *finish(): Sliced<void> {
-    if (this.#waiting.length > 0) yield;
-    const isFull = countSteps(sliceLength);
-    for (const { length, run } of this.#waiting.splice(0)) {
+    if (this.#pending.length > 0) yield;
+    const shouldYield = countSteps(sliceLength);
+    for (const { length, run } of this.#pending.splice(0)) {
       run();
-      if (isFull(length)) yield;
+      if (shouldYield(length)) yield;
     }
     this.#isFinished = true;
   }

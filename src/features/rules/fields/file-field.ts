@@ -116,7 +116,7 @@ export class FileField implements RuleField {
     const { node, scope } = this;
     const shape: Shape = group.shape;
     // Durations can also be written without `Ms`, unless a custom step has that shorter name.
-    const shown = names.map((name) => {
+    const displayNames = names.map((name) => {
       const short =
         Object.hasOwn(shape, name) && shape[name] !== undefined ? unitNameOf(shape, name, shape[name]) : undefined;
       return short === undefined || findSpelling(short, names) !== undefined ? name : short;
@@ -124,15 +124,20 @@ export class FileField implements RuleField {
     const found = new Map<string, FileField>();
     if (!isMap(node)) this.refuse(expectedOf(group), describe(node, holdsSecret(group)));
     for (const { key, value } of isMap(node) ? node.items : []) {
-      const given = isScalar(key) ? String(key.value) : '';
-      const spelling = findSpelling(given, [...names, ...shown]);
+      const writtenName = isScalar(key) ? String(key.value) : '';
+      const spelling = findSpelling(writtenName, [...names, ...displayNames]);
       // Both lists have the same order, so the remainder is the field's index in either. It is -1 for an unknown name.
-      const index = [...names, ...shown].indexOf(spelling ?? '') % names.length;
-      const [name, short = ''] = [names[index], shown[index]];
-      const place = scope.document.placeAt(key.range[0]);
-      const isRisky = name === undefined && value === null && holdsSecret(group);
-      if (name === undefined) scope.report(place, `one of ${shown.join(', ')}`, describeName(given, shown, isRisky));
-      else if (found.has(name)) scope.report(place, `the field ${short} once`, `${given} as well`);
+      const index = [...names, ...displayNames].indexOf(spelling ?? '') % names.length;
+      const [name, short = ''] = [names[index], displayNames[index]];
+      const position = scope.document.placeAt(key.range[0]);
+      const mayBeSecret = name === undefined && value === null && holdsSecret(group);
+      if (name === undefined) {
+        scope.report(
+          position,
+          `one of ${displayNames.join(', ')}`,
+          describeName(writtenName, displayNames, mayBeSecret),
+        );
+      } else if (found.has(name)) scope.report(position, `the field ${short} once`, `${writtenName} as well`);
       else if (value !== null) found.set(name, this.#child(value, short, spelling !== name));
     }
     // If the value is not a map, that error is enough, so missing fields are not reported.
@@ -239,12 +244,12 @@ export class FileField implements RuleField {
   }
 
   /**
-   * Accounts for the heap of a new variable name that follows `known` others. If that exceeds a limit, it reports an
+   * Accounts for the heap of a new variable name that follows `earlierCount` others. If that exceeds a limit, it reports an
    * error and returns false. The number of names is limited only in a new rule of a tenant, which has `reach`.
    */
-  takeCapacityForName(known: number): boolean {
+  takeCapacityForName(earlierCount: number): boolean {
     const { secrets, weight, expressions } = this.scope;
-    if (secrets.reach === undefined || known < tenantNamesMax) {
+    if (secrets.reach === undefined || earlierCount < tenantNamesMax) {
       return weight?.add(bytesPerName * expressions.names.length) ?? true;
     }
     this.refuse(`at most ${tenantNamesMax} names; split the rule`, 'more');
@@ -257,11 +262,11 @@ export class FileField implements RuleField {
 
   /** Reports an error at this field, in the form "expected ..., found ...". */
   refuse(expected: string, found: string): void {
-    if (this.node === undefined) this.scope.report(this.#place, `a field "${this.name}": ${expected}`, 'none');
-    else this.scope.report(this.#place, expected, found);
+    if (this.node === undefined) this.scope.report(this.#position, `a field "${this.name}": ${expected}`, 'none');
+    else this.scope.report(this.#position, expected, found);
   }
 
-  get #place(): SourcePosition {
+  get #position(): SourcePosition {
     return this.scope.document.placeAt(this.#location.offset);
   }
 
@@ -269,10 +274,10 @@ export class FileField implements RuleField {
     return new FileField(this.scope, { node, offset: node.range[0], name, needsUnit });
   }
 
-  #readLeaf(declared: Field, given: string): unknown {
+  #readLeaf(declared: Field, expected: string): unknown {
     const { form } = declared;
     const { node, needsUnit = false } = this.#location;
-    const what = form.kind === 'duration' && node !== undefined ? `${given} (${describeTimes(form)})` : given;
+    const what = form.kind === 'duration' && node !== undefined ? `${expected} (${describeTimes(form)})` : expected;
     if (this.placed(what) !== undefined && isScalar(node)) {
       const errors: FieldError[] = [];
       const options = { from: 'file' } as const;
@@ -361,10 +366,12 @@ function isCompiled(form: object): form is Compiled {
  * Describes an unknown field name without revealing a secret. YAML parses part of a value as a name after a colon
  * without a space, or after a comma, and that value may be a secret.
  */
-function describeName(given: string, known: readonly string[], mayBeSecret: boolean): string {
-  if (given.includes(':')) return 'a colon without a space after it';
-  const isHidden = mayBeSecret && findSimilarName(given, known) === undefined;
-  return isHidden ? 'an unknown name without a value; put a string with a comma in quotes' : suggestName(given, known);
+function describeName(writtenName: string, validNames: readonly string[], mayBeSecret: boolean): string {
+  if (writtenName.includes(':')) return 'a colon without a space after it';
+  const isHidden = mayBeSecret && findSimilarName(writtenName, validNames) === undefined;
+  return isHidden
+    ? 'an unknown name without a value; put a string with a comma in quotes'
+    : suggestName(writtenName, validNames);
 }
 
 function describeTimes({ min, max }: { readonly min: number; readonly max: number }): string {

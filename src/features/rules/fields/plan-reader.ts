@@ -84,28 +84,28 @@ export class PlanReader {
    * The names used by the expressions up to `aggregate`. For an alarm without a window, the names used by all
    * expressions before the actions.
    */
-  #usedEarly: readonly string[] = [];
+  #namesUsedEarly: readonly string[] = [];
   #isWhereFirst = false;
   #aggregates: ReturnType<typeof readAggregates> = [];
   readonly #deferred: DeferredExpressions;
 
-  constructor(given: RuleMap, expressions: ExpressionCompiler, deferred: DeferredExpressions) {
+  constructor(ruleMap: RuleMap, expressions: ExpressionCompiler, deferred: DeferredExpressions) {
     this.#deferred = deferred;
     this.#expressions = expressions;
-    const fields = given.map((field) => field.with({ expressions: this.#expressions }));
+    const fields = ruleMap.map((field) => field.with({ expressions: this.#expressions }));
     const find = fields.optional;
     this.#fields = fields;
     this.#find = find;
     this.#hasStateFields = stateFields.some((name) => find(name) !== undefined);
     this.#checkCombination();
-    ifGiven(find('total'), () =>
+    mapDefined(find('total'), () =>
       fields.refuse(['at', 'each', 'time', 'everyMs'], 'a total with its own byLabel and every', 'beside total'),
     );
-    const eachText = this.#textOf('each');
-    this.#each = ifGiven(fields.get('each'), toKey);
+    const eachText = this.#readShapeText('each');
+    this.#each = mapDefined(fields.get('each'), toKey);
     // Called only to add the source of `time` to `#shapeParts`.
-    this.#textOf('time');
-    const time = ifGiven(fields.get('time'), toEventTime);
+    this.#readShapeText('time');
+    const time = mapDefined(fields.get('time'), toEventTime);
     if (this.#hasStateFields) this.#addStateNames(eachText);
     this.#joins = readJoins(find('with'), find('alarm') === undefined ? [] : [eachText, 'key']);
     this.eventExpressions = this.#addNames(this.#joins.map(({ name }) => name));
@@ -114,13 +114,13 @@ export class PlanReader {
       this.#isWhereFirst = !this.#hasStateFields && [...expressions.used].every((name) => builtInNames.includes(name));
     });
     const nextAt = this.#readAt();
-    ifGiven(find('total'), ({ node }) => this.#shapeParts.push(textOf(findChild(node, 'byLabel'))));
-    const window = ifGiven(find('window'), (field) => this.#readWindow(field));
-    const alarm = ifGiven(find('alarm'), (field) => this.#readAlarm(field));
+    mapDefined(find('total'), ({ node }) => this.#shapeParts.push(textOf(findChild(node, 'byLabel'))));
+    const window = mapDefined(find('window'), (field) => this.#readWindow(field));
+    const alarm = mapDefined(find('alarm'), (field) => this.#readAlarm(field));
     this.#plan = {
       keyCapture: expressions.names.includes(eachText) && !builtInNames.includes(eachText) ? eachText : undefined,
       time,
-      ...analyzeKeys(given, canBeUndone(alarm, time ?? window ?? find('total'))),
+      ...analyzeKeys(ruleMap, canBeUndone(alarm, time ?? window ?? find('total'))),
       isOfDevices: itemsOf(find('from')?.node).some((node) =>
         /(?:^|\/)(?:device|device-state|mqtt)\//.test(textOf(node)),
       ),
@@ -129,7 +129,7 @@ export class PlanReader {
       ...this.#planWhere(where, alarm),
       isMissingProperty: toIsPropertyMissing(
         this.eventExpressions,
-        ifGiven(where, () => this.#whereText),
+        mapDefined(where, () => this.#whereText),
       ),
       window,
       alarm,
@@ -138,7 +138,7 @@ export class PlanReader {
     if (this.#plan.alarm?.silentMs !== undefined) {
       find('window')?.refuse('a rule of its own for silent', 'a window beside it');
     }
-    if (this.#plan.alarm !== undefined && this.#plan.window === undefined) this.#endEarlyNames();
+    if (this.#plan.alarm !== undefined && this.#plan.window === undefined) this.#snapshotUsedNames();
     this.outputExpressions = this.#addNames(this.#plan.alarm === undefined ? [] : ['alarm']);
   }
 
@@ -148,7 +148,7 @@ export class PlanReader {
    */
   finish(name: string, readsValue: boolean, escalateMs: readonly number[]): RuleMemory {
     const { alarm, window, time, nextAt } = this.#plan;
-    const keeps = this.#findKeeps();
+    const keeps = this.#findValuesToStore();
     const joins = this.#joins.map((join) => ({ ...join, isWatched: join.isWatched && alarm?.silentMs !== undefined }));
     const everyMs = this.#each === undefined ? undefined : this.#fields.get('everyMs');
     const hasState =
@@ -212,8 +212,8 @@ export class PlanReader {
     );
     if (missingFinders.length === 0) return passes;
     return (message) => {
-      const holds = passes === undefined || passes(message);
-      return holds === true && missingFinders.some((one) => one(message) !== undefined) ? undefined : holds;
+      const result = passes === undefined || passes(message);
+      return result === true && missingFinders.some((one) => one(message) !== undefined) ? undefined : result;
     };
   }
 
@@ -234,14 +234,14 @@ export class PlanReader {
    * Decides which values each key must store. `event`, the last event of a window, is needed if an expression that runs
    * after the window has closed reads a variable of that event.
    */
-  #findKeeps(): RulePlan['keeps'] {
+  #findValuesToStore(): RulePlan['keeps'] {
     const { used } = this.#expressions;
     const isUsed = (name: string): boolean =>
-      this.#hasStateFields && (used.has(name) || this.#usedEarly.includes(name));
+      this.#hasStateFields && (used.has(name) || this.#namesUsedEarly.includes(name));
     const { keyCapture, window } = this.#plan;
-    const known = new Set(['key', 'nowMs', 'published', keyCapture]);
-    const ofEvent = [...this.eventExpressions.names, ...this.#expressions.usedAttributes];
-    const event = window !== undefined && ofEvent.some((name) => used.has(name) && !known.has(name));
+    const availableWithoutEvent = new Set(['key', 'nowMs', 'published', keyCapture]);
+    const eventNames = [...this.eventExpressions.names, ...this.#expressions.usedAttributes];
+    const event = window !== undefined && eventNames.some((name) => used.has(name) && !availableWithoutEvent.has(name));
     return { previous: isUsed('previous'), elapsed: isUsed('elapsedMs'), published: isUsed('published'), event };
   }
 
@@ -276,7 +276,7 @@ export class PlanReader {
   }
 
   #readWindow(field: FileField): RulePlan['window'] {
-    const { meaning, ...ends } = readWindow(field, this.#find('timeZone'));
+    const { meaning, ...bounds } = readWindow(field, this.#find('timeZone'));
     const aggregates = readAggregates(this.#find('aggregate'));
     this.#aggregates = aggregates;
     // The names of aggregates are omitted, because renaming one does not change the stored state.
@@ -285,15 +285,15 @@ export class PlanReader {
       aggregates.map(({ kind, text }) => [kind, withoutSpaces(text)]),
     );
     this.#addNames([...aggregates.map(({ name }) => name), 'windowStartMs', 'windowEndMs']);
-    this.#endEarlyNames();
-    return { ...ends, aggregates, having: this.#fields.get('having') };
+    this.#snapshotUsedNames();
+    return { ...bounds, aggregates, having: this.#fields.get('having') };
   }
 
-  /** Moves the names used so far to `#usedEarly`, so that `used` then collects only those of later expressions. */
-  #endEarlyNames(): void {
+  /** Moves the names used so far to `#namesUsedEarly`, so that `used` then collects only those of later expressions. */
+  #snapshotUsedNames(): void {
     const { used } = this.#expressions;
     this.#deferred.afterEarlier(() => {
-      this.#usedEarly = [...used];
+      this.#namesUsedEarly = [...used];
       used.clear();
     });
   }
@@ -308,7 +308,7 @@ export class PlanReader {
   }
 
   /** Returns the source of a field, and adds it to `#shapeParts`. */
-  #textOf(name: 'each' | 'time'): string {
+  #readShapeText(name: 'each' | 'time'): string {
     const text = this.#find(name)?.literal(expectedOf(ruleFields.shape[name])).trim() ?? '';
     this.#shapeParts.push(withoutSpaces(text));
     return text;
@@ -368,11 +368,11 @@ function isKeyOfDevice(each: FileField | undefined, rule: RuleMap): boolean {
     /^(?:.*?\/)?device(?:-state)?\/([^/]+)\/([^/]+)/.exec(textOf(node)),
   );
   const names = namesIn(each);
-  const isOne = new Set(devices.map((found) => found?.[0])).size === 1;
+  const hasSingleDevicePattern = new Set(devices.map((found) => found?.[0])).size === 1;
   return devices.every((found) => {
     if (found === null) return false;
     const [whole, , id = ''] = found;
-    if (isOne && !/[*{]/.test(whole)) return true;
+    if (hasSingleDevicePattern && !/[*{]/.test(whole)) return true;
     return names.some((name) => name === 'topic' || name === 'value.device' || `{${name}}` === id);
   });
 }
@@ -381,16 +381,16 @@ function isKeyOfDevice(each: FileField | undefined, rule: RuleMap): boolean {
 function isKeyOfTopic(each: FileField | undefined, rule: RuleMap): boolean {
   const [pattern = '*', ...others] = itemsOf(rule.optional('from')?.node).map((node) => textOf(node));
   const names = namesIn(each);
-  const rest = names.reduce((text, name) => text.replace(`{${name}}`, ''), pattern);
-  return names.includes('topic') || (others.length === 0 && !/[*{]/.test(rest));
+  const unkeyedPattern = names.reduce((text, name) => text.replace(`{${name}}`, ''), pattern);
+  return names.includes('topic') || (others.length === 0 && !/[*{]/.test(unkeyedPattern));
 }
 
 function namesIn(field: FileField | undefined): readonly string[] {
   return textOf(field?.node).match(/[\w.]+/g) ?? [];
 }
 
-function ifGiven<In, Out>(given: In | undefined, read: (given: In) => Out): Out | undefined {
-  return given === undefined ? undefined : read(given);
+function mapDefined<In, Out>(value: In | undefined, read: (given: In) => Out): Out | undefined {
+  return value === undefined ? undefined : read(value);
 }
 
 /** Removes all whitespace outside of quotes. */

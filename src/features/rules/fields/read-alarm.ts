@@ -19,7 +19,7 @@ import { findChild, textOf } from './yaml-nodes.js';
  * silence.
  */
 const nodeSubtopics = ['offline', 'registered', 'command-result'];
-const noticeTopic = /\/device\/[^/]+\/[^/]+\/[^/]+$/;
+const deviceSubtopic = /\/device\/[^/]+\/[^/]+\/[^/]+$/;
 
 /**
  * Compiles the `alarm` field of a rule into the plan that `AlarmMachine` runs. `where` is the source of the rule's
@@ -44,18 +44,20 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
   }
   const { expressions, patterns } = field.scope;
   // If a pattern of the rule names such a topic explicitly, its events count like any other.
-  const ofNodes = nodeSubtopics.filter((name) => !patterns.some((one) => one.includes(name))).map((name) => `/${name}`);
+  const ignoredSuffixes = nodeSubtopics
+    .filter((name) => !patterns.some((one) => one.includes(name)))
+    .map((name) => `/${name}`);
   const [raiseText = '', clearText = ''] = ['raise', 'clear'].map((name) => textOf(fields.optional(name)?.node));
   const unknownIf: UnknownIf = ifMissing === 'evaluate' ? 'failing' : 'guarded';
   const toPartial = (
     text: string,
-    whole: RuleValue<boolean> | undefined,
+    compiled: RuleValue<boolean> | undefined,
     mode = unknownIf,
   ): PartialCondition | undefined =>
-    whole && unknownIfExpiredDiffers(expressions.toPartial(text, whole, sources.roots, mode));
+    compiled && unknownIfExpiredDiffers(expressions.toPartial(text, compiled, sources.roots, mode));
   // The condition as it would behave under `ifMissing: evaluate`. It is used to detect events that the default ignores.
-  const toEvaluated = (text: string, whole: RuleValue<boolean> | undefined): PartialCondition | undefined => {
-    const condition = toPartial(text, whole, 'failing');
+  const toEvaluated = (text: string, compiled: RuleValue<boolean> | undefined): PartialCondition | undefined => {
+    const condition = toPartial(text, compiled, 'failing');
     return condition && ((message) => tryEvaluate(condition, message));
   };
   const conditions = [raiseText, clearText, where].filter((text) => text !== '');
@@ -66,7 +68,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     return holds === undefined ? [] : [{ name, holds }];
   });
   const usesAbsence = ifMissing === 'evaluate' ? testsPresence : (node: ASTNode): boolean => readsAbsence(node, false);
-  const counted = times === undefined || within === undefined ? undefined : { count: times, withinMs: within };
+  const timesWithin = times === undefined || within === undefined ? undefined : { count: times, withinMs: within };
   return {
     raise: toPartial(raiseText, raise),
     clear: toPartial(clearText, clear),
@@ -82,18 +84,18 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
       (where !== '' && readsAbsence(expressions.parse(where), true)),
     forMs,
     clearForMs: clearFor,
-    times: counted,
-    explain: createExplain({ ...sources, raise: raiseText, times: counted, patterns, expressions }),
+    times: timesWithin,
+    explain: createExplain({ ...sources, raise: raiseText, times: timesWithin, patterns, expressions }),
     silentMs: silent,
-    isSignOfLife: (topic) => !ofNodes.some((end) => topic.endsWith(end) && noticeTopic.test(topic)),
+    isSignOfLife: (topic) => !ignoredSuffixes.some((end) => topic.endsWith(end) && deviceSubtopic.test(topic)),
     repeatMs: repeat,
     // `escalate` is read later, with the actions.
     escalateMs: [],
-    severity: (message, present) => {
+    severity: (message, currentSeverity) => {
       if (typeof severity === 'string') return severity;
       // Choose the first level whose condition holds. If a condition is unknown, the alarm stays at that level if it is
       // already there.
-      return levels.find(({ name, holds }) => holds(message) ?? name === present)?.name ?? 'warning';
+      return levels.find(({ name, holds }) => holds(message) ?? name === currentSeverity)?.name ?? 'warning';
     },
   };
 }

@@ -32,9 +32,9 @@ export interface JoinPlan {
 export function readJoins(field: FileField | undefined, watched: readonly string[]): JoinPlan[] {
   const joins: JoinPlan[] = [];
   for (const [name, one] of field?.entries(expectedOf(ruleFields.shape.with)) ?? []) {
-    const wider = one.withVariables(joins.map((join) => join.name));
-    if (!wider.takeCapacityForName(joins.length)) break;
-    if (checkName(name, one)) joins.push(readJoin(name, wider, watched));
+    const withEarlierJoins = one.withVariables(joins.map((join) => join.name));
+    if (!withEarlierJoins.takeCapacityForName(joins.length)) break;
+    if (checkName(name, one)) joins.push(readJoin(name, withEarlierJoins, watched));
   }
   return joins;
 }

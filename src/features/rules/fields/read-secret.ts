@@ -37,9 +37,9 @@ export const secretNames = {
  */
 export function readSecret(field: FileField, what: string, escape?: (text: string) => string): SecretText {
   const secret = readAnyForm(field, what, escape);
-  const isOfNode = secret.outline.includes(secretMark) && field.node?.tag !== '!file';
+  const readsNodeSecret = secret.outline.includes(secretMark) && field.node?.tag !== '!file';
   // `reach` is set only for a new rule of a tenant.
-  if (isOfNode && field.scope.secrets.reach !== undefined) {
+  if (readsNodeSecret && field.scope.secrets.reach !== undefined) {
     field.refuse('the text itself, because a tenant reads no variable or file of a node', 'another form');
   }
   return secret;
@@ -117,9 +117,9 @@ function readPlain(field: FileField, text: string): readonly SecretPart[] {
 function readTemplate(field: FileField, placed: SourceText, escape: (text: string) => string): SecretText {
   const written: (string | NamedSecret)[] = [];
   const parts: (RuleValue<string> | NamedSecret)[] = [];
-  let done = 0;
+  let offset = 0;
   const addText = (end: number): void => {
-    const [start, text] = [done, placed.text.slice(done, end)];
+    const [start, text] = [offset, placed.text.slice(offset, end)];
     written.push(text);
     parts.push(
       field.templates.compileText({ text, place: (at) => placed.place(start + at) }, escape) ?? placeholderSecret,
@@ -131,7 +131,7 @@ function readTemplate(field: FileField, placed: SourceText, escape: (text: strin
     const secret = checkName(field, { source: 'env', name });
     written.push(secret);
     parts.push(secret);
-    done = index + whole.length;
+    offset = index + whole.length;
   }
   addText(placed.text.length);
   return {

@@ -46,10 +46,10 @@ export function readSchedule(field: RuleField, timezone: string): (afterMs: numb
 /** Wraps the `time` expression of a rule, and converts its result to milliseconds since 1970. */
 export function toEventTime(timeOf: RuleValue): RuleValue<number> {
   return (message) => {
-    const given = timeOf(message);
+    const rawTime = timeOf(message);
     // A date string must have a zone offset, or the result would depend on the time zone of the node.
     const time =
-      typeof given === 'string' && /^\d{4}-.{12,24}(?:Z|[+-]\d\d:?\d\d)$/.test(given) ? toDate(given) : given;
+      typeof rawTime === 'string' && /^\d{4}-.{12,24}(?:Z|[+-]\d\d:?\d\d)$/.test(rawTime) ? toDate(rawTime) : rawTime;
     const timeMs = typeof time === 'object' && time !== null && isDate(time) ? time.getTime() : timestampToMs(time);
     if (typeof timeMs === 'number' && timeMs >= 0) return Math.floor(timeMs);
     throw new ClusterError(

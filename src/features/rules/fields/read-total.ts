@@ -17,11 +17,13 @@ const resultsMax = 64;
 export function readTotal(rule: RuleMap, from: readonly string[]): TotalPlan | undefined {
   const fields = rule.optional('total')?.open(totalFields);
   if (fields === undefined) return undefined;
-  const other = from
+  const nonReportPattern = from
     .flatMap((text) => parsePattern(text))
     .find((one) => !one.text.endsWith(reportEnd) || findReportPattern(one) !== one.text);
-  if (other !== undefined) {
-    rule.required('from').refuse(`the reports of devices for a total, such as /device/meter/*${reportEnd}`, other.text);
+  if (nonReportPattern !== undefined) {
+    rule
+      .required('from')
+      .refuse(`the reports of devices for a total, such as /device/meter/*${reportEnd}`, nonReportPattern.text);
   }
   const properties = fields.required('properties');
   const what = expectedOf(totalFields.shape.properties);

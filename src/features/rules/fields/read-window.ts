@@ -43,11 +43,14 @@ function readCalendarWindow(size: FileField, every: FileField | undefined, zone:
   const sizeMs = size.read(windowFields.shape.size);
   const everyMs = every?.read(windowFields.shape.every) ?? sizeMs;
   const timeZone = readTimeZone(zone);
-  const step = every ?? size;
+  const stepField = every ?? size;
   if (dayMs % everyMs !== 0 && everyMs % dayMs !== 0) {
-    step.refuse('a time that divides a day, or whole days, such as 5m, 8h or 7d', step.literal(windowExpected));
+    stepField.refuse(
+      'a time that divides a day, or whole days, such as 5m, 8h or 7d',
+      stepField.literal(windowExpected),
+    );
   } else if (sizeMs % everyMs !== 0 || sizeMs / everyMs > windowsMax) {
-    step.refuse(`a time that divides size into at most ${windowsMax} parts`, step.literal(windowExpected));
+    stepField.refuse(`a time that divides size into at most ${windowsMax} parts`, stepField.literal(windowExpected));
   }
   const calendar = new WindowCalendar(sizeMs, everyMs, zoneToOffsets(timeZone));
   return { calendar, count: Infinity, idleMs: Infinity, maxMs: Infinity, meaning: [sizeMs, everyMs, timeZone] };
@@ -67,7 +70,7 @@ export function readAggregates(field: FileField | undefined): (Aggregate & { rea
       return countAll(name);
     }
     const fields = one.open(aggregateFields);
-    const kind = aggregateKinds.find((known) => fields.optional(known) !== undefined);
+    const kind = aggregateKinds.find((candidate) => fields.optional(candidate) !== undefined);
     if (one.entries(what).length !== 1) one.refuse(what, 'none or several');
     if (kind === undefined) return countAll(name);
     const input = fields.required(kind);

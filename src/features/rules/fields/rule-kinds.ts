@@ -41,8 +41,8 @@ export function wait(expected: string): Kind<AlarmWait> {
     if (!/^[a-z_(].*[.([?]/is.test(textOf(field.node))) return field.read(duration({ expected, bare: 'refused' }));
     const timeOf = field.expression(what);
     return (message) => {
-      const given = timeOf(message);
-      const timeMs = typeof given === 'string' ? findDurationMs(given) : undefined;
+      const result = timeOf(message);
+      const timeMs = typeof result === 'string' ? findDurationMs(result) : undefined;
       if (timeMs !== undefined) return timeMs;
       throw new ClusterError('handler-failed', `${field.name} needs a time with its unit as a string, such as "30s"`);
     };

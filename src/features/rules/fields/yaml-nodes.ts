@@ -14,7 +14,7 @@ export function pairsOf(node: ParsedNode | null | undefined): readonly (readonly
 
 /** Finds a field of a map, in any spelling that rules accept. */
 export function findChild(node: ParsedNode | null | undefined, name: string): ParsedNode | undefined {
-  return pairsOf(node).find(([given]) => findSpelling(given, [name]) !== undefined)?.[1];
+  return pairsOf(node).find(([writtenName]) => findSpelling(writtenName, [name]) !== undefined)?.[1];
 }
 
 /** Returns the items of a list. Any other node counts as a list of one item. */
@@ -54,10 +54,10 @@ export function positionIn(document: YamlDocument, node: ParsedNode, text: strin
   const visible = /\S/g;
   const isBlock = type === Scalar.BLOCK_LITERAL || type === Scalar.BLOCK_FOLDED;
   visible.lastIndex = isBlock ? document.text.indexOf('\n', begin) : start;
-  for (const own of text.matchAll(/\S/g)) {
+  for (const textChar of text.matchAll(/\S/g)) {
     const found = visible.exec(document.text);
-    if (found?.[0] !== own[0]) return document.placeAt(begin);
-    if (own.index >= offset) return document.placeAt(found.index);
+    if (found?.[0] !== textChar[0]) return document.placeAt(begin);
+    if (textChar.index >= offset) return document.placeAt(found.index);
   }
   return document.placeAt(visible.lastIndex);
 }

@@ -40,7 +40,7 @@ class FlowReader {
   #variablesInScope: readonly string[] = [];
   /** The `retry` of the nearest enclosing step, or else of the rule. */
   #retry: Retry | undefined;
-  #hasProgramStep = false;
+  #hasCustomStep = false;
 
   constructor(steps: RuleSteps) {
     this.#steps = steps;
@@ -48,8 +48,8 @@ class FlowReader {
 
   *read(find: FindField): Sliced<FlowPlan> {
     // A step with the same name takes precedence over a built-in field such as `retry` or `steps`.
-    const findOwn: FindField = (name) => (Object.hasOwn(this.#steps, name) ? undefined : find(name));
-    this.#retry = readRetry(findOwn('retry'));
+    const findBuiltInField: FindField = (name) => (Object.hasOwn(this.#steps, name) ? undefined : find(name));
+    this.#retry = readRetry(findBuiltInField('retry'));
     const actions: StepPlan[] = [];
     for (const [path, step] of Object.entries(this.#steps)) {
       const field = find(path);
@@ -59,24 +59,24 @@ class FlowReader {
       }
       actions.push({
         path,
-        work: { kind: 'action', create: readStep(path, step, field), ...this.#describe(step) },
+        work: { kind: 'action', create: readStep(path, step, field), ...this.#classifyStep(step) },
         retry: this.#retry,
       });
     }
     for (const kind of listFields) {
-      const field = findOwn(kind);
+      const field = findBuiltInField(kind);
       this.#variablesInScope = [];
       if (field === undefined) continue;
       actions.push({ path: kind, work: { kind, steps: yield* this.#readList(field, kind) } });
     }
     const escalateMs = yield* this.#readEscalations(
-      findOwn('escalate'),
+      findBuiltInField('escalate'),
       find('alarm') !== undefined && !Object.hasOwn(this.#steps, 'alarm'),
       actions,
     );
     this.#variablesInScope = [...this.#names];
-    const onFailure = yield* this.#readFailurePath(findOwn('onFailure'), 'onFailure');
-    return { actions, onFailure, names: this.#names, escalateMs, hasProgramStep: this.#hasProgramStep };
+    const onFailure = yield* this.#readFailurePath(findBuiltInField('onFailure'), 'onFailure');
+    return { actions, onFailure, names: this.#names, escalateMs, hasProgramStep: this.#hasCustomStep };
   }
 
   /** Appends the items of `escalate` to `actions`, and returns their delays. */
@@ -104,9 +104,9 @@ class FlowReader {
   }
 
   /** Returns how long a step waits, and whether it is a custom step of the application (`isOfProgram`). */
-  #describe(step: RuleStep): { readonly wait: StepWait; readonly isOfProgram: boolean } {
+  #classifyStep(step: RuleStep): { readonly wait: StepWait; readonly isOfProgram: boolean } {
     const isOfProgram = !Object.values(builtInSteps).includes(step);
-    this.#hasProgramStep ||= isOfProgram;
+    this.#hasCustomStep ||= isOfProgram;
     return { wait: waitOfStep(step), isOfProgram };
   }
 
@@ -143,10 +143,12 @@ class FlowReader {
     const condition = fields.get('if');
     const select = fields.get('select');
     const retry = readRetry(find('retry')) ?? outerRetry;
-    const given = kinds.filter((name) => find(name) !== undefined);
-    if (given.length > 1) item.refuse('one action in each step; begin the next step with -', given.join(' and '));
+    const presentKinds = kinds.filter((name) => find(name) !== undefined);
+    if (presentKinds.length > 1) {
+      item.refuse('one action in each step; begin the next step with -', presentKinds.join(' and '));
+    }
     this.#retry = retry;
-    const work = yield* this.#readWork(given[0] ?? '', find, path);
+    const work = yield* this.#readWork(presentKinds[0] ?? '', find, path);
     this.#retry = outerRetry;
     if (work === computeValue && item.isMap && (select === undefined || find('name') === undefined)) {
       item.refuse(`a step with one of ${kinds.join(', ')}, or with name and select`, 'none of them');
@@ -173,7 +175,7 @@ class FlowReader {
     const [field, step] = [find(kind), this.#steps[kind]];
     if (field === undefined) return computeValue;
     if (step !== undefined) {
-      return { kind: step.role ?? 'action', create: readStep(kind, step, field), ...this.#describe(step) };
+      return { kind: step.role ?? 'action', create: readStep(kind, step, field), ...this.#classifyStep(step) };
     }
     return { kind: kind === 'parallel' ? kind : 'steps', steps: yield* this.#readList(field, `${path}.${kind}`) };
   }

@@ -97,17 +97,17 @@ class FlowBuilder {
 
   step(plan: StepPlan): Run {
     const onFailure = this.list(plan.onFailure);
-    const guard = (run: Run): Run => {
+    const withFailureHandling = (run: Run): Run => {
       const guarded = withFailurePath(run, onFailure);
       return plan.isOptional === true ? (message) => andThen(guarded(message), ignoreFailure) : guarded;
     };
-    const work = this.#work(plan, guard);
-    const run = this.#withItems(plan, guard(this.#withCondition(plan, work)), guard);
+    const work = this.#buildWork(plan, withFailureHandling);
+    const run = this.#withItems(plan, withFailureHandling(this.#withCondition(plan, work)), withFailureHandling);
     const { escalation } = plan;
     return escalation === undefined ? run : (message) => (isEscalation(message, escalation) ? run(message) : 'next');
   }
 
-  #work(plan: StepPlan, guard: (run: Run) => Run): Run {
+  #buildWork(plan: StepPlan, withFailureHandling: (run: Run) => Run): Run {
     const { work, path, retry, select = this.#context.select } = plan;
     const context = { ...this.#context, select, step: path, stepName: plan.name, attempts: retry?.attempts };
     if ('steps' in work) {
@@ -115,14 +115,14 @@ class FlowBuilder {
       return (work.kind === 'steps' ? inSequence : inParallel)(work.steps.map((step) => inner.step(step)));
     }
     // The event has already been counted, so a filter between steps gets throwaway counters.
-    if (work.kind === 'filter') return this.#node(plan, work.create({ ...context, counters: createRuleCounters() }));
+    if (work.kind === 'filter') return this.#toRun(plan, work.create({ ...context, counters: createRuleCounters() }));
     const node = withSpans(work.create(context), context, plan.name ?? path);
-    const run = this.#node(plan, retry === undefined ? node : this.#withRetries(plan, node, retry));
-    if (node.kind === 'notify') this.#notifySteps.set(path, guard(run));
+    const run = this.#toRun(plan, retry === undefined ? node : this.#withRetries(plan, node, retry));
+    if (node.kind === 'notify') this.#notifySteps.set(path, withFailureHandling(run));
     return run;
   }
 
-  #node(plan: StepPlan, node: RuleNode): Run {
+  #toRun(plan: StepPlan, node: RuleNode): Run {
     const { services } = this.#context;
     const needsResult = plan.name !== undefined || plan.work.kind === 'filter';
     return (message) => {
@@ -131,7 +131,7 @@ class FlowBuilder {
         const running = node.handle(message, ignoreOutput);
         return isThenable(running) ? this.#await(plan, message, running, proceed) : 'next';
       } catch (error) {
-        return this.#failed(plan, message, error);
+        return this.#recordFailure(plan, message, error);
       }
     };
   }
@@ -159,14 +159,14 @@ class FlowBuilder {
     running: PromiseLike<unknown>,
     finish: () => StepOutcome,
   ): Promise<StepOutcome> {
-    return Promise.resolve(running).then(finish, (error: unknown) => this.#failed(plan, message, error));
+    return Promise.resolve(running).then(finish, (error: unknown) => this.#recordFailure(plan, message, error));
   }
 
   #withRetries(plan: StepPlan, node: RuleNode, retry: Retry): RuleNode {
     const context = this.#context;
-    const handle: RuleNode['handle'] = async (given, output) => {
-      const id = given.id ?? context.services?.createId();
-      const message = id === undefined ? given : { ...given, id };
+    const handle: RuleNode['handle'] = async (original, output) => {
+      const id = original.id ?? context.services?.createId();
+      const message = id === undefined ? original : { ...original, id };
       for (let retries = 0; retries < retry.attempts - 1; retries += 1) {
         try {
           // `withRetry` lets a `notify` step know that another attempt follows if this one fails.
@@ -194,11 +194,11 @@ class FlowBuilder {
       this.#report(plan, conditionIsFalse);
       return otherwise(message);
     };
-    return withValue(condition, choose, (message, error) => this.#failed(plan, message, error));
+    return withValue(condition, choose, (message, error) => this.#recordFailure(plan, message, error));
   }
 
   /** Implements `forEach`. The result of such a step is the list of the results for its items. */
-  #withItems(plan: StepPlan, run: Run, guard: (run: Run) => Run): Run {
+  #withItems(plan: StepPlan, run: Run, withFailureHandling: (run: Run) => Run): Run {
     const { items, name = '' } = plan;
     if (items === undefined) return run;
     const runEach: Continue<unknown> = (message, list) => {
@@ -213,11 +213,11 @@ class FlowBuilder {
       });
     };
     return withValue(items, runEach, (message, error) =>
-      guard(() => this.#failed(plan, message, error))(withVariables(message, { item: null })),
+      withFailureHandling(() => this.#recordFailure(plan, message, error))(withVariables(message, { item: null })),
     );
   }
 
-  #failed(plan: StepPlan, message: RuleMessage, thrown: unknown): Failure {
+  #recordFailure(plan: StepPlan, message: RuleMessage, thrown: unknown): Failure {
     const cause = ClusterError.from(thrown, 'handler-failed');
     const failure = { step: plan.name ?? plan.path, code: cause.code, message: withoutCode(cause.message) };
     const missing = findMissingField(cause);
@@ -258,7 +258,7 @@ function withValue<Value>(
   fail: Continue<unknown>,
 ): Run {
   const useLater = (message: RuleMessage, value: Promise<Value>): Promise<StepOutcome> =>
-    value.then((known) => use(message, known)).catch((error: unknown) => fail(message, error));
+    value.then((resolved) => use(message, resolved)).catch((error: unknown) => fail(message, error));
   return (message) => {
     try {
       const value = valueOf(message);

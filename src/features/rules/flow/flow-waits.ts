@@ -26,13 +26,13 @@ export function outlastsOutputs({ actions, onFailure }: FlowPlan): boolean {
 }
 
 function waitOfPlan({ work, otherwise = [], items, onFailure }: StepPlan): StepWait {
-  const own =
+  const workWait =
     'steps' in work
       ? work.kind === 'steps'
         ? waitOfList(work.steps)
         : longest(work.steps.map(waitOfPlan))
       : work.wait;
-  const wait = followedBy(longest([own, waitOfList(otherwise)]), onFailure);
+  const wait = followedBy(longest([workWait, waitOfList(otherwise)]), onFailure);
   // With `forEach`, later items start only after the first one has waited, so the result is `open`.
   return items === undefined || wait === 'none' ? wait : 'open';
 }

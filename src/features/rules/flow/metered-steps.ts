@@ -57,7 +57,7 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
       return {
         kind: node.kind,
         handle: (message, output) => {
-          budget.take(actionSteps);
+          budget.spendOutsideEvaluation(actionSteps);
           // `weigh` charges the budget in proportion to the size of a value.
           budget.weigh(message.headers);
           // Without `select` the action sends the value of the event, which no expression has been charged for.
@@ -95,10 +95,10 @@ function meterValue(valueOf: RuleValue, budget: Budget): RuleValue {
 /**
  * Charges for all items before the first one runs, because optional steps continue even when the quota is exhausted.
  */
-function meterItems(itemsOf: RuleValue, stepsForEach: number, budget: Budget): RuleValue {
+function meterItems(itemsOf: RuleValue, costPerItem: number, budget: Budget): RuleValue {
   return (message) => {
     const items = itemsOf(message);
-    if (Array.isArray(items)) budget.take(items.length * stepsForEach);
+    if (Array.isArray(items)) budget.spendOutsideEvaluation(items.length * costPerItem);
     return items;
   };
 }

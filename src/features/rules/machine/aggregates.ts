@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import { isLongInteger } from '../../../base/parse-json.js';
 import type { RuleMessage, RuleValue } from '../api.js';
-import { type OpenWindow, valueBytesMax, weigh } from './key-state.js';
+import { type OpenWindow, valueBytesMax, estimateStoredBytes } from './key-state.js';
 
 /** The aggregate functions of a window. */
 export const aggregateKinds = [
@@ -35,14 +35,14 @@ function checkInput({ name, kind }: Aggregate, input: unknown): unknown {
   if (input === null || Number.isFinite(input)) return input;
   if (kind === 'count') return input === false ? null : true;
   if (kind === 'first' || kind === 'last' || kind === 'collect' || (kind === 'distinct' && typeof input !== 'object')) {
-    // `weigh` estimates the size in bytes.
-    if (weigh(input) <= valueBytesMax) return input;
+    // `estimateStoredBytes` estimates the size in bytes.
+    if (estimateStoredBytes(input) <= valueBytesMax) return input;
     throw new ClusterError('too-large', `aggregate ${name}: a value has at most ${valueBytesMax} bytes`);
   }
   if (isLongNumber(input)) return Number(input);
   const needed = kind === 'distinct' ? 'a string or a number' : 'a number (double(...) reads one from a string)';
-  const given = typeof input === 'number' ? input : typeof input;
-  throw new ClusterError('handler-failed', `aggregate ${name}: ${kind} needs ${needed}, and got ${given}`);
+  const actual = typeof input === 'number' ? input : typeof input;
+  throw new ClusterError('handler-failed', `aggregate ${name}: ${kind} needs ${needed}, and got ${actual}`);
 }
 
 /** Messages carry integers above 2^53 as strings. */
@@ -96,10 +96,10 @@ function addValue(window: OpenWindow, index: number, kind: string | undefined, i
     values[index] = kind === 'last' ? input : (values[index] ?? input);
     return true;
   }
-  const known = values[index];
-  const list: unknown[] = Array.isArray(known) ? known : [];
+  const stored = values[index];
+  const list: unknown[] = Array.isArray(stored) ? stored : [];
   if (kind === 'distinct' && list.includes(input)) return true;
-  const bytes = (numbers[2 * index + 1] ?? 0) + weigh(input);
+  const bytes = (numbers[2 * index + 1] ?? 0) + estimateStoredBytes(input);
   numbers[2 * index + 1] = bytes;
   if (bytes > valueBytesMax) return false;
   list.push(input);

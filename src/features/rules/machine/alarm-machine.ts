@@ -3,7 +3,7 @@ import { findBusTenant, findTenant } from '../../../base/tenant-names.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import { unsetBeforeMs } from './device-clock.js';
-import { type KeyState, toStoredMessage, valueBytesMax, weigh } from './key-state.js';
+import { type KeyState, toStoredMessage, valueBytesMax, estimateStoredBytes } from './key-state.js';
 import { keyToMessage, type RuleEffects, type KeyOutput } from './rule-effects.js';
 import type { AlarmPlan, AlarmWait, RulePlan } from './rule-plan.js';
 
@@ -67,7 +67,7 @@ export class AlarmMachine {
     const { alarm } = state;
     state.isQuiet = false;
     if (silentMs !== undefined) {
-      if (this.#keepsSilence(state, message)) return undefined;
+      if (this.#isNoSignOfLife(state, message)) return undefined;
       // Record the sign of life first: the device is not silent, even if the `silent` expression throws.
       if (state.waitMs !== undefined) state.heardMs = nowMs;
       computeWait(state, silentMs, message);
@@ -247,12 +247,12 @@ export class AlarmMachine {
       const escalation = (alarm.escalation ?? 0) + 1;
       // The escalation replaces a reminder that is due at the same time.
       if (this.dueMs(state, 'repeat') === dueMs) state.toldMs = dueMs;
-      return change(state, { ...alarm, change: 'escalated', escalation }, message, dueMs);
+      return recordChange(state, { ...alarm, change: 'escalated', escalation }, message, dueMs);
     }
     // After a long outage, one reminder replaces all the missed ones.
     const untilMs = Math.min(nowMs, this.dueMs(state, 'within'));
     state.toldMs = untilMs - ((untilMs - dueMs) % repeatMs);
-    return change(state, { ...alarm, change: 'repeated' }, message, state.toldMs);
+    return recordChange(state, { ...alarm, change: 'repeated' }, message, state.toldMs);
   }
 
   /** Acknowledges or clears the alarm on behalf of a user. Idempotent. Throws `not-found`. */
@@ -268,14 +268,14 @@ export class AlarmMachine {
       throw new ClusterError('not-found', `rule ${request.rule} has no alarm ${id ?? `for the key ${state.key}`}`);
     }
     if (action === 'clear' ? !alarm.active : alarm.seen) return undefined;
-    const signed = { ...alarm, ...(by === undefined ? {} : { by }), ...(note === undefined ? {} : { note }) };
+    const attributed = { ...alarm, ...(by === undefined ? {} : { by }), ...(note === undefined ? {} : { note }) };
     const message = this.#causeOf(state);
     if (action === 'acknowledge') {
-      return changeBypassingMute(state, { ...signed, change: 'seen', seen: true }, message, nowMs);
+      return changeBypassingMute(state, { ...attributed, change: 'seen', seen: true }, message, nowMs);
     }
     // Stop the silence timer: a device that was taken out of service is not monitored until it sends again.
     state.heardMs = undefined;
-    return this.#clear(state, signed, message, nowMs);
+    return this.#clear(state, attributed, message, nowMs);
   }
 
   /**
@@ -308,7 +308,7 @@ export class AlarmMachine {
    * True if a message does not end the silence, because a node published it about the device, such as `offline`. Such a
    * message can still start the first silence of a key, or satisfy `clear`.
    */
-  #keepsSilence({ heardMs, alarm }: KeyState, message: RuleMessage): boolean {
+  #isNoSignOfLife({ heardMs, alarm }: KeyState, message: RuleMessage): boolean {
     const { isSignOfLife, clear } = this.#plan;
     if ((heardMs ?? alarm) === undefined || isSignOfLife(message.topic)) return false;
     return alarm?.active !== true || clear?.(message) !== true;
@@ -339,7 +339,7 @@ export class AlarmMachine {
     const [wait, sinceMs] =
       state.alarm?.active === true ? [clearForMs, state.holdsMs] : [forMs ?? silentMs, state.holdsMs ?? state.heardMs];
     if (typeof wait !== 'function' || sinceMs === undefined || state.waitMs !== undefined) return false;
-    state.waitMs = this.#attempt(wait, message);
+    state.waitMs = this.#tryEvaluate(wait, message);
     if (state.waitMs === undefined) state.holdsMs = state.heardMs = undefined;
     return true;
   }
@@ -364,7 +364,7 @@ export class AlarmMachine {
     if (severity === alarm.severity) return undefined;
     const muted = alarm.muted ?? this.#effects.findMute?.(state, nowMs);
     const changed = { ...alarm, change: 'severity', severity, ...(muted && { muted }) } as const;
-    return change(state, this.#withValue(changed, message), message, this.#toEventMs(state, nowMs));
+    return recordChange(state, this.#withValue(changed, message), message, this.#toEventMs(state, nowMs));
   }
 
   /** Returns when the mute ends, or 0 (due immediately) if it was ended early or no longer matches the device. */
@@ -381,8 +381,8 @@ export class AlarmMachine {
     const { escalateMs } = this.#plan;
     state.toldMs = nowMs;
     if (escalateMs.length > 0) state.unseenMs = nowMs - (escalateMs[(alarm.escalation ?? 0) - 1] ?? 0);
-    const again = alarm.seen ? 'severity' : 'repeated';
-    return change(state, { ...alarm, change: unannounced === true ? 'raised' : again }, message, nowMs);
+    const changeKind = alarm.seen ? 'severity' : 'repeated';
+    return recordChange(state, { ...alarm, change: unannounced === true ? 'raised' : changeKind }, message, nowMs);
   }
 
   /**
@@ -392,8 +392,8 @@ export class AlarmMachine {
   #raise(state: KeyState, message: RuleMessage, nowMs: number, presentMs: number = nowMs): KeyOutput {
     const { key } = state;
     const rule = this.#rule.name;
-    const atMs = nextMs(state, this.#toEventMs(state, nowMs));
-    const severity = this.#attempt(this.#plan.severity, message) ?? 'warning';
+    const atMs = nextChangeMs(state, this.#toEventMs(state, nowMs));
+    const severity = this.#tryEvaluate(this.#plan.severity, message) ?? 'warning';
     const id = `${rule}/${key}/${atMs}`;
     const why = this.#explain(state, message);
     state.holdsMs = undefined;
@@ -415,20 +415,20 @@ export class AlarmMachine {
     const wait = forMs ?? silentMs;
     const waitMs = typeof wait === 'function' ? state.waitMs : wait;
     const { findModel } = this.#effects;
-    return this.#attempt(() => explain({ rule: this.#rule.name, message, waitMs, findModel }), message);
+    return this.#tryEvaluate(() => explain({ rule: this.#rule.name, message, waitMs, findModel }), message);
   }
 
   #clear(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
     state.hits = undefined;
     state.holdsMs = undefined;
     state.unseenMs = undefined;
-    return change(state, bypassMute({ ...alarm, change: 'cleared', active: false }), message, nowMs);
+    return recordChange(state, bypassMute({ ...alarm, change: 'cleared', active: false }), message, nowMs);
   }
 
   #causeOf(state: KeyState): RuleMessage {
     if (state.cause !== undefined) return state.cause;
     const message = keyToMessage(this.#rule, state.key);
-    this.#attempt(() => this.#effects.join(message, message.variables ?? {}), message);
+    this.#tryEvaluate(() => this.#effects.join(message, message.variables ?? {}), message);
     return message;
   }
 
@@ -462,15 +462,15 @@ export class AlarmMachine {
   #valueOf(message: RuleMessage): unknown {
     const { select, window } = this.#rule;
     const plain = window === undefined ? message.value : message.output;
-    const value = select === undefined ? plain : this.#attempt(select, message);
-    return weigh(value) > valueBytesMax ? null : (value ?? null);
+    const value = select === undefined ? plain : this.#tryEvaluate(select, message);
+    return estimateStoredBytes(value) > valueBytesMax ? null : (value ?? null);
   }
 
   /**
    * Evaluates an expression that only describes the alarm. A failure is reported but not thrown, so that it cannot lose
    * the alarm.
    */
-  #attempt<T>(compute: RuleValue<T>, message: RuleMessage): T | undefined {
+  #tryEvaluate<T>(compute: RuleValue<T>, message: RuleMessage): T | undefined {
     try {
       return compute(message);
     } catch (error) {
@@ -518,12 +518,12 @@ function endOf(sinceMs = Infinity, durationMs = Infinity): number {
  * Returns the timestamp for the next change. Timestamps of a key strictly increase, so that the ids of its changes
  * differ.
  */
-function nextMs({ alarm }: KeyState, nowMs: number): number {
+function nextChangeMs({ alarm }: KeyState, nowMs: number): number {
   return alarm === undefined ? nowMs : Math.max(nowMs, alarm.atMs + 1);
 }
 
-function change(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
-  state.alarm = { ...alarm, atMs: nextMs(state, nowMs) };
+function recordChange(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
+  state.alarm = { ...alarm, atMs: nextChangeMs(state, nowMs) };
   return toOutput(state.alarm, message);
 }
 
@@ -539,7 +539,7 @@ function bypassMute(alarm: Alarm): Alarm {
 
 /** Records a change that is announced despite a mute. The stored alarm stays muted. */
 function changeBypassingMute(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
-  state.alarm = { ...alarm, atMs: nextMs(state, nowMs) };
+  state.alarm = { ...alarm, atMs: nextChangeMs(state, nowMs) };
   return toOutput(bypassMute(state.alarm), message);
 }
 

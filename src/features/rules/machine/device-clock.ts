@@ -37,9 +37,9 @@ export function findReading(message: RuleMessage, nowMs: number): Reading | unde
   if (order === undefined) return undefined;
   const { topic } = message;
   // A property report that has passed a gateway is stored, with its order, among the latest values of the device.
-  const isInDirectory = order[1] > 0 && topic.endsWith('/message/property/report');
+  const isRecoverable = order[1] > 0 && topic.endsWith('/message/property/report');
   const hasOrder = order[0] > 0 || order[3] !== undefined;
-  return [hashText(topic.slice(0, topic.indexOf('/message/'))), order, hasOrder && !isInDirectory];
+  return [hashText(topic.slice(0, topic.indexOf('/message/'))), order, hasOrder && !isRecoverable];
 }
 
 /** True if both readings are from the same device, and `next` is older than `last`. */
@@ -49,8 +49,8 @@ export function isOlderReading(next: Reading | undefined, last: Reading | undefi
 
 /** Returns the reading with its arrival time capped at `limitMs`. */
 export function limitArrival(reading: Reading, limitMs: number): Reading {
-  const [source, [connection, arrival, arrivedMs, ...rest], mustStore] = reading;
-  return arrivedMs <= limitMs ? reading : [source, [connection, arrival, limitMs, ...rest], mustStore];
+  const [source, [connection, arrival, arrivedMs, ...deviceTime], mustStore] = reading;
+  return arrivedMs <= limitMs ? reading : [source, [connection, arrival, limitMs, ...deviceTime], mustStore];
 }
 
 /** True if `timeMs` shows that the device clock of a key, which had a real date before, has been reset. */
@@ -68,7 +68,7 @@ export function recordLateEvent(state: KeyState, timeMs: number, nowMs: number):
   // length.
   const [sinceMs, firstMs, count] = state.lateRun ?? [nowMs, timeMs, 0];
   const [passedMs, movedMs] = [nowMs - sinceMs, timeMs - firstMs];
-  const isInStep = movedMs > 0 && movedMs <= 2 * passedMs;
-  state.lateRun = isInStep ? [sinceMs, firstMs, count + 1] : [nowMs, timeMs, 1];
-  return isInStep && count + 1 >= lateRunMin && passedMs >= lateRunMsMin;
+  const followsRealTime = movedMs > 0 && movedMs <= 2 * passedMs;
+  state.lateRun = followsRealTime ? [sinceMs, firstMs, count + 1] : [nowMs, timeMs, 1];
+  return followsRealTime && count + 1 >= lateRunMin && passedMs >= lateRunMsMin;
 }

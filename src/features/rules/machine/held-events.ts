@@ -3,7 +3,7 @@
  * each is held for the time `late` and then passed to its windows in order of event time. An entry is
  * `[timeMs, bytes, inputs, message]`, where `inputs` are the values for the window's aggregates.
  */
-import { type HeldEvent, KeyState, OpenWindow, weigh } from './key-state.js';
+import { type HeldEvent, KeyState, OpenWindow, estimateStoredBytes } from './key-state.js';
 import { addToWindows } from './open-windows.js';
 import type { WindowPlan } from './rule-plan.js';
 
@@ -16,8 +16,8 @@ const heldBytesMax = 131_072;
 
 /** Inserts an event in order of time. Events with the same time stay in order of arrival. */
 export function hold(state: KeyState, timeMs: number, inputs: HeldEvent[2], message: HeldEvent[3]): void {
-  let bytes = message === undefined ? 0 : weigh(message);
-  for (const input of inputs ?? []) bytes += typeof input === 'number' ? 8 : weigh(input);
+  let bytes = message === undefined ? 0 : estimateStoredBytes(message);
+  for (const input of inputs ?? []) bytes += typeof input === 'number' ? 8 : estimateStoredBytes(input);
   // A value that cannot be stored weighs `Infinity`. Capped, it still exceeds the limit and is released immediately.
   bytes = Math.min(bytes, heldBytesMax + 1);
   const held = (state.held ??= []);
@@ -49,8 +49,8 @@ export function previewWindows(plan: WindowPlan, state: KeyState): readonly Open
   const copy = Object.assign(new KeyState(key), { eventMs, skewMs, readings: readings && [...readings] });
   for (const window of windows) {
     const values = window.values?.map((value) => (Array.isArray(value) ? value.slice() : value));
-    const own = new OpenWindow(window.startMs, window.endMs, 0);
-    copy.windows.push(Object.assign(own, { count: window.count, numbers: [...window.numbers], values }));
+    const windowCopy = new OpenWindow(window.startMs, window.endMs, 0);
+    copy.windows.push(Object.assign(windowCopy, { count: window.count, numbers: [...window.numbers], values }));
   }
   for (const [timeMs, , inputs] of held) if (inputs !== undefined) addToWindows(plan, copy, timeMs, [...inputs]);
   return copy.windows;

@@ -91,16 +91,16 @@ export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): Key
     values;
   const [lists] = values;
   for (const [index, window] of state.windows.entries()) window.values = lists[index];
-  const order = lists[state.windows.length];
-  if (order === undefined) return state;
-  if (!isEventOrder(order)) throw corruptRecordError(key);
-  [state.held, state.lateRun, state.isQuiet, state.unseenMs, state.reading, state.waitMs] = order;
+  const extraFields = lists[state.windows.length];
+  if (extraFields === undefined) return state;
+  if (!isExtraFields(extraFields)) throw corruptRecordError(key);
+  [state.held, state.lateRun, state.isQuiet, state.unseenMs, state.reading, state.waitMs] = extraFields;
   for (const [, heldBytes] of state.held ?? []) state.heldBytes += heldBytes;
   return state;
 }
 
 /** Fields that were added to the format later. They are stored as one more list after those of the windows. */
-type EventOrder = [
+type ExtraFields = [
   KeyState['held'],
   KeyState['lateRun'],
   KeyState['isQuiet'],
@@ -114,11 +114,11 @@ function stateToValues(state: KeyState) {
   const lists = windows.map(({ values }) => values);
   // Newer fields go into an extra list. An earlier release reads only one list per window, and rejects a record that
   // grows anywhere else.
-  if (state.hasEventOrder) lists.push(stateToOrder(state));
+  if (state.hasEventOrder) lists.push(stateToExtraFields(state));
   return [lists, readings, hits, previous, published, event, cause, alarm, ended] as const;
 }
 
-function stateToOrder({ held, lateRun, isQuiet, unseenMs, reading, waitMs }: KeyState): EventOrder {
+function stateToExtraFields({ held, lateRun, isQuiet, unseenMs, reading, waitMs }: KeyState): ExtraFields {
   if ((reading ?? waitMs) !== undefined) return [held, lateRun, isQuiet, unseenMs, reading, waitMs];
   return unseenMs === undefined ? [held, lateRun, isQuiet] : [held, lateRun, isQuiet, unseenMs];
 }
@@ -127,7 +127,7 @@ function isValues(value: unknown): value is ReturnType<typeof stateToValues> {
   return Array.isArray(value) && value.length === 9 && Array.isArray(value[0]);
 }
 
-function isEventOrder(value: unknown): value is EventOrder {
+function isExtraFields(value: unknown): value is ExtraFields {
   return Array.isArray(value) && value.length >= 3 && (value[0] === undefined || Array.isArray(value[0]));
 }
 

@@ -174,7 +174,7 @@ export const valueBytesMax = 16_384;
  * Estimates the size of a value in bytes, and stops counting above `valueBytesMax`. Returns `Infinity` for a value that
  * a record cannot store.
  */
-export function weigh(value: unknown): number {
+export function estimateStoredBytes(value: unknown): number {
   const depth = dataDepthMax / 2;
   return isData(value, depth) || isData(toOwnData(value), depth) ? weighData(value, valueBytesMax) : Infinity;
 }
@@ -199,5 +199,5 @@ function weighData(value: unknown, leftBytes: number): number {
  * must still count.
  */
 export function toStoredMessage(message: RuleMessage): RuleMessage {
-  return weigh(message.value) > valueBytesMax ? { ...message, value: null } : message;
+  return estimateStoredBytes(message.value) > valueBytesMax ? { ...message, value: null } : message;
 }

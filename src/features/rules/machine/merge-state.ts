@@ -33,7 +33,9 @@ export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedS
   const ranked = sides.toSorted((left, right) => partialRank(left) - partialRank(right) || compareAge(left, right));
   const [state, ...others] = ranked.map((side) => side.state);
   if (state === undefined) return undefined;
-  const hasDropped = others.some((other) => (other.usedMs > state.usedMs && needsHistory(plan)) || hasCounted(other));
+  const hasDropped = others.some(
+    (other) => (other.usedMs > state.usedMs && needsHistory(plan)) || hasAccumulatedData(other),
+  );
   const wasActive = state.alarm?.active;
   for (const other of others) mergeAlarms(state, other);
   // `holdsMs` is the start of the `clearFor` wait while the alarm is active, and of the `for` wait otherwise. If the
@@ -56,7 +58,7 @@ export function needsHistory({ alarm, nextAt }: RulePlan): boolean {
 }
 
 /** True if a state has accumulated data that a later event would not replace. */
-function hasCounted({ windows, held, hits, holdsMs }: KeyState): boolean {
+function hasAccumulatedData({ windows, held, hits, holdsMs }: KeyState): boolean {
   return windows.length > 0 || (held ?? hits ?? holdsMs) !== undefined;
 }
 
@@ -64,23 +66,23 @@ function hasCounted({ windows, held, hits, holdsMs }: KeyState): boolean {
 export function mergeAlarms(winner: KeyState, other: KeyState): void {
   const { alarm: ours } = winner;
   const { alarm: theirs } = other;
-  const isOlder = winner.usedMs < other.usedMs;
+  const isWinnerOlder = winner.usedMs < other.usedMs;
   if (theirs === undefined) return;
   if (ours?.id === theirs.id) {
-    winner.alarm = mergeSame(ours, theirs);
+    winner.alarm = mergeSameAlarm(ours, theirs);
     // Only one side knows that the alarm has cleared.
     if (ours.active !== theirs.active) announceEnd(winner, winner.alarm);
     return;
   }
   if (!theirs.active) {
-    if (isOlder && theirs.atMs > winner.usedMs) endOwn(winner);
+    if (isWinnerOlder && theirs.atMs > winner.usedMs) clearWinnerAlarm(winner);
     return;
   }
   const wasSeenLater = winner.heardMs !== undefined && winner.usedMs > other.usedMs;
   // The other side's active alarm loses if the silent device has reported since, if the winner has its own active
   // alarm, or if the winner is at least as recent and cleared its alarm after the other one was raised. Otherwise it is
   // adopted.
-  if (wasSeenLater || (ours !== undefined && (ours.active || (!isOlder && ours.atMs > theirs.raisedMs)))) {
+  if (wasSeenLater || (ours !== undefined && (ours.active || (!isWinnerOlder && ours.atMs > theirs.raisedMs)))) {
     announceEnd(winner, theirs);
     return;
   }
@@ -98,7 +100,7 @@ export function mergeAlarms(winner: KeyState, other: KeyState): void {
  * Clears the alarm of the winning side. The other side saw the cause end after this side's last event, and the device
  * may never report that again.
  */
-function endOwn(state: KeyState): void {
+function clearWinnerAlarm(state: KeyState): void {
   const { alarm } = state;
   if (alarm?.active !== true) return;
   state.alarm = { ...alarm, change: 'cleared', active: false };
@@ -113,7 +115,7 @@ function announceEnd(state: KeyState, alarm: Alarm): void {
  * Merges two versions of one alarm. It is acknowledged (`seen`) or cleared if either side says so, and `unannounced`
  * (raised during a mute) only if both do.
  */
-function mergeSame(ours: Alarm, theirs: Alarm): Alarm {
+function mergeSameAlarm(ours: Alarm, theirs: Alarm): Alarm {
   const active = ours.active && theirs.active;
   const atMs = Math.max(ours.atMs, theirs.atMs);
   const escalation = Math.max(ours.escalation ?? 0, theirs.escalation ?? 0);

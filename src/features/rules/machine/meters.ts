@@ -22,12 +22,12 @@ export function toIncreases(
     // The array has five sections, one per `Meter` field. An earlier release reads only the first section.
     const readings = (state.readings ??= []);
     while (readings.length < 5 * length) readings.push(undefined);
-    const from = readings[index];
+    const baseline = readings[index];
     inputs[index] = 0;
     readings[index] ??= reading;
-    if (from === undefined || isBehind) continue;
+    if (baseline === undefined || isBehind) continue;
     const meter: Meter = {
-      from,
+      from: baseline,
       step: readings[length + index],
       total: readings[2 * length + index],
       before: readings[3 * length + index],
@@ -35,8 +35,8 @@ export function toIncreases(
     };
     // `undo` returns the usage that was counted for an earlier reading which this one proves wrong, or 0. `advance`
     // then returns the increase for this reading. Both update `meter`.
-    const wrong = undo(meter, reading);
-    if (wrong !== 0) subtractUsage(state, index, wrong, timeMs);
+    const wrongUsage = undo(meter, reading);
+    if (wrongUsage !== 0) subtractUsage(state, index, wrongUsage, timeMs);
     inputs[index] = advance(meter, reading);
     readings[index] = meter.from;
     readings[length + index] = meter.step;

@@ -28,7 +28,7 @@ export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): vo
   const isAligned = plan.nextAt !== undefined || plan.window?.calendar !== undefined;
   // Aligned times are shifted only for a large step back. Otherwise a clock that was far ahead would stall the key
   // until the correct clock catches up.
-  if (isAligned && shiftMs > -behindMsMax) return;
+  if (isAligned && shiftMs > -backwardShiftMsMax) return;
   if (state.closedMs !== undefined) state.closedMs += shiftMs;
   for (const window of state.windows) {
     window.startMs += shiftMs;
@@ -36,7 +36,7 @@ export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): vo
   }
 }
 
-const behindMsMax = 60_000;
+const backwardShiftMsMax = 60_000;
 
 /**
  * Adapts the state of a key to another version of its rule. `shape` is a hash of the fields that determine what the

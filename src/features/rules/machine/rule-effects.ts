@@ -40,7 +40,7 @@ export interface RuleEffects {
   /** Called when an alarm has evaluated an event, or a window has accepted one. */
   readonly worked?: ((event: RuleMessage) => void) | undefined;
   /** Called when the device clock of a key was reset and shows `timeMs`. Its event is treated as happening now. */
-  behind(key: string, timeMs: number): void;
+  onClockReset(key: string, timeMs: number): void;
   /**
    * Whether events may be held for reordering. False while a node of an earlier release could take over a key, because
    * it would not see the held events.

@@ -13,7 +13,7 @@ import {
   type Reading,
   toStoredMessage,
   valueBytesMax,
-  weigh,
+  estimateStoredBytes,
 } from './key-state.js';
 import { addToWindows, createWindow, findEmptyEnd } from './open-windows.js';
 import { keyToMessage, type RuleEffects, type RuleEvent, type KeyOutput } from './rule-effects.js';
@@ -61,15 +61,15 @@ export class RuleMachine {
     const { window } = this.plan;
     this.advance(state, nowMs);
     state.usedMs = nowMs;
-    const timeMs = this.#timeOf(state, event, nowMs);
+    const timeMs = this.#advanceKeyTime(state, event, nowMs);
     if (timeMs === undefined) return 'late';
     if (window !== undefined) {
-      const outcome = this.#collect(state, window, event, timeMs);
+      const outcome = this.#addOrBufferEvent(state, window, event, timeMs);
       if (outcome !== 'filtered') this.#effects.worked?.(event);
       return outcome;
     }
     if (this.#alarm !== undefined) return this.#evaluateAlarm(this.#alarm, state, event, timeMs);
-    return this.#filter(state, event, timeMs);
+    return this.#processPlainEvent(state, event, timeMs);
   }
 
   /** Fires all timers that are due, in order of deadline. */
@@ -79,10 +79,10 @@ export class RuleMachine {
       // `ended` holds alarms that a merge or a rule change has ended. They are due immediately, and are announced
       // first.
       if (state.ended !== undefined && this.#alarm !== undefined) {
-        for (const output of this.#alarm.announceEnded(state, nowMs)) this.#fire(state, output);
+        for (const output of this.#alarm.announceEnded(state, nowMs)) this.#emitFired(state, output);
       } else if (nextAt !== undefined) this.#fireAt(state, dueMs, nowMs);
       else if (window !== undefined && this.#windowDueMs(state) === dueMs) this.#fireWindowTimer(state, window, dueMs);
-      else this.#fire(state, this.#alarm?.fire(state, dueMs, nowMs));
+      else this.#emitFired(state, this.#alarm?.fire(state, dueMs, nowMs));
     }
   }
 
@@ -109,7 +109,7 @@ export class RuleMachine {
   /** Acknowledges or clears the alarm of a key on behalf of a user. Throws `not-found`. */
   request(state: KeyState, action: 'acknowledge' | 'clear', request: AlarmRequest, nowMs: number): void {
     if (this.#alarm === undefined) throw new ClusterError('not-found', `rule ${this.plan.name} has no alarm`);
-    this.#fire(state, this.#alarm.request(state, action, request, nowMs));
+    this.#emitFired(state, this.#alarm.request(state, action, request, nowMs));
   }
 
   /** Returns the alarm of a key with its current mute, as it appears in a list. */
@@ -119,7 +119,7 @@ export class RuleMachine {
 
   /** Releases all held events to their windows immediately. */
   releaseAll(state: KeyState, nowMs: number): void {
-    if (this.plan.window !== undefined) this.#release(state, this.plan.window, Infinity, nowMs);
+    if (this.plan.window !== undefined) this.#releaseBuffered(state, this.plan.window, Infinity, nowMs);
   }
 
   /** Clears the alarm of a key whose device was removed, and returns a fresh state without timers. */
@@ -147,7 +147,7 @@ export class RuleMachine {
    * Processes an event of a rule without window or alarm. A report that is rejected and is missing a property does not
    * become `previous`.
    */
-  #filter(state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
+  #processPlainEvent(state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
     // `usedMs` is the arrival time of the current event, which `take` has set.
     const { previous, eventMs, usedMs: nowMs } = state;
     let isMissingProperty = false;
@@ -215,44 +215,44 @@ export class RuleMachine {
     if (last?.[1][1] === 0 && (last[1][3] ?? 0) > nowMs + skewMsMax) return false;
     const timeMs = reading[1][3] ?? reading[1][2];
     if (!isClockReset(state, timeMs) && !recordLateEvent(state, timeMs, nowMs)) return true;
-    this.#effects.behind(state.key, timeMs);
+    this.#effects.onClockReset(state.key, timeMs);
     state.reading = state.lateRun = undefined;
     return false;
   }
 
   /** Advances the key time and returns the time of the event, or `undefined` if the event is late. */
-  #timeOf(state: KeyState, event: RuleEvent, nowMs: number): number | undefined {
+  #advanceKeyTime(state: KeyState, event: RuleEvent, nowMs: number): number | undefined {
     const { time } = this.plan;
     if (time === undefined) return Math.max(nowMs, state.closedMs ?? nowMs);
     const timeMs = this.#checkTime(state, time(event), nowMs);
     if (timeMs === undefined) return undefined;
     // If nothing depends on the key time, it restarts at this event. That keeps the windows open for the events of a
     // backlog.
-    const isWaiting = state.windows.length > 0 || (state.held ?? state.holdsMs) !== undefined;
-    state.skewMs = Math.max(timeMs - nowMs, isWaiting ? (state.skewMs ?? 0) : -Infinity);
+    const dependsOnKeyTime = state.windows.length > 0 || (state.held ?? state.holdsMs) !== undefined;
+    state.skewMs = Math.max(timeMs - nowMs, dependsOnKeyTime ? (state.skewMs ?? 0) : -Infinity);
     this.advance(state, nowMs);
     return timeMs;
   }
 
   /** Validates the timestamp of an event. Returns the time to use for it, or `undefined` if the event is late. */
-  #checkTime(state: KeyState, givenMs: number, nowMs: number): number | undefined {
+  #checkTime(state: KeyState, timestampMs: number, nowMs: number): number | undefined {
     // A timestamp that is near the present only when multiplied by 1000 is in seconds.
-    if (Math.abs(givenMs * 1000 - nowMs) < dayMs) {
+    if (Math.abs(timestampMs * 1000 - nowMs) < dayMs) {
       throw new ClusterError('handler-failed', 'time gives seconds, and needs milliseconds: multiply it by 1000');
     }
-    if (givenMs > nowMs + skewMsMax) {
+    if (timestampMs > nowMs + skewMsMax) {
       this.#effects.count('future');
       return Math.max(nowMs, newestMs(state));
     }
     // Without a window, any out-of-order event is late, because an old reading would undo a newer one.
-    const isLate = givenMs < ((this.plan.window === undefined ? state.eventMs : state.closedMs) ?? givenMs);
-    if (isClockReset(state, givenMs) || (isLate && recordLateEvent(state, givenMs, nowMs))) {
-      this.#effects.behind(state.key, givenMs);
+    const isLate = timestampMs < ((this.plan.window === undefined ? state.eventMs : state.closedMs) ?? timestampMs);
+    if (isClockReset(state, timestampMs) || (isLate && recordLateEvent(state, timestampMs, nowMs))) {
+      this.#effects.onClockReset(state.key, timestampMs);
       return Math.max(nowMs, newestMs(state));
     }
     if (isLate) return undefined;
     state.lateRun = undefined;
-    return givenMs;
+    return timestampMs;
   }
 
   /** Sets the variables of an event and evaluates `where`. The event becomes `previous` even if it does not pass. */
@@ -284,15 +284,24 @@ export class RuleMachine {
    * Adds an event to its windows. With `time`, the event is first held for `late`, so that the windows get all events
    * in order of event time.
    */
-  #collect(state: KeyState, plan: WindowPlan, event: RuleEvent, timeMs: number): RuleOutcome {
+  #addOrBufferEvent(state: KeyState, plan: WindowPlan, event: RuleEvent, timeMs: number): RuleOutcome {
     const { lateMs } = this.plan;
     const { usedMs: nowMs, skewMs = 0 } = state;
     // A rule that needs `previous` holds the whole event. An event that is too large to hold is added immediately.
-    if (lateMs === 0 || !this.#effects.mayHold() || (this.#needsOrder && weigh(event.value) > valueBytesMax)) {
-      this.#release(state, plan, timeMs, nowMs);
+    if (
+      lateMs === 0 ||
+      !this.#effects.mayHold() ||
+      (this.#needsOrder && estimateStoredBytes(event.value) > valueBytesMax)
+    ) {
+      this.#releaseBuffered(state, plan, timeMs, nowMs);
       if (!this.#passes(state, event, timeMs)) return 'filtered';
-      const full = this.#add(state, plan, [timeMs, 0, readInputs(plan.aggregates, event), event], nowMs);
-      return full ? this.#emit(state, this.#close(state, plan, event, nowMs), 'held') : 'held';
+      const isWindowFull = this.#addToWindows(
+        state,
+        plan,
+        [timeMs, 0, readInputs(plan.aggregates, event), event],
+        nowMs,
+      );
+      return isWindowFull ? this.#emit(state, this.#closeOldestWindow(state, plan, event, nowMs), 'held') : 'held';
     }
     if (this.#needsOrder) hold(state, timeMs, undefined, event);
     else if (!this.#passes(state, event, timeMs)) return 'filtered';
@@ -304,12 +313,12 @@ export class RuleMachine {
         this.#mustStoreEvent(event) ? toStoredMessage(event) : undefined,
       );
     }
-    this.#release(state, plan, nowMs + skewMs - lateMs, nowMs);
+    this.#releaseBuffered(state, plan, nowMs + skewMs - lateMs, nowMs);
     return 'held';
   }
 
   /** Releases the held events up to the key time `untilMs` to their windows. */
-  #release(state: KeyState, plan: WindowPlan, untilMs: number, nowMs: number): void {
+  #releaseBuffered(state: KeyState, plan: WindowPlan, untilMs: number, nowMs: number): void {
     for (let held = takeHeld(state, untilMs); held !== undefined; held = takeHeld(state, untilMs)) {
       const [timeMs, , inputs, storedEvent] = held;
       try {
@@ -318,7 +327,7 @@ export class RuleMachine {
           if (!this.#passes(state, event, timeMs)) continue;
           held = [timeMs, 0, readInputs(plan.aggregates, event), event];
         }
-        if (this.#add(state, plan, held, nowMs)) this.#fireWindow(state, plan, nowMs);
+        if (this.#addToWindows(state, plan, held, nowMs)) this.#fireWindow(state, plan, nowMs);
       } catch (error) {
         this.#effects.failed(error, storedEvent ?? keyToMessage(this.plan, state.key));
       }
@@ -329,7 +338,7 @@ export class RuleMachine {
    * Adds an event, given as `[timeMs, bytes, inputs, message]`, to its windows. Returns true if the oldest window has
    * now reached `count`, and the caller must close it.
    */
-  #add(state: KeyState, plan: WindowPlan, held: HeldEvent, nowMs: number): boolean {
+  #addToWindows(state: KeyState, plan: WindowPlan, held: HeldEvent, nowMs: number): boolean {
     const { 0: timeMs, 2: inputs = [], 3: event } = held;
     if (!addToWindows(plan, state, timeMs, inputs)) this.#effects.count('truncated');
     const isNewest = state.event === undefined || state.skewMs === undefined || timeMs === state.eventMs;
@@ -367,12 +376,12 @@ export class RuleMachine {
   #fireWindowTimer(state: KeyState, plan: WindowPlan, nowMs: number): void {
     const stepMs = this.#nextStepMs(state, plan);
     const heldMs = oldestHeldMs(state);
-    if (heldMs < stepMs) this.#release(state, plan, stepMs - 1, nowMs);
+    if (heldMs < stepMs) this.#releaseBuffered(state, plan, stepMs - 1, nowMs);
     else if (state.windows[0]?.endMs === stepMs) this.#fireWindow(state, plan, nowMs);
-    else if (heldMs === stepMs) this.#release(state, plan, stepMs, nowMs);
+    else if (heldMs === stepMs) this.#releaseBuffered(state, plan, stepMs, nowMs);
     else {
       const empty = createWindow(plan, state.closedMs ?? stepMs, stepMs);
-      this.#fire(
+      this.#emitFired(
         state,
         this.#alarm?.evaluateEmpty(state, windowToResults(plan.aggregates, empty), withBounds({}, empty), nowMs),
       );
@@ -382,14 +391,14 @@ export class RuleMachine {
   #fireWindow(state: KeyState, plan: WindowPlan, nowMs: number): void {
     const last = state.event ?? keyToMessage(this.plan, state.key);
     try {
-      this.#fire(state, this.#close(state, plan, last, nowMs));
+      this.#emitFired(state, this.#closeOldestWindow(state, plan, last, nowMs));
     } catch (error) {
       this.#effects.failed(error, last);
     }
   }
 
   /** Closes the oldest window, and returns its output, if any. */
-  #close(state: KeyState, plan: WindowPlan, last: RuleMessage, nowMs: number): KeyOutput | undefined {
+  #closeOldestWindow(state: KeyState, plan: WindowPlan, last: RuleMessage, nowMs: number): KeyOutput | undefined {
     const window = state.windows.shift();
     if (window === undefined) return undefined;
     if (state.windows.length === 0) state.event = undefined;
@@ -410,7 +419,7 @@ export class RuleMachine {
     state.usedMs = nowMs;
     const event = { ...keyToMessage(this.plan, state.key), value: { timeMs: dueMs } };
     try {
-      if (this.#passes(state, event, dueMs)) this.#fire(state, this.#select(state, event, dueMs, dueMs));
+      if (this.#passes(state, event, dueMs)) this.#emitFired(state, this.#select(state, event, dueMs, dueMs));
     } catch (error) {
       this.#effects.failed(error, event);
     }
@@ -431,14 +440,14 @@ export class RuleMachine {
     return { ...message, id: `${name}/${state.key}/${alignedMs ?? `${nowMs}-${state.serial}`}`, output };
   }
 
-  #emit(state: KeyState, output: KeyOutput | undefined, otherwise: RuleOutcome): RuleOutcome {
-    if (output === undefined) return otherwise;
+  #emit(state: KeyState, output: KeyOutput | undefined, outcomeWithoutOutput: RuleOutcome): RuleOutcome {
+    if (output === undefined) return outcomeWithoutOutput;
     this.#effects.output(state.key, output, false);
     return 'out';
   }
 
   /** Emits an output that a timer or a user has caused, as opposed to an event. */
-  #fire(state: KeyState, output: KeyOutput | undefined): void {
+  #emitFired(state: KeyState, output: KeyOutput | undefined): void {
     if (output !== undefined) this.#effects.output(state.key, output, true);
   }
 }
@@ -448,7 +457,7 @@ function withBounds(fields: Record<string, unknown>, { startMs, endMs }: OpenWin
 }
 
 function checkSize(name: string, value: unknown): unknown {
-  if (weigh(value) <= valueBytesMax) return value;
+  if (estimateStoredBytes(value) <= valueBytesMax) return value;
   throw new ClusterError(
     'too-large',
     `${name} holds plain data of at most ${valueBytesMax} bytes; select a part in a rule before this one`,

@@ -42,8 +42,8 @@ export const muteOperations = [
     }),
     wire: muteWire,
     tenants: {
-      input: (given, tenant) => ({ ...given, ...mapTarget(given, (name) => readName(tenant, name)), tenant }),
-      output: findOwnMute,
+      input: (request, tenant) => ({ ...request, ...mapTarget(request, (name) => readName(tenant, name)), tenant }),
+      output: toTenantMute,
     },
     answer: muteInScope,
     relay: muteInScope,
@@ -59,10 +59,10 @@ export const muteOperations = [
         by: flag('--by <NAME>', 'who does it (default: the user of this shell)'),
         note,
       }),
-      send: ({ from, until, ...rest }, { findUser }) =>
+      send: ({ from, until, ...otherFlags }, { findUser }) =>
         withoutUndefined({
           by: findUser(),
-          ...rest,
+          ...otherFlags,
           fromMs: readDate('from', from),
           untilMs: readDate('until', until),
         }),
@@ -74,7 +74,7 @@ export const muteOperations = [
     summary: 'end a mute early',
     input: fields({ id: required('the id of the mute') }),
     wire: unmuteWire,
-    tenants: { input: (given, tenant) => ({ ...given, tenant }), output: findOwnMute },
+    tenants: { input: (request, tenant) => ({ ...request, tenant }), output: toTenantMute },
     answer: unmuteInScope,
     relay: unmuteInScope,
     http: 'POST /api/alarms/unmute',
@@ -86,7 +86,7 @@ export const muteOperations = [
     wire: mutesWire,
     tenants: {
       input: (_given, tenant) => ({ tenant }),
-      output: (mutes, tenant) => mutes.flatMap((mute) => findOwnMute(mute, tenant) ?? []),
+      output: (mutes, tenant) => mutes.flatMap((mute) => toTenantMute(mute, tenant) ?? []),
     },
     answer: (_input, request) => listInScope(request),
     relay: (_input, request) => listInScope(request),
@@ -100,15 +100,15 @@ export const muteOperations = [
  * Creates a mute within the device scope of the caller. `by` is always the caller's own name, and only the `tenants`
  * mapping may set `tenant`.
  */
-function muteInScope(given: MuteRequest, { invoke, caller }: OperationRequest): Promise<MuteChange> {
-  const request = withoutUndefined({ ...given, tenant: undefined, by: caller.name });
+function muteInScope(input: MuteRequest, { invoke, caller }: OperationRequest): Promise<MuteChange> {
+  const request = withoutUndefined({ ...input, tenant: undefined, by: caller.name });
   if (isInScope(caller.principal.scope.devices, request)) return invoke(muteWire, request);
   const why = `${caller.name} may mute only its own devices: name a device, a product or a label from its devices permission`;
   throw new ClusterError('unauthorized', why, { ran: false });
 }
 
-async function unmuteInScope(given: { readonly id: string }, request: OperationRequest): Promise<MuteChange> {
-  const id = readField(given, 'id');
+async function unmuteInScope(input: { readonly id: string }, request: OperationRequest): Promise<MuteChange> {
+  const id = readField(input, 'id');
   const mute = (await listInScope(request)).find((one) => one.id === id);
   if (mute !== undefined) return request.invoke(unmuteWire, { id: mute.id });
   throw new ClusterError('not-found', 'there is no such mute; see scalebus alarm mutes', { ran: false });
@@ -129,16 +129,16 @@ function isInScope(devices: DeviceSet | undefined, { device, product, label }: M
 }
 
 /** Returns the mute with the tenant's local names, or `undefined` if it does not belong to that tenant. */
-function findOwnMute<Found extends Mute>(mute: Found, tenant: string): Found | undefined {
+function toTenantMute<Found extends Mute>(mute: Found, tenant: string): Found | undefined {
   return mute.tenant === tenant
     ? withoutUndefined({ ...mute, ...mapTarget(mute, toOwnName), tenant: undefined })
     : undefined;
 }
 
-function mapTarget(given: MuteTarget, convert: (name: string) => string): MuteTarget {
+function mapTarget(source: MuteTarget, convert: (name: string) => string): MuteTarget {
   return Object.fromEntries(
     targetNames.flatMap((field) => {
-      const name = given[field];
+      const name = source[field];
       return name === undefined ? [] : [[field, convert(name)]];
     }),
   );

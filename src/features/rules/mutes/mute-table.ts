@@ -30,9 +30,9 @@ const limits = { operator: 1000, tenant: 100, endedFactor: 10, labels: 16 };
  */
 export class MuteTable {
   /** All records, by tenant and then by id. The tenant of the operator is `undefined`. */
-  readonly #owners = new Map<string | undefined, Map<string, MuteRecord>>();
+  readonly #recordsByTenant = new Map<string | undefined, Map<string, MuteRecord>>();
   /** The records that are not tombstones, by tenant and then by id. */
-  readonly #open = new Map<string | undefined, Map<string, MuteRecord>>();
+  readonly #liveByTenant = new Map<string | undefined, Map<string, MuteRecord>>();
   /** By mute id, the rules with an alarm on this node that the mute has matched. */
   readonly #matchedRules = new Map<string, Set<string>>();
   readonly #hasLabel: HasLabel;
@@ -42,12 +42,12 @@ export class MuteTable {
   }
 
   get isEmpty(): boolean {
-    return this.#owners.size === 0;
+    return this.#recordsByTenant.size === 0;
   }
 
   /** All records, including tombstones. */
   get records(): MuteRecord[] {
-    return [...this.#owners.values()].flatMap((own) => Array.from(own.values()));
+    return [...this.#recordsByTenant.values()].flatMap((byId) => Array.from(byId.values()));
   }
 
   /** Order-independent hash of the table. Equal tables have equal digests. */
@@ -57,15 +57,17 @@ export class MuteTable {
 
   /** The labels that active and scheduled mutes refer to. */
   get labels(): readonly string[] {
-    return toLabels([...this.#open.values()].flatMap((own) => Array.from(own.values())));
+    return toLabels([...this.#liveByTenant.values()].flatMap((byId) => Array.from(byId.values())));
   }
 
   /** Returns the active and scheduled mutes of a tenant, or all of them if `tenant` is undefined. */
   list(tenant: string | undefined, nowMs: number): Mute[] {
     const owners =
-      tenant === undefined ? [...this.#open.values()] : [this.#open.get(tenant) ?? new Map<string, MuteRecord>()];
+      tenant === undefined
+        ? [...this.#liveByTenant.values()]
+        : [this.#liveByTenant.get(tenant) ?? new Map<string, MuteRecord>()];
     return owners
-      .flatMap((own) => Array.from(own.values()))
+      .flatMap((byId) => Array.from(byId.values()))
       .filter(({ untilMs }) => untilMs > nowMs)
       .toSorted((left, right) => left.fromMs - right.fromMs || (left.id < right.id ? -1 : 1));
   }
@@ -73,11 +75,11 @@ export class MuteTable {
   /** Throws `overloaded` if a new mute would exceed a limit of its owner. */
   checkCapacity(mute: Mute): void {
     const { tenant } = mute;
-    const open = [...(this.#open.get(tenant)?.values() ?? []), mute];
+    const open = [...(this.#liveByTenant.get(tenant)?.values() ?? []), mute];
     const max = tenant === undefined ? limits.operator : limits.tenant;
     if (open.length > max) throw refusal(`there are ${max} mutes already: end one`);
     if (toLabels(open).length > limits.labels) throw refusal(`mutes name ${limits.labels} labels already: end one`);
-    if ((this.#owners.get(tenant)?.size ?? 0) >= max * limits.endedFactor) {
+    if ((this.#recordsByTenant.get(tenant)?.size ?? 0) >= max * limits.endedFactor) {
       throw refusal('too many mutes were ended before their time: wait until their windows are over');
     }
   }
@@ -85,11 +87,11 @@ export class MuteTable {
   /** Adds a record. Returns false if it is expired or already known. */
   merge(record: MuteRecord, nowMs: number): boolean {
     const { id, tenant, isEnded, untilMs } = record;
-    const known = this.#owners.get(tenant)?.get(id);
-    if (untilMs <= nowMs || known?.isEnded === true || (known !== undefined && isEnded !== true)) return false;
-    put(this.#owners, record);
-    if (isEnded === true) remove(this.#open, record);
-    else put(this.#open, record);
+    const existing = this.#recordsByTenant.get(tenant)?.get(id);
+    if (untilMs <= nowMs || existing?.isEnded === true || (existing !== undefined && isEnded !== true)) return false;
+    put(this.#recordsByTenant, record);
+    if (isEnded === true) remove(this.#liveByTenant, record);
+    else put(this.#liveByTenant, record);
     return true;
   }
 
@@ -97,8 +99,8 @@ export class MuteTable {
   sweep(nowMs: number): readonly MuteRecord[] {
     const expired = this.records.filter(({ untilMs }) => untilMs <= nowMs);
     for (const record of expired) {
-      remove(this.#owners, record);
-      remove(this.#open, record);
+      remove(this.#recordsByTenant, record);
+      remove(this.#liveByTenant, record);
       this.#matchedRules.delete(record.id);
     }
     return expired;
@@ -122,27 +124,29 @@ export class MuteTable {
   finderFor(rule: string, findDevice: (state: KeyState) => string | undefined): FindMute {
     const tenant = findTenant(rule);
     return (state, atMs, id) => {
-      if (this.#open.size === 0) return undefined;
+      if (this.#liveByTenant.size === 0) return undefined;
       const owners = tenant === undefined ? [undefined] : [undefined, tenant];
-      const tables = owners.flatMap((owner) => this.#open.get(owner) ?? []);
-      const all = tables.flatMap((own) => (id === undefined ? Array.from(own.values()) : (own.get(id) ?? [])));
+      const tables = owners.flatMap((owner) => this.#liveByTenant.get(owner) ?? []);
+      const all = tables.flatMap((byId) => (id === undefined ? Array.from(byId.values()) : (byId.get(id) ?? [])));
       const active = all.filter((one) => one.fromMs <= atMs && atMs < one.untilMs && (one.rule ?? rule) === rule);
       // Once a mute has matched a key, only its label can stop matching.
-      const isSure = id !== undefined && active[0]?.label === undefined;
-      const device = !isSure && active.some(namesDevices) ? findDevice(state) : undefined;
+      const isStillMatching = id !== undefined && active[0]?.label === undefined;
+      const device = !isStillMatching && active.some(namesDevices) ? findDevice(state) : undefined;
       // If the label is unknown, the alarm stays as it is: a muted alarm stays muted, and a new one is announced.
-      const matching = isSure ? active : active.filter((one) => this.#selects(one, device) ?? id !== undefined);
+      const matching = isStillMatching
+        ? active
+        : active.filter((one) => this.#matchesDevice(one, device) ?? id !== undefined);
       const [last] = matching.toSorted((left, right) => right.untilMs - left.untilMs);
-      return last && this.#use(last, rule);
+      return last && this.#recordMatch(last, rule);
     };
   }
 
-  #use({ id, untilMs }: Mute, rule: string): { readonly id: string; readonly untilMs: number } {
+  #recordMatch({ id, untilMs }: Mute, rule: string): { readonly id: string; readonly untilMs: number } {
     this.#matchedRules.set(id, (this.#matchedRules.get(id) ?? new Set<string>()).add(rule));
     return { id, untilMs };
   }
 
-  #selects(mute: Mute, device: string | undefined): boolean | undefined {
+  #matchesDevice(mute: Mute, device: string | undefined): boolean | undefined {
     if (device === undefined) return !namesDevices(mute);
     if ((mute.device ?? device) !== device) return false;
     if (mute.product !== undefined && mute.product !== nameToRef(device).product) return false;
@@ -150,15 +154,15 @@ export class MuteTable {
   }
 }
 
-type Owners = Map<string | undefined, Map<string, MuteRecord>>;
+type RecordsByTenant = Map<string | undefined, Map<string, MuteRecord>>;
 
-function put(owners: Owners, record: MuteRecord): void {
+function put(owners: RecordsByTenant, record: MuteRecord): void {
   owners.set(record.tenant, (owners.get(record.tenant) ?? new Map<string, MuteRecord>()).set(record.id, record));
 }
 
-function remove(owners: Owners, { tenant, id }: MuteRecord): void {
-  const own = owners.get(tenant);
-  if (own?.delete(id) === true && own.size === 0) owners.delete(tenant);
+function remove(owners: RecordsByTenant, { tenant, id }: MuteRecord): void {
+  const byId = owners.get(tenant);
+  if (byId?.delete(id) === true && byId.size === 0) owners.delete(tenant);
 }
 
 function namesDevices({ device, product, label }: Mute): boolean {

@@ -16,26 +16,26 @@ const selectorsPerList = 16;
  */
 export class MutedLabels {
   readonly #node: HostNode;
-  readonly #onLoss: () => void;
+  readonly #onLabelLost: () => void;
   /** By device, the tracked labels that it has. */
   #devices = new Map<string, readonly string[]>();
   /** The tracked labels. */
   #labels: readonly string[] = [];
   /** Tracked labels for which no scan has completed yet. */
-  #unread: readonly string[] = [];
+  #unloadedLabels: readonly string[] = [];
   /** The tracked labels, by tenant. */
   #byTenant = new Map<string | undefined, readonly string[]>();
-  #states: BusSubscription | undefined;
+  #stateSubscription: BusSubscription | undefined;
   /** Defined only during a scan: the devices that had an event since it began. The scan must not overwrite them. */
   #updatedDuringScan: Set<string> | undefined;
-  #reading: Promise<void> = Promise.resolve();
+  #currentScan: Promise<void> = Promise.resolve();
   /** True if the cache may be wrong, so `repair` must scan again. */
   #mayBeStale = false;
 
   /** `onLoss` is called when a device may have lost a tracked label. */
   constructor(node: HostNode, onLoss: () => void) {
     this.#node = node;
-    this.#onLoss = onLoss;
+    this.#onLabelLost = onLoss;
   }
 
   /**
@@ -44,23 +44,25 @@ export class MutedLabels {
    */
   has(device: string, label: string): boolean | undefined {
     if (this.#devices.get(device)?.includes(label) === true) return true;
-    return this.#unread.includes(label) ? undefined : false;
+    return this.#unloadedLabels.includes(label) ? undefined : false;
   }
 
   /** Sets the labels to track. Resolves when they are loaded, or when loading has failed; `repair` then retries. */
   follow(labels: readonly string[]): Promise<void> {
     const hasNew = labels.some((label) => !this.#labels.includes(label));
-    this.#unread = labels.filter((label) => this.#unread.includes(label) || !this.#labels.includes(label));
+    this.#unloadedLabels = labels.filter(
+      (label) => this.#unloadedLabels.includes(label) || !this.#labels.includes(label),
+    );
     this.#labels = labels;
     this.#byTenant = new Map();
     for (const label of labels) {
       this.#byTenant.set(findTenant(label), [...(this.#byTenant.get(findTenant(label)) ?? []), label]);
     }
     if (labels.length === 0) {
-      this.#states?.stop();
-      [this.#states, this.#updatedDuringScan, this.#devices] = [undefined, undefined, new Map()];
-    } else if (hasNew) this.#reading = this.#read();
-    return this.#reading;
+      this.#stateSubscription?.stop();
+      [this.#stateSubscription, this.#updatedDuringScan, this.#devices] = [undefined, undefined, new Map()];
+    } else if (hasNew) this.#currentScan = this.#scan();
+    return this.#currentScan;
   }
 
   /** Marks the cache as possibly stale, because events may have been lost. */
@@ -71,60 +73,61 @@ export class MutedLabels {
   /** Reloads the labels if the cache may be stale and no scan is running. */
   repair(): void {
     if (this.#mayBeStale && this.#labels.length > 0 && this.#updatedDuringScan === undefined) {
-      this.#reading = this.#read();
+      this.#currentScan = this.#scan();
     }
   }
 
-  async #read(): Promise<void> {
+  async #scan(): Promise<void> {
     const { bus, parts } = this.#node;
-    const newer = new Set<string>();
+    const updatedDevices = new Set<string>();
     const markStale = (): void => this.markStale();
     const options = { id: 'labels of mutes', onGap: markStale, onDropped: markStale };
-    [this.#updatedDuringScan, this.#mayBeStale] = [newer, false];
+    [this.#updatedDuringScan, this.#mayBeStale] = [updatedDevices, false];
     try {
-      this.#states ??= bus.subscribe('/device-state/*/*', (event) => this.#onEvent(event), options);
-      await this.#states.ready({ scope: 'cluster' }).catch(markStale);
-      await outsideCalls(() => this.#readExcept(newer));
+      this.#stateSubscription ??= bus.subscribe('/device-state/*/*', (event) => this.#onEvent(event), options);
+      await this.#stateSubscription.ready({ scope: 'cluster' }).catch(markStale);
+      await outsideCalls(() => this.#scanDirectory(updatedDevices));
     } catch (error) {
       this.markStale();
       parts.logger.info('the labels of mutes were not read; a later round retries', { error });
     }
-    if (this.#updatedDuringScan === newer) this.#updatedDuringScan = undefined;
+    if (this.#updatedDuringScan === updatedDevices) this.#updatedDuringScan = undefined;
   }
 
-  async #readExcept(newer: ReadonlySet<string>): Promise<void> {
+  async #scanDirectory(updatedDevices: ReadonlySet<string>): Promise<void> {
     const labels = this.#labels;
-    const gone = new Set(this.#devices.keys());
+    const unlistedDevices = new Set(this.#devices.keys());
     for (let at = 0; at < labels.length; at += selectorsPerList) {
       for await (const page of eachSelected(this.#node, labels.slice(at, at + selectorsPerList), 1000)) {
         // A later scan has replaced this one, or tracking has stopped.
-        if (this.#updatedDuringScan !== newer) return;
-        for (const { device, labels: own = {} } of page) {
-          gone.delete(device);
-          if (!newer.has(device)) this.#set(device, own);
+        if (this.#updatedDuringScan !== updatedDevices) return;
+        for (const { device, labels: deviceLabels = {} } of page) {
+          unlistedDevices.delete(device);
+          if (!updatedDevices.has(device)) this.#set(device, deviceLabels);
         }
       }
     }
-    for (const device of gone) if (!newer.has(device)) this.#set(device, {});
-    if (this.#updatedDuringScan !== newer || this.#unread.length === 0) return;
+    for (const device of unlistedDevices) if (!updatedDevices.has(device)) this.#set(device, {});
+    if (this.#updatedDuringScan !== updatedDevices || this.#unloadedLabels.length === 0) return;
     // Labels that were unknown until now may turn out to be absent, which counts as a loss.
-    this.#unread = [];
-    this.#onLoss();
+    this.#unloadedLabels = [];
+    this.#onLabelLost();
   }
 
   #onEvent(event: BusEvent): void {
     const device = findStateName(event);
     if (device === undefined) return;
-    const given = Object.entries(readField(event.value, 'labels') ?? {});
-    this.#set(device, Object.fromEntries(given.map(([name, text]) => [name, String(text)])));
+    const labelEntries = Object.entries(readField(event.value, 'labels') ?? {});
+    this.#set(device, Object.fromEntries(labelEntries.map(([name, text]) => [name, String(text)])));
     this.#updatedDuringScan?.add(device);
   }
 
   #set(device: string, labels: Labels): void {
-    const own = this.#byTenant.get(findTenant(device))?.filter((label) => selects(label, device, labels)) ?? [];
-    const hasLost = this.#devices.get(device)?.some((label) => !own.includes(label)) === true;
-    if (own.length > 0) this.#devices.set(device, own);
+    const trackedLabels =
+      this.#byTenant.get(findTenant(device))?.filter((label) => selects(label, device, labels)) ?? [];
+    const hasLost = this.#devices.get(device)?.some((label) => !trackedLabels.includes(label)) === true;
+    if (trackedLabels.length > 0) this.#devices.set(device, trackedLabels);
     else this.#devices.delete(device);
-    if (hasLost) this.#onLoss();
+    if (hasLost) this.#onLabelLost();
   }
 }

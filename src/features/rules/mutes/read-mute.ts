@@ -9,24 +9,32 @@ import { findStringField } from '../state/alarm-requests.js';
 /** The fields that select the alarms of a mute. */
 export const targetNames = ['rule', 'device', 'product', 'label'] as const;
 
-const known: ReadonlySet<string> = new Set([...targetNames, 'fromMs', 'untilMs', 'forMs', 'by', 'note', 'tenant']);
+const allowedFields: ReadonlySet<string> = new Set([
+  ...targetNames,
+  'fromMs',
+  'untilMs',
+  'forMs',
+  'by',
+  'note',
+  'tenant',
+]);
 const aheadMsMax = 366 * 86_400_000;
 
 /** Validates a mute request, and returns the mute. Throws `invalid-value`. */
-export function readMute(given: unknown, id: string, nowMs: number): Mute {
+export function readMute(request: unknown, id: string, nowMs: number): Mute {
   // Reject unknown fields, because a misspelled one would widen the mute.
-  const unknown = Object.keys(given ?? {}).find((name) => !known.has(name));
-  if (unknown !== undefined) throw refusal(`a mute has no field ${unknown.slice(0, 64)}`);
+  const unknownField = Object.keys(request ?? {}).find((name) => !allowedFields.has(name));
+  if (unknownField !== undefined) throw refusal(`a mute has no field ${unknownField.slice(0, 64)}`);
   const [by, note, tenant] = [
-    findStringField(given, 'by', 256),
-    findStringField(given, 'note', 1024),
-    findStringField(given, 'tenant', 24),
+    findStringField(request, 'by', 256),
+    findStringField(request, 'note', 1024),
+    findStringField(request, 'tenant', 24),
   ];
-  return withoutUndefined({ id, ...readTarget(given), ...readWindow(given, nowMs), by, note, tenant });
+  return withoutUndefined({ id, ...readTarget(request), ...readWindow(request, nowMs), by, note, tenant });
 }
 
-function readTarget(given: unknown): MuteTarget {
-  const names = targetNames.map((name) => findStringField(given, name, name === 'rule' ? 64 : 600));
+function readTarget(request: unknown): MuteTarget {
+  const names = targetNames.map((name) => findStringField(request, name, name === 'rule' ? 64 : 600));
   const [rule, device, product, label] = names;
   if (names.every((text) => text === undefined)) throw refusal('give a rule, a device, a product or a label to mute');
   if (names.some((text) => text !== undefined && toOwnName(text) === '')) throw refusal('a name of a mute is empty');
@@ -39,8 +47,8 @@ function readTarget(given: unknown): MuteTarget {
   return { rule, device: device && toName(device), product, label };
 }
 
-function readWindow(given: unknown, nowMs: number): Pick<Mute, 'fromMs' | 'untilMs'> {
-  const [fromMs = nowMs, endMs, forMs] = ['fromMs', 'untilMs', 'forMs'].map((name) => findMs(given, name));
+function readWindow(request: unknown, nowMs: number): Pick<Mute, 'fromMs' | 'untilMs'> {
+  const [fromMs = nowMs, endMs, forMs] = ['fromMs', 'untilMs', 'forMs'].map((name) => findMs(request, name));
   if ((endMs === undefined) === (forMs === undefined)) {
     throw refusal('give the end of the mute, with either until or for');
   }
@@ -50,8 +58,8 @@ function readWindow(given: unknown, nowMs: number): Pick<Mute, 'fromMs' | 'until
   return { fromMs, untilMs };
 }
 
-function findMs(given: unknown, name: string): number | undefined {
-  const value = readField(given, name) ?? undefined;
+function findMs(request: unknown, name: string): number | undefined {
+  const value = readField(request, name) ?? undefined;
   if (value === undefined) return undefined;
   if (typeof value === 'number' && value >= 0 && value <= Number.MAX_SAFE_INTEGER) return Math.floor(value);
   throw refusal(`${name} must be a number of milliseconds`);

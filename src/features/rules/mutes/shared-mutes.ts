@@ -38,7 +38,7 @@ export class SharedMutes {
   readonly #labels: MutedLabels;
   readonly #wake: (rules: readonly string[]) => void;
   readonly #map: GossipedMap<MuteRecord>;
-  readonly #toWake = new Set<string>();
+  readonly #rulesToWake = new Set<string>();
   #cancelWake: CancelTimer | undefined;
   /**
    * Names and epochs of the members in the last round, to detect membership changes. An epoch changes when a node
@@ -109,18 +109,18 @@ export class SharedMutes {
   /** Serves `readMutes` for a peer: returns the page of records after an id, or `undefined` if the digests match. */
   read({ after: afterId, digest }: { after: string; digest?: number }): readonly MuteRecord[] | undefined {
     if (digest === this.table.digest) return undefined;
-    const rest = this.table.records.filter(({ id }) => id > afterId);
-    return rest.toSorted((left, right) => (left.id < right.id ? -1 : 1)).slice(0, pageMax);
+    const remaining = this.table.records.filter(({ id }) => id > afterId);
+    return remaining.toSorted((left, right) => (left.id < right.id ? -1 : 1)).slice(0, pageMax);
   }
 
   /** Merges records from a peer. Resolves when they are in effect on this node and are stored. */
   take(records: readonly MuteRecord[]): Promise<void> {
-    return this.#map.take(records);
+    return this.#map.mergeEntries(records);
   }
 
   #onChange(changes: readonly MuteRecord[]): Promise<void> {
     const rules = this.table.takeMatchedRules(changes.filter(({ isEnded }) => isEnded === true));
-    for (const rule of rules) this.#toWake.add(rule);
+    for (const rule of rules) this.#rulesToWake.add(rule);
     if (rules.length > 0) this.#scheduleWake();
     return this.#followLabels();
   }
@@ -138,9 +138,9 @@ export class SharedMutes {
     const bytes = hostOf(this.#node).environment.secrets.randomBytes(6);
     const mute = readMute(request, Array.from(bytes, (one) => one.toString(16).padStart(2, '0')).join(''), this.#nowMs);
     const instances = this.#node.rpc.instances(peersContract.name);
-    const old = findMissingCapability(instances, byMethod('tellMutes'));
-    if (old.length > 0) {
-      const why = `${old.join(', ')} would not mute its alarms: update all nodes with rules first`;
+    const outdatedNodes = findMissingCapability(instances, byMethod('tellMutes'));
+    if (outdatedNodes.length > 0) {
+      const why = `${outdatedNodes.join(', ')} would not mute its alarms: update all nodes with rules first`;
       throw new ClusterError('incompatible', why, { ran: false });
     }
     this.#map.sweep();
@@ -162,21 +162,21 @@ export class SharedMutes {
     const id = readField(request, 'id');
     const mute = this.table.list(findStringField(request, 'tenant', 24), this.#nowMs).find((one) => one.id === id);
     if (mute === undefined) throw new ClusterError('not-found', 'there is no such mute; see scalebus alarm mutes');
-    const { by: _by, note: _note, ...short } = mute;
-    const missing = await this.#map.broadcast({ ...short, isEnded: true });
+    const { by: _by, note: _note, ...withoutAuthor } = mute;
+    const missing = await this.#map.broadcast({ ...withoutAuthor, isEnded: true });
     return { ...mute, untilMs: Math.max(mute.fromMs, this.#nowMs), missing };
   }
 
   async #followLabels(): Promise<void> {
     if (this.#isStopped) return;
-    const reading = this.#labels.follow(this.table.labels);
-    if (!this.table.isEmpty) await endsInTime(this.#node.parts.clock, labelsTimeoutMs, reading);
+    const loading = this.#labels.follow(this.table.labels);
+    if (!this.table.isEmpty) await endsInTime(this.#node.parts.clock, labelsTimeoutMs, loading);
   }
 
   #sweep(): readonly string[] {
-    const over = this.table.sweep(this.#expiryThresholdMs);
-    if (over.length > 0) void this.#followLabels();
-    return over.map(({ id }) => id);
+    const expired = this.table.sweep(this.#expiryThresholdMs);
+    if (expired.length > 0) void this.#followLabels();
+    return expired.map(({ id }) => id);
   }
 
   #repairLabels(): void {
@@ -191,18 +191,18 @@ export class SharedMutes {
   async #compare(node: string): Promise<void> {
     const client = this.#node.rpc.client(peersContract);
     const options = { node, timeoutMs: responseTimeoutMs };
-    const theirs = new Map<string, MuteRecord>();
+    const peerRecords = new Map<string, MuteRecord>();
     let page = await client.readMutes({ after: '', digest: this.table.digest }, options);
     if (page === undefined) return;
     while (page !== undefined) {
-      for (const record of page) theirs.set(record.id, record);
+      for (const record of page) peerRecords.set(record.id, record);
       await this.take(page);
       // Only a full page can be followed by another.
       const last: string | undefined = page[pageMax - 1]?.id;
       page = last === undefined ? undefined : await client.readMutes({ after: last }, options);
     }
     const missingOnPeer = this.table.records.filter(
-      ({ id, isEnded }) => !theirs.has(id) || theirs.get(id)?.isEnded !== isEnded,
+      ({ id, isEnded }) => !peerRecords.has(id) || peerRecords.get(id)?.isEnded !== isEnded,
     );
     for (let at = 0; at < missingOnPeer.length; at += pageMax) {
       await client.tellMutes(missingOnPeer.slice(at, at + pageMax), options);
@@ -213,9 +213,9 @@ export class SharedMutes {
     const { clock } = this.#node.parts;
     this.#cancelWake ??= clock.setTimer(after(clock.now(), wakeDelayMs), () => {
       this.#cancelWake = undefined;
-      const ofLabels = this.#hasLostLabel ? this.table.list(undefined, 0).filter(hasLabel) : [];
-      const rules = new Set([...this.#toWake, ...this.table.takeMatchedRules(ofLabels)]);
-      this.#toWake.clear();
+      const labelMutes = this.#hasLostLabel ? this.table.list(undefined, 0).filter(hasLabel) : [];
+      const rules = new Set([...this.#rulesToWake, ...this.table.takeMatchedRules(labelMutes)]);
+      this.#rulesToWake.clear();
       this.#hasLostLabel = false;
       this.#wake([...rules]);
     });

@@ -36,24 +36,24 @@ export class KeyMemory {
   }
 
   has(slot: object, key: string): boolean {
-    return this.#of(slot).keys.has(key);
+    return this.#memoryOf(slot).keys.has(key);
   }
 
   /**
-   * Throws `overloaded` unless there is capacity for an event of a key. `forgetOne` evicts a key, and returns false if
+   * Throws `overloaded` unless there is capacity for an event of a key. `evictOne` evicts a key, and returns false if
    * it cannot. Evictions are counted in `overCount`.
    */
-  checkCapacity(isNew: boolean, forgetOne: () => boolean): void {
+  checkCapacity(isNew: boolean, evictOne: () => boolean): void {
     const { keys } = this.#quota;
     while (keys.fill >= (isNew ? newKeysFillMax : 1)) {
-      if (!forgetOne()) throw keys.refuse();
+      if (!evictOne()) throw keys.refuse();
       keys.overCount += 1;
     }
   }
 
   /** Sets the record size of a key. `undefined` means that the key was deleted. */
   set(slot: object, key: string, recordBytes: number | undefined): void {
-    const { keys } = this.#of(slot);
+    const { keys } = this.#memoryOf(slot);
     const bytes = recordBytes === undefined ? 0 : keyBytes + 2 * key.length + recordBytes;
     this.#quota.keys.bytes += bytes - (keys.get(key) ?? 0);
     if (bytes === 0) keys.delete(key);
@@ -62,30 +62,30 @@ export class KeyMemory {
 
   /** Charges for a decoded key, which stays decoded until the next write. */
   onDecoded(slot: object, key: string): void {
-    this.hold(slot, Math.max(0, (this.#of(slot).keys.get(key) ?? 0) - keyBytes) * decodedFactor);
+    this.chargeDecoded(slot, Math.max(0, (this.#memoryOf(slot).keys.get(key) ?? 0) - keyBytes) * decodedFactor);
   }
 
   /** Charges `bytes` of heap that decoded keys may retain until the next write. */
-  hold(slot: object, bytes: number): void {
-    this.#of(slot).decodedBytes += bytes;
+  chargeDecoded(slot: object, bytes: number): void {
+    this.#memoryOf(slot).decodedBytes += bytes;
     this.#decodedBytes += bytes;
     this.#quota.decodedBytes += bytes;
   }
 
   onWritten(slot: object): void {
     const bytes = this.#slots.get(slot)?.decodedBytes ?? 0;
-    if (bytes > 0) this.hold(slot, -bytes);
+    if (bytes > 0) this.chargeDecoded(slot, -bytes);
   }
 
   unload(slot: object): void {
     this.onWritten(slot);
-    for (const bytes of this.#of(slot).keys.values()) this.#quota.keys.bytes -= bytes;
+    for (const bytes of this.#memoryOf(slot).keys.values()) this.#quota.keys.bytes -= bytes;
     this.#slots.delete(slot);
   }
 
-  #of(slot: object): SlotMemory {
-    const known = this.#slots.get(slot);
-    if (known !== undefined) return known;
+  #memoryOf(slot: object): SlotMemory {
+    const existing = this.#slots.get(slot);
+    if (existing !== undefined) return existing;
     const memory = { keys: new Map<string, number>(), decodedBytes: 0 };
     this.#slots.set(slot, memory);
     return memory;

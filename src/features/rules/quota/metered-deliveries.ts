@@ -14,11 +14,11 @@ export function meterDeliveries(bus: Bus, clock: RuleRunnerDeps['clock'], tenant
   return {
     ...bus,
     subscribe: (patterns, handler, options) => {
-      const take = (event: BusEvent): unknown => {
+      const meteredHandler = (event: BusEvent): unknown => {
         turns.count(tenant, 1);
         return handler(event);
       };
-      return bus.subscribe(patterns, take, options);
+      return bus.subscribe(patterns, meteredHandler, options);
     },
   };
 }

@@ -35,15 +35,15 @@ class OpenEvent implements Live<OpenEvent> {
  */
 export class OpenEvents {
   readonly #clock: Clock;
-  readonly #ofTenant: { count: number };
+  readonly #tenantTotal: { count: number };
   /** The open events that were added since the last `forgetAges`, oldest first. */
   readonly #events = new LiveList<OpenEvent>();
   /** Number of this rule's open events by `fillMax`, and thus by hop count. */
-  readonly #countByFill = new Map<number, number>();
+  readonly #countByLimitFactor = new Map<number, number>();
 
   constructor(clock: Clock, quota: TenantQuota) {
     this.#clock = clock;
-    this.#ofTenant = tenantWaitingOf(clock, quota.budget.tenant).openEvents;
+    this.#tenantTotal = tenantWaitingOf(clock, quota.budget.tenant).openEvents;
   }
 
   /**
@@ -51,8 +51,8 @@ export class OpenEvents {
    * rules.
    */
   isFull(fillMax: number): boolean {
-    if (this.#ofTenant.count < openEventsMax * fillMax) return false;
-    if ((this.#countByFill.get(fillMax) ?? 0) < guaranteedEvents) return false;
+    if (this.#tenantTotal.count < openEventsMax * fillMax) return false;
+    if ((this.#countByLimitFactor.get(fillMax) ?? 0) < guaranteedEvents) return false;
     const { oldest } = this.#events;
     return oldest !== undefined && this.#clock.now() - oldest.sinceMs >= stuckAgeMs;
   }
@@ -74,11 +74,11 @@ export class OpenEvents {
    * version of a stuck rule would otherwise add more.
    */
   forgetAges(): void {
-    if (this.#ofTenant.count < tenantWaitingMax) this.#events.clear();
+    if (this.#tenantTotal.count < tenantWaitingMax) this.#events.clear();
   }
 
   #count(fillMax: number, change: number): void {
-    this.#countByFill.set(fillMax, (this.#countByFill.get(fillMax) ?? 0) + change);
-    this.#ofTenant.count += change;
+    this.#countByLimitFactor.set(fillMax, (this.#countByLimitFactor.get(fillMax) ?? 0) + change);
+    this.#tenantTotal.count += change;
   }
 }

@@ -23,7 +23,7 @@ export const ruleRequestsMin = 2;
  */
 const requestWeight = 20;
 /** A rule that has had no response for this long starts its outputs without waiting for permits. */
-const silentMs = 1000;
+const unresponsiveAfterMs = 1000;
 
 /** A request that needs a permit. */
 export interface LimitedRequest {
@@ -116,8 +116,8 @@ export class TenantRequests {
     } finally {
       if (hasResponded) server.silentSinceMs = rule.silentSinceMs = this.#clock.now();
       countOpen(server, rule, -1);
-      if (rule.openCount < ruleRequestsMin) this.#admit(server, rule.waiting[0]);
-      if (server.openCount < serverRequestsMax) this.#admit(server, server.waiting.oldest);
+      if (rule.openCount < ruleRequestsMin) this.#grantPermit(server, rule.waiting[0]);
+      if (server.openCount < serverRequestsMax) this.#grantPermit(server, server.waiting.oldest);
       if (rule.openCount === 0) server.rules.delete(cancel);
       if (server.openCount === 0) this.#servers.delete(key);
       await this.#awaitTurn(tenant);
@@ -132,7 +132,7 @@ export class TenantRequests {
     for (const { rules } of this.#fullServers) {
       const rule = rules.get(cancel);
       if (rule === undefined || rule.waiting.length === 0) continue;
-      if (this.#clock.now() - rule.silentSinceMs < silentMs) return true;
+      if (this.#clock.now() - rule.silentSinceMs < unresponsiveAfterMs) return true;
     }
     return false;
   }
@@ -169,11 +169,11 @@ export class TenantRequests {
     rule.waiting.push(waiting);
     this.#fullServers.add(server);
     for (
-      let restMs = timeoutMs;
-      restMs > 0 && !cancel.cancelled;
-      restMs = server.silentSinceMs + timeoutMs - clock.now()
+      let remainingMs = timeoutMs;
+      remainingMs > 0 && !cancel.cancelled;
+      remainingMs = server.silentSinceMs + timeoutMs - clock.now()
     ) {
-      await waitFor(clock, restMs, onPermit, onCancel);
+      await waitFor(clock, remainingMs, onPermit, onCancel);
       // The request has left the waiting list, so it has been granted a permit.
       if (!waiting.isLive) return;
     }
@@ -183,7 +183,7 @@ export class TenantRequests {
     throw new ClusterError('deadline-exceeded', `${origin} did not answer earlier requests within ${timeoutMs} ms`);
   }
 
-  #admit(server: Server, waiting: WaitingRequest | undefined): void {
+  #grantPermit(server: Server, waiting: WaitingRequest | undefined): void {
     if (waiting === undefined) return;
     this.#endWait(server, waiting);
     countOpen(server, waiting.rule, 1);

@@ -27,18 +27,18 @@ export async function addDeliveries(node: HostNode, placement: Placement, page: 
   // Skip queues that no node owns, such as that of a rule without a `notify` step.
   const queries = [...queriesByRole].filter(([role]) => placement.explain(role, '').owner !== undefined);
   const results = await Promise.allSettled(queries.map(([role, { alarms }]) => queryDeliveries(deps, role, alarms)));
-  const found = new Map<Alarm, readonly AlarmDelivery[]>();
+  const deliveriesByAlarm = new Map<Alarm, readonly AlarmDelivery[]>();
   for (const [at, [, { receiver, alarms }]] of queries.entries()) {
     const result = results[at];
     for (const [index, alarm] of alarms.entries()) {
-      const own = result?.status === 'fulfilled' ? (result.value[index] ?? []) : [];
-      const named = receiver === undefined ? own : own.map((one) => Object.assign({ receiver }, one));
-      if (own.length > 0) found.set(alarm, [...(found.get(alarm) ?? []), ...named]);
+      const deliveries = result?.status === 'fulfilled' ? (result.value[index] ?? []) : [];
+      const named = receiver === undefined ? deliveries : deliveries.map((one) => Object.assign({ receiver }, one));
+      if (deliveries.length > 0) deliveriesByAlarm.set(alarm, [...(deliveriesByAlarm.get(alarm) ?? []), ...named]);
     }
   }
-  const withOwn = (alarm: Alarm): Alarm => {
-    const deliveries = found.get(alarm);
+  const withDeliveries = (alarm: Alarm): Alarm => {
+    const deliveries = deliveriesByAlarm.get(alarm);
     return deliveries === undefined ? alarm : { ...alarm, deliveries };
   };
-  return { ...page, alarms: page.alarms.map(withOwn) };
+  return { ...page, alarms: page.alarms.map(withDeliveries) };
 }

@@ -18,24 +18,24 @@ const pageMax = 500;
  * selects these alarm changes, as opposed to the messages of `notify` steps.
  */
 export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: string | undefined): Promise<void> {
-  const { own } = queue;
-  if (own === undefined) return;
-  const unlisted = new Map(own.list('').map((message) => [message.place, message]));
+  const { own: localQueue } = queue;
+  if (localQueue === undefined) return;
+  const unlisted = new Map(localQueue.list('').map((message) => [message.place, message]));
   const { list } = activeAlarms(node);
   // The rule names of a tenant share a prefix, so they are contiguous in the list.
-  const first = tenant === undefined ? '' : toClusterName(tenant, '');
+  const startCursor = tenant === undefined ? '' : toClusterName(tenant, '');
   let isComplete = true;
-  for await (const { alarms, partial } of eachPage((after) => list({ after: after || first, limit: pageMax }))) {
+  for await (const { alarms, partial } of eachPage((after) => list({ after: after || startCursor, limit: pageMax }))) {
     const missed = alarms.flatMap((alarm) => {
       if (findTenant(alarm.rule) !== tenant) return [];
-      const [before, known] = [unlisted.get(placeOf(alarm)), own.find(placeOf(alarm), '')];
+      const [queuedBefore, queued] = [unlisted.get(placeOf(alarm)), localQueue.find(placeOf(alarm), '')];
       unlisted.delete(placeOf(alarm));
       if (alarm.muted !== undefined) return [];
-      if (known === undefined || known.atMs < alarm.atMs) return toQueuedAlarm(alarm);
+      if (queued === undefined || queued.atMs < alarm.atMs) return toQueuedAlarm(alarm);
       // The queue says cleared, but the list says active. If the queue already had that message before the list was
       // fetched, the list is more recent, whatever the timestamps say.
-      const isWrong = !partial && known === before && known.alarm?.active === false;
-      return isWrong ? toQueuedAlarm({ ...alarm, atMs: known.atMs + 1 }) : [];
+      const isWronglyCleared = !partial && queued === queuedBefore && queued.alarm?.active === false;
+      return isWronglyCleared ? toQueuedAlarm({ ...alarm, atMs: queued.atMs + 1 }) : [];
     });
     if (missed.length > 0) await queue.announce(missed);
     isComplete &&= !partial;
@@ -43,12 +43,12 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
   }
   // A list is `partial` while a node is unreachable. A missing alarm then does not prove that it has cleared.
   if (!isComplete) return;
-  const gone = [...unlisted.values()].flatMap(({ alarm, atMs }) =>
+  const clearCandidates = [...unlisted.values()].flatMap(({ alarm, atMs }) =>
     alarm?.active === true ? toCleared(alarm, atMs) : [],
   );
-  for (const rule of new Set(gone.map((alarm) => alarm.rule))) {
+  for (const rule of new Set(clearCandidates.map((alarm) => alarm.rule))) {
     const active = await findActiveKeys(node, rule);
-    const ended = gone.filter((alarm) => alarm.rule === rule && active?.has(alarm.key) === false);
+    const ended = clearCandidates.filter((alarm) => alarm.rule === rule && active?.has(alarm.key) === false);
     for (let at = 0; at < ended.length; at += pageMax) await queue.announce(ended.slice(at, at + pageMax));
   }
 }

@@ -15,7 +15,7 @@ import { isIsolated } from '../../../host/isolated.js';
 /** Returns the receivers of a node. Nothing is started until the first receiver exists. */
 export const receiversOf = perNode('receivers', (host) => new NodeReceivers(host));
 
-const none: ReadonlyMap<string, RunningReceiver> = new Map();
+const noReceivers: ReadonlyMap<string, RunningReceiver> = new Map();
 
 /**
  * The receivers that run on this node, by tenant. A receiver is a resource that sends alarms to a mailbox, a webhook or
@@ -35,7 +35,7 @@ class NodeReceivers implements QueueHost {
   }
 
   findReceivers(tenant: string | undefined): ReadonlyMap<string, RunningReceiver> {
-    return this.#byTenant.get(tenant) ?? none;
+    return this.#byTenant.get(tenant) ?? noReceivers;
   }
 
   /**
@@ -50,7 +50,7 @@ class NodeReceivers implements QueueHost {
   async start(name: string, settings: ReceiverSettings): Promise<RunningReceiver> {
     const [tenant, placement] = [findTenant(name), await this.placement()];
     const { codec } = createLocalHost(this.#host.parts);
-    this.#serve();
+    this.#registerService();
     const isSuspended = (): boolean => this.isSuspended(tenant);
     const receiver = new RunningReceiver(this.#host, settings, { name, codec, placement, isSuspended });
     this.#byTenant.set(tenant, (this.#byTenant.get(tenant) ?? new Map<string, RunningReceiver>()).set(name, receiver));
@@ -65,12 +65,12 @@ class NodeReceivers implements QueueHost {
     await receiver?.stop(isDeleted);
   }
 
-  #serve(): void {
+  #registerService(): void {
     if (this.#isServed) return;
     this.#isServed = true;
     this.#host.rpc.register(
       receiversContract,
-      { list: (result) => this.#list(result?.tenant), test: ({ name }) => this.#test(name) },
+      { list: (input) => this.#list(input?.tenant), test: ({ name }) => this.#test(name) },
       { id: 'node' },
     );
   }

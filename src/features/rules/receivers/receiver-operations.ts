@@ -39,7 +39,7 @@ export const receiverOperations = [
     wire: list,
     tenants: {
       input: (_given, tenant) => ({ tenant }),
-      output: (all, tenant) => all.flatMap((info) => findOwn(info, tenant) ?? []),
+      output: (all, tenant) => all.flatMap((info) => toTenantLocal(info, tenant) ?? []),
     },
     http: 'GET /api/alarms/receivers',
     answer: (_input, { node, invoke }) => (nodesOf(node.rpc, service).length > 0 ? invoke(list, {}) : []),
@@ -60,7 +60,7 @@ export const receiverOperations = [
     input: fields({ name: required('the receiver') }),
     right: ['manage', 'rules'],
     wire: test,
-    tenants: { input: ({ name }, tenant) => ({ name: readName(tenant, name) }), output: findOwn },
+    tenants: { input: ({ name }, tenant) => ({ name: readName(tenant, name) }), output: toTenantLocal },
     http: 'POST /api/alarms/receivers/test',
     audit: ['name'],
     answer: (input, { invoke }) => invoke(test, input, { timeoutMs: testTimeoutMs }),
@@ -70,8 +70,8 @@ export const receiverOperations = [
   defineCommand({
     usage: 'receiver test <name>',
     summary: 'send a test message to a receiver; fail if it does not arrive',
-    run: async ({ call: ask, print, timeoutMs }, { name }) => {
-      const result = await ask(test, { name }, { timeoutMs: Math.max(timeoutMs, testTimeoutMs) });
+    run: async ({ call: callService, print, timeoutMs }, { name }) => {
+      const result = await callService(test, { name }, { timeoutMs: Math.max(timeoutMs, testTimeoutMs) });
       const { isSent, node, error = '' } = result;
       if (!isSent) throw new ClusterError('remote', `node ${node} has not reached ${name}: ${error}`);
       print(result, `node ${node} has sent a test message to ${name}`);
@@ -82,7 +82,7 @@ export const receiverOperations = [
 /** The service that every node with a receiver registers. */
 export const receiversContract = contractOf(service, receiverOperations);
 
-function findOwn<Named extends { readonly name: string }>(named: Named, tenant: string): Named | undefined {
+function toTenantLocal<Named extends { readonly name: string }>(named: Named, tenant: string): Named | undefined {
   const name = findOwnName(tenant, named.name);
   return name === undefined ? undefined : { ...named, name };
 }

@@ -27,15 +27,15 @@ const mailUrl = /^smtps?:\/\/[^\s/?@]+\/?$/i;
  */
 export function documentToSettings(document: ResourceDocument, reach?: TenantReach): ReceiverSettings {
   if (selectsNodes(document)) refuse('nodes', 'remove this field, because each node of a rule must know the receiver');
-  const read = readDocument(receiverResource, document, { variablePrefix: 'RULE_' });
-  const [type, other] = receiverTypes.filter((one) => read[one] !== undefined);
+  const parsed = readDocument(receiverResource, document, { variablePrefix: 'RULE_' });
+  const [type, other] = receiverTypes.filter((one) => parsed[one] !== undefined);
   if (type === undefined || other !== undefined) {
     refuse(other ?? 'a receiver', `give exactly one of ${receiverTypes.join(', ')}`);
   }
-  const settings = { ...read, type };
+  const settings = { ...parsed, type };
   checkSecrets(settings, document.tenant !== undefined);
   checkServer(settings, reach);
-  for (const name of Object.keys(read.webhook?.headers ?? {})) {
+  for (const name of Object.keys(parsed.webhook?.headers ?? {})) {
     if (!/^[\w.-]+$/.test(name)) refuse('headers', 'give names of letters, digits and -');
     if (document.tenant !== undefined && name.toLowerCase() === 'host') refuse('headers', 'a tenant cannot set host');
   }
@@ -77,6 +77,6 @@ function checkServer(settings: ReceiverSettings, reach: TenantReach | undefined)
   refuse(type, `give a server that the operator has put into allowedOrigins of the tenant, not ${server}`);
 }
 
-function refuse(field: string, todo: string): never {
-  throw new ClusterError('invalid-options', `${field}: ${todo}`);
+function refuse(field: string, advice: string): never {
+  throw new ClusterError('invalid-options', `${field}: ${advice}`);
 }

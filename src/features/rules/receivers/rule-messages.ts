@@ -7,7 +7,7 @@ import { dayMs } from '../machine/window-calendar.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { RuleRunnerDeps } from '../runner-options.js';
 import { isAlarm } from '../state/note-alarm.js';
-import { AlarmMessages, lineOf } from '../steps/alarm-messages.js';
+import { AlarmMessages, toStepItemId } from '../steps/alarm-messages.js';
 import { chatBytesMax, NotifySteps, type StepMessage, type StepMessages, toHash } from '../steps/notify-steps.js';
 import { readDeferred, readRetryAfterMs } from '../steps/retry-after.js';
 import { isFinal } from '../steps/step-parts.js';
@@ -66,7 +66,7 @@ export class RuleMessages implements StepMessages {
       concerns: host.concerns,
       isSuspended: () => host.queues?.isSuspended(this.#tenant) === true,
       expired: (count) => this.#reportDropped(count, 'they could not be sent in time'),
-      send: (batch) => this.#sendAgain(batch),
+      send: (batch) => this.#resend(batch),
     });
   }
 
@@ -100,58 +100,60 @@ export class RuleMessages implements StepMessages {
   announce(alarms: readonly Alarm[]): Promise<void> | undefined {
     const receivers = this.#deps.host?.queues?.findReceivers(this.#tenant);
     // The rule's own queue needs only raises and clears, to drop the waiting messages that they contradict.
-    const own = alarms.some(({ change }) => change === 'raised' || change === 'cleared') ? this.#queue : undefined;
-    if ((receivers?.size ?? 0) === 0 && own === undefined) return undefined;
-    const queues = [...Array.from(receivers?.values() ?? [], ({ queue }) => queue), ...(own ? [own] : [])];
+    const ruleQueue = alarms.some(({ change }) => change === 'raised' || change === 'cleared')
+      ? this.#queue
+      : undefined;
+    if ((receivers?.size ?? 0) === 0 && ruleQueue === undefined) return undefined;
+    const queues = [...Array.from(receivers?.values() ?? [], ({ queue }) => queue), ...(ruleQueue ? [ruleQueue] : [])];
     return this.#announce(queues, alarms);
   }
 
   /** Adds a message to the queue of a receiver. A dry run has no receivers, and sends nothing. */
-  async sendToReceiver(name: string, given: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void> {
+  async sendToReceiver(name: string, stepMessage: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void> {
     const receivers = this.#deps.host?.queues?.findReceivers(this.#tenant);
     if (receivers === undefined) return;
     const receiver = receivers.get(toClusterName(this.#tenant, name));
     if (receiver === undefined) throw new ClusterError('not-found', `there is no receiver ${name}`);
-    const queued = this.#toQueued({ ...given, limitKey: undefined, address: '', joinedBytesMax: chatBytesMax });
-    const message = { ...queued, group: 'texts', untilMs: undefined, content: { text: given.text } };
+    const queued = this.#toQueued({ ...stepMessage, limitKey: undefined, address: '', joinedBytesMax: chatBytesMax });
+    const message = { ...queued, group: 'texts', untilMs: undefined, content: { text: stepMessage.text } };
     await receiver.queue.add({ message, waitMs: receiver.waitMs() });
   }
 
   /** Stores a message that the repeat limit has delayed. Rejects with `overloaded`. */
-  async hold(given: StepMessage, waitMs: number): Promise<void> {
-    await this.#queue?.add({ message: this.#toQueued(given), waitMs });
+  async hold(stepMessage: StepMessage, waitMs: number): Promise<void> {
+    await this.#queue?.add({ message: this.#toQueued(stepMessage), waitMs });
   }
 
   /**
    * Stores a message for a retry after a failed attempt. After the last attempt, only the outcome is recorded. Never
    * rejects.
    */
-  async failed(given: StepMessage, cause: ClusterError, isLast: boolean): Promise<void> {
+  async failed(stepMessage: StepMessage, cause: ClusterError, isLast: boolean): Promise<void> {
     const error = withoutCode(cause.message);
     if (cause.code === 'cancelled') return;
-    if (isLast) return this.#recordOutcome(given, { outcome: { state: 'failed', failures: 1, error } });
-    if (this.#queue !== undefined) this.#monitor.leaveToQueue(cause);
+    if (isLast) return this.#recordOutcome(stepMessage, { outcome: { state: 'failed', failures: 1, error } });
+    if (this.#queue !== undefined) this.#monitor.markAsQueued(cause);
     // The alarm has changed in the meantime, so the message is obsolete.
-    if (AlarmMessages.of(given.context)?.isCurrent(given.event) === false) return;
+    if (AlarmMessages.of(stepMessage.context)?.isCurrent(stepMessage.event) === false) return;
     // The mail addresses that the server has temporarily rejected. Only those are retried.
     const deferred = readDeferred(cause);
     await this.#queue
       ?.add({
-        message: deferred ? narrowTo(this.#toQueued(given), deferred) : this.#toQueued(given),
+        message: deferred ? narrowTo(this.#toQueued(stepMessage), deferred) : this.#toQueued(stepMessage),
         waitMs: sendBackoff.backoffMs,
         error,
         retryAfterMs: readRetryAfterMs(cause),
       })
-      .catch((addError: unknown) => this.#monitor.outputFailed(addError, given.event));
+      .catch((addError: unknown) => this.#monitor.outputFailed(addError, stepMessage.event));
   }
 
   /**
    * Records that a step has sent a message, so that no older queued message follows it. If it went to a receiver, the
    * queue of that receiver reports its delivery status.
    */
-  sent(given: StepMessage, isForReceiver: boolean): void {
+  sent(stepMessage: StepMessage, isForReceiver: boolean): void {
     const sentMs = Math.floor(this.#deps.clock.wallMs());
-    this.#recordOutcome(given, {
+    this.#recordOutcome(stepMessage, {
       outcome: { state: 'sent', failures: 0 },
       sentMs,
       ...(isForReceiver && { alarm: undefined }),
@@ -159,11 +161,13 @@ export class RuleMessages implements StepMessages {
   }
 
   /** Stores the outcome of a message in the background, so that a queue without an owner does not delay the step. */
-  #recordOutcome(given: StepMessage, end: Partial<QueuedMessage>): void {
-    if (given.limitKey === undefined && findAlarm(given) === undefined) return;
-    this.#queue?.add({ message: { ...this.#toQueued(given), ...end }, waitMs: 0 }).catch((error: unknown) => {
-      this.#deps.logger.debug('the outcome of a message is not stored', { rule: this.#rule, error });
-    });
+  #recordOutcome(stepMessage: StepMessage, outcomeFields: Partial<QueuedMessage>): void {
+    if (stepMessage.limitKey === undefined && findAlarm(stepMessage) === undefined) return;
+    this.#queue
+      ?.add({ message: { ...this.#toQueued(stepMessage), ...outcomeFields }, waitMs: 0 })
+      .catch((error: unknown) => {
+        this.#deps.logger.debug('the outcome of a message is not stored', { rule: this.#rule, error });
+      });
   }
 
   /**
@@ -185,8 +189,8 @@ export class RuleMessages implements StepMessages {
 
   async #announce(queues: readonly StoredQueue[], alarms: readonly Alarm[]): Promise<void> {
     for (let at = 0; at < alarms.length; at += announceMax) {
-      const some = alarms.slice(at, at + announceMax).map((alarm) => toQueuedAlarm(alarm));
-      const results = await Promise.allSettled(queues.map((queue) => queue.announce(some)));
+      const chunk = alarms.slice(at, at + announceMax).map((alarm) => toQueuedAlarm(alarm));
+      const results = await Promise.allSettled(queues.map((queue) => queue.announce(chunk)));
       for (const result of results) if (result.status === 'rejected') this.#monitor.outputFailed(result.reason);
     }
   }
@@ -196,15 +200,15 @@ export class RuleMessages implements StepMessages {
    * the same pair replaces it. Messages of one `group` can be joined into a batch, of which each fills the fraction
    * `share`.
    */
-  #toQueued(given: StepMessage): QueuedMessage {
-    const { context, text, limitKey, address, joinedBytesMax } = given;
+  #toQueued(stepMessage: StepMessage): QueuedMessage {
+    const { context, text, limitKey, address, joinedBytesMax } = stepMessage;
     const { step = '', clock } = context;
-    const { event, target, marks } = toStored(given);
-    const alarm = findAlarm(given);
+    const { event, target, marks } = toStored(stepMessage);
+    const alarm = findAlarm(stepMessage);
     return {
       // Of the messages with the same limit key, only the newest is useful.
       place: alarm === undefined ? `${this.#rule} ${toHash(limitKey ?? event.id)}` : placeOf(alarm),
-      line: `${step} ${toHash(`${target} ${lineOf(step, event)}`)}`,
+      line: `${step} ${toHash(`${target} ${toStepItemId(step, event)}`)}`,
       group: `${step} ${toHash(`${target} ${address} ${limitKey ?? ''}`)}`,
       share: joinedBytesMax === undefined ? 1 : (utf8Length(text) + 1) / joinedBytesMax,
       atMs: alarm?.atMs ?? clock.wallMs(),
@@ -215,7 +219,7 @@ export class RuleMessages implements StepMessages {
   }
 
   /** Resends a batch through its step. The address, the subject and the body are computed from the newest event. */
-  async #sendAgain({ group, messages }: Batch): Promise<SendResult> {
+  async #resend({ group, messages }: Batch): Promise<SendResult> {
     const [step = ''] = group.split(' ', 1);
     const { event, limitKey = '', marks = [] } = messages.at(-1)?.content ?? {};
     const text = messages.map(({ content }) => content?.text).join('\n');

@@ -31,8 +31,8 @@ type Labels = Readonly<Record<string, string>>;
  * Delay before the first reconciliation with the list of alarms, so that rules that start together with the receiver
  * are running.
  */
-const firstCompareMs = 10_000;
-const compareMs = 300_000;
+const firstReconcileMs = 10_000;
+const reconcileIntervalMs = 300_000;
 const labelsTimeoutMs = 3000;
 /**
  * Maximum number of display names that are looked up per message. Further alarms show only `product/id`, so that an
@@ -52,7 +52,7 @@ export class RunningReceiver {
   settings: ReceiverSettings;
   readonly #host: FeatureHost;
   readonly #name: string;
-  readonly #compareTimer: Timer;
+  readonly #reconcileTimer: Timer;
   readonly #metrics: CounterMetrics;
 
   constructor(
@@ -62,7 +62,7 @@ export class RunningReceiver {
   ) {
     const { clock, logger } = host.parts;
     [this.#host, this.#name, this.settings] = [host, parts.name, settings];
-    this.#compareTimer = new Timer(clock, () => this.#compare(parts.isSuspended()));
+    this.#reconcileTimer = new Timer(clock, () => this.#reconcile(parts.isSuspended()));
     this.queue = new StoredQueue({
       ...parts,
       kind: 'receiver',
@@ -76,7 +76,7 @@ export class RunningReceiver {
       routing: {
         matches: (alarm) => this.#matchesRoutes(alarm),
         waitMs: () => this.waitMs(),
-        loaded: () => this.#compareTimer.set(clock.now() + firstCompareMs),
+        loaded: () => this.#reconcileTimer.set(clock.now() + firstReconcileMs),
       },
     });
     this.#metrics = new CounterMetrics(host.parts, () => [
@@ -91,7 +91,7 @@ export class RunningReceiver {
   update(settings: ReceiverSettings): void {
     this.settings = settings;
     this.queue.retryNow();
-    this.#compareTimer.set(this.#host.parts.clock.now() + firstCompareMs);
+    this.#reconcileTimer.set(this.#host.parts.clock.now() + firstReconcileMs);
   }
 
   /** Sends a test message immediately, bypassing the queue. */
@@ -103,14 +103,14 @@ export class RunningReceiver {
   }
 
   stop(isDeleted: boolean): Promise<void> {
-    this.#compareTimer.stop();
+    this.#reconcileTimer.stop();
     this.#metrics.stop();
     return this.queue.stop(isDeleted);
   }
 
-  #compare(isSuspended: boolean): void {
+  #reconcile(isSuspended: boolean): void {
     const { clock, logger } = this.#host.parts;
-    this.#compareTimer.set(clock.now() + compareMs);
+    this.#reconcileTimer.set(clock.now() + reconcileIntervalMs);
     if (isSuspended) return;
     outsideCalls(() => compareAlarms(this.#host, this.queue, findTenant(this.#name))).catch((error: unknown) =>
       logger.debug('a receiver has not compared its alarms, and retries later', { receiver: this.#name, error }),
@@ -124,10 +124,10 @@ export class RunningReceiver {
     );
     if (routes === undefined || routes.some(({ labels }) => labels === undefined)) return true;
     if (routes.length === 0) return false;
-    const own = await this.#readLabels(alarm);
+    const deviceLabels = await this.#readLabels(alarm);
     const matches = (labels: Labels): boolean =>
-      Object.entries(labels).every(([name, text]) => findLabel(own ?? {}, name) === text);
-    return own === undefined || routes.some(({ labels = {} }) => matches(labels));
+      Object.entries(labels).every(([name, text]) => findLabel(deviceLabels ?? {}, name) === text);
+    return deviceLabels === undefined || routes.some(({ labels = {} }) => matches(labels));
   }
 
   /**
@@ -138,19 +138,21 @@ export class RunningReceiver {
     const host = this.#host;
     const device = findName(alarmToDevice(alarm));
     if (device === undefined || !hasDirectory(host)) return {};
-    const reading = Promise.allSettled([outsideCalls(() => readCompleteInfo(host, device))]);
-    if (!(await endsInTime(host.parts.clock, labelsTimeoutMs, reading))) return undefined;
-    const [read] = await reading;
-    return read.status === 'fulfilled' ? (read.value.labels ?? {}) : undefined;
+    const lookup = Promise.allSettled([outsideCalls(() => readCompleteInfo(host, device))]);
+    if (!(await endsInTime(host.parts.clock, labelsTimeoutMs, lookup))) return undefined;
+    const [result] = await lookup;
+    return result.status === 'fulfilled' ? (result.value.labels ?? {}) : undefined;
   }
 
   async #sendBatch(batch: Batch, cancel: CancelToken): Promise<SendResult> {
     const pauseMs = this.settings.groupIntervalMs;
     try {
-      const first = sortByUrgency(batch.messages)
+      const mostUrgent = sortByUrgency(batch.messages)
         .flatMap(({ alarm }) => alarm ?? [])
         .slice(0, displayNamesMax);
-      const labels = await Promise.all(first.map(async (alarm) => [alarm.id, await this.#readLabels(alarm)] as const));
+      const labels = await Promise.all(
+        mostUrgent.map(async (alarm) => [alarm.id, await this.#readLabels(alarm)] as const),
+      );
       await this.#send(toNotice(toOwnName(this.#name), batch, new Map(labels)), cancel);
       return { kind: 'sent', pauseMs };
     } catch (thrown) {

@@ -136,17 +136,17 @@ async function post(
   if (!httpUrl.test(target.url) || !URL.canParse(target.url)) {
     throw new ClusterError('invalid-options', `the address of ${settings.type} is not a URL with http:// or https://`);
   }
-  const resolveHidden = async (secret: LateSecret): Promise<string> =>
+  const resolveAndRedact = async (secret: LateSecret): Promise<string> =>
     secrets.addWithWords(await secrets.resolve(secret));
   // The path and the query of a webhook URL often contain a token, so redact them from errors too.
   secrets.addWithWords(target.url.replace(/^\w+:\/\/[^/?]*/, ''));
   const headers: Record<string, string> = { 'content-type': 'application/json; charset=utf-8' };
   if (settings.webhook !== undefined) headers['idempotency-key'] = notice.id;
   for (const [name, text] of Object.entries(settings.webhook?.headers ?? {})) {
-    headers[name.toLowerCase()] = await resolveHidden(text);
+    headers[name.toLowerCase()] = await resolveAndRedact(text);
   }
   const key = settings.dingtalk?.secret;
-  const url = key === undefined ? target.url : signForDingTalk(target.url, await resolveHidden(key), deps);
+  const url = key === undefined ? target.url : signForDingTalk(target.url, await resolveAndRedact(key), deps);
   const body = toJson(form.toBody(notice.toText(form.bytesMax), notice, settings));
   const request = { ...target, url, method: 'POST', headers, body, timeoutMs: settings.timeoutMs };
   const response = await deps.services.fetch(request, deps.cancel);
@@ -175,15 +175,15 @@ function signForDingTalk(url: string, secret: string, { secrets, clock }: SendDe
 
 async function readTls({ tls }: ReceiverSettings, services: RuleServices): Promise<{ tls?: ConnectTls }> {
   if (tls === undefined) return {};
-  const read: Record<string, string> = {};
+  const resolved: Record<string, string> = {};
   for (const name of [...pemFields, 'passphrase', 'servername'] as const) {
-    const given = tls[name];
-    if (given === undefined) continue;
-    read[name] = await new UsedSecrets(services).resolve(given);
+    const secret = tls[name];
+    if (secret === undefined) continue;
+    resolved[name] = await new UsedSecrets(services).resolve(secret);
     // A string that is not PEM would be treated as a file path, and a receiver may read only its secrets.
-    if (name !== 'passphrase' && name !== 'servername' && !isPem(read[name])) {
+    if (name !== 'passphrase' && name !== 'servername' && !isPem(resolved[name])) {
       throw new ClusterError('invalid-options', `tls.${name} is no PEM text`);
     }
   }
-  return { tls: { ...read, ...(tls.verify !== undefined && { rejectUnauthorized: tls.verify }) } };
+  return { tls: { ...resolved, ...(tls.verify !== undefined && { rejectUnauthorized: tls.verify }) } };
 }

@@ -145,7 +145,7 @@ export async function queryDeliveries(
  */
 export class StoredQueue {
   readonly #deps: StoredQueueDeps;
-  readonly #ofTenant: { bytes: number } | undefined;
+  readonly #tenantUsage: { bytes: number } | undefined;
   readonly #role: RuleRole;
   readonly #timer: Timer;
   readonly #cancel = new CancelSource();
@@ -153,7 +153,7 @@ export class StoredQueue {
    * Serializes modifications. Matching an alarm against the routes is asynchronous, and its next change must not
    * overtake it.
    */
-  readonly #inOrder = createSerializer();
+  readonly #serialize = createSerializer();
   /** Size of each record, by key. The sum is `#bytes`. */
   readonly #sizes = new Map<string, number>();
   readonly #removeCheck: Unlisten | undefined;
@@ -173,7 +173,7 @@ export class StoredQueue {
     const { placement, clock, kind, name } = deps;
     this.#deps = deps;
     const tenant = findTenant(name);
-    this.#ofTenant = tenant === undefined ? undefined : tenantWaitingOf(clock, tenant).messages;
+    this.#tenantUsage = tenant === undefined ? undefined : tenantWaitingOf(clock, tenant).messages;
     this.#timer = new Timer(clock, () => this.#sendDue());
     const role = this.#createRole();
     this.#role =
@@ -187,7 +187,7 @@ export class StoredQueue {
 
   /** The state of the queue, if this node currently serves it. */
   get own(): Pick<MessageQueue, 'list' | 'find'> | undefined {
-    return this.#isOwner && this.#role.placed.isServing(0) ? this.#open() : undefined;
+    return this.#isOwner && this.#role.placed.isServing(0) ? this.#getMachine() : undefined;
   }
 
   /**
@@ -268,20 +268,22 @@ export class StoredQueue {
 
   async #handle(request: Request): Promise<CallResult> {
     const { codec } = this.#deps;
-    if (request[0] === 'summary') return { answer: writeList(codec, [this.#open().summarize()]) };
+    if (request[0] === 'summary') return { answer: writeList(codec, [this.#getMachine().summarize()]) };
     if (request[0] === 'deliveries') {
-      return { answer: writeList(codec, [request[1].map((alarm) => this.#open().findDeliveries(alarm))]) };
+      return { answer: writeList(codec, [request[1].map((alarm) => this.#getMachine().findDeliveries(alarm))]) };
     }
     const routeChecks =
       request[0] === 'changed' ? Promise.all(request[1].map((alarm) => this.#accepts(alarm))) : undefined;
-    const { isTaken, written } = await this.#inOrder(async () => {
+    const { isTaken: isAccepted, written } = await this.#serialize(async () => {
       const matches = (await routeChecks) ?? [];
-      const taken =
-        request[0] === 'add' ? [this.#add(request[1])] : request[1].map((one, at) => this.#change(one, matches[at]));
-      return { isTaken: taken.every(Boolean), written: this.#write() };
+      const accepted =
+        request[0] === 'add'
+          ? [this.#add(request[1])]
+          : request[1].map((one, at) => this.#applyAlarmChange(one, matches[at]));
+      return { isTaken: accepted.every(Boolean), written: this.#write() };
     });
     await written;
-    if (isTaken) return { answer: writeList(codec, []) };
+    if (isAccepted) return { answer: writeList(codec, []) };
     throw new ClusterError('overloaded', `too many messages of the ${this.#deps.kind} wait`, { ran: true });
   }
 
@@ -294,12 +296,12 @@ export class StoredQueue {
    * no longer match the routes.
    */
   #isTracked(alarm: Alarm): boolean {
-    return this.#open().find(placeOf(alarm), '')?.alarm?.active === true;
+    return this.#getMachine().find(placeOf(alarm), '')?.alarm?.active === true;
   }
 
-  #change(alarm: Alarm, isMatch: boolean | undefined): boolean {
+  #applyAlarmChange(alarm: Alarm, isMatch: boolean | undefined): boolean {
     const { routing } = this.#deps;
-    this.#contradict(alarm);
+    this.#dropContradicted(alarm);
     if (routing === undefined || (isMatch !== true && !this.#isTracked(alarm))) return true;
     const message = { place: placeOf(alarm), line: '', group: '', share: 1 / batchAlarmsMax, atMs: alarm.atMs, alarm };
     return this.#add({ message, waitMs: routing.waitMs() });
@@ -309,9 +311,9 @@ export class StoredQueue {
    * Removes the waiting `notify` messages that this alarm change makes untrue, such as one about a raise after the
    * alarm has cleared.
    */
-  #contradict(alarm: Alarm): void {
+  #dropContradicted(alarm: Alarm): void {
     const { routing, clock, logger, kind, name } = this.#deps;
-    if (this.#open().contradict(alarm, routing !== undefined, clock.now()) === 0) return;
+    if (this.#getMachine().dropContradicted(alarm, routing !== undefined, clock.now()) === 0) return;
     logger.warn(droppedLogLine, { [kind]: name, alarm: placeOf(alarm) });
   }
 
@@ -321,12 +323,12 @@ export class StoredQueue {
    */
   #add(arrival: Arrival): boolean {
     const { message } = arrival;
-    const machine = this.#open();
+    const machine = this.#getMachine();
     // The message of a step can arrive before the alarm change that it is about.
     if (this.#deps.routing !== undefined && message.line !== '' && message.alarm !== undefined) {
-      this.#contradict(message.alarm);
+      this.#dropContradicted(message.alarm);
     }
-    const bytes = this.#ofTenant?.bytes ?? this.#bytes;
+    const bytes = this.#tenantUsage?.bytes ?? this.#bytes;
     const isFinished = message.outcome !== undefined;
     // An alarm change is about as large as the one that it replaces, but the message of a step may be much larger.
     const mayGrow = !this.#sizes.has(keyOf(message)) || (!isFinished && message.content !== undefined);
@@ -336,13 +338,13 @@ export class StoredQueue {
     return true;
   }
 
-  #open(): MessageQueue {
+  #getMachine(): MessageQueue {
     if (!this.#isOwner) throw new ClusterError('unavailable', 'the queue has moved', { ran: false });
     if (this.#machine !== undefined) return this.#machine;
     const { codec, clock, logger, kind, name } = this.#deps;
     const machine = new MessageQueue((key, message) => {
       const value = message && writeList(codec, [message]);
-      this.#count(key, value);
+      this.#trackRecordSize(key, value);
       this.#changes.push({ key, value });
     });
     const messages: QueuedMessage[] = [];
@@ -350,27 +352,27 @@ export class StoredQueue {
       if (key === callKey) continue;
       try {
         messages.push(readList<[QueuedMessage]>(codec, record)[0]);
-        this.#count(key, record);
+        this.#trackRecordSize(key, record);
       } catch (error) {
         logger.error('a stored message cannot be read, and is not sent', { [kind]: name, error });
       }
     }
     for (const message of messages.toSorted((left, right) => left.atMs - right.atMs)) {
-      machine.adopt(message, clock.now());
+      machine.restore(message, clock.now());
     }
     return (this.#machine = machine);
   }
 
-  #count(key: string, record: Uint8Array | undefined): void {
+  #trackRecordSize(key: string, record: Uint8Array | undefined): void {
     const bytes = (record?.length ?? 0) - (this.#sizes.get(key) ?? 0);
     if (record === undefined) this.#sizes.delete(key);
     else this.#sizes.set(key, record.length);
     this.#bytes += bytes;
-    if (this.#ofTenant !== undefined) this.#ofTenant.bytes += bytes;
+    if (this.#tenantUsage !== undefined) this.#tenantUsage.bytes += bytes;
   }
 
   #release(): void {
-    for (const key of this.#sizes.keys()) this.#count(key, undefined);
+    for (const key of this.#sizes.keys()) this.#trackRecordSize(key, undefined);
     [this.#isOwner, this.#machine, this.#changes] = [false, undefined, []];
   }
 
@@ -393,7 +395,7 @@ export class StoredQueue {
     const { clock } = this.#deps;
     if (this.own === undefined || this.#deps.isSuspended()) return this.#scheduleScan(standbyMs);
     if (clock.now() < this.#pausedUntilMs) return this.#timer.set(this.#pausedUntilMs);
-    const machine = this.#open();
+    const machine = this.#getMachine();
     const { batches, nextMs } = machine.takeDue(clock.now(), this.#deps.textShares?.());
     this.#timer.set(nextMs);
     this.#writeOutcomes();
@@ -430,7 +432,7 @@ export class StoredQueue {
    */
   #limitDeferred({ messages }: Batch, result: SendResult): SendResult {
     if (result.kind !== 'sent' || result.deferred === undefined) return result;
-    if ((this.#ofTenant?.bytes ?? this.#bytes) < queueBytesMax / 2) return result;
+    if ((this.#tenantUsage?.bytes ?? this.#bytes) < queueBytesMax / 2) return result;
     this.#deps.expired(messages.length);
     return { ...result, deferred: undefined };
   }

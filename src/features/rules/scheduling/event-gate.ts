@@ -21,7 +21,7 @@ export interface EventGateDeps {
   take(event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void>;
 }
 
-interface Waiting {
+interface QueuedEvent {
   readonly run: () => void;
   /** Set only for an event whose sender waits for an acknowledgement. */
   readonly reject?: (error: unknown) => void;
@@ -45,7 +45,7 @@ export class EventGate {
   /** Schedules the outputs of a stateful rule. The outbox keeps them in order, so no event waits for them. */
   readonly outputScheduler: RuleScheduler;
   readonly #deps: EventGateDeps;
-  readonly #queue: OperatorQueue<Waiting>;
+  readonly #queue: OperatorQueue<QueuedEvent>;
 
   constructor(deps: EventGateDeps, meter: WorkMeter) {
     this.#deps = deps;
@@ -74,10 +74,10 @@ export class EventGate {
 
   /** Switches the scheduler to the meter of this version of the rule, and returns the scheduler. */
   use({ meter }: { readonly meter: WorkMeter | undefined }): RuleScheduler {
-    const used = must(meter, 'the meter of a rule');
+    const ruleMeter = must(meter, 'the meter of a rule');
     const { monitor } = this.#deps;
-    used.warn = () => monitor.warnOfLongWork(used.stepsMax);
-    this.scheduler.meter = used;
+    ruleMeter.warn = () => monitor.warnOfLongWork(ruleMeter.stepsMax);
+    this.scheduler.meter = ruleMeter;
     return this.scheduler;
   }
 

@@ -15,9 +15,9 @@ export interface KeyQueueDeps {
    * Processes an event, and never throws. A slot is a group of keys that moves between nodes as a whole. `slot` is
    * passed during a call or a handover, when it may be modified even if it is not serving.
    */
-  run(taken: ForwardedEvent, slot?: OwnedSlot): void;
+  run(forwarded: ForwardedEvent, slot?: OwnedSlot): void;
   /** Called when `oldestMs` has changed. */
-  moved(): void;
+  onOldestChanged(): void;
 }
 
 interface Entry {
@@ -54,7 +54,7 @@ export class KeyQueue {
       isBlocked: () => false,
       run: ({ taken, hasRun }) => {
         if (!hasRun) this.#runNext(taken.key);
-        deps.moved();
+        deps.onOldestChanged();
       },
       // An entry that has already run must not count as lost.
       refuse: ({ hasRun }) => hasRun,
@@ -85,11 +85,11 @@ export class KeyQueue {
     return scheduler?.turn.stepsLeft === 0 && (scheduler.isHeavy || messageToHeapBytes(event) > smallBytesMax);
   }
 
-  add(taken: ForwardedEvent, bytes: number): void {
-    const entry = { taken, hasRun: false };
+  add(forwarded: ForwardedEvent, bytes: number): void {
+    const entry = { taken: forwarded, hasRun: false };
     if (!this.#queue.add(entry, bytes)) return;
-    const entries = this.#byKey.get(taken.key) ?? new BoundedQueue<Entry>(2 ** 30);
-    this.#byKey.set(taken.key, entries);
+    const entries = this.#byKey.get(forwarded.key) ?? new BoundedQueue<Entry>(2 ** 30);
+    this.#byKey.set(forwarded.key, entries);
     entries.push(entry);
   }
 
@@ -103,9 +103,9 @@ export class KeyQueue {
     while (this.has(key) && this.#deps.scheduler?.mustYield !== true) this.#runNext(key, slot);
   }
 
-  /** Immediately runs the queued events of all keys that match `isChosen`. */
-  flushAll(isChosen: (key: string) => boolean, slot: OwnedSlot): void {
-    for (const key of this.#byKey.keys()) if (isChosen(key)) this.flush(key, slot);
+  /** Immediately runs the queued events of all keys that match `matchesKey`. */
+  flushAll(matchesKey: (key: string) => boolean, slot: OwnedSlot): void {
+    for (const key of this.#byKey.keys()) if (matchesKey(key)) this.flush(key, slot);
   }
 
   /** Drops all events, and counts them as lost. */

@@ -29,7 +29,7 @@ type ReadRecords = (bytesMax: number) => number;
  *
  * - Expression steps (about one per operator of an expression), for the rules that belong to no tenant; each tenant has
  *   its own budget. While a turn has steps left, work runs synchronously. After that, pausable work moves to `slices`,
- *   and queues wait in `plan`. Once the turn `isOverdue`, stateful rules with long work also delay their timers and
+ *   and queues wait in `scheduleQueue`. Once the turn `isOverdue`, stateful rules with long work also delay their timers and
  *   refuse events that await an acknowledgement.
  * - Bytes of records to decode, for all rules. A record is the stored state of one key, such as a device. There are
  *   three budgets, so that an alarm that is due waits neither for a rule that is loading its keys, nor for a thousand
@@ -95,7 +95,7 @@ export class NodeTurn {
   }
 
   /** Runs a queue once in a later turn, after the queues that have waited longer. Idempotent until then. */
-  plan(runQueue: () => void): void {
+  scheduleQueue(runQueue: () => void): void {
     this.#queues.add(runQueue);
     this.#scheduleQueues();
   }

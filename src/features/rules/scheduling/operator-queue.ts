@@ -64,7 +64,7 @@ export class OperatorQueue<Item> {
       this.#deps.monitor.report(error);
       return false;
     }
-    this.#count(bytes);
+    this.#addBytes(bytes);
     this.#queue.push([item, bytes]);
     this.wake();
     return true;
@@ -72,7 +72,7 @@ export class OperatorQueue<Item> {
 
   /** Schedules the queue to run in the next turns, unless it is blocked. */
   wake(): void {
-    if (this.#queue.size > 0 && !this.#deps.isBlocked()) this.#turn.plan(this.#runSome);
+    if (this.#queue.size > 0 && !this.#deps.isBlocked()) this.#turn.scheduleQueue(this.#runSome);
   }
 
   /** Waits up to `waitMs` until the queue is empty and `isBusy` is false, and then drops the remaining items. */
@@ -88,17 +88,17 @@ export class OperatorQueue<Item> {
     if (this.#queue.size === 0) return;
     const error = new ClusterError('stopped', 'the rule has stopped before it took the event');
     for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
-      this.#count(-next[1]);
+      this.#addBytes(-next[1]);
       this.#refuse(next[0], error);
     }
   }
 
   /** The first item runs even if no steps are left, so the queue always makes progress. */
   readonly #runSome = (): void => {
-    for (let left = turnItemsMax; left > 0 && !this.#deps.isBlocked(); left -= 1) {
+    for (let remainingCount = turnItemsMax; remainingCount > 0 && !this.#deps.isBlocked(); remainingCount -= 1) {
       const next = this.#queue.shift();
       if (next === undefined) break;
-      this.#count(-next[1]);
+      this.#addBytes(-next[1]);
       this.#deps.run(next[0]);
       if (this.#turn.stepsLeft === 0) break;
     }
@@ -109,7 +109,7 @@ export class OperatorQueue<Item> {
     if (this.#deps.refuse?.(item, error) !== true) this.#deps.monitor.lost(1, withoutCode(error.message));
   }
 
-  #count(bytes: number): void {
+  #addBytes(bytes: number): void {
     this.#bytes += bytes;
     this.#turn.waitingBytes += bytes;
   }

@@ -20,7 +20,7 @@ const eventSteps = 5000;
  * Steps that a repetition may use without drawing on the shared budget. It must get past the point where it paused,
  * even in an exhausted turn.
  */
-const repetitionSteps = turnSteps / 4;
+const stepsPerRepetition = turnSteps / 4;
 
 export interface RuleSchedulerDeps {
   readonly clock: Clock;
@@ -77,7 +77,7 @@ export class RuleScheduler {
   meter: WorkMeter;
   readonly #deps: RuleSchedulerDeps;
   /** Steps that the current event has left before it draws on the shared budget. */
-  #ownSteps = eventSteps;
+  #eventStepsLeft = eventSteps;
   /** Number of work items in states 2 to 4. */
   #pausedCount = 0;
   /** Number of work items in states 2 and 3. */
@@ -115,7 +115,7 @@ export class RuleScheduler {
 
   /** Grants the next event or output its own steps. */
   beginEvent(): void {
-    this.#ownSteps = eventSteps;
+    this.#eventStepsLeft = eventSteps;
   }
 
   /**
@@ -136,10 +136,10 @@ export class RuleScheduler {
     meter: WorkMeter,
     work: Repeatable<First, Second, Result>,
   ): (first: First, second: Second) => Result | Promise<Result> {
-    const attempt = (first: First, second: Second, known?: KnownResults): Attempt<Result> => {
-      const steps = this.#ownSteps + this.turn.stepsLeft - work.steps;
+    const attempt = (first: First, second: Second, cachedResults?: KnownResults): Attempt<Result> => {
+      const steps = this.#eventStepsLeft + this.turn.stepsLeft - work.steps;
       if (steps < 0) return new Paused(undefined);
-      meter.openRepeatable(steps, known);
+      meter.openRepeatable(steps, cachedResults);
       try {
         const result = work.run(first, second);
         if (meter.unfinished === undefined) return result;
@@ -173,11 +173,11 @@ export class RuleScheduler {
   }
 
   #spend(steps: number): void {
-    this.#ownSteps -= steps;
-    if (this.#ownSteps >= 0) return;
-    this.turn.spend(-this.#ownSteps);
-    this.#sharedSteps -= this.#ownSteps;
-    this.#ownSteps = 0;
+    this.#eventStepsLeft -= steps;
+    if (this.#eventStepsLeft >= 0) return;
+    this.turn.spend(-this.#eventStepsLeft);
+    this.#sharedSteps -= this.#eventStepsLeft;
+    this.#eventStepsLeft = 0;
   }
 
   #resume<Result>(paused: Paused, attempt: (known: KnownResults) => Attempt<Result>): Promise<Result> {
@@ -192,7 +192,7 @@ export class RuleScheduler {
         // The next step follows in a microtask, and may pause again. No later event may run in between.
         endTurnWith(clock, () => ((this.#pausedCount -= 1) === 0 ? resumed() : undefined));
       };
-      const drop = this.turn.slices.add(this.#finish(paused, attempt, { resolve, reject, end }));
+      const drop = this.turn.slices.add(this.#repeatUntilDone(paused, attempt, { resolve, reject, end }));
       const unlisten = cancel.listen(() => {
         drop();
         reject(toStopped());
@@ -201,7 +201,7 @@ export class RuleScheduler {
     });
   }
 
-  *#finish<Result>(
+  *#repeatUntilDone<Result>(
     paused: Paused,
     attempt: (known: KnownResults) => Attempt<Result>,
     {
@@ -210,17 +210,17 @@ export class RuleScheduler {
       end,
     }: { resolve: (result: Result | Promise<Result>) => void; reject: (error: unknown) => void; end: () => void },
   ): Sliced<void> {
-    const known = new Map<object, () => unknown>();
+    const cachedResults = new Map<object, () => unknown>();
     try {
       let result: Attempt<Result> = paused;
       while (result instanceof Paused) {
         const { unfinished } = result;
         if (unfinished !== undefined) {
-          known.set(unfinished.expression, yield* unfinished.finish(packResult));
+          cachedResults.set(unfinished.expression, yield* unfinished.finish(packResult));
           yield;
         }
-        this.#ownSteps = repetitionSteps;
-        result = attempt(known);
+        this.#eventStepsLeft = stepsPerRepetition;
+        result = attempt(cachedResults);
       }
       resolve(result);
     } catch (error) {

@@ -12,13 +12,13 @@ import type { Alarm, AlarmRequest } from '../api/rule-state.js';
 const byLengthMax = 256;
 
 /** Validates a request to acknowledge or clear an alarm. Throws `invalid-value`. */
-export function readAlarmRequest(rule: string, key: string, given: unknown): AlarmRequest {
+export function readAlarmRequest(rule: string, key: string, input: unknown): AlarmRequest {
   return {
     rule,
     key,
-    id: findStringField(given, 'id', 512),
-    by: findStringField(given, 'by', byLengthMax),
-    note: findStringField(given, 'note', 1024),
+    id: findStringField(input, 'id', 512),
+    by: findStringField(input, 'by', byLengthMax),
+    note: findStringField(input, 'note', 1024),
   };
 }
 
@@ -47,8 +47,8 @@ export function toCheckedRequest(request: AlarmRequest, alarm: Alarm | undefined
 }
 
 /** Reads an optional string field. Throws `invalid-value` if it has another type or is too long. */
-export function findStringField(given: unknown, name: string, lengthMax: number): string | undefined {
-  const text = readField(given, name) ?? undefined;
+export function findStringField(input: unknown, name: string, lengthMax: number): string | undefined {
+  const text = readField(input, name) ?? undefined;
   if (text === undefined || (typeof text === 'string' && text.length <= lengthMax)) return text;
   throw new ClusterError('invalid-value', `${name} must be a string of at most ${lengthMax} characters`);
 }

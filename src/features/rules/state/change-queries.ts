@@ -30,14 +30,14 @@ export interface ChangeQueriesDeps {
 }
 
 /** Stands for this node as the owner, which needs no RPC. */
-const here = Symbol('this node');
-type Owner = string | typeof here;
+const localOwner = Symbol('this node');
+type Owner = string | typeof localOwner;
 
 interface QueriedEvent {
-  readonly taken: ForwardedEvent;
+  readonly forwarded: ForwardedEvent;
   readonly bytes: Uint8Array;
   /** The pending acknowledgement. Set only for an event with an id. */
-  readonly kept: Pending | undefined;
+  readonly ack: Pending | undefined;
 }
 
 /** The events of one key that have no result yet. */
@@ -61,7 +61,7 @@ const openBytesMax = 256 * 1024;
  * When queries that found a change outnumber the others by this much, querying is not worth its cost, and only one in
  * `sampleEvery` events is queried.
  */
-const leadMax = 32;
+const changeScoreMax = 32;
 const sampleEvery = 16;
 /**
  * An event without an id is queried only if it follows another within this time, so that a lone event never needs two
@@ -84,8 +84,8 @@ export class ChangeQueries {
   /** Queries that the next microtask sends, by owner. */
   #unsent = new Map<Owner, KeyQuery[]>();
   #bytes = 0;
-  /** Saturating counter from 0 to `leadMax`. It rises when a query finds a change, and falls when one does not. */
-  #lead = 0;
+  /** Saturating counter from 0 to `changeScoreMax`. It rises when a query finds a change, and falls when one does not. */
+  #changeScore = 0;
   #skippedCount = 0;
   #lastMs = -Infinity;
 
@@ -104,17 +104,19 @@ export class ChangeQueries {
    * Use it only if no other node can ever send the event again, because nothing records that it was counted. `isServed`
    * is true if this node owns the slot and currently serves it.
    */
-  add(slot: number, taken: ForwardedEvent, isServed: boolean): Promise<void> | undefined {
+  add(slot: number, forwardedEvent: ForwardedEvent, isServed: boolean): Promise<void> | undefined {
     const { codec, forwarder } = this.#deps;
-    const { key, id } = taken;
-    const bytes = encodeEvent(codec, taken);
-    const query = this.#isWorthQuerying(taken, bytes.length) ? this.#findQuery(slot, key, isServed) : undefined;
+    const { key, id } = forwardedEvent;
+    const bytes = encodeEvent(codec, forwardedEvent);
+    const query = this.#isWorthQuerying(forwardedEvent, bytes.length)
+      ? this.#findQuery(slot, key, isServed)
+      : undefined;
     if (query === undefined) {
       this.abandon(key);
-      return forwarder.add(slot, taken, bytes);
+      return forwarder.add(slot, forwardedEvent, bytes);
     }
     const ack = id === undefined ? undefined : new Pending();
-    query.events.push({ taken, bytes, kept: ack });
+    query.events.push({ forwarded: forwardedEvent, bytes, ack });
     this.#bytes += bytes.length;
     return ack?.promise;
   }
@@ -127,9 +129,9 @@ export class ChangeQueries {
     const query = this.#open.size === 0 ? undefined : this.#open.get(key);
     if (query === undefined) return;
     this.#close(query);
-    for (const { taken, bytes, kept } of query.events) {
+    for (const { forwarded: taken, bytes, ack } of query.events) {
       const forwarded = this.#deps.forwarder.add(query.slot, taken, bytes);
-      if (kept !== undefined) forwarded?.then(kept.resolve, kept.reject);
+      if (ack !== undefined) forwarded?.then(ack.resolve, ack.reject);
     }
   }
 
@@ -138,7 +140,7 @@ export class ChangeQueries {
     const isLone = id === undefined && Math.abs(takenMs - this.#lastMs) > burstGapMs;
     this.#lastMs = takenMs;
     if (isLone || this.#bytes + bytes > openBytesMax) return false;
-    return this.#lead < leadMax || (this.#skippedCount += 1) % sampleEvery === 0;
+    return this.#changeScore < changeScoreMax || (this.#skippedCount += 1) % sampleEvery === 0;
   }
 
   /**
@@ -146,10 +148,10 @@ export class ChangeQueries {
    * owner's state does not include it yet.
    */
   #findQuery(slot: number, key: string, isServed: boolean): KeyQuery | undefined {
-    const known = this.#open.get(key);
-    if (known !== undefined) return known;
-    if (this.#deps.forwarder.holds(slot, key)) return undefined;
-    const owner = isServed ? here : this.#deps.findOwner(key);
+    const existing = this.#open.get(key);
+    if (existing !== undefined) return existing;
+    if (this.#deps.forwarder.hasPendingEvents(slot, key)) return undefined;
+    const owner = isServed ? localOwner : this.#deps.findOwner(key);
     if (owner === undefined) return undefined;
     const query = { key, slot, events: [], sentCount: 0 };
     this.#open.set(key, query);
@@ -177,11 +179,12 @@ export class ChangeQueries {
     if (queries.length === 0) return;
     for (const query of queries) query.sentCount = query.events.length;
     const events = queries.flatMap((query) => query.events);
-    const result = owner === here ? this.#evaluateLocally(events) : await this.#deps.query(owner, joinEvents(events));
+    const result =
+      owner === localOwner ? this.#evaluateLocally(events) : await this.#deps.query(owner, joinEvents(events));
     let start = 0;
     for (const query of queries) {
       const outcomes = result.slice(start, (start += query.sentCount)).filter((one) => one !== null);
-      if (this.#isOpen(query)) this.#settle(query, outcomes);
+      if (this.#isOpen(query)) this.#applyResult(query, outcomes);
     }
   }
 
@@ -193,7 +196,9 @@ export class ChangeQueries {
     const { codec, evaluate, monitor } = this.#deps;
     try {
       return evaluate(
-        events.map(({ taken, bytes }) => (taken.id === undefined ? decodeEvent(codec, bytes) : copyEvent(taken))),
+        events.map(({ forwarded, bytes }) =>
+          forwarded.id === undefined ? decodeEvent(codec, bytes) : copyEvent(forwarded),
+        ),
       );
     } catch (error) {
       // An empty result makes the caller forward the events.
@@ -202,22 +207,22 @@ export class ChangeQueries {
     }
   }
 
-  #settle(query: KeyQuery, outcomes: readonly UnchangedOutcome[]): void {
+  #applyResult(query: KeyQuery, outcomes: readonly UnchangedOutcome[]): void {
     const { monitor } = this.#deps;
-    const changes = outcomes.length < query.sentCount;
-    this.#lead = Math.max(0, Math.min(leadMax, this.#lead + (changes ? 1 : -1)));
-    if (changes) return this.abandon(query.key);
+    const hasChange = outcomes.length < query.sentCount;
+    this.#changeScore = Math.max(0, Math.min(changeScoreMax, this.#changeScore + (hasChange ? 1 : -1)));
+    if (hasChange) return this.abandon(query.key);
     const unchanged = query.events.splice(0, query.sentCount);
     for (const { bytes } of unchanged) this.#bytes -= bytes.length;
     if (query.events.length === 0) this.#close(query);
     else this.#queryAgain(query);
     // This node updates the counters, because only it knows whether the result is used.
-    for (const [at, { taken, kept }] of unchanged.entries()) {
+    for (const [at, { forwarded, ack }] of unchanged.entries()) {
       // `held` means that the event matched the rule, but caused no output.
       const outcome = outcomes[at] ?? 'held';
       if (outcome !== 'filtered') monitor.counters.matched += 1;
-      monitor.ended(outcome, taken.event);
-      kept?.resolve();
+      monitor.recordOutcome(outcome, forwarded.event);
+      ack?.resolve();
     }
   }
 

@@ -25,7 +25,7 @@ export interface DelayedOutput {
   readonly record: Uint8Array;
 }
 
-interface Waiting extends Omit<DelayedOutput, 'output'> {
+interface DelayedEntry extends Omit<DelayedOutput, 'output'> {
   readonly id: string;
   /** The `active` field of the alarm change. */
   readonly isActive: unknown;
@@ -44,25 +44,25 @@ interface Waiting extends Omit<DelayedOutput, 'output'> {
  */
 export class DelayedOutputs {
   readonly #deps: DelayedOutputsDeps;
-  readonly #byKey = new Map<string, Map<string, Waiting>>();
+  readonly #byKey = new Map<string, Map<string, DelayedEntry>>();
 
   constructor(deps: DelayedOutputsDeps) {
     this.#deps = deps;
   }
 
   /** Delays an output. Of two outputs with the same key and `line`, the newer one wins. */
-  add({ output, ...given }: DelayedOutput, waitMs: number): void {
-    const { slot, key, line, record } = given;
+  add({ output, ...delayed }: DelayedOutput, waitMs: number): void {
+    const { slot, key, line, record } = delayed;
     const { clock } = this.#deps;
-    this.replace(key, line, output.output);
-    const lines = this.#byKey.get(key) ?? new Map<string, Waiting>();
+    this.dropSuperseded(key, line, output.output);
+    const lines = this.#byKey.get(key) ?? new Map<string, DelayedEntry>();
     if (lines.has(line)) return;
     const cancel = clock.setTimer(after(clock.now(), waitMs), () => {
       this.#forget(waiting);
       this.#deps.due(slot, record);
     });
     const waiting = {
-      ...given,
+      ...delayed,
       id: output.id,
       isActive: readField(output.output, 'active'),
       atMs: timeOf(output.output),
@@ -75,7 +75,7 @@ export class DelayedOutputs {
   }
 
   /** Deletes the delayed output of a key and `line`, unless it is newer than this alarm change. */
-  replace(key: string, line: string, alarm: unknown): void {
+  dropSuperseded(key: string, line: string, alarm: unknown): void {
     const waiting = this.#byKey.get(key)?.get(line);
     if (waiting !== undefined && waiting.atMs <= timeOf(alarm)) this.#delete(waiting);
   }
@@ -84,7 +84,7 @@ export class DelayedOutputs {
    * Deletes the delayed outputs that this alarm change contradicts, including those of steps that the change will not
    * reach.
    */
-  contradict(key: string, alarm: unknown): void {
+  dropContradicted(key: string, alarm: unknown): void {
     if (this.#byKey.size === 0) return;
     for (const waiting of this.#byKey.get(key)?.values() ?? []) {
       if (waiting.isActive !== readField(alarm, 'active')) this.#delete(waiting);
@@ -98,12 +98,12 @@ export class DelayedOutputs {
     }
   }
 
-  #delete(waiting: Waiting): void {
+  #delete(waiting: DelayedEntry): void {
     this.#forget(waiting);
     waiting.slot.changes.push({ key: outputMark + waiting.id, value: undefined });
   }
 
-  #forget({ key, line, record, cancel }: Waiting): void {
+  #forget({ key, line, record, cancel }: DelayedEntry): void {
     const lines = this.#byKey.get(key);
     cancel();
     lines?.delete(line);

@@ -41,10 +41,10 @@ export function mayStayUnchanged({ window, time, nextAt, keeps, alarm }: RulePla
  */
 export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, codec: Codec): boolean {
   for (const [name, value] of Object.entries(before)) {
-    const now: unknown = Reflect.get(after, name);
-    if (now === value || name === 'usedMs' || name === 'cause') continue;
+    const newValue: unknown = Reflect.get(after, name);
+    if (newValue === value || name === 'usedMs' || name === 'cause') continue;
     if (name === 'reading' && before.reading?.[2] !== true && after.reading?.[2] !== true) continue;
-    if (name !== 'previous' || !isStoredAlike(now, value, codec)) return false;
+    if (name !== 'previous' || !isStoredAlike(newValue, value, codec)) return false;
   }
   if (before.cause === after.cause) return true;
   // Until the alarm is raised, its cause determines the value that it will have.
@@ -87,7 +87,7 @@ export class DryRun {
       join,
       output: countEffect,
       failed: countEffect,
-      behind: countEffect,
+      onClockReset: countEffect,
       count: () => undefined,
       mayHold: () => real.mayHold(),
       findMute: real.findMute,
@@ -106,10 +106,10 @@ export class DryRun {
   findGrown(state: KeyState, event: RuleEvent, nowMs: number): KeyState | undefined {
     const before = this.#encode(state);
     const copy = readKeyRecord(state.key, before, this.#codec);
-    this.#attempt(copy, event, nowMs);
+    this.#tryApply(copy, event, nowMs);
     if (state.alarm?.active === true && copy.alarm?.active !== true) return undefined;
-    const steps = Math.ceil(this.#encode(copy).length / smallRecordBytes);
-    return steps > Math.ceil(before.length / smallRecordBytes) ? copy : undefined;
+    const sizeClass = Math.ceil(this.#encode(copy).length / smallRecordBytes);
+    return sizeClass > Math.ceil(before.length / smallRecordBytes) ? copy : undefined;
   }
 
   /** Returns the outcome of an event that changes nothing, or `undefined` for any other event. Modifies `state`. */
@@ -135,7 +135,7 @@ export class DryRun {
   changesAlarm(state: KeyState, event: RuleEvent, nowMs: number): boolean {
     // `holdsMs` is the start of a `for` or `clearFor` wait, and `hits` are the matches counted for `times`.
     const { alarm, holdsMs, hits } = state;
-    this.#attempt(state, event, nowMs);
+    this.#tryApply(state, event, nowMs);
     return state.alarm !== alarm || state.holdsMs !== holdsMs || state.hits !== hits;
   }
 
@@ -145,7 +145,7 @@ export class DryRun {
    */
   findReading(key: string, event: RuleEvent, nowMs: number): Reading | undefined {
     const state = new KeyState(key);
-    if (!this.#attempt(state, event, nowMs)) return findReading(event, nowMs);
+    if (!this.#tryApply(state, event, nowMs)) return findReading(event, nowMs);
     if (state.reading !== undefined) return state.reading;
     // If the missing field is nested in a property that the report does have, the report has replaced that property.
     const property = /^value\.properties\.([^.]+)\./.exec(this.plan.alarm?.findMissing(event) ?? '')?.[1];
@@ -155,7 +155,7 @@ export class DryRun {
   }
 
   /** Applies an event to `state`. Returns false if the evaluation failed for another reason than a missing field. */
-  #attempt(state: KeyState, event: RuleEvent, nowMs: number): boolean {
+  #tryApply(state: KeyState, event: RuleEvent, nowMs: number): boolean {
     try {
       this.#machine.take(state, { ...event }, nowMs);
       return true;

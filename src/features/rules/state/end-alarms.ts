@@ -12,7 +12,7 @@ import type { RemovedDevices } from './removed-devices.js';
  * The work is split into slices, one per turn of the event loop, and is measured in bytes of records. These are the
  * size of a slice, which takes up to about 10 ms, and the fixed costs of ending an alarm and of snapshotting a key.
  */
-const [bytesPerSlice, alarmBytes, frozenBytes] = [262_144, 1024, 128];
+const [bytesPerSlice, alarmBytes, snapshotBytes] = [262_144, 1024, 128];
 
 /**
  * Publishes `cleared` for the active alarms of a changed or deleted rule, so that displays drop them. No action runs,
@@ -66,30 +66,30 @@ function* endAlarms(
   monitor: RuleMonitor,
 ): Sliced<readonly Alarm[]> {
   const { bus, clock, host } = deps;
-  const end = {
+  const clearFields = {
     change: 'cleared',
     active: false,
     atMs: Math.floor(clock.wallMs()),
     note: 'the rule was changed or deleted',
   } as const;
   const ended: Alarm[] = [];
-  const isFull = countSteps(bytesPerSlice);
+  const shouldYield = countSteps(bytesPerSlice);
   // Snapshot the alarms before the first pause, grouped by slot, the unit in which a node owns keys.
   const slots = keyed.freezeAlarms();
-  if (isFull(slots.reduce((sum, { keys }) => sum + keys.length * frozenBytes, 0))) yield;
+  if (shouldYield(slots.reduce((sum, { keys }) => sum + keys.length * snapshotBytes, 0))) yield;
   for (const { keys, isServed } of slots) {
     for (const key of keys) {
-      if (isFull(alarmBytes + key.bytes)) yield;
+      if (shouldYield(alarmBytes + key.bytes)) yield;
       try {
         const { alarm, cause } = key.read() ?? {};
         if (alarm?.active !== true) continue;
         // `notes` records alarm changes in the device history.
         if (host?.notes?.isOn === true) {
-          noteAlarm(host.notes, removed, { ...alarm, ...end }, isServed ? cause : undefined);
+          noteAlarm(host.notes, removed, { ...alarm, ...clearFields }, isServed ? cause : undefined);
         }
         // An alarm that was raised during a mute has not been announced, so its end is not announced either.
-        if (alarm.unannounced !== true) ended.push({ ...alarm, ...end, value: null });
-        bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...end });
+        if (alarm.unannounced !== true) ended.push({ ...alarm, ...clearFields, value: null });
+        bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...clearFields });
       } catch (error) {
         monitor.outputFailed(error);
       }

@@ -35,7 +35,7 @@ interface Batch {
   /** Number of events without an id. They are lost if the call fails, because nobody resends them. */
   count: number;
   /** The pending acknowledgement of the events with an id. It settles with the call. */
-  kept: Pending | undefined;
+  ack: Pending | undefined;
   readonly keys: Set<string>;
 }
 
@@ -85,7 +85,7 @@ export class EventForwarder {
   }
 
   /** True if the next event of a key must wait behind others. */
-  holds(slot: number, key: string): boolean {
+  hasPendingEvents(slot: number, key: string): boolean {
     if (this.#gate !== undefined) return true;
     const queue = this.#queues.get(slot);
     return queue !== undefined && [...queue.sent, ...queue.batches].some(({ keys }) => keys.has(key));
@@ -97,32 +97,32 @@ export class EventForwarder {
    */
   add(
     slot: number,
-    taken: ForwardedEvent,
-    bytes: Uint8Array = encodeEvent(this.#deps.codec, taken),
+    forwarded: ForwardedEvent,
+    bytes: Uint8Array = encodeEvent(this.#deps.codec, forwarded),
   ): Promise<void> | undefined {
-    const { key, id } = taken;
+    const { key, id } = forwarded;
     const error = this.#findRefusal(bytes.length, id !== undefined);
     if (error !== undefined) {
       if (id !== undefined && bytes.length <= waitingBytesMax) return Promise.reject(error);
-      this.#lose(1, error);
+      this.#reportLoss(1, error);
       return undefined;
     }
-    const known = this.#queues.get(slot);
-    const queue = known ?? { slot, key, batches: [], sent: new Set() };
+    const existing = this.#queues.get(slot);
+    const queue = existing ?? { slot, key, batches: [], sent: new Set() };
     let batch = queue.batches.at(-1);
     if (batch === undefined || batch.writer.length + bytes.length > batchBytes) {
-      batch = { writer: new ByteWriter(), count: 0, kept: undefined, keys: new Set() };
+      batch = { writer: new ByteWriter(), count: 0, ack: undefined, keys: new Set() };
       queue.batches.push(batch);
     }
-    this.#count(-batch.writer.length);
+    this.#addBytes(-batch.writer.length);
     batch.writer.block(bytes);
     batch.keys.add(key);
     if (id === undefined) batch.count += 1;
-    else batch.kept ??= new Pending();
-    this.#count(batch.writer.length);
-    if (known === undefined) void this.#open(queue);
+    else batch.ack ??= new Pending();
+    this.#addBytes(batch.writer.length);
+    if (existing === undefined) void this.#startQueue(queue);
     else if (queue.sent.size > 0 && !this.#isTimerSet) this.#sendSoon();
-    return id === undefined ? undefined : batch.kept?.promise;
+    return id === undefined ? undefined : batch.ack?.promise;
   }
 
   /** Resolves when the events that are now queued for a slot have reached its owner, or have been dropped. */
@@ -149,7 +149,7 @@ export class EventForwarder {
     if (this.#gate === gate) this.#gate = undefined;
   }
 
-  async #open(queue: Queue): Promise<void> {
+  async #startQueue(queue: Queue): Promise<void> {
     this.#queues.set(queue.slot, queue);
     await this.#gate;
     this.#send(queue);
@@ -170,31 +170,31 @@ export class EventForwarder {
   }
 
   async #call(queue: Queue, batch: Batch): Promise<void> {
-    const { writer, count, kept } = batch;
+    const { writer, count, ack } = batch;
     const { role, codec, clockId } = this.#deps;
     queue.sent.add(batch);
     try {
       const body = writeList(codec, ['events', clockId, writer.view()]);
       const response = await role.call({ key: queue.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
-      const [refusal] = kept === undefined ? [] : readList<[unknown]>(codec, response);
+      const [refusal] = ack === undefined ? [] : readList<[unknown]>(codec, response);
       // Even after a refusal, the owner has processed the events without an id.
-      if (typeof refusal === 'string') kept?.reject(new ClusterError('overloaded', refusal));
-      else kept?.resolve();
+      if (typeof refusal === 'string') ack?.reject(new ClusterError('overloaded', refusal));
+      else ack?.resolve();
     } catch (error) {
-      kept?.reject(error);
-      this.#lose(count, error);
+      ack?.reject(error);
+      this.#reportLoss(count, error);
     }
-    this.#count(-writer.length);
+    this.#addBytes(-writer.length);
     queue.sent.delete(batch);
     if (queue.sent.size === 0) this.#send(queue);
   }
 
-  #count(bytes: number): void {
+  #addBytes(bytes: number): void {
     this.#bytes += bytes;
     if (this.#deps.quota !== undefined) this.#deps.quota.events.bytes += bytes;
   }
 
-  #lose(count: number, error: unknown): void {
+  #reportLoss(count: number, error: unknown): void {
     this.#deps.monitor.lost(count, 'they did not reach the owner of their key');
     this.#deps.monitor.report(error);
   }

@@ -21,9 +21,9 @@ export function followRemovals(
 ): Pick<BusSubscription, 'stop'> {
   // If the rule also receives the removal as an event, that would restart its timers. The key is then deleted after
   // that event instead.
-  const take = ({ topic }: BusEvent): void =>
-    current().removed.isSelected(topic) ? undefined : forgetRemoved(current(), topic, monitor);
-  const events = bus.subscribe(current().removed.topics, take, {
+  const onRemoval = ({ topic }: BusEvent): void =>
+    current().removed.isReceivedAsEvent(topic) ? undefined : forgetRemoved(current(), topic, monitor);
+  const events = bus.subscribe(current().removed.topics, onRemoval, {
     id: `rule ${name} removals`,
     group: { name: `removal/${name}`, strategy: 'oldest' },
   });

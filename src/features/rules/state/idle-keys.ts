@@ -17,30 +17,30 @@ const searchEveryMs = 5000;
  */
 export class IdleKeys {
   readonly #search: () => IdleKey[];
-  readonly #forget: (idle: IdleKey) => boolean;
+  readonly #evict: (idle: IdleKey) => boolean;
   /** The candidates from the last search, with the least recently used key last. */
-  #found: IdleKey[] = [];
+  #candidates: IdleKey[] = [];
   #searchedMs = -Infinity;
 
-  /** `search` lists all idle keys. `forget` evicts a key, and returns false if the key was used since the search. */
-  constructor(search: () => IdleKey[], forget: (idle: IdleKey) => boolean) {
+  /** `search` lists all idle keys. `evict` evicts a key, and returns false if the key was used since the search. */
+  constructor(search: () => IdleKey[], evict: (idle: IdleKey) => boolean) {
     this.#search = search;
-    this.#forget = forget;
+    this.#evict = evict;
   }
 
   /** Evicts one key. Returns false if none of the `keyCount` keys can be evicted. */
-  forgetOne(nowMs: number, keyCount: number): boolean {
-    if (this.#forgetNext()) return true;
+  evictOne(nowMs: number, keyCount: number): boolean {
+    if (this.#evictNext()) return true;
     if (Math.abs(nowMs - this.#searchedMs) < searchEveryMs) return false;
-    this.#found = this.#search().toSorted((left, right) => right.usedMs - left.usedMs);
+    this.#candidates = this.#search().toSorted((left, right) => right.usedMs - left.usedMs);
     // If more than 1% of the keys were idle, the next search may follow without a pause.
-    this.#searchedMs = this.#found.length > keyCount / 100 ? -Infinity : nowMs;
-    return this.#forgetNext();
+    this.#searchedMs = this.#candidates.length > keyCount / 100 ? -Infinity : nowMs;
+    return this.#evictNext();
   }
 
-  #forgetNext(): boolean {
-    for (let next = this.#found.pop(); next !== undefined; next = this.#found.pop()) {
-      if (this.#forget(next)) return true;
+  #evictNext(): boolean {
+    for (let next = this.#candidates.pop(); next !== undefined; next = this.#candidates.pop()) {
+      if (this.#evict(next)) return true;
     }
     return false;
   }

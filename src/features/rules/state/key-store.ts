@@ -117,7 +117,7 @@ export class KeyStore {
    */
   makeLargeSpace(nowMs: number): boolean {
     while (this.#largeBytes >= this.#deps.capacity.largeBytes && this.memory === undefined) {
-      if (!this.#idleLarge.forgetOne(nowMs, this.size)) return false;
+      if (!this.#idleLarge.evictOne(nowMs, this.size)) return false;
     }
     return true;
   }
@@ -142,7 +142,7 @@ export class KeyStore {
    * Takes a snapshot of a key, which stays readable after its slot is gone. The record of an unread key is not
    * validated, so reading it can throw `invalid-value`.
    */
-  freeze(slot: OwnedSlot, key: string): FrozenKey {
+  snapshot(slot: OwnedSlot, key: string): FrozenKey {
     const changed = slot.changed.get(key);
     const record = this.#deps.placed.read(key);
     const read = (): KeyState | undefined => {
@@ -156,9 +156,9 @@ export class KeyStore {
    * True if the new `usedMs` of a stored key need not be written. A merge needs the exact time, and the search for
    * alarms of removed devices needs a recent one.
    */
-  mayOmitUse(state: KeyState, nowMs: number): boolean {
+  maySkipUseTimeWrite(state: KeyState, nowMs: number): boolean {
     const { placed, monitor } = this.#deps;
-    if (!this.#mayOmitUses()) return false;
+    if (!this.#maySkipUseTimeWrites()) return false;
     if (state.alarm?.active !== true) return true;
     // Someone is watching the rule live, and sees the last event that matched an alarm when the actions run. So it must
     // be written.
@@ -169,16 +169,20 @@ export class KeyStore {
 
   findUse(slot: OwnedSlot, state: KeyState): KeyUse {
     const usedMs = slot.findLastUseMs(state.key, state.usedMs);
-    return { state, usedMs, usedMsMax: Math.max(usedMs, this.#mayOmitUses() ? toLatestUseMs(slot, state) : usedMs) };
+    return {
+      state,
+      usedMs,
+      usedMsMax: Math.max(usedMs, this.#maySkipUseTimeWrites() ? toLatestUseMs(slot, state) : usedMs),
+    };
   }
 
   /** Returns the state of a key, or creates one and evicts another key if necessary. Throws `overloaded`. */
   open(slot: OwnedSlot, key: string, nowMs: number): KeyState {
     if (this.memory !== undefined) this.#makeSpace(this.memory, slot, key, nowMs);
-    const known = this.find(slot, key);
-    if (known !== undefined) return known;
+    const existing = this.find(slot, key);
+    if (existing !== undefined) return existing;
     const { keysMax, monitor } = this.#deps;
-    if (this.size < keysMax || this.#forgetOne(nowMs)) return new KeyState(key);
+    if (this.size < keysMax || this.#evictOne(nowMs)) return new KeyState(key);
     throw monitor.refuse(key, `has ${keysMax} keys with a timer or an alarm on this node`, remedies.keys);
   }
 
@@ -193,7 +197,7 @@ export class KeyStore {
     if (state.alarm?.active === true) slot.alarms.add(key);
     else if (slot.alarms.size > 0) slot.alarms.delete(key);
     const needsRecord = !state.isBlank;
-    if (needsRecord !== state.isStored) this.#count(slot, needsRecord ? 1 : -1);
+    if (needsRecord !== state.isStored) this.#addKeyCount(slot, needsRecord ? 1 : -1);
     else if (!needsRecord) return;
     if (needsRecord !== state.isStored) this.memory?.set(slot, key, needsRecord ? 0 : undefined);
     if (this.memory !== undefined && !slot.changed.has(key)) this.memory.onDecoded(slot, key);
@@ -222,7 +226,7 @@ export class KeyStore {
    * Call it before all keys are shifted by `stepMs`, a jump of the wall clock. An unread key from another node is
    * already corrected by the offset between the two clocks (`aheadOf`), and must not be shifted twice.
    */
-  omitStep({ unread }: OwnedSlot, stepMs: number): void {
+  compensateClockJump({ unread }: OwnedSlot, stepMs: number): void {
     const { placed, cluster } = this.#deps;
     if (unread === undefined || cluster === undefined) return;
     for (const [key, shiftMs] of unread) {
@@ -280,7 +284,7 @@ export class KeyStore {
    * again.
    */
   unload(slot: OwnedSlot): void {
-    this.#count(slot, -slot.keyCount);
+    this.#addKeyCount(slot, -slot.keyCount);
     this.changedCount -= slot.changed.size;
     slot.changed.clear();
     slot.alarms.clear();
@@ -301,7 +305,7 @@ export class KeyStore {
     const earlier = this.#swapRetained(slot, key, stored);
     const record = earlier ?? stored;
     if (record === undefined) return undefined;
-    this.#count(slot, 1);
+    this.#addKeyCount(slot, 1);
     this.memory?.set(slot, key, record.length);
     try {
       const state = this.#convert(key, record, shiftMs ?? 0, slot);
@@ -334,14 +338,14 @@ export class KeyStore {
     // `spared` holds the retained records of earlier versions, and `listUndone` returns those that a rollback restores.
     // A record fits this version if it has the same `shape`, a hash of the fields that determine what the state means.
     const retained = this.#deps.cluster?.spared;
-    const fits = (record?: Uint8Array): boolean =>
+    const isOfThisVersion = (record?: Uint8Array): boolean =>
       record !== undefined && readRecordHead(record).shape === this.machine.plan.shape;
     if (retained === undefined) return undefined;
     try {
-      const table = retained.listUndone(this.#resourceId, index).find((one) => fits(one.get(key)));
+      const table = retained.listUndone(this.#resourceId, index).find((one) => isOfThisVersion(one.get(key)));
       const earlier = table?.get(key)?.slice();
       table?.delete(key);
-      if (fits(stored)) return undefined;
+      if (isOfThisVersion(stored)) return undefined;
       if (stored !== undefined) retained.retainRecord(this.#resourceId, index, key, stored);
       return earlier;
     } catch (error) {
@@ -390,7 +394,7 @@ export class KeyStore {
    * True if an event that changes only `usedMs` may go unwritten. That needs a strict rule, whose records are never
    * merged, and one without a tenant.
    */
-  #mayOmitUses(): boolean {
+  #maySkipUseTimeWrites(): boolean {
     return this.#deps.placed.isStrict && this.memory === undefined;
   }
 
@@ -417,7 +421,7 @@ export class KeyStore {
     shiftState(plan, state, shiftMs + (cluster?.aheadOf(clock) ?? 0));
     // If this version of the rule adds `times` to the alarm, the period `within` starts at the last event. If that time
     // is uncertain, the alarm clears late rather than early.
-    if (isActive && this.#mayOmitUses() && plan.alarm?.times !== undefined && plan.time === undefined) {
+    if (isActive && this.#maySkipUseTimeWrites() && plan.alarm?.times !== undefined && plan.time === undefined) {
       state.hits ??= [slot !== undefined && usedMs === undefined ? toLatestUseMs(slot, state) : state.usedMs];
     }
     return adaptState(plan, state, shape);
@@ -438,22 +442,22 @@ export class KeyStore {
     }
   }
 
-  #count(slot: OwnedSlot, change: number): void {
+  #addKeyCount(slot: OwnedSlot, change: number): void {
     slot.keyCount += change;
     this.size += change;
   }
 
   #makeSpace(memory: KeyMemory, slot: OwnedSlot, key: string, nowMs: number): void {
     try {
-      memory.checkCapacity(!memory.has(slot, key) && slot.unread?.has(key) !== true, () => this.#forgetOne(nowMs));
+      memory.checkCapacity(!memory.has(slot, key) && slot.unread?.has(key) !== true, () => this.#evictOne(nowMs));
     } catch (error) {
       this.#deps.monitor.refuse(key, 'has no memory left for keys', remedies.tenant);
       throw error;
     }
   }
 
-  #forgetOne(nowMs: number): boolean {
-    return this.#idle.forgetOne(nowMs, this.size);
+  #evictOne(nowMs: number): boolean {
+    return this.#idle.evictOne(nowMs, this.size);
   }
 
   #createIdle(keysOf: (slot: OwnedSlot) => Iterable<string>): IdleKeys {
@@ -461,7 +465,7 @@ export class KeyStore {
       slot.phase === 'loaded' ? [...keysOf(slot)].flatMap((key) => this.#findIdle(slot, key) ?? []) : [];
     return new IdleKeys(
       () => [...this.#deps.slots.values()].flatMap(searchSlot),
-      (idle) => this.#forget(idle),
+      (idle) => this.#evict(idle),
     );
   }
 
@@ -479,12 +483,12 @@ export class KeyStore {
     return wakeMs === undefined ? { slot, key, usedMs: slot.findLastUseMs(key, usedMs) } : undefined;
   }
 
-  #forget({ slot, key, usedMs }: IdleKey): boolean {
+  #evict({ slot, key, usedMs }: IdleKey): boolean {
     if (this.#findIdle(slot, key)?.usedMs !== usedMs) return false;
     // A key that only holds the position of its last report loses nothing that is worth a warning.
-    const isMissed = this.machine.plan.ordersReadings ? this.find(slot, key)?.hasOnlyReading !== true : true;
+    const losesState = this.machine.plan.ordersReadings ? this.find(slot, key)?.hasOnlyReading !== true : true;
     this.#delete(slot, key);
-    if (isMissed) this.#deps.monitor.onEvicted(key);
+    if (losesState) this.#deps.monitor.onEvicted(key);
     return true;
   }
 }

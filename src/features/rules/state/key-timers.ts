@@ -19,7 +19,7 @@ export interface KeyTimersDeps extends Pick<KeyStoreDeps, 'placed' | 'slots' | '
 }
 
 /** Delay of a slot's timers after the slot starts serving, so that events that were waiting for it run first. */
-export const quietMs = 100;
+export const timerGraceMs = 100;
 /**
  * Timers that have waited this long for budget steps run anyway, until one of them is expensive enough to draw on the
  * budget that all rules share.
@@ -37,7 +37,7 @@ const yieldMsMax = 100;
 export class KeyTimers {
   readonly #deps: KeyTimersDeps;
   /** Since when a timer has been waiting for budget steps, or `Infinity` if none is. */
-  #yieldedMs = Infinity;
+  #waitingSinceMs = Infinity;
   /** True if the last call of `fireDue` used up its byte limit. */
   #isBehind = false;
 
@@ -58,12 +58,12 @@ export class KeyTimers {
     const { store, scheduler } = this.#deps;
     // Defined if the timers have waited for `yieldMsMax`. They then run without waiting, until the rule's `sharedSteps`
     // differs from this value, which means that one of them was expensive.
-    const lateSteps = nowMs - this.#yieldedMs >= yieldMsMax ? scheduler?.sharedSteps : undefined;
-    if (lateSteps !== undefined && bytesMax > 0) this.#yieldedMs = Infinity;
+    const sharedStepsAtOverride = nowMs - this.#waitingSinceMs >= yieldMsMax ? scheduler?.sharedSteps : undefined;
+    if (sharedStepsAtOverride !== undefined && bytesMax > 0) this.#waitingSinceMs = Infinity;
     let bytes = 0;
     while (bytes < bytesMax && this.#findDueMs() <= nowMs) {
       const { readBytes } = store;
-      this.#wakeKey(store.wakes.take(), nowMs, lateSteps !== scheduler?.sharedSteps);
+      this.#wakeKey(store.wakes.take(), nowMs, sharedStepsAtOverride !== scheduler?.sharedSteps);
       bytes += keyCostBytes + store.readBytes - readBytes;
     }
     this.#isBehind = bytes >= bytesMax;
@@ -80,8 +80,8 @@ export class KeyTimers {
     if (slot?.phase !== 'loaded') return;
     if (!placed.isServing(slot.index) || placed.isBehind?.(slot.index) === true) {
       // The slot may resume serving just before the next check. Events that waited for it must still run first.
-      slot.quietUntilMs = nowMs + 1.5 * quietMs;
-      return void store.wakes.add(key, nowMs + quietMs / 2);
+      slot.quietUntilMs = nowMs + 1.5 * timerGraceMs;
+      return void store.wakes.add(key, nowMs + timerGraceMs / 2);
     }
     if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
     const waitMs = this.#findWaitMs(nowMs, mayYield);
@@ -102,7 +102,7 @@ export class KeyTimers {
     const { quota, scheduler, outbox } = this.#deps;
     if (quota !== undefined) return quota.budget.isLowFor('work') || outbox.isTenantFull(0.5) ? quotaRetryMs : 0;
     if (!mayYield || scheduler?.mustYield !== true) return 0;
-    this.#yieldedMs = Math.min(this.#yieldedMs, nowMs);
+    this.#waitingSinceMs = Math.min(this.#waitingSinceMs, nowMs);
     // Try again in a later turn of the event loop.
     return 1;
   }

@@ -48,7 +48,7 @@ export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'queue'> & 
    * Adds missing device attributes to a forwarded event. Returns `undefined` if they must be read first. An event with
    * an id is then retried by its sender, and any other is passed to `take` again later.
    */
-  readonly complete?: (taken: ForwardedEvent) => RuleEvent | undefined;
+  readonly complete?: (forwarded: ForwardedEvent) => RuleEvent | undefined;
   /** True while events that the rule has accepted wait for their device attributes. */
   readonly holdsTaken?: () => boolean;
   /**
@@ -129,15 +129,19 @@ export class KeyedRule {
   /** Number of slots that this node has lost without a handover. */
   #lostCount = 0;
 
-  constructor(deps: KeyedRuleDeps, plan: RulePlan, { keepsEvents = false, ...given }: KeyedRole) {
+  constructor(deps: KeyedRuleDeps, plan: RulePlan, { keepsEvents = false, ...roleOptions }: KeyedRole) {
     const { cluster, quota } = deps;
-    const { name } = given;
+    const { name } = roleOptions;
     this.#deps = deps;
     this.#keepsEvents = keepsEvents;
     this.#queue = this.#createQueue();
     this.#keyQueue = this.#queue instanceof KeyQueue ? this.#queue : undefined;
-    const role = { ...this.#callbacks(), ...given, slots: plan.nextAt === undefined ? (cluster?.slots ?? 1) : 1 };
-    this.role = { name, slots: role.slots, strict: given.strict === true };
+    const role = {
+      ...this.#createRoleCallbacks(),
+      ...roleOptions,
+      slots: plan.nextAt === undefined ? (cluster?.slots ?? 1) : 1,
+    };
+    this.role = { name, slots: role.slots, strict: roleOptions.strict === true };
     this.#role =
       cluster === undefined
         ? createLocalRole(role)
@@ -149,15 +153,15 @@ export class KeyedRule {
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
     // `questions` is the transport of change queries, which check at the owner whether an event would change its key.
     const peers = quota === undefined && !keepsEvents ? cluster?.questions : undefined;
-    const judge = (events: readonly ForwardedEvent[]): ChangeQueryResult =>
+    const evaluateQuery = (events: readonly ForwardedEvent[]): ChangeQueryResult =>
       deps.holdsTaken?.() === true || this.state.time.isStopped ? [] : this.state.evaluateQuery(events);
-    this.#stopServingQueries = peers?.serve(name, (bytes) => judge(readEvents(deps.codec, bytes)));
+    this.#stopServingQueries = peers?.serve(name, (bytes) => evaluateQuery(readEvents(deps.codec, bytes)));
     this.#queries =
       peers &&
       new ChangeQueries({
         ...deps,
         forwarder: this.#forwarder,
-        evaluate: judge,
+        evaluate: evaluateQuery,
         findOwner: (key) => peers.findOwner(name, key),
         query: (owner, events) => peers.query(owner, name, events),
       });
@@ -208,15 +212,15 @@ export class KeyedRule {
     const { placed } = this.#role;
     const index = placed.slotOf(checkKey(key));
     const slot = state.slot(index);
-    const taken = { key, event, takenMs: this.#findTakenMs(id), id };
+    const forwarded = { key, event, takenMs: this.#findReceivedMs(id), id };
     if (id === undefined && slot !== undefined) this.#queries?.abandon(key);
     const isRemote = slot === undefined || !placed.isServing(index);
     if (isRemote) this.#keyQueue?.flush(key);
-    if (isRemote || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
-      return this.#forward(index, taken, id === undefined || isOwn, !isRemote);
+    if (isRemote || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecoverReading(slot, forwarded)) {
+      return this.#forward(index, forwarded, id === undefined || isOwn, !isRemote);
     }
-    if (this.#mustWait(taken)) this.#queue.add(taken, messageToHeapBytes(event));
-    else state.take(slot, taken);
+    if (this.#mustWait(forwarded)) this.#queue.add(forwarded, messageToHeapBytes(event));
+    else state.take(slot, forwarded);
     state.writeIfMany();
     return undefined;
   }
@@ -304,7 +308,7 @@ export class KeyedRule {
     return [...this.#slots.keys()].map((index) => {
       const slot = must(state.slot(index), 'an owned slot');
       const keys = [...slot.alarms, ...(slot.unread?.keys() ?? [])].toSorted();
-      return { keys: keys.map((key) => state.store.freeze(slot, key)), isServed: this.#role.placed.isServing(index) };
+      return { keys: keys.map((key) => state.store.snapshot(slot, key)), isServed: this.#role.placed.isServing(index) };
     });
   }
 
@@ -364,8 +368,8 @@ export class KeyedRule {
    * True if a local event must be queued. An event of a tenant has already waited for budget steps, so it is queued
    * only behind others.
    */
-  #mustWait(taken: ForwardedEvent): boolean {
-    return this.#keyQueue?.mustWait(taken) ?? this.#queue.size > 0;
+  #mustWait(forwarded: ForwardedEvent): boolean {
+    return this.#keyQueue?.mustWait(forwarded) ?? this.#queue.size > 0;
   }
 
   #findReadSlots(): readonly OwnedSlot[] {
@@ -374,8 +378,10 @@ export class KeyedRule {
 
   #createQueue(): TenantQueue<ForwardedEvent> | KeyQueue {
     const { quota } = this.#deps;
-    const run = (taken: ForwardedEvent, owned?: OwnedSlot): void => this.#takeDelayed(taken, owned);
-    if (quota === undefined) return new KeyQueue({ ...this.#deps, run, moved: () => this.state.scheduleWrite() });
+    const run = (forwarded: ForwardedEvent, owned?: OwnedSlot): void => this.#takeDelayed(forwarded, owned);
+    if (quota === undefined) {
+      return new KeyQueue({ ...this.#deps, run, onOldestChanged: () => this.state.scheduleWrite() });
+    }
     const mayRun = (): boolean => !quota.budget.isLowFor('work') && this.state.store.memory?.isHeavy !== true;
     return new TenantQueue({ ...this.#deps, quota, mayRun, run });
   }
@@ -384,17 +390,17 @@ export class KeyedRule {
    * Sends an event to the owner of slot `index`. With `mayQuery`, a read-only query may first check whether it changes
    * anything. `isServed` is true if that owner is this node.
    */
-  #forward(index: number, taken: ForwardedEvent, mayQuery: boolean, isServed: boolean): Promise<void> | undefined {
-    const refusal = isServed ? this.#findEarlyRefusal(index, taken) : undefined;
+  #forward(index: number, forwarded: ForwardedEvent, mayQuery: boolean, isServed: boolean): Promise<void> | undefined {
+    const refusal = isServed ? this.#findEarlyRefusal(index, forwarded) : undefined;
     if (refusal !== undefined) return Promise.reject(refusal);
     if (mayQuery && this.state.mayQuery && this.#queries !== undefined) {
-      return this.#queries.add(index, taken, isServed);
+      return this.#queries.add(index, forwarded, isServed);
     }
-    this.#queries?.abandon(taken.key);
-    return this.#forwarder.add(index, taken);
+    this.#queries?.abandon(forwarded.key);
+    return this.#forwarder.add(index, forwarded);
   }
 
-  #callbacks(): Omit<PlacementRole, 'name'> {
+  #createRoleCallbacks(): Omit<PlacementRole, 'name'> {
     return {
       handle: (call) => this.#handle(call),
       merge: (key, sides, dropped) => (isStateKey(key) ? this.state.store.merge(key, sides, dropped) : sides[0]?.value),
@@ -433,7 +439,7 @@ export class KeyedRule {
 
   /**
    * Serves a call as the owner. If a report may be out of order, the call first waits for the latest values of its
-   * device (`recall`), and later calls for the slot wait behind it.
+   * device (`recoverReading`), and later calls for the slot wait behind it.
    */
   #handle({ key, slot: index, body }: OwnedCall): CallResult | Promise<CallResult> {
     const { codec } = this.#deps;
@@ -442,20 +448,22 @@ export class KeyedRule {
     const request = readList<OwnerRequest>(codec, body);
     const events = request[0] === 'events' ? readEvents(codec, request[2]) : [];
     const recalls = new Map<string, Promise<void>>();
-    for (const taken of events) {
-      if (!recalls.has(taken.key) && state.mustRecall(slot, taken)) recalls.set(taken.key, state.recall(slot, taken));
+    for (const forwarded of events) {
+      if (!recalls.has(forwarded.key) && state.mustRecoverReading(slot, forwarded)) {
+        recalls.set(forwarded.key, state.recoverReading(slot, forwarded));
+      }
     }
     if (recalls.size === 0 && slot.lastCall === undefined) return this.#run(slot, key, request, events);
     const result = Promise.all([slot.lastCall, ...recalls.values()])
       .finally(() => {
-        if (slot.lastCall === ended) slot.lastCall = undefined;
+        if (slot.lastCall === settled) slot.lastCall = undefined;
       })
       .then(() => {
         if (state.slot(index) === slot) return this.#run(slot, key, request, events);
         throw new ClusterError('link-lost', 'the key has moved while its event waited');
       });
-    const ended: Promise<unknown> = Promise.allSettled([result]);
-    slot.lastCall = ended;
+    const settled: Promise<unknown> = Promise.allSettled([result]);
+    slot.lastCall = settled;
     return result;
   }
 
@@ -481,19 +489,19 @@ export class KeyedRule {
       );
     }
     if (request[0] !== 'describe') this.#keyQueue?.flush(key, slot);
-    const known = store.find(slot, key);
+    const existing = store.find(slot, key);
     if (request[0] === 'describe') {
       const pending = slot.pending.all().filter((one) => one.key === key).length;
-      return known === undefined ? undefined : { ...store.machine.describe(known, time.now()), pending };
+      return existing === undefined ? undefined : { ...store.machine.describe(existing, time.now()), pending };
     }
     // The request has a removal topic, so the device of the key was removed.
     if (request[2] !== undefined) {
-      if (known !== undefined && isOfOtherProduct(known, request[2])) return undefined;
+      if (existing !== undefined && isOfOtherProduct(existing, request[2])) return undefined;
       this.state.readings.forget(key);
-      if (known === undefined) return undefined;
-      return store.save(slot, store.machine.forget(known, request[1], time.now()));
+      if (existing === undefined) return undefined;
+      return store.save(slot, store.machine.forget(existing, request[1], time.now()));
     }
-    const state = known ?? new KeyState(key);
+    const state = existing ?? new KeyState(key);
     store.machine.request(state, request[0], request[1], time.now());
     store.save(slot, state);
     return state.alarm;
@@ -511,12 +519,12 @@ export class KeyedRule {
     const aheadMs = cluster?.aheadOf(clockId) ?? 0;
     const withId = events.filter(({ id }) => id !== undefined);
     const fillMax = Math.max(...withId.map(({ event }) => findFillMax(event.headers)));
-    const isStored = this.#findStored(slot);
+    const isStored = this.#createDuplicateCheck(slot);
     const ids = new Set<string>();
     let refusal: string | undefined;
-    for (const taken of events) {
-      const { key, id, takenMs } = taken;
-      const event = this.#complete(taken);
+    for (const forwarded of events) {
+      const { key, id, takenMs } = forwarded;
+      const event = this.#completeAttributes(forwarded);
       if (event === undefined) {
         refusal ??= id && 'the rule reads the device of the event';
         continue;
@@ -534,7 +542,7 @@ export class KeyedRule {
     return refusal;
   }
 
-  #findTakenMs(id: string | undefined): number {
+  #findReceivedMs(id: string | undefined): number {
     return (id === undefined ? undefined : this.#deps.findTimeMs?.(id)) ?? this.state.time.now();
   }
 
@@ -546,9 +554,9 @@ export class KeyedRule {
     return ageMs >= 0 && (ageMs <= forwardMsMax || (id !== undefined && this.state.hasBacklog));
   }
 
-  #complete(taken: ForwardedEvent): RuleEvent | undefined {
+  #completeAttributes(forwarded: ForwardedEvent): RuleEvent | undefined {
     const { complete } = this.#deps;
-    return complete === undefined ? taken.event : complete(taken);
+    return complete === undefined ? forwarded.event : complete(forwarded);
   }
 
   /**
@@ -568,13 +576,13 @@ export class KeyedRule {
    * Processes or queues one event. The id of a report that is skipped for a newer one is removed from `ids`: the newer
    * report may be its own retransmission on a new connection, which must still count.
    */
-  #takeOne(slot: OwnedSlot, taken: ForwardedEvent, ids: Set<string>): void {
-    const { event, id } = taken;
+  #takeOne(slot: OwnedSlot, forwarded: ForwardedEvent, ids: Set<string>): void {
+    const { event, id } = forwarded;
     const queue = this.#queue;
-    const mustWait = id === undefined && (queue instanceof KeyQueue ? queue.mustWait(taken) : queue.isBusy);
-    if (mustWait) queue.add(taken, messageToHeapBytes(event));
+    const mustWait = id === undefined && (queue instanceof KeyQueue ? queue.mustWait(forwarded) : queue.isBusy);
+    if (mustWait) queue.add(forwarded, messageToHeapBytes(event));
     else if (this.#keepsEvents && id !== undefined) this.state.storeEvent(slot, { ...event, id });
-    else if (!this.state.take(slot, taken) && id !== undefined) ids.delete(id);
+    else if (!this.state.take(slot, forwarded) && id !== undefined) ids.delete(id);
   }
 
   /** Adds the ids to the same write as the effects of their events. */
@@ -589,7 +597,7 @@ export class KeyedRule {
   }
 
   #findRefusal(fillMax: number): string | undefined {
-    const limit = this.#findLimit(fillMax);
+    const limit = this.#findOverloadError(fillMax);
     if (limit !== undefined) return withoutCode(limit.message);
     if (this.#deps.scheduler?.mustYield === true) return 'the rules of the node are busy';
     return this.state.store.memory?.isHeavy === true ? 'the keys of the rule wait for their write' : undefined;
@@ -603,10 +611,10 @@ export class KeyedRule {
   #findEarlyRefusal(index: number, { id, event }: ForwardedEvent): ClusterError | undefined {
     if (id === undefined || this.#deps.quota === undefined || this.#forwarder.isBusy(index)) return undefined;
     const isStored = this.#slots.get(index)?.seen?.findRecord(id) !== undefined;
-    return isStored ? undefined : this.#findLimit(findFillMax(event.headers));
+    return isStored ? undefined : this.#findOverloadError(findFillMax(event.headers));
   }
 
-  #findLimit(fillMax: number): ClusterError | undefined {
+  #findOverloadError(fillMax: number): ClusterError | undefined {
     try {
       this.state.checkCapacity(fillMax);
       this.#deps.quota?.budget.checkCapacity('work');
@@ -619,7 +627,7 @@ export class KeyedRule {
   }
 
   /** Returns a predicate that checks whether the event with an id has already taken effect. */
-  #findStored(slot: OwnedSlot): (id: string) => boolean {
+  #createDuplicateCheck(slot: OwnedSlot): (id: string) => boolean {
     let stored: ReadonlySet<string> | undefined;
     return (id) => {
       const record = slot.seen?.findRecord(id);
@@ -641,11 +649,11 @@ export class KeyedRule {
     const slot = state.slot(index);
     const nowMs = state.time.now();
     const keepsTime = this.#keyQueue !== undefined && takenMs <= nowMs && nowMs - takenMs <= forwardMsMax;
-    const taken = { key, event, takenMs: keepsTime ? takenMs : nowMs, id: undefined };
+    const forwarded = { key, event, takenMs: keepsTime ? takenMs : nowMs, id: undefined };
     // The caller writes the changes, possibly together with its response.
-    if (owned !== undefined) return void state.take(owned, taken);
-    if (slot === undefined || !placed.isServing(index)) return void this.#forwarder.add(index, taken);
-    state.take(slot, taken);
+    if (owned !== undefined) return void state.take(owned, forwarded);
+    if (slot === undefined || !placed.isServing(index)) return void this.#forwarder.add(index, forwarded);
+    state.take(slot, forwarded);
     return state.writeIfMany();
   }
 }

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../base/errors.js';
-import { valueBytesMax, weigh } from '../machine/key-state.js';
+import { valueBytesMax, estimateStoredBytes } from '../machine/key-state.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { toHeapBytes } from '../../../base/heap-bytes.js';
 import { isOlderValue, type ReportOrder } from '../../devices/api/machine/report-order.js';
@@ -72,7 +72,7 @@ export class LatestValues {
   }
 
   /** Registers a record without decoding it. It is decoded in `readSome`, or when its topic is used. */
-  postpone(unread: UnreadLatest): void {
+  registerUnread(unread: UnreadLatest): void {
     // The key of a record is the prefix `latestMark` and the topic.
     const topic = unread.key.slice(latestMark.length);
     const others = this.#unread.get(topic)?.filter(({ slot }) => slot !== unread.slot) ?? [];
@@ -112,20 +112,20 @@ export class LatestValues {
   }
 
   /** Stores a value. Returns the topic that was evicted to make room, if any. Throws `too-large` or `overloaded`. */
-  set(topic: string, given: unknown, order?: ReportOrder): string | undefined {
+  set(topic: string, incoming: unknown, order?: ReportOrder): string | undefined {
     const wasLarge = (this.#find(topic)?.record?.length ?? 0) > smallRecordBytes;
-    const earlier = isPartialReport(topic, given) ? this.get(topic) : undefined;
+    const earlier = isPartialReport(topic, incoming) ? this.get(topic) : undefined;
     this.#delete(topic);
-    if (weigh(given) > valueBytesMax) {
+    if (estimateStoredBytes(incoming) > valueBytesMax) {
       throw new ClusterError(
         'too-large',
         `latest holds plain data of at most ${valueBytesMax} bytes, and ${topic} has something else`,
       );
     }
-    const value = joinReports(topic, earlier, given);
-    if (value !== given && weigh(value) > valueBytesMax) {
+    const value = joinReports(topic, earlier, incoming);
+    if (value !== incoming && estimateStoredBytes(value) > valueBytesMax) {
       // Keep only the new report, so that ever-changing field names cannot make the value unusable.
-      this.#put(topic, given, order);
+      this.#put(topic, incoming, order);
       throw new ClusterError(
         'too-large',
         `latest holds at most ${valueBytesMax} bytes, so ${topic} has lost its earlier fields`,
@@ -164,7 +164,7 @@ export class LatestValues {
     const topic = key.slice(latestMark.length);
     if (this.#find(topic)?.isPartial === true) {
       const value = joinReports(topic, readList(this.#codec, record)[0], this.get(topic));
-      if (weigh(value) <= valueBytesMax) this.#put(topic, value);
+      if (estimateStoredBytes(value) <= valueBytesMax) this.#put(topic, value);
     }
     if (this.#values.has(topic) || this.#values.size >= topicsMax) slot?.changes.push(this.toChange(topic));
     else this.#put(topic, readList(this.#codec, record)[0]);
@@ -192,23 +192,23 @@ export class LatestValues {
   }
 
   #put(topic: string, value: unknown, order: ReportOrder | undefined = this.#values.get(topic)?.order): void {
-    const known = this.#values.get(topic);
+    const existing = this.#values.get(topic);
     const bytes = toBytes(topic, value);
-    if (this.#account?.hasCapacity(bytes - (known?.bytes ?? 0)) === false) throw this.#account.refuse();
+    if (this.#account?.hasCapacity(bytes - (existing?.bytes ?? 0)) === false) throw this.#account.refuse();
     const fits = this.#decodedBytes + bytes <= this.#capacity.decodedBytes;
     const record = fits ? undefined : new Uint8Array(writeList(this.#codec, [value]));
     const latest = { value: fits ? value : undefined, record, isPartial: isPartialReport(topic, value), bytes, order };
-    this.#count(known, -1);
-    this.#count(latest, 1);
+    this.#adjustUsage(existing, -1);
+    this.#adjustUsage(latest, 1);
     this.#values.set(topic, latest);
   }
 
   #delete(topic: string): void {
-    this.#count(this.#values.get(topic), -1);
+    this.#adjustUsage(this.#values.get(topic), -1);
     this.#values.delete(topic);
   }
 
-  #count(latest: Latest | undefined, sign: 1 | -1): void {
+  #adjustUsage(latest: Latest | undefined, sign: 1 | -1): void {
     if (latest === undefined) return;
     const { record, bytes } = latest;
     if (this.#account !== undefined) this.#account.bytes += sign * bytes;
@@ -219,5 +219,5 @@ export class LatestValues {
 
 /** Estimates the memory of a value and of its record. */
 function toBytes(topic: string, value: unknown): number {
-  return value === undefined ? 0 : 300 + 4 * topic.length + toHeapBytes(value) + weigh(value);
+  return value === undefined ? 0 : 300 + 4 * topic.length + toHeapBytes(value) + estimateStoredBytes(value);
 }

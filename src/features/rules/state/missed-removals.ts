@@ -57,21 +57,21 @@ export class MissedRemovals {
     if (this.#isRunning) return;
     this.#isRunning = true;
     try {
-      await this.#clear(this.#takeNext());
+      await this.#clear(this.#nextCandidates());
     } catch (error) {
       this.#deps.logger.info('a rule could not check for removed devices; a later round retries', { error });
     }
     this.#isRunning = false;
   }
 
-  #takeNext(): readonly Candidate[] {
+  #nextCandidates(): readonly Candidate[] {
     const { keyed, removed } = this.#deps.current();
     const keys = keyed?.findAlarmKeys(this.#afterKey, alarmsMax) ?? [];
     this.#afterKey = keys.length < alarmsMax ? '' : (keys.at(-1) ?? '');
     return keys.flatMap((key) => {
-      const own = keyed?.findOwn(key);
-      const device = own && removed.findDevice(own.state);
-      return own === undefined || device === undefined ? [] : [{ ...device, key, usedMs: own.usedMs }];
+      const keyUse = keyed?.findOwn(key);
+      const device = keyUse && removed.findDevice(keyUse.state);
+      return keyUse === undefined || device === undefined ? [] : [{ ...device, key, usedMs: keyUse.usedMs }];
     });
   }
 
@@ -81,12 +81,12 @@ export class MissedRemovals {
     const { keyed } = this.#deps.current();
     await Promise.all(
       devices.map(async ({ key, topic, usedMs }, at) => {
-        const own = keyed?.findOwn(key);
+        const keyUse = keyed?.findOwn(key);
         // The device may have come back since the directory responded.
-        if (own?.usedMs !== usedMs) return;
+        if (keyUse?.usedMs !== usedMs) return;
         // Clear the alarm unless the key may have had an event well after the removal. `usedMsMax` is an upper bound on
         // the time of its last event. A device without a removal time stays.
-        if (own.usedMsMax <= (timesMs[at] ?? -Infinity) + lateMs) await keyed?.forget(key, topic);
+        if (keyUse.usedMsMax <= (timesMs[at] ?? -Infinity) + lateMs) await keyed?.forget(key, topic);
       }),
     );
   }

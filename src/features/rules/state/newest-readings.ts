@@ -16,7 +16,7 @@ interface Entry {
 
 /** Maximum number of entries for all rules of a tenant together, about 5 MiB. */
 const tenantEntriesMax = 20_000;
-const ofTenants = new WeakMap<TenantQuota, BoundedMap<string, Entry>>();
+const entriesByTenant = new WeakMap<TenantQuota, BoundedMap<string, Entry>>();
 
 /**
  * Keeps a device report that arrives out of order from changing an alarm, without a write for every report. The
@@ -32,8 +32,9 @@ export class NewestReadings {
 
   constructor(rule: string, keysMax: number, quota: TenantQuota | undefined) {
     this.#prefix = quota === undefined ? '' : `${rule}\0`;
-    this.#entries = (quota && ofTenants.get(quota)) ?? new BoundedMap(quota === undefined ? keysMax : tenantEntriesMax);
-    if (quota !== undefined) ofTenants.set(quota, this.#entries);
+    this.#entries =
+      (quota && entriesByTenant.get(quota)) ?? new BoundedMap(quota === undefined ? keysMax : tenantEntriesMax);
+    if (quota !== undefined) entriesByTenant.set(quota, this.#entries);
   }
 
   /** True if the cached reading is known to be at least as new as any that an earlier owner has evaluated. */
@@ -54,15 +55,15 @@ export class NewestReadings {
    * order of the report, with its arrival time and, if it has one, its own timestamp.
    */
   note(slot: OwnedSlot, { key, reading }: KeyState): void {
-    const known = this.#find(slot, key);
-    if (known === undefined && (reading === undefined || reading[2])) return;
-    const entry = known ?? this.#add(slot, key);
+    const existing = this.#find(slot, key);
+    if (existing === undefined && (reading === undefined || reading[2])) return;
+    const entry = existing ?? this.#add(slot, key);
     entry.reading = reading;
     if (reading === undefined) return;
-    const { 2: arrivedMs, 3: ownMs } = reading[1];
+    const { 2: arrivedMs, 3: deviceMs } = reading[1];
     // A report from after this node took over the slot (`ownedMs`) cannot be older than one that an earlier owner
     // evaluated. A device's own timestamp may be ahead by `skewMsMax`.
-    entry.isNewest ||= (ownMs === undefined ? arrivedMs : ownMs - skewMsMax) > slot.ownedMs;
+    entry.isNewest ||= (deviceMs === undefined ? arrivedMs : deviceMs - skewMsMax) > slot.ownedMs;
   }
 
   /** Caches the newest reading found in the latest values, for a state that went through `restore`. */

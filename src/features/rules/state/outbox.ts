@@ -74,7 +74,7 @@ const runningHeapFactor = 4;
  * From this fill ratio on, outputs are decoded beyond the byte budget of a turn, because the rule would soon have to
  * refuse events.
  */
-const slicedFillMax = 0.75;
+const decodeBudgetFillMax = 0.75;
 /**
  * Fill ratio from which `delay` refuses outputs. `KeyTimers` stops firing the rule's timers at a fill ratio of 0.5.
  * This limit is lower, so that delayed outputs alone do not stop the timers.
@@ -99,7 +99,7 @@ const pendingBytesMax = 128 * 1024 * 1024;
  *    be lost.
  * 2. Queued (`confirmed`): it waits in order for `concurrencyMax`, memory and CPU budget. Beyond
  *    `capacity.decodedBytes` it waits encoded.
- * 3. Running (`#begin`): its actions run. With replication it then waits until their targets have stored what they
+ * 3. Running (`#startActions`): its actions run. With replication it then waits until their targets have stored what they
  *    sent.
  * 4. Ended (`#finish`): its own work is done, but it waits until the earlier outputs of its key have ended too.
  * 5. Finished: it and all earlier outputs of its key have ended. It no longer counts against the capacity, and the
@@ -125,7 +125,7 @@ export class Outbox {
   /** Heap used by the outputs whose actions are running. */
   #runningBytes = 0;
   /**
-   * Number of running actions that count against `concurrencyMax`. It is an object, so that `overtakeBegun` can replace
+   * Number of running actions that count against `concurrencyMax`. It is an object, so that `detachRunning` can replace
    * it while older actions still decrement theirs.
    */
   #running = { count: 0 };
@@ -142,7 +142,7 @@ export class Outbox {
     this.#turn = NodeTurn.of(deps.clock);
     this.delayed = new DelayedOutputs({
       clock: deps.clock,
-      count: (bytes) => this.#count(bytes),
+      count: (bytes) => this.#addBytes(bytes),
       due: (slot, record) => {
         this.adopt(slot, record);
         deps.added();
@@ -183,19 +183,19 @@ export class Outbox {
     slot.changes.push({ key: outputMark + output.id, value });
     this.#addUnconfirmed(slot, stored, value);
     // Delete the key's delayed notifications that this output makes untrue, such as a raise once the alarm has cleared.
-    this.delayed.contradict(key, output.output);
+    this.delayed.dropContradicted(key, output.output);
   }
 
   /** Adds an output that runs after `waitMs`. Throws `invalid-value` or `overloaded`. */
-  delay(given: Omit<DelayedOutput, 'record'>, waitMs: number): void {
-    const { slot, key, output } = given;
+  delay(delayed: Omit<DelayedOutput, 'record'>, waitMs: number): void {
+    const { slot, key, output } = delayed;
     if (this.#isStopped) return;
     if (this.#bytes / pendingBytesMax >= delayedFillMax || this.isTenantFull(delayedFillMax)) {
       throw new ClusterError('overloaded', 'too many messages of the rule wait for the end of every');
     }
     const muted = { ...output, output: Object.assign({}, output.output, mutedReminder) };
     const stored: StoredOutput = [key, slot.outputCount, muted, output.output];
-    this.delayed.add({ ...given, record: new Uint8Array(writeList(this.#deps.codec, stored)) }, waitMs);
+    this.delayed.add({ ...delayed, record: new Uint8Array(writeList(this.#deps.codec, stored)) }, waitMs);
   }
 
   /** Adds an output whose record is already stored, such as one of an earlier owner. */
@@ -219,7 +219,7 @@ export class Outbox {
    * Lets further outputs start without waiting for the running ones, which may be stuck: those no longer count against
    * `concurrencyMax`. Called on the outbox of a stateless rule's stored events when the rule gets a new version.
    */
-  overtakeBegun(): void {
+  detachRunning(): void {
     // A concurrency of 1 guarantees order, so nothing may overtake.
     if (this.#deps.concurrencyMax === 1) return;
     this.#running = { count: 0 };
@@ -241,7 +241,7 @@ export class Outbox {
     this.delayed.release(slot);
     this.#size -= slot.pending.size;
     for (const pending of slot.pending.all()) {
-      this.#count(-pending.bytes);
+      this.#addBytes(-pending.bytes);
       this.#dropOutput(pending);
     }
     slot.pending.clear();
@@ -270,7 +270,7 @@ export class Outbox {
       sinceMs: Math.floor(this.#deps.clock.now()),
       // Copy the record, which may be a view into a much larger buffer.
       output: fits ? output : new Uint8Array(record),
-      bytes: this.#weigh(output, record),
+      bytes: this.#estimateBytes(output, record),
       decodedBytes,
       hasEnded: false,
       isFirst: false,
@@ -283,7 +283,7 @@ export class Outbox {
     slot.unconfirmed.push(pending);
     slot.pending.add(pending);
     this.#size += 1;
-    this.#count(pending.bytes);
+    this.#addBytes(pending.bytes);
   }
 
   #takeOutput(pending: PendingOutput): KeyOutput {
@@ -298,11 +298,11 @@ export class Outbox {
     pending.output = undefined;
   }
 
-  #weigh(output: KeyOutput, record: Uint8Array): number {
+  #estimateBytes(output: KeyOutput, record: Uint8Array): number {
     return record.length + (this.#deps.quota === undefined ? 0 : messageToHeapBytes(output));
   }
 
-  #count(bytes: number): void {
+  #addBytes(bytes: number): void {
     this.#bytes += bytes;
     if (this.#deps.quota !== undefined) this.#deps.quota.outputs.bytes += bytes;
   }
@@ -346,18 +346,18 @@ export class Outbox {
         break;
       }
       if (pending.output instanceof Uint8Array) {
-        if (bytes >= bytesMax && this.fill < slicedFillMax) break;
+        if (bytes >= bytesMax && this.fill < decodeBudgetFillMax) break;
         bytes += pending.output.length;
       }
       this.#queue.shift();
       if (pending.slot.phase === 'released') continue;
-      if (this.#begin(pending)) begunCount += 1;
+      if (this.#startActions(pending)) begunCount += 1;
     }
     return bytes;
   };
 
   /** Runs the actions of an output. Returns true if they are asynchronous. */
-  #begin(pending: PendingOutput): boolean {
+  #startActions(pending: PendingOutput): boolean {
     this.#deps.outputScheduler?.beginEvent();
     const outputs = this.#deps.createOutputs?.();
     const output = this.#takeOutput(pending);
@@ -391,12 +391,12 @@ export class Outbox {
     running: Promise<void>,
     outputs: OutputTracker | undefined,
   ): Promise<void> {
-    const counted = this.#running;
-    counted.count += 1;
+    const runningCounter = this.#running;
+    runningCounter.count += 1;
     this.#runningBytes += pending.decodedBytes;
     await running;
     this.#runningBytes -= pending.decodedBytes;
-    counted.count -= 1;
+    runningCounter.count -= 1;
     this.#finishWhenStored(pending, outputs);
     this.#runNext();
   }
@@ -418,7 +418,7 @@ export class Outbox {
     for (; pending?.hasEnded === true; pending = pending.next) {
       slot.pending.delete(pending);
       this.#size -= 1;
-      this.#count(-pending.bytes);
+      this.#addBytes(-pending.bytes);
       this.#finished.push(pending);
     }
     if (pending === undefined) slot.lastOutputs.delete(key);

@@ -40,11 +40,11 @@ export class PageSize {
  */
 export function firstKeys(slots: readonly OwnedSlot[], afterKey: string, limit: number): string[] {
   let keys: string[] = [];
-  let last: string | undefined;
+  let pageEndKey: string | undefined;
   for (const { alarms } of slots) {
-    for (const key of alarms) if (key > afterKey && (last === undefined || key < last)) keys.push(key);
+    for (const key of alarms) if (key > afterKey && (pageEndKey === undefined || key < pageEndKey)) keys.push(key);
     keys = keys.toSorted().slice(0, limit);
-    if (keys.length === limit) last = keys.at(-1);
+    if (keys.length === limit) pageEndKey = keys.at(-1);
   }
   return keys;
 }

@@ -104,9 +104,9 @@ export class OwnedSlot {
    * state or record.
    */
   findUnwrittenUseMs(key: string, knownMs: number): number | undefined {
-    const [usedMs, askedMs] = [this.usedMs.get(key), this.queriedMs.get(key)];
-    if (usedMs === undefined && askedMs === undefined) return undefined;
-    return Math.max(knownMs, usedMs ?? -Infinity, askedMs ?? -Infinity);
+    const [usedMs, queriedMs] = [this.usedMs.get(key), this.queriedMs.get(key)];
+    if (usedMs === undefined && queriedMs === undefined) return undefined;
+    return Math.max(knownMs, usedMs ?? -Infinity, queriedMs ?? -Infinity);
   }
 
   /** Returns the last use of a key, whether it is written or not. */

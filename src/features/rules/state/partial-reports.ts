@@ -20,16 +20,16 @@ export function isPartialReport(topic: string, value: unknown): value is Fields 
  */
 export function joinReports(topic: string, earlier: unknown, next: unknown): unknown {
   if (!isPartialReport(topic, next) || !hasFields(earlier)) return next;
-  const { partial, quality, properties, ...rest } = next;
-  const marks = [
+  const { partial, quality, properties, ...otherFields } = next;
+  const qualityEntries = [
     ...entriesOf(earlier['quality']).filter(([path]) => !isReplaced(path, properties)),
     ...entriesOf(quality),
   ];
   return {
-    ...rest,
+    ...otherFields,
     properties: mergeByPath(earlier['properties'], properties),
     ...(earlier['partial'] === true && { partial }),
-    ...(marks.length > 0 && { quality: Object.fromEntries(marks) }),
+    ...(qualityEntries.length > 0 && { quality: Object.fromEntries(qualityEntries) }),
   };
 }
 

@@ -86,7 +86,7 @@ export class PresentState {
    * Ownership tokens of the slots that were serving throughout the last successful round. Undefined before the first
    * one.
    */
-  #filled: ReadonlySet<symbol> | undefined;
+  #backfilledSlots: ReadonlySet<symbol> | undefined;
   #lastRoundAt = Infinity;
   #failureCount = 0;
   #lastError: unknown;
@@ -102,15 +102,15 @@ export class PresentState {
     this.#deps = deps;
     this.#pause = createYield(clock);
     this.#joinSources = rule.joins.flatMap(({ kind, source }) =>
-      kind === 'latest' && hasPresent(source) ? [source] : [],
+      kind === 'latest' && hasCurrentValues(source) ? [source] : [],
     );
     // Windows and `times` count events, and backfilled events are not new. For a shared key, the result would depend on
     // the order of the list.
-    const isFilled = alarm !== undefined && (window ?? alarm.times) === undefined && hasOwnKeys;
-    this.#alarmSources = isFilled ? rule.from.filter(hasPresent) : [];
+    const backfillsAlarm = alarm !== undefined && (window ?? alarm.times) === undefined && hasOwnKeys;
+    this.#alarmSources = backfillsAlarm ? rule.from.filter(hasCurrentValues) : [];
     this.#alarmPatterns = this.#alarmSources.flatMap((text) => parsePattern(text));
     // Live events for which this predicate is true are skipped, and left to the last round.
-    keyed.state.isJudgedLater = this.#alarmSources.length > 0 ? this.#isOfLostNode : undefined;
+    keyed.state.isDeferredToBackfill = this.#alarmSources.length > 0 ? this.#isOfLostNode : undefined;
     if (this.#joinSources.length > 0) {
       const filled = Promise.resolve(fetched).then(() => this.#attempt(() => this.#fillJoins()));
       keyed.holdEvents(endsInTime(clock, holdMs, filled));
@@ -140,7 +140,7 @@ export class PresentState {
 
   #endGrace(): void {
     const { state } = this.#deps.keyed;
-    if (state.isJudgedLater === this.#isOfLostNode) state.isJudgedLater = undefined;
+    if (state.isDeferredToBackfill === this.#isOfLostNode) state.isDeferredToBackfill = undefined;
   }
 
   #schedule(waitMs: number): void {
@@ -156,18 +156,21 @@ export class PresentState {
     const { keyed, clock } = this.#deps;
     const isLast = this.#isLastRound();
     const owned = keyed.listOwned();
-    const isNew = (slot: symbol): boolean => this.#alarmSources.length > 0 && this.#filled?.has(slot) !== true;
-    const isDue = isLast || this.#failureCount > 0 || this.#filled === undefined || [...owned.keys()].some(isNew);
+    const isNew = (slot: symbol): boolean => this.#alarmSources.length > 0 && this.#backfilledSlots?.has(slot) !== true;
+    const isDue =
+      isLast || this.#failureCount > 0 || this.#backfilledSlots === undefined || [...owned.keys()].some(isNew);
     if (keyed.state.isPaused || keyed.state.hasBacklog || !isDue) return this.#schedule(firstRoundMs);
     if (isLast) this.#endGrace();
     const isDone = await this.#attempt(async () => {
       await this.#fillJoins();
       await this.#fillAlarms(isLast);
-      const isWhole = [...keyed.listOwned()].every(([slot, serves]) => serves && owned.get(slot) === true);
-      if (!isWhole && this.#alarmSources.length > 0) throw new ClusterError('unavailable', 'some keys had no owner');
+      const wereAllSlotsServed = [...keyed.listOwned()].every(([slot, serves]) => serves && owned.get(slot) === true);
+      if (!wereAllSlotsServed && this.#alarmSources.length > 0) {
+        throw new ClusterError('unavailable', 'some keys had no owner');
+      }
     });
     if (!isDone) return this.#schedule(retryPauseMs(clock, afterFailure, this.#lastError, this.#failureCount));
-    [this.#filled, this.#failureCount] = [new Set(owned.keys()), 0];
+    [this.#backfilledSlots, this.#failureCount] = [new Set(owned.keys()), 0];
     this.#clearError?.();
     this.#clearError = undefined;
     // The rule may have been paused during the round.
@@ -204,14 +207,15 @@ export class PresentState {
     const { product, id } = nameToRef(device);
     const topic = reportTopic({ product: toOwnName(product), id });
     if (readReports === undefined || !monitor.hasFailed(topic)) return;
-    const bare = this.#toMessage(createSubscriptionFilter(this.#alarmSources), topic, null);
-    const mayBegin = (key: string): boolean => keyed.serves(key) && !keyed.state.isPaused && monitor.hasFailed(topic);
-    outsideCalls(async () => this.#evaluate(bare, await readReports(device), mayBegin)).catch((error: unknown) =>
+    const template = this.#toMessage(createSubscriptionFilter(this.#alarmSources), topic, null);
+    const mayBackfill = (key: string): boolean =>
+      keyed.serves(key) && !keyed.state.isPaused && monitor.hasFailed(topic);
+    outsideCalls(async () => this.#evaluate(template, await readReports(device), mayBackfill)).catch((error: unknown) =>
       monitor.report(error),
     );
   }
 
-  async *#each(patterns: readonly string[]): AsyncGenerator<PresentTopic> {
+  async *#eachPresentTopic(patterns: readonly string[]): AsyncGenerator<PresentTopic> {
     const { eachPresent, clock, rule } = this.#deps;
     if (patterns.length === 0) return;
     for await (const present of eachPresent(patterns)) {
@@ -224,7 +228,7 @@ export class PresentState {
 
   async #fillJoins(): Promise<void> {
     const { keyed, latest, monitor } = this.#deps;
-    for await (const present of this.#each(this.#joinSources)) {
+    for await (const present of this.#eachPresentTopic(this.#joinSources)) {
       const { topic } = present;
       if (latest?.get(topic) !== undefined) continue;
       const { whole } = await present.read();
@@ -240,62 +244,62 @@ export class PresentState {
     const { state } = this.#deps.keyed;
     if (this.#alarmSources.length === 0 || this.#isStopped) return;
     const filter = createSubscriptionFilter(this.#alarmSources);
-    const judged = new Set<string>();
+    const evaluatedKeys = new Set<string>();
     // The rule adds each key whose alarm evaluates a live event during this round. Such a key needs no backfill.
-    state.judgedKeys = judged;
+    state.evaluatedKeys = evaluatedKeys;
     try {
-      for await (const present of this.#each(this.#alarmSources)) {
+      for await (const present of this.#eachPresentTopic(this.#alarmSources)) {
         const { topic, sinceMs, mayReturn } = present;
-        const bare = this.#toMessage(filter, topic, null);
+        const template = this.#toMessage(filter, topic, null);
         // `mayReturn` marks a device that has lost its node and may still reconnect.
-        if ((mayReturn === true && !isLast) || !this.#mayNeed(bare, sinceMs)) continue;
-        await this.#evaluate(bare, (await present.read()).parts, (key) => state.needsBackfill(key, sinceMs));
+        if ((mayReturn === true && !isLast) || !this.#mayNeed(template, sinceMs)) continue;
+        await this.#evaluate(template, (await present.read()).parts, (key) => state.needsBackfill(key, sinceMs));
       }
     } finally {
-      if (state.judgedKeys === judged) state.judgedKeys = undefined;
+      if (state.evaluatedKeys === evaluatedKeys) state.evaluatedKeys = undefined;
     }
   }
 
   /**
-   * False if the key of a topic needs no backfill. `bare` is a message with that topic and no value, and `sinceMs` is
+   * False if the key of a topic needs no backfill. `template` is a message with that topic and no value, and `sinceMs` is
    * when its state began. Most keys follow from the topic alone, which avoids reading the values for keys that have a
    * state or another owner.
    */
-  #mayNeed(bare: RuleMessage, sinceMs: number | undefined): boolean {
+  #mayNeed(template: RuleMessage, sinceMs: number | undefined): boolean {
     const { rule, keyed } = this.#deps;
-    const key = rule.plan.keyCapture === undefined ? findKey(rule, bare) : bare.captures[rule.plan.keyCapture];
+    const key = rule.plan.keyCapture === undefined ? findKey(rule, template) : template.captures[rule.plan.keyCapture];
     return key === undefined || (isStateKey(key) && keyed.state.needsBackfill(key, sinceMs));
   }
 
   /**
-   * Passes `parts`, the past events that make up the value of a topic, newest first, to the alarm. `mayBegin` returns
+   * Passes `parts`, the past events that make up the value of a topic, newest first, to the alarm. `mayBackfill` returns
    * false for a key that must be skipped.
    */
   async #evaluate(
-    bare: RuleMessage,
+    template: RuleMessage,
     parts: readonly PresentEvent[],
-    mayBegin: (key: string) => boolean,
+    mayBackfill: (key: string) => boolean,
   ): Promise<void> {
     const { keyed, facts, rule } = this.#deps;
     const begin = (message: RuleMessage): undefined => {
-      this.#begin(message, mayBegin);
+      this.#backfillKey(message, mayBackfill);
     };
     // Only the newest part is a complete report. An older one is missing the fields that were reported again, and its
     // own fields may have been omitted since.
     for (const part of parts.slice(0, rule.plan.alarm?.readsAbsence() === true ? 1 : Infinity)) {
-      const message = { ...bare, ...part };
+      const message = { ...template, ...part };
       // Throws once the outbox is half full, so that the backfill leaves room for live events.
       keyed.state.checkCapacity(0.5);
       await (facts === undefined ? begin(message) : facts.runOutput(message, begin, () => undefined));
     }
   }
 
-  #begin(message: RuleMessage, mayBegin: (key: string) => boolean): void {
+  #backfillKey(message: RuleMessage, mayBackfill: (key: string) => boolean): void {
     const { rule, keyed, monitor } = this.#deps;
     if (this.#isStopped) return;
     try {
       const key = rule.each?.(message) ?? singleKey;
-      if (isStateKey(key) && mayBegin(key)) keyed.state.begin(key, { ...message, variables: undefined });
+      if (isStateKey(key) && mayBackfill(key)) keyed.state.backfill(key, { ...message, variables: undefined });
     } catch (error) {
       monitor.alarmFailed(error, message);
     }
@@ -312,13 +316,13 @@ export class PresentState {
 }
 
 /** True if the cluster keeps a current value for topics of this pattern. */
-function hasPresent(pattern: string): boolean {
+function hasCurrentValues(pattern: string): boolean {
   return /^\/?(?:device|device-state|mqtt)\//.test(pattern);
 }
 
-function findKey({ each }: CompiledRule, bare: RuleMessage): string | undefined {
+function findKey({ each }: CompiledRule, template: RuleMessage): string | undefined {
   try {
-    return each?.(bare) ?? singleKey;
+    return each?.(template) ?? singleKey;
   } catch {
     // `each` needs the value or the device attributes. If it fails with those too, the error is reported then.
     return undefined;

@@ -19,7 +19,7 @@ import { singleKey } from '../machine/rule-plan.js';
 import type { CompiledRule } from '../rule-reader.js';
 import type { RuleCluster } from './rule-host.js';
 
-const removal = 'unregistered';
+const removalSegment = 'unregistered';
 /** Topic roots after which the next two segments name a device. */
 const deviceRoots: ReadonlySet<string | undefined> = new Set(['device', 'device-state']);
 
@@ -54,23 +54,23 @@ export class RemovedDevices {
     this.#patternCount = patterns.length;
     this.#hasOnlyDevices = patterns.every((pattern) => findDeviceName(pattern) !== undefined);
     // A rule that explicitly subscribes to removals handles them itself.
-    const isNamed = patterns.some(({ text }) => text.endsWith(`/${removal}`));
-    for (const pattern of isNamed ? [] : patterns) {
+    const subscribesToRemovals = patterns.some(({ text }) => text.endsWith(`/${removalSegment}`));
+    for (const pattern of subscribesToRemovals ? [] : patterns) {
       const name = findDeviceName(pattern);
       if (name === undefined) continue;
-      const known = this.#byDevice.get(name) ?? [];
-      known.push(pattern);
-      this.#byDevice.set(name, known);
+      const devicePatterns = this.#byDevice.get(name) ?? [];
+      devicePatterns.push(pattern);
+      this.#byDevice.set(name, devicePatterns);
     }
-    this.topics = Array.from(this.#byDevice.keys(), (name) => `/device/${name}/${removal}`);
+    this.topics = Array.from(this.#byDevice.keys(), (name) => `/device/${name}/${removalSegment}`);
   }
 
   /** True for a removal that the rule also receives as an event. */
-  isSelected(topic: string): boolean {
-    if (this.topics.length === 0 || !topic.endsWith(removal)) return false;
-    const given = topicToSegments(topic);
-    const isRemoval = given.length === 4 && given[0] === 'device' && given[3] === removal;
-    return isRemoval && this.#rule.from.some((pattern) => matchesPattern(pattern, given));
+  isReceivedAsEvent(topic: string): boolean {
+    if (this.topics.length === 0 || !topic.endsWith(removalSegment)) return false;
+    const segments = topicToSegments(topic);
+    const isRemoval = segments.length === 4 && segments[0] === 'device' && segments[3] === removalSegment;
+    return isRemoval && this.#rule.from.some((pattern) => matchesPattern(pattern, segments));
   }
 
   /** Returns the keys that belong exclusively to the device of a removal topic. */
@@ -81,12 +81,12 @@ export class RemovedDevices {
     const name = `${ofProduct}/${ofId}`;
     // Without `each` the rule has one key, which belongs to the device only if all patterns name exactly that device.
     if (this.#rule.each === undefined) {
-      const isOnly = !name.includes('*') && this.#byDevice.get(name)?.length === this.#patternCount;
-      return isOnly ? [singleKey] : [];
+      const isOnlyDevice = !name.includes('*') && this.#byDevice.get(name)?.length === this.#patternCount;
+      return isOnlyDevice ? [singleKey] : [];
     }
     const names = new Set([name, `${ofProduct}/*`, `*/${ofId}`, '*/*']);
-    const own = [...names].flatMap((one) => this.#byDevice.get(one) ?? []);
-    const keys = own.flatMap((pattern) => {
+    const patterns = [...names].flatMap((one) => this.#byDevice.get(one) ?? []);
+    const keys = patterns.flatMap((pattern) => {
       const key = this.#keyOf(pattern, product, id);
       const hasId = key !== undefined && (key.includes(id) || key.includes(topicSegment(id)));
       // Skip a key that other devices share, such as the name of the product. That is detected by computing the key for
@@ -100,7 +100,7 @@ export class RemovedDevices {
   findDevice({ key, cause }: Pick<KeyState, 'key' | 'cause'>): RemovedDevice | undefined {
     const [root, product, id] = cause === undefined || cause.topic === '' ? [] : topicToSegments(cause.topic);
     if (!deviceRoots.has(root) || product === undefined || id === undefined) return undefined;
-    const topic = `/device/${product}/${id}/${removal}`;
+    const topic = `/device/${product}/${id}/${removalSegment}`;
     return this.findKeys(topic).includes(key)
       ? { product: segmentToText(product), id: segmentToText(id), topic }
       : undefined;
@@ -112,12 +112,14 @@ export class RemovedDevices {
    */
   findDeviceOfKey(key: string): Omit<RemovedDevice, 'topic'> | undefined {
     const named = Array.from(this.#byDevice.keys(), (name) => name.split('/'));
-    const [, before = '*', behind = ''] = /^([^/]+)\/(.+)$/s.exec(key) ?? [];
+    const [, productPart = '*', idPart = ''] = /^([^/]+)\/(.+)$/s.exec(key) ?? [];
     const candidates = [
       ...named.map(([product = '*', id = '*']) => `${product}/${id === '*' ? topicSegment(key) : id}`),
-      `${before === '*' ? before : topicSegment(before)}/${topicSegment(behind)}`,
+      `${productPart === '*' ? productPart : topicSegment(productPart)}/${topicSegment(idPart)}`,
     ];
-    const found = [...new Set(candidates)].filter((name) => this.findKeys(`/device/${name}/${removal}`).includes(key));
+    const found = [...new Set(candidates)].filter((name) =>
+      this.findKeys(`/device/${name}/${removalSegment}`).includes(key),
+    );
     const [product = '*', id = ''] = found.length === 1 ? (found[0]?.split('/') ?? []) : [];
     return product === '*' ? undefined : { product: segmentToText(product), id: segmentToText(id) };
   }
@@ -139,14 +141,14 @@ export class RemovedDevices {
    */
   findName({ key, cause }: { readonly key: string; readonly cause?: RuleMessage | undefined }): string | undefined {
     const { name: rule, plan } = this.#rule;
-    const ofTopic = cause && findTopicDevice(rule, cause.topic);
+    const topicDevice = cause && findTopicDevice(rule, cause.topic);
     const tenant = findTenant(rule) ?? (cause && findEventTenant(plan, cause));
-    if (cause !== undefined && ofTopic !== undefined && !cause.topic.startsWith('/device/')) {
-      return key.split('/').includes(ofTopic.slice(ofTopic.lastIndexOf('/') + 1)) ? ofTopic : undefined;
+    if (cause !== undefined && topicDevice !== undefined && !cause.topic.startsWith('/device/')) {
+      return key.split('/').includes(topicDevice.slice(topicDevice.lastIndexOf('/') + 1)) ? topicDevice : undefined;
     }
-    const own =
-      this.findDevice({ key, cause }) ?? this.findDeviceOfKey(key) ?? (ofTopic === undefined ? key : undefined);
-    const name = findName(own);
+    const device =
+      this.findDevice({ key, cause }) ?? this.findDeviceOfKey(key) ?? (topicDevice === undefined ? key : undefined);
+    const name = findName(device);
     return name && toClusterName(tenant, name);
   }
 

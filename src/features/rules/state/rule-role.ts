@@ -105,8 +105,8 @@ export function createLocalRole(role: PlacementRole): RuleRole {
       erase: end,
     },
     call: async ({ key, body }) => {
-      const given = role.handle({ key, slot: 0, body, from: '', remainingMs: Infinity });
-      const { answer, others = [], confirmed } = given instanceof Promise ? await given : given;
+      const result = role.handle({ key, slot: 0, body, from: '', remainingMs: Infinity });
+      const { answer, others = [], confirmed } = result instanceof Promise ? await result : result;
       await writeSlot(0, others);
       confirmed?.();
       return answer;

@@ -30,7 +30,7 @@ import { stateKeyOf } from './alarm-topic.js';
 import { DryRun, isSameState, mayStayUnchanged, type UnchangedOutcome } from './dry-run.js';
 import type { ForwardedEvent } from './event-forwarder.js';
 import { KeyStore, type KeyStoreDeps } from './key-store.js';
-import { KeyTimers, quietMs } from './key-timers.js';
+import { KeyTimers, timerGraceMs } from './key-timers.js';
 import type { UnreadLatest } from './latest-values.js';
 import { isDisconnected } from '../api/alarm-value.js';
 import { NewestReadings } from './newest-readings.js';
@@ -79,7 +79,7 @@ const registerCostBytes = 64;
  * Timeout for reading the latest values of a device. The event is then evaluated without them, because an alarm must
  * not depend on the directory.
  */
-const recallMsMax = 3000;
+const recoveryTimeoutMs = 3000;
 /** Poll interval with which the timers check whether the backlog has ended. */
 const backlogPollMs = 250;
 /** Size above which the changes of a slot are split into several writes. */
@@ -110,11 +110,11 @@ export class RuleState {
    * Set during a round of `PresentState`: the keys whose alarm has evaluated an event since the round began, which is
    * newer than the backfill.
    */
-  judgedKeys: Set<string> | undefined = undefined;
+  evaluatedKeys: Set<string> | undefined = undefined;
   /**
    * Set until the last round of `PresentState`: returns true for an event that is skipped now and left to that round.
    */
-  isJudgedLater: ((event: RuleEvent) => boolean) | undefined = undefined;
+  isDeferredToBackfill: ((event: RuleEvent) => boolean) | undefined = undefined;
   readonly #deps: RuleStateDeps;
   readonly #effects: RuleEffects;
   readonly #timers: KeyTimers;
@@ -136,14 +136,14 @@ export class RuleState {
       output: (key, output, isFired) => this.#output(key, output, isFired),
       failed: (error, message) => monitor.outputFailed(error, message),
       count: (event) => void (monitor.counters[event] = (monitor.counters[event] ?? 0) + 1),
-      lacked: (field) => monitor.lacked(field),
-      unjudged: () => monitor.unjudged(),
-      ignored: (event) => monitor.ignored(event),
+      lacked: (field) => monitor.recordMissingField(field),
+      unjudged: () => monitor.recordUnknownResult(),
+      ignored: (event) => monitor.warnOfIgnoredEvent(event),
       worked: (event) => {
-        monitor.worked(event);
-        this.judgedKeys?.add(stateKeyOf(event));
+        monitor.recordSuccess(event);
+        this.evaluatedKeys?.add(stateKeyOf(event));
       },
-      behind: (key, timeMs) => monitor.onClockReset(key, timeMs),
+      onClockReset: (key, timeMs) => monitor.onClockReset(key, timeMs),
       mayHold: () => deps.cluster?.hasOldNodes?.() !== true,
       findMute: deps.findMute,
       findDevice: deps.findDevice,
@@ -154,7 +154,7 @@ export class RuleState {
         return dueMs + (deps.openUptime?.().findDelayMs(waitMs, overdueMs, isDisconnected(cause?.value)) ?? 0);
       },
     };
-    const wake = (): void => NodeTurn.of(deps.clock).readDue(this.#wakeSome);
+    const wake = (): void => NodeTurn.of(deps.clock).readDue(this.#runDueWork);
     this.time = new RuleTime(
       deps.clock,
       deps.quota ? tenantTurnsOf(deps.clock).toTimedWork(deps.quota.budget.tenant, wake) : wake,
@@ -232,8 +232,8 @@ export class RuleState {
   take(slot: OwnedSlot, { key, event, takenMs, id }: ForwardedEvent): boolean {
     const { store } = this;
     const { monitor, scheduler } = this.#deps;
-    if (this.isJudgedLater?.(event) === true) {
-      monitor.ended('filtered', event);
+    if (this.isDeferredToBackfill?.(event) === true) {
+      monitor.recordOutcome('filtered', event);
       return true;
     }
     let isSkipped = false;
@@ -243,14 +243,14 @@ export class RuleState {
       if (id === undefined) this.checkCapacity(1);
       state = this.#open(slot, key, event, takenMs);
       // Take a shallow copy, to detect afterwards that the event has changed nothing and needs no write.
-      if (this.#mayStay(slot, state, takenMs)) before = Object.assign({}, state);
-      store.memory?.hold(slot, messageToHeapBytes(event));
+      if (this.#mayStayUnchanged(slot, state, takenMs)) before = Object.assign({}, state);
+      store.memory?.chargeDecoded(slot, messageToHeapBytes(event));
       scheduler?.open();
       // The time of a key must not go back, so the event is moved up to the key's last use, but by at most a minute.
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
       scheduler?.close();
       if (outcome === 'late') isSkipped = this.#noteLate(event);
-      monitor.ended(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
+      monitor.recordOutcome(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
     } catch (error) {
       scheduler?.close();
       monitor.failed(error, event, store.machine.plan.alarm !== undefined);
@@ -284,7 +284,7 @@ export class RuleState {
   needsBackfill(key: string, sinceMs = -Infinity): boolean {
     const { placed } = this.#deps;
     const slot = placed.isServing(placed.slotOf(key)) ? this.slot(placed.slotOf(key)) : undefined;
-    if (slot === undefined || this.isPaused || this.judgedKeys?.has(key) === true) return false;
+    if (slot === undefined || this.isPaused || this.evaluatedKeys?.has(key) === true) return false;
     const state = this.store.find(slot, key);
     return state === undefined || sinceMs > Math.max(state.usedMs, state.alarm?.atMs ?? 0);
   }
@@ -293,13 +293,13 @@ export class RuleState {
    * Backfills a key for which `needsBackfill` is true with an event from before the rule started. The event is not
    * counted as received. Throws if its evaluation fails.
    */
-  begin(key: string, event: RuleEvent): void {
+  backfill(key: string, event: RuleEvent): void {
     const { store } = this;
     const { placed, scheduler, monitor } = this.#deps;
     const slot = must(this.slot(placed.slotOf(key)), 'the slot of a key that this node serves');
     const nowMs = this.time.now();
     const state = this.#open(slot, key, event, nowMs);
-    store.memory?.hold(slot, messageToHeapBytes(event));
+    store.memory?.chargeDecoded(slot, messageToHeapBytes(event));
     scheduler?.open();
     try {
       if (store.machine.take(state, event, nowMs) === 'out') monitor.fired(this.#lastOutput ?? event);
@@ -315,9 +315,9 @@ export class RuleState {
 
   /**
    * True if a report would change its alarm, but an earlier owner of the key may have evaluated a newer report. The
-   * report must then wait for `recall`.
+   * report must then wait for `recoverReading`.
    */
-  mustRecall(slot: OwnedSlot, { key, event }: ForwardedEvent): boolean {
+  mustRecoverReading(slot: OwnedSlot, { key, event }: ForwardedEvent): boolean {
     const { readReports, scheduler, quota } = this.#deps;
     const isOrdered = this.store.machine.plan.ordersReadings && readReports !== undefined;
     if (!isOrdered || this.readings.isNewest(slot, key) || !event.topic.endsWith(reportEnd)) return false;
@@ -329,25 +329,25 @@ export class RuleState {
     if (scheduler?.mustYield === true || quota?.budget.isLowFor('work') === true) return true;
     const state = this.#copy(slot, key);
     scheduler?.open();
-    const changesAlarm = this.#useDryRun().changesAlarm(state, event, Math.max(nowMs, state.usedMs));
+    const changesAlarm = this.#getDryRun().changesAlarm(state, event, Math.max(nowMs, state.usedMs));
     scheduler?.close();
     return changesAlarm;
   }
 
   /** Recovers the newest reading of a key from the latest values of its device. Never rejects. */
-  async recall(slot: OwnedSlot, { key, event }: ForwardedEvent): Promise<void> {
+  async recoverReading(slot: OwnedSlot, { key, event }: ForwardedEvent): Promise<void> {
     const { readReports, isOfKey, clock, scheduler } = this.#deps;
-    const reading = Promise.resolve(readReports?.(event.topic));
-    const reports = (await endsInTime(clock, recallMsMax, reading)) ? await reading : undefined;
+    const pendingReports = Promise.resolve(readReports?.(event.topic));
+    const reports = (await endsInTime(clock, recoveryTimeoutMs, pendingReports)) ? await pendingReports : undefined;
     if (reports === undefined || slot.phase === 'released') return;
     const nowMs = this.time.now();
-    const own = findOrder(event, nowMs);
+    const eventOrder = findOrder(event, nowMs);
     let found;
     scheduler?.open();
     for (const report of reports) {
       const earlier = { ...event, ...report };
-      if (follows(findOrder(earlier, nowMs), own) || isOfKey?.(earlier, key) === false) continue;
-      found ??= this.#useDryRun().findReading(key, earlier, nowMs);
+      if (isLaterOnConnection(findOrder(earlier, nowMs), eventOrder) || isOfKey?.(earlier, key) === false) continue;
+      found ??= this.#getDryRun().findReading(key, earlier, nowMs);
     }
     scheduler?.close();
     this.readings.adopt(slot, this.#copy(slot, key), found);
@@ -363,9 +363,9 @@ export class RuleState {
     const changed = new Set<string>();
     if (this.#writeMs === Infinity) this.#followClock();
     const nowMs = this.time.now();
-    return events.map((taken) => {
-      const outcome = changed.has(taken.key) ? null : this.#evaluateQuery(taken, nowMs);
-      if (outcome === null) changed.add(taken.key);
+    return events.map((forwarded) => {
+      const outcome = changed.has(forwarded.key) ? null : this.#evaluateQuery(forwarded, nowMs);
+      if (outcome === null) changed.add(forwarded.key);
       return outcome;
     });
   }
@@ -376,10 +376,10 @@ export class RuleState {
     const slot = this.mayQuery && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
     if (slot === undefined) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
-    if (state.isStored && !store.mayOmitUse(state, nowMs)) return null;
+    if (state.isStored && !store.maySkipUseTimeWrite(state, nowMs)) return null;
     this.#restoreReading(slot, state);
     scheduler?.open();
-    const outcome = this.#useDryRun().evaluate(state, event, nowMs);
+    const outcome = this.#getDryRun().evaluate(state, event, nowMs);
     scheduler?.close();
     if (outcome !== undefined) this.#noteReading(slot, state);
     if (outcome !== undefined && state.isStored) slot.queriedMs.set(key, state.usedMs);
@@ -424,7 +424,7 @@ export class RuleState {
   /** Schedules a delayed write for changes that nobody waits for. */
   scheduleWrite(): void {
     if (this.#writeMs === Infinity) this.#writeMs = this.time.now() + writeAfterMs;
-    this.#arm();
+    this.#scheduleWake();
   }
 
   /** Writes immediately if many keys are decoded, to limit the memory of a burst. */
@@ -512,7 +512,9 @@ export class RuleState {
   adoptLatest(records: readonly (readonly [key: string, record: Uint8Array])[]): void {
     if (this.time.isStopped) return;
     const { latest } = this.#deps.joins();
-    for (const [key, record] of records) latest?.postpone({ slot: undefined, key, record, failed: this.#dropRecord });
+    for (const [key, record] of records) {
+      latest?.registerUnread({ slot: undefined, key, record, failed: this.#dropRecord });
+    }
     this.scheduleLoad();
   }
 
@@ -546,7 +548,7 @@ export class RuleState {
     this.#restoreReading(slot, state);
     if (hasCapacity) return state;
     scheduler?.open();
-    const grown = this.#useDryRun().findGrown(state, event, Math.max(nowMs, state.usedMs));
+    const grown = this.#getDryRun().findGrown(state, event, Math.max(nowMs, state.usedMs));
     if (grown === undefined) {
       scheduler?.close();
       return state;
@@ -574,16 +576,16 @@ export class RuleState {
     return state;
   }
 
-  #useDryRun(): DryRun {
+  #getDryRun(): DryRun {
     const { plan } = this.store.machine;
     if (this.#dryRun?.plan !== plan) this.#dryRun = new DryRun(plan, this.#effects, this.#deps.codec);
     return this.#dryRun;
   }
 
-  #mayStay(slot: OwnedSlot, state: KeyState, nowMs: number): boolean {
+  #mayStayUnchanged(slot: OwnedSlot, state: KeyState, nowMs: number): boolean {
     const { store } = this;
     if (!state.isStored || !mayStayUnchanged(store.machine.plan)) return false;
-    return !slot.changed.has(state.key) && store.mayOmitUse(state, nowMs);
+    return !slot.changed.has(state.key) && store.maySkipUseTimeWrite(state, nowMs);
   }
 
   readonly #loadSome = (bytesMax: number): number => {
@@ -613,7 +615,7 @@ export class RuleState {
     const { changedCount } = store;
     if (slot.unread?.size === 0) {
       slot.unread = undefined;
-      this.#watch(slot, this.time.now());
+      this.#startEventlessTimers(slot, this.time.now());
     }
     this.scheduleWrite();
     return bytes + (1 + store.changedCount - changedCount) * keyCostBytes;
@@ -630,10 +632,10 @@ export class RuleState {
     let bytes = 0;
     slot.phase = 'loaded';
     if (isNew) slot.ownedMs = this.time.now();
-    if (isNew && cluster !== undefined) slot.quietUntilMs = this.time.now() + quietMs;
+    if (isNew && cluster !== undefined) slot.quietUntilMs = this.time.now() + timerGraceMs;
     for (const [key, record] of placed.records(slot.index)) {
       if (isStateKey(key)) unread.set(key, slot.shiftMs + (slot.unread?.get(key) ?? 0));
-      else bytes += this.#adoptOther(slot, key, record, isNew);
+      else bytes += this.#loadAuxiliaryRecord(slot, key, record, isNew);
     }
     for (const key of this.store.restoredKeysOf(slot)) if (!unread.has(key)) unread.set(key, 0);
     slot.unread = unread;
@@ -643,7 +645,7 @@ export class RuleState {
   }
 
   /** Loads a record that is not the state of a key, and returns the cost in bytes. */
-  #adoptOther(slot: OwnedSlot, key: string, record: Uint8Array, isNew: boolean): number {
+  #loadAuxiliaryRecord(slot: OwnedSlot, key: string, record: Uint8Array, isNew: boolean): number {
     const { codec, quota } = this.#deps;
     const { latest } = this.#deps.joins();
     try {
@@ -653,7 +655,7 @@ export class RuleState {
         if (isNew) (slot.seen ??= new SeenIds(quota?.ids, this.#deps.clock)).adopt(codec, record);
       } else if (latest === undefined) slot.changes.push({ key, value: undefined });
       else {
-        latest.postpone({ slot, key, record, failed: this.#dropRecord });
+        latest.registerUnread({ slot, key, record, failed: this.#dropRecord });
         return registerCostBytes;
       }
     } catch (error) {
@@ -671,7 +673,7 @@ export class RuleState {
    * Starts the timers of keys that need one without any event: those that a joined table lists, or the single key of a
    * scheduled rule.
    */
-  #watch(slot: OwnedSlot, nowMs: number): void {
+  #startEventlessTimers(slot: OwnedSlot, nowMs: number): void {
     const { store } = this;
     const { placed, monitor } = this.#deps;
     const keys = store.machine.plan.nextAt === undefined ? this.#deps.joins().watchedKeys() : [singleKey];
@@ -722,12 +724,12 @@ export class RuleState {
     if (this.#pausedMs !== undefined) this.#pausedMs += stepMs;
     for (const slot of this.#deps.slots.values()) {
       slot.quietUntilMs += stepMs;
-      this.store.omitStep(slot, stepMs);
+      this.store.compensateClockJump(slot, stepMs);
     }
     this.reload(this.store.machine.plan, stepMs);
   }
 
-  readonly #wakeSome = (bytesMax: number): number => {
+  readonly #runDueWork = (bytesMax: number): number => {
     if (this.time.isStopped) return 0;
     this.#followClock();
     const nowMs = this.time.now();
@@ -736,7 +738,7 @@ export class RuleState {
       this.#writeMs = this.outbox.sweep() ? nowMs + writeAfterMs : Infinity;
       this.writeAll();
     } else this.writeIfMany();
-    this.#arm();
+    this.#scheduleWake();
     return bytes;
   };
 
@@ -745,7 +747,7 @@ export class RuleState {
     if (this.store.isHeavy) this.writeAll();
   }
 
-  #arm(): void {
+  #scheduleWake(): void {
     const timerMs = this.hasBacklog ? this.time.now() + backlogPollMs : this.#timers.nextMs;
     this.time.wakeAt(Math.min(this.#writeMs, timerMs));
   }
@@ -755,7 +757,7 @@ export class RuleState {
  * True if `later` is a later report of the same connection: index 0 of an order is the connection, and index 1 the
  * arrival on it. Such a report is still on its way to the rule, so it must not hide the earlier one.
  */
-function follows(later: ReportOrder | undefined, first: ReportOrder | undefined): boolean {
+function isLaterOnConnection(later: ReportOrder | undefined, first: ReportOrder | undefined): boolean {
   return later !== undefined && later[0] === first?.[0] && later[1] > first[1];
 }
 

@@ -24,11 +24,11 @@ interface Batch {
  */
 export class SeenIds {
   /** The number of the batch of each id. */
-  readonly #numbers = new Map<string, number>();
+  readonly #batchNumberById = new Map<string, number>();
   /** The batches, oldest first if `#isSorted` is true. */
   readonly #batches: Batch[] = [];
   #isSorted = true;
-  #next = 0;
+  #nextNumber = 0;
   /**
    * Ids start aging no earlier than this time. Their events may have waited while the rule was not running here, or had
    * a backlog.
@@ -48,19 +48,19 @@ export class SeenIds {
 
   /** Releases the memory when the slot has left this node. */
   release(): void {
-    for (const batch of this.#batches.splice(0)) this.#count(batch, -1);
+    for (const batch of this.#batches.splice(0)) this.#adjustUsage(batch, -1);
   }
 
   /** Returns the key of the record that contains an id. */
   findRecord(id: string): string | undefined {
-    const number = this.#numbers.get(id);
+    const number = this.#batchNumberById.get(id);
     return number === undefined ? undefined : seenMark + number;
   }
 
   /** Loads a record of an earlier owner. */
   adopt(codec: Codec, record: Uint8Array): void {
     const [number, atMs, ids] = readList<[number, number, string[]]>(codec, record);
-    this.#hold({ number, atMs, ids });
+    this.#addBatch({ number, atMs, ids });
     this.#isSorted = false;
   }
 
@@ -79,37 +79,37 @@ export class SeenIds {
     this.#isSorted = true;
     const changes: SlotChange[] = [];
     for (let [old] = this.#batches; old !== undefined; [old] = this.#batches) {
-      if (this.#numbers.size <= idsMax && !this.#isOld(old, atMs)) {
+      if (this.#batchNumberById.size <= idsMax && !this.#isExpired(old, atMs)) {
         // The batch is still needed. Evict it only if the tenant's account is full, and count that as an overflow.
         if (this.#account === undefined || this.#account.fill < 1) break;
         this.#account.overCount += old.ids.length;
       }
       this.#batches.shift();
-      this.#count(old, -1);
-      for (const id of old.ids) if (this.#numbers.get(id) === old.number) this.#numbers.delete(id);
+      this.#adjustUsage(old, -1);
+      for (const id of old.ids) if (this.#batchNumberById.get(id) === old.number) this.#batchNumberById.delete(id);
       changes.push({ key: seenMark + old.number, value: undefined });
     }
-    const number = this.#next;
-    this.#hold({ number, atMs, ids });
+    const number = this.#nextNumber;
+    this.#addBatch({ number, atMs, ids });
     changes.push({ key: seenMark + number, value: writeList(codec, [number, atMs, ids]) });
     return changes;
   }
 
-  #isOld(batch: Batch, nowMs: number): boolean {
+  #isExpired(batch: Batch, nowMs: number): boolean {
     const atMs = Math.max(batch.atMs, this.#agesFromMs ?? nowMs);
     const overMs = nowMs - atMs - retentionMs;
     return overMs > 0 && (this.#clock === undefined || overMs > uncertaintyMs(this.#clock, atMs));
   }
 
-  #count({ ids }: Batch, sign: 1 | -1): void {
+  #adjustUsage({ ids }: Batch, sign: 1 | -1): void {
     if (this.#account === undefined) return;
     this.#account.bytes += sign * ids.reduce((bytes, id) => bytes + idBytes + 2 * id.length, idBytes);
   }
 
-  #hold(batch: Batch): void {
-    this.#count(batch, 1);
+  #addBatch(batch: Batch): void {
+    this.#adjustUsage(batch, 1);
     this.#batches.push(batch);
-    this.#next = Math.max(this.#next, batch.number + 1);
-    for (const id of batch.ids) this.#numbers.set(id, batch.number);
+    this.#nextNumber = Math.max(this.#nextNumber, batch.number + 1);
+    for (const id of batch.ids) this.#batchNumberById.set(id, batch.number);
   }
 }

@@ -17,9 +17,9 @@ export function serveAlarmRequests(
   findKeyed: () => KeyedRule | undefined,
 ): BusSubscription {
   const respond = ({ topic, captures, value, headers }: BusEvent): unknown => {
-    const given = readAlarmRequest(name, segmentToText(captures['key'] ?? ''), value);
+    const parsed = readAlarmRequest(name, segmentToText(captures['key'] ?? ''), value);
     // If alarm changes are recorded in the history (`notes`), `by` must name the authenticated account.
-    const request = host?.notes?.isOn === true ? inNameOfAccount(given, headers) : given;
+    const request = host?.notes?.isOn === true ? inNameOfAccount(parsed, headers) : parsed;
     const [action, keyed] = [topic.endsWith('/clear') ? 'clear' : 'acknowledge', findKeyed()] as const;
     if (headers[scopedHeader] === undefined) return keyed?.request(action, request);
     return keyed?.describe(request.key).then((info) => keyed.request(action, toCheckedRequest(request, info?.alarm)));

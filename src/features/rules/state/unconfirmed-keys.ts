@@ -11,23 +11,23 @@ const keysMax = 1024;
  */
 export class UnconfirmedKeys {
   readonly #writes: { readonly number: number; readonly keys: ReadonlySet<string> }[] = [];
-  #last = 0;
-  #confirmed = 0;
+  #lastWriteNumber = 0;
+  #confirmedWriteNumber = 0;
   /**
    * All keys count as unconfirmed until the write with this number is confirmed. It starts at 1, because the records of
    * the previous owner may be unconfirmed too.
    */
-  #allUntil = 1;
+  #allUnconfirmedUntil = 1;
 
   has(key: string): boolean {
-    if (this.#confirmed < this.#allUntil) return true;
+    if (this.#confirmedWriteNumber < this.#allUnconfirmedUntil) return true;
     for (const { keys } of this.#writes) if (keys.has(key)) return true;
     return false;
   }
 
   /** Marks all keys as unconfirmed until the next write is confirmed. */
   addAll(): void {
-    this.#allUntil = this.#last + 1;
+    this.#allUnconfirmedUntil = this.#lastWriteNumber + 1;
   }
 
   /**
@@ -35,11 +35,11 @@ export class UnconfirmedKeys {
    * decoded keys would fill the heap during a slow disk write.
    */
   add(keys: ReadonlyMap<string, unknown>): () => void {
-    const number = (this.#last += 1);
-    if (keys.size > keysMax || this.#writes.length >= writesMax) this.#allUntil = number;
+    const number = (this.#lastWriteNumber += 1);
+    if (keys.size > keysMax || this.#writes.length >= writesMax) this.#allUnconfirmedUntil = number;
     else if (keys.size > 0) this.#writes.push({ number, keys: new Set(keys.keys()) });
     return () => {
-      this.#confirmed = Math.max(this.#confirmed, number);
+      this.#confirmedWriteNumber = Math.max(this.#confirmedWriteNumber, number);
       while ((this.#writes[0]?.number ?? Infinity) <= number) this.#writes.shift();
     };
   }

@@ -15,7 +15,7 @@ import type { DelayedOutputs } from '../state/delayed-outputs.js';
 import { NotifySteps } from './notify-steps.js';
 
 /**
- * The part of a stateful rule that stores delayed messages. `line` is the result of `lineOf`, and `hasAlarm` returns
+ * The part of a stateful rule that stores delayed messages. `stepItemId` is the result of `toStepItemId`, and `hasAlarm` returns
  * `undefined` if this node does not own the key.
  */
 interface KeyedRule {
@@ -24,7 +24,7 @@ interface KeyedRule {
     readonly outbox: { readonly delayed: DelayedOutputs };
     hasAlarm(key: string): boolean | undefined;
     findMutedMs(key: string): number;
-    delay(key: string, line: string, output: KeyOutput, waitMs: number): void;
+    delay(key: string, stepItemId: string, output: KeyOutput, waitMs: number): void;
   };
 }
 
@@ -56,10 +56,10 @@ export function findDelay(message: RuleMessage): Delay | undefined {
  * the newest one is kept for each alarm, step and `forEach` item.
  */
 export class AlarmMessages {
-  readonly #keyed: () => KeyedRule | undefined;
+  readonly #getRule: () => KeyedRule | undefined;
 
-  constructor(keyed: () => KeyedRule | undefined) {
-    this.#keyed = keyed;
+  constructor(getRule: () => KeyedRule | undefined) {
+    this.#getRule = getRule;
   }
 
   /** Returns the instance for a step, or `undefined` unless its rule has an alarm. */
@@ -70,7 +70,7 @@ export class AlarmMessages {
 
   /** False if the alarm has been raised or cleared since the change in this message. */
   isCurrent(message: RuleMessage): boolean {
-    const isActive = this.#keyed()?.state.hasAlarm(stateKeyOf(message));
+    const isActive = this.#getRule()?.state.hasAlarm(stateKeyOf(message));
     return isActive === undefined || isActive === readField(message.output, 'active');
   }
 
@@ -79,27 +79,31 @@ export class AlarmMessages {
    * `overloaded`.
    */
   isDue(context: RuleContext, message: RuleMessage): boolean {
-    const mutedMs = this.#keyed()?.state.findMutedMs(stateKeyOf(message)) ?? 0;
+    const mutedMs = this.#getRule()?.state.findMutedMs(stateKeyOf(message)) ?? 0;
     if (mutedMs > 0) this.delay(context, message, Math.min(mutedMs, muteCheckMs));
     return mutedMs === 0 && this.isCurrent(message);
   }
 
   /** Discards the delayed message of a step, because the step has received a newer one. */
-  replace(step: string, message: RuleMessage): void {
-    this.#keyed()?.state.outbox.delayed.replace(stateKeyOf(message), lineOf(step, message), message.output);
+  discardDelayed(step: string, message: RuleMessage): void {
+    this.#getRule()?.state.outbox.delayed.dropSuperseded(
+      stateKeyOf(message),
+      toStepItemId(step, message),
+      message.output,
+    );
   }
 
   /** Passes the message to this step again after `waitMs`. Throws `overloaded`. */
   delay(context: RuleContext, message: RuleMessage, waitMs: number): void {
-    const state = this.#keyed()?.state;
+    const state = this.#getRule()?.state;
     if (state === undefined || !this.isCurrent(message)) return;
     const { topic, value, headers, source, captures, variables, facts, output, id = '' } = message;
     const { step = '' } = context;
-    const [line, marks] = [lineOf(step, message), NotifySteps.of(context)?.marksOf(step)];
+    const [stepItemId, marks] = [toStepItemId(step, message), NotifySteps.of(context)?.marksOf(step)];
     const stored = { topic, value, headers, source, captures, variables, facts, output, delay: { step, id, marks } };
     // Each delay needs its own id, because the record of the previous delay is deleted when this step completes.
-    const recordId = `${id}/${hashText(line) >>> 0}/${state.time.now()}+${Math.ceil(waitMs)}`;
-    state.delay(stateKeyOf(message), line, { ...stored, id: recordId }, waitMs);
+    const recordId = `${id}/${hashText(stepItemId) >>> 0}/${state.time.now()}+${Math.ceil(waitMs)}`;
+    state.delay(stateKeyOf(message), stepItemId, { ...stored, id: recordId }, waitMs);
   }
 }
 
@@ -115,6 +119,6 @@ export function isLimitOfAlarm(limitKey: string, message: RuleMessage): boolean 
 }
 
 /** Identifies a step together with its `forEach` item, because each item may be a different recipient. */
-export function lineOf(step: string, { variables }: RuleMessage): string {
+export function toStepItemId(step: string, { variables }: RuleMessage): string {
   return `${step} ${toJson(variables?.['item'] ?? null)}`;
 }

@@ -45,26 +45,26 @@ class CommandNode implements RuleNode {
     const device = { product: this.#settings.product(message), id: this.#settings.device(message) };
     const name = this.#settings.name(message);
     const input = this.#settings.input?.(message);
-    const begin = clock.now();
-    const about = (): object => ({
+    const startedMs = clock.now();
+    const describeCommand = (): object => ({
       product: device.product,
       device: device.id,
       command: name,
-      tookMs: clock.now() - begin,
+      tookMs: clock.now() - startedMs,
     });
     counters.commands += 1;
     let result: CommandOutcome;
     try {
       result = await this.#send(withStepId(this.#context, message), device, name, input);
     } catch (error) {
-      const { code, message: why } = ClusterError.from(error, 'internal');
-      this.#publishResult(message, { ...about(), ok: false, code, error: why });
+      const { code, message: errorMessage } = ClusterError.from(error, 'internal');
+      this.#publishResult(message, { ...describeCommand(), ok: false, code, error: errorMessage });
       throw error;
     }
     const isReplied = result.status === 'replied';
     const value = isReplied ? result.output : result;
     if (isReplied) counters.answered += 1;
-    this.#publishResult(message, { ...about(), ok: true, ...(isReplied ? { output: value } : result) });
+    this.#publishResult(message, { ...describeCommand(), ok: true, ...(isReplied ? { output: value } : result) });
     output({ ...message, value });
   }
 
@@ -81,8 +81,8 @@ class CommandNode implements RuleNode {
     }
     // Drop two headers of the triggering event. The device gateway would read `wait` as an option of this command, and
     // `idHeader` holds the deduplication id of that event, which is replaced with the id of this step.
-    const { wait: _wait, [idHeader]: _id, ...passed } = message.headers;
-    const headers = { ...passed, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
+    const { wait: _wait, [idHeader]: _id, ...forwardedHeaders } = message.headers;
+    const headers = { ...forwardedHeaders, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
     const reply = await bus.request(commandTopic(device, name), input, { timeoutMs, cancel, headers });
     return { status: 'replied', output: reply.value };
   }

@@ -51,8 +51,8 @@ export function readHttpTarget(
   fields: Pick<FileMap<Shape>, 'optional' | 'required'>,
   urlName: string,
 ): Omit<HttpTarget, 'method' | 'timeoutMs'> {
-  const headers = (fields.optional('headers')?.entries('a map of headers', true) ?? []).map(([name, given]) => {
-    const field = hideParts(given);
+  const headers = (fields.optional('headers')?.entries('a map of headers', true) ?? []).map(([name, headerValue]) => {
+    const field = hideInErrors(headerValue);
     if (!/^[\w.-]+$/.test(name)) field.refuse('a header name of letters, digits and -', 'another name');
     // `reach` lists the servers that a tenant may call, and is set only for a new rule of a tenant.
     if (name.toLowerCase() === 'host' && field.scope.secrets.reach !== undefined) {
@@ -67,15 +67,15 @@ export function readHttpTarget(
  * Keeps the contents of a header out of error messages. A secret in a header may contain braces, which start an
  * expression, or a comma, after which YAML reads a new name.
  */
-function hideParts(field: FileField): FileField {
+function hideInErrors(field: FileField): FileField {
   const { report, expressions } = field.scope;
   if (field.node === undefined) {
     const found = 'a name alone; put a string with a comma in quotes';
-    return field.with({ report: (place) => report(place, 'a header with its text', found) });
+    return field.with({ report: (position) => report(position, 'a header with its text', found) });
   }
   const expected = `an expression with one of ${expressions.names.join(', ')}`;
   const found = 'something else in the braces; give a secret with braces as ${NAME} or !file';
-  return field.with({ expressions: expressions.withReport((place) => report(place, expected, found)) });
+  return field.with({ expressions: expressions.withReport((position) => report(position, expected, found)) });
 }
 
 /**
@@ -101,18 +101,18 @@ export async function sendRequest(
   const url = await secrets.resolve(target.url(message));
   // The path of a webhook is a secret, even if it does not come from a variable.
   secrets.add(url.replace(/^\w+:\/\/[^/?]*/, ''));
-  const secure = await target.tls(message, new UsedSecrets(services));
-  const response = await services.fetch({ method, url, headers, body, timeoutMs, ...secure }, context.cancel);
+  const tlsOptions = await target.tls(message, new UsedSecrets(services));
+  const response = await services.fetch({ method, url, headers, body, timeoutMs, ...tlsOptions }, context.cancel);
   const { status } = response;
   if (status >= 200 && status < 300) return response;
   const code = status >= 500 || status === 408 || status === 429 ? 'unavailable' : 'rejected';
-  const why =
+  const reason =
     status < 400
       ? 'redirects are not followed, so give the final URL'
       : secrets.redact(toJson(response.body)).slice(0, 200);
   throw new ClusterError(
     code,
-    `the server answered ${method} with status ${status}: ${why}`,
+    `the server answered ${method} with status ${status}: ${reason}`,
     toRetryAfter(response, context.clock.wallMs()),
   );
 }
@@ -135,10 +135,10 @@ function readUrl(field: FileField): HttpTarget['url'] {
   const text = url.outline.startsWith(secretMark) ? `https://${url.outline}` : url.outline;
   if (!/^https?:\/\/[^\s/\\?#{}@]+([/?]|$)/i.test(text)) field.refuse(expectedOf(httpFields.shape.url), 'another text');
   else checkServer(field, url.outline);
-  const nameless = countNameless(url.outline.replaceAll(/\{[^{}]*\}/g, 'x'));
+  const literalDotSegments = countDotSegments(url.outline.replaceAll(/\{[^{}]*\}/g, 'x'));
   return (message) => {
     const parts = url.partsOf(message);
-    if (countNameless(toOutline(parts)) === nameless) return parts;
+    if (countDotSegments(toOutline(parts)) === literalDotSegments) return parts;
     throw new ClusterError('invalid-value', 'an empty text, "." or ".." cannot be a part of a URL before its ?');
   };
 }
@@ -147,7 +147,7 @@ function readUrl(field: FileField): HttpTarget['url'] {
  * Counts the empty, `.` and `..` segments of a URL. An expression must not add one, because no escaping keeps it from
  * changing the path: with an empty id, `/meters/{id}` would mean all meters.
  */
-function countNameless(url: string): number {
+function countDotSegments(url: string): number {
   return url
     .replace(/[?#].*/s, '')
     .split('/')

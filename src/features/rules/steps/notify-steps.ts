@@ -14,7 +14,7 @@ import type { RuleContext, RuleMessage } from '../api.js';
  * Resends a stored message. `limitKey` is the key by which the repeat limit counts it. With `to`, a mail goes only to
  * those addresses. Resolves with 0 if it was sent, or else with the milliseconds until the repeat limit may allow it.
  */
-type SendAgain = (event: RuleMessage, text: string, limitKey: string, to?: readonly string[]) => Promise<number>;
+type Resend = (event: RuleMessage, text: string, limitKey: string, to?: readonly string[]) => Promise<number>;
 
 /** A running `notify` step. */
 export interface Sender {
@@ -26,7 +26,7 @@ export interface Sender {
    */
   readonly target: string;
   readonly text: string;
-  readonly send: SendAgain;
+  readonly send: Resend;
   /** True if `send` may read this variable of the rule. Only such variables are stored with a queued message. */
   readonly needs: (variable: string) => boolean;
 }
@@ -46,13 +46,13 @@ export interface StepMessage {
 
 /** The interface through which steps queue their messages and report outcomes. `RuleMessages` implements it. */
 export interface StepMessages {
-  sendToReceiver(receiver: string, given: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void>;
+  sendToReceiver(receiver: string, message: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void>;
   /** Queues a message that its repeat limit suppresses for another `waitMs`. */
-  hold(given: StepMessage, waitMs: number): Promise<void>;
+  hold(message: StepMessage, waitMs: number): Promise<void>;
   /** Reports a failed attempt. `isLast` is true if the message must not be retried. */
-  failed(given: StepMessage, cause: ClusterError, isLast: boolean): Promise<void>;
+  failed(message: StepMessage, cause: ClusterError, isLast: boolean): Promise<void>;
   /** Reports a successful attempt. `isForReceiver` is true if the message was only handed to a receiver. */
-  sent(given: StepMessage, isForReceiver: boolean): void;
+  sent(message: StepMessage, isForReceiver: boolean): void;
 }
 
 /** Maximum length of a joined message, which fits every chat service. */
@@ -84,19 +84,21 @@ export class NotifySteps {
    */
   marksOf(path: string): readonly string[] {
     const sender = this.senders.get(path);
-    return sender === undefined ? [] : toMarks(sender).filter((mark) => this.#findOnly(mark) === sender);
+    return sender === undefined ? [] : toMarks(sender).filter((mark) => this.#findByUniqueMark(mark) === sender);
   }
 
   /** Finds the step that wrote a message with these marks. */
   find(marks: readonly string[]): Sender | undefined {
-    return marks.map((mark) => this.#findOnly(mark)).find((sender) => sender !== undefined);
+    return marks.map((mark) => this.#findByUniqueMark(mark)).find((sender) => sender !== undefined);
   }
 
-  #findOnly(mark: string): Sender | undefined {
+  #findByUniqueMark(mark: string): Sender | undefined {
     if (this.#byMark === undefined) {
       this.#byMark = new Map();
       for (const sender of this.senders.values()) {
-        for (const own of toMarks(sender)) this.#byMark.set(own, this.#byMark.has(own) ? undefined : sender);
+        for (const senderMark of toMarks(sender)) {
+          this.#byMark.set(senderMark, this.#byMark.has(senderMark) ? undefined : sender);
+        }
       }
     }
     return this.#byMark.get(mark);

@@ -28,13 +28,13 @@ export const notify: RuleStep<NotifySettings> = {
   read: (field: FileField): NotifySettings => {
     const fields = field.open(notifyFields);
     const [mail, receiver] = [fields.optional('mail'), fields.get('receiver')];
-    const others = mail === undefined ? ['subject'] : ['webhook', 'body', 'headers'];
+    const conflictingFields = mail === undefined ? ['subject'] : ['webhook', 'body', 'headers'];
     if (receiver === undefined) {
       // `refuse` reports an error for each listed field that is present. The strings say what was expected and found.
-      fields.refuse(others, 'mail with subject, or webhook with body and headers', 'beside the other');
+      fields.refuse(conflictingFields, 'mail with subject, or webhook with body and headers', 'beside the other');
     } else {
-      const ofReceiver = ['mail', 'subject', 'webhook', 'body', 'headers', 'timeoutMs', 'tls'];
-      fields.refuse(ofReceiver, 'receiver with text, every and key', 'beside it');
+      const destinationFields = ['mail', 'subject', 'webhook', 'body', 'headers', 'timeoutMs', 'tls'];
+      fields.refuse(destinationFields, 'receiver with text, every and key', 'beside it');
     }
     const text = fields.get('text');
     const target =
@@ -53,12 +53,12 @@ export const notify: RuleStep<NotifySettings> = {
 
 /** The destination of a step's messages. */
 interface Target {
-  /** Sends one message. With `only`, a mail goes only to those of its addresses. */
+  /** Sends one message. With `onlyAddresses`, a mail goes only to those of its addresses. */
   readonly send: (
     context: RuleContext,
     message: RuleMessage,
     text: string,
-    only?: readonly string[],
+    onlyAddresses?: readonly string[],
   ) => Promise<unknown>;
   /**
    * Returns a string that differs for different recipients. `text` is passed only if the message may be joined with
@@ -118,19 +118,19 @@ class NotifyStep implements RuleNode {
     const isDelayed = findDelay(message) !== undefined;
     if (isDelayed && alarms?.isDue(context, message) !== true) return;
     // This message supersedes any that is still delayed for the same alarm.
-    alarms?.replace(step, message);
+    alarms?.discardDelayed(step, message);
     const key = this.#findLimitKey(message);
     const waitMs = await this.#withinLimit(key ?? '', async () => {
-      const given = this.#describe(message, key);
-      await this.#attempt(given);
-      output({ ...message, value: given.text });
+      const stepMessage = this.#toStepMessage(message, key);
+      await this.#attempt(stepMessage);
+      output({ ...message, value: stepMessage.text });
     });
     if (waitMs === 0) return;
     if (!isDelayed) context.counters.suppressed += 1;
     // The repeat limit has suppressed the message. If the limit applies to this alarm alone, the message returns to
     // this step later. Otherwise it waits in the rule's queue, to be joined with those of other alarms.
-    if (!this.#isShared(key, message)) alarms?.delay(context, message, waitMs);
-    else if (alarms?.isCurrent(message) === true) await this.#messages?.hold(this.#describe(message, key), waitMs);
+    if (!this.#isLimitKeyShared(key, message)) alarms?.delay(context, message, waitMs);
+    else if (alarms?.isCurrent(message) === true) await this.#messages?.hold(this.#toStepMessage(message, key), waitMs);
   }
 
   #findLimitKey(message: RuleMessage): string | undefined {
@@ -148,10 +148,10 @@ class NotifyStep implements RuleNode {
    * event loop makes `send` throw synchronously, and the step is restarted later. That is not a failed attempt, so this
    * method is not `async`, and does not catch it.
    */
-  #attempt(given: StepMessage): Promise<void> {
-    const { event, text } = given;
+  #attempt(stepMessage: StepMessage): Promise<void> {
+    const { event, text } = stepMessage;
     return this.#settings.send(this.#context, event, text).then(
-      () => this.#messages?.sent(given, this.#settings.isReceiver === true),
+      () => this.#messages?.sent(stepMessage, this.#settings.isReceiver === true),
       async (thrown: unknown) => {
         const error = ClusterError.from(thrown, 'unavailable');
         // A permanent error ends the attempts, unless a mail server has rejected some addresses only temporarily
@@ -159,21 +159,21 @@ class NotifyStep implements RuleNode {
         const isLast =
           (isFinal(error) && readDeferred(error) === undefined) || readField(this.#context, 'attempts') === 1;
         // If the rule's `retry` is about to make another attempt, the queue must not retry as well.
-        if (isLast || isFinal(error) || !hasRetry(event)) await this.#messages?.failed(given, error, isLast);
+        if (isLast || isFinal(error) || !hasRetry(event)) await this.#messages?.failed(stepMessage, error, isLast);
         throw thrown;
       },
     );
   }
 
-  #describe(event: RuleMessage, limitKey: string | undefined): StepMessage {
+  #toStepMessage(event: RuleMessage, limitKey: string | undefined): StepMessage {
     const { text: textOf, addressOf, bytesMax } = this.#settings;
-    const [text, isShared] = [textOf(event), this.#isShared(limitKey, event)];
+    const [text, isShared] = [textOf(event), this.#isLimitKeyShared(limitKey, event)];
     const address = addressOf(event, isShared ? text : undefined);
     return { context: this.#context, event, text, limitKey, address, joinedBytesMax: isShared ? bytesMax : undefined };
   }
 
   /** True if other alarms have the same key of the repeat limit, so that their messages are joined. */
-  #isShared(limitKey: string | undefined, message: RuleMessage): boolean {
+  #isLimitKeyShared(limitKey: string | undefined, message: RuleMessage): boolean {
     if (limitKey === undefined || this.#alarms === undefined || this.#settings.key === undefined) return false;
     return !isLimitOfAlarm(limitKey, message);
   }
@@ -219,7 +219,7 @@ function readWebhook(fields: NotifyMap): Target {
   return { send, addressOf, bytesMax: chatBytesMax };
 }
 
-function readMail(field: FileField, outer: NotifyMap): Target {
+function readMail(field: FileField, notifyMap: NotifyMap): Target {
   const fields = field.open(mailFields);
   const [server, user, password] = [fields.get('server'), fields.get('user'), fields.get('password')];
   // `outline` is the string as written, with `secretMark` in place of each secret. A leading secret is assumed to
@@ -230,9 +230,9 @@ function readMail(field: FileField, outer: NotifyMap): Target {
   } else checkServer(fields.required('server'), server.outline);
   const from = readAddress(fields.required('from'));
   const to = fields.required('to').items(expectedOf(mailFields.shape.to)).map(readAddress);
-  const [subject, timeoutMs] = [outer.get('subject'), outer.get('timeoutMs')];
-  const tls = readStepTls(outer.optional('tls'));
-  const send: Target['send'] = async (context, message, text, only) => {
+  const [subject, timeoutMs] = [notifyMap.get('subject'), notifyMap.get('timeoutMs')];
+  const tls = readStepTls(notifyMap.optional('tls'));
+  const send: Target['send'] = async (context, message, text, onlyAddresses) => {
     const services = servicesOf(context);
     const secrets = new UsedSecrets(services);
     const mail = {
@@ -241,7 +241,7 @@ function readMail(field: FileField, outer: NotifyMap): Target {
       password: password && (await secrets.resolve(password.partsOf(message))),
       ...(await tls(message, secrets)),
       from: from(message),
-      to: to.map((address) => address(message)).filter((address) => only?.includes(address) !== false),
+      to: to.map((address) => address(message)).filter((address) => onlyAddresses?.includes(address) !== false),
       subject: (subject?.(message) ?? text).replaceAll(/\s+/g, ' ').trim().slice(0, 200),
     };
     if (mail.to.length === 0) return;
@@ -251,9 +251,9 @@ function readMail(field: FileField, outer: NotifyMap): Target {
 }
 
 function readAddress(field: FileField): RuleValue<string> {
-  const what = expectedOf(addressField);
-  const text = field.literal(what);
-  if (text !== '' && !text.includes('{') && !oneAddress.test(text)) field.refuse(what, describe(field.node));
+  const expected = expectedOf(addressField);
+  const text = field.literal(expected);
+  if (text !== '' && !text.includes('{') && !oneAddress.test(text)) field.refuse(expected, describe(field.node));
   const addressOf = field.read(addressField);
   return (message) => {
     const address = addressOf(message);

@@ -51,9 +51,9 @@ function createSender(
   const attempts = new WeakMap<RuleMessage, Promise<unknown>>();
   return createAction(target.kind, (message) => {
     const output = outputOf(message);
-    const outputs = OutputTracker.find(message);
-    if (outputs === undefined) return send(output, false);
-    return outputs.send(target, () => {
+    const tracker = OutputTracker.find(message);
+    if (tracker === undefined) return send(output, false);
+    return tracker.send(target, () => {
       const attempt = attempts.get(message) ?? send(output, true);
       attempts.set(message, attempt);
       attempt.catch(() => attempts.delete(message));
@@ -67,7 +67,7 @@ interface Target {
   readonly topic: RuleValue<string>;
 }
 
-function toTarget(given: string | (Pick<Target, 'name'> & Partial<Target>)): Target {
-  const { name, topic } = typeof given === 'string' ? { name: given, topic: undefined } : given;
+function toTarget(setting: string | (Pick<Target, 'name'> & Partial<Target>)): Target {
+  const { name, topic } = typeof setting === 'string' ? { name: setting, topic: undefined } : setting;
   return { name, topic: topic ?? ((message) => message.topic) };
 }

@@ -30,7 +30,7 @@ const inFlightRetryMs = 5000;
 export class RepeatLimit {
   readonly #context: RuleContext;
   readonly #periodMs: number;
-  readonly #shared: ReturnType<RuleServices['map']>;
+  readonly #lastSentMap: ReturnType<RuleServices['map']>;
   /** By key, the monotonic time until which messages are suppressed. It is `Infinity` while a message is in flight. */
   readonly #blockedUntil: KeyTimes;
 
@@ -38,20 +38,20 @@ export class RepeatLimit {
     this.#context = context;
     this.#periodMs = periodMs;
     this.#blockedUntil = createTimes(context, keysMax);
-    this.#shared = servicesOf(context).map(repeatLimitMap);
+    this.#lastSentMap = servicesOf(context).map(repeatLimitMap);
   }
 
   /**
    * Calls `send` if the limit allows it, and then resolves with 0. Otherwise resolves with the time until the key may
    * be allowed again.
    */
-  async run(given: string, send: () => Promise<void>): Promise<number> {
+  async run(limitKey: string, send: () => Promise<void>): Promise<number> {
     const { clock, rule, step = '' } = this.#context;
-    const whole = `${rule}/${step}/${given}`;
+    const fullKey = `${rule}/${step}/${limitKey}`;
     // Hash a long key, because the shared map limits the length of its keys.
-    const key = whole.length > 300 ? `${rule}/${whole.length}/${hashText(whole)}` : whole;
-    const closedMs = (this.#blockedUntil.get(key) ?? -Infinity) - clock.now();
-    if (closedMs > 0) return closedMs === Infinity ? Math.min(inFlightRetryMs, this.#periodMs) : closedMs;
+    const key = fullKey.length > 300 ? `${rule}/${fullKey.length}/${hashText(fullKey)}` : fullKey;
+    const blockedMs = (this.#blockedUntil.get(key) ?? -Infinity) - clock.now();
+    if (blockedMs > 0) return blockedMs === Infinity ? Math.min(inFlightRetryMs, this.#periodMs) : blockedMs;
     this.#block(key, Infinity);
     const leftMs = await this.#readTimeLeft(key);
     if (leftMs > 0) {
@@ -60,13 +60,13 @@ export class RepeatLimit {
     }
     await send().finally(() => this.#blockedUntil.delete(key));
     this.#block(key, this.#periodMs);
-    await Promise.allSettled([this.#shared.set(key, clock.wallMs(), { ttlMs: this.#periodMs })]);
+    await Promise.allSettled([this.#lastSentMap.set(key, clock.wallMs(), { ttlMs: this.#periodMs })]);
     return 0;
   }
 
   /** Returns what remains of the period according to the shared map, or at most 0 if no period is running. */
   async #readTimeLeft(key: string): Promise<number> {
-    const [last] = await Promise.allSettled([this.#shared.get(key)]);
+    const [last] = await Promise.allSettled([this.#lastSentMap.get(key)]);
     if (last.status === 'rejected' || typeof last.value !== 'number') return 0;
     return this.#periodMs - Math.max(0, this.#context.clock.wallMs() - last.value);
   }

@@ -80,9 +80,9 @@ export function withStepId({ step = '' }: RuleContext, message: RuleMessage): Ru
  * event goes through it, so that the rule can wait until the event is stored.
  */
 export function publishOutput(context: RuleContext, message: RuleMessage, { topic, value, options }: Draft): number {
-  const outputs = OutputTracker.find(message);
-  const id = outputs && findActionId(context, message);
-  if (outputs !== undefined && id !== undefined) return outputs.publish(topic, value, { ...options, id });
+  const tracker = OutputTracker.find(message);
+  const id = tracker && findActionId(context, message);
+  if (tracker !== undefined && id !== undefined) return tracker.publish(topic, value, { ...options, id });
   const { local, nodes, groups } = context.bus.publish(topic, value, options);
   return local + nodes + groups;
 }

@@ -21,8 +21,8 @@ export function readStepTls(field: FileField | undefined): StepTls {
     fields.required(name).refuse(expectedOf(tlsFields.shape.ca), 'another text');
   }
   return async (message, secrets) => {
-    const read: Record<string, string> = {};
-    for (const [name, text] of Object.entries(templates)) read[name] = await secrets.resolve(text.partsOf(message));
-    return { tls: { ...read, ...(verify !== undefined && { rejectUnauthorized: verify }) } };
+    const resolved: Record<string, string> = {};
+    for (const [name, text] of Object.entries(templates)) resolved[name] = await secrets.resolve(text.partsOf(message));
+    return { tls: { ...resolved, ...(verify !== undefined && { rejectUnauthorized: verify }) } };
   };
 }

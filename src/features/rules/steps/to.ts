@@ -1,4 +1,4 @@
-import { isReportTopic } from '../../../cluster/access/system-names.js';
+import { isNodeStatusTopic } from '../../../cluster/access/system-names.js';
 import type { RuleStep, RuleValue } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { textOf } from '../fields/yaml-nodes.js';
@@ -15,7 +15,7 @@ export const to: RuleStep<RuleValue<string>> = {
     const topic = textOf(field.node);
     // `reach` is set only for a new rule of a tenant. Such a rule must not forge the events with which nodes announce
     // what has happened to devices and clients.
-    if (field.scope.secrets.reach !== undefined && isReportTopic(topic.startsWith('/') ? topic : `/${topic}`)) {
+    if (field.scope.secrets.reach !== undefined && isNodeStatusTopic(topic.startsWith('/') ? topic : `/${topic}`)) {
       field.refuse('another topic, because only nodes say what has happened to a device or a client', topic);
     }
     return field.read(actionFields.to);
@@ -28,9 +28,9 @@ export const to: RuleStep<RuleValue<string>> = {
       const headers = countHop(withStepId(context, message), topic);
       const options = key === undefined ? { headers } : { headers, key: key(message) };
       const value = select === undefined ? message.value : select(message);
-      const reached = publishOutput(context, message, { topic, value, options });
+      const receiverCount = publishOutput(context, message, { topic, value, options });
       counters.published += 1;
-      if (reached === 0) counters.unheard += 1;
+      if (receiverCount === 0) counters.unheard += 1;
       // `ignoreOutput` means that no step follows, so the result need not be built.
       if (output !== ignoreOutput) output({ ...message, topic, value, headers });
     },

@@ -8,7 +8,7 @@ import type { NamedSecret } from '../fields/read-secret.js';
 export class UsedSecrets {
   readonly #services: RuleServices;
   /** The secrets, and the long words in them, because a server may echo only a part of a secret. */
-  readonly #parts: string[] = [];
+  readonly #secrets: string[] = [];
 
   constructor(services: RuleServices) {
     this.#services = services;
@@ -23,7 +23,7 @@ export class UsedSecrets {
 
   /** Records a secret that is written literally in the rule's document. */
   add(secret: string): void {
-    if (secret.length > 1) this.#parts.push(secret);
+    if (secret.length > 1) this.#secrets.push(secret);
   }
 
   /** Records a secret and each of its words of six or more characters. Returns the secret. */
@@ -34,12 +34,12 @@ export class UsedSecrets {
 
   /** Replaces every recorded secret and word with `***`. */
   redact(text: string): string {
-    return this.#parts.reduce((rest, part) => rest.replaceAll(part, '***'), text);
+    return this.#secrets.reduce((redacted, part) => redacted.replaceAll(part, '***'), text);
   }
 
   async #read({ source, name, text }: NamedSecret): Promise<string> {
     const secret = text ?? (await this.#services.readSecret(source, name));
-    this.#parts.push(secret, ...(secret.match(/[\w-]{6,}/g) ?? []));
+    this.#secrets.push(secret, ...(secret.match(/[\w-]{6,}/g) ?? []));
     return secret;
   }
 }

@@ -7,10 +7,10 @@ export const where: RuleStep<RuleValue<boolean>> = {
   role: 'filter',
   default: () => true,
   read: (field: FileField) => field.read(actionFields.where),
-  compile: (holds, { counters }) => ({
+  compile: (condition, { counters }) => ({
     kind: 'where',
     handle(message, output) {
-      if (!holds(message)) return;
+      if (!condition(message)) return;
       counters.matched += 1;
       output(message);
     },

@@ -22,9 +22,9 @@ export function createDeviceFeed(node: HostNode, tenant: string | undefined): De
   const toFilter = (patterns: readonly string[]): ((info: Pick<DeviceInfo, 'device' | 'edge'>) => boolean) => {
     const filter = createSubscriptionFilter(patterns);
     return (info) => {
-      const seen = findVisibleDevice(node, tenant, info);
+      const visibleDevice = findVisibleDevice(node, tenant, info);
       // `root` is the topic prefix of the device, and `reportEnd` the suffix of the topic of its reports.
-      return seen !== undefined && filter.accepts(seen.root + reportEnd);
+      return visibleDevice !== undefined && filter.accepts(visibleDevice.root + reportEnd);
     };
   };
   return {
@@ -60,7 +60,7 @@ export function createDeviceFeed(node: HostNode, tenant: string | undefined): De
       // List only the products that the patterns name. `undefined` means that they can match any product.
       const products = findProducts(createSubscriptionFilter(patterns).patterns);
       const selectors = products?.map((product) => refToName({ product, id: '*' })) ?? ['*'];
-      const [scope, isSelected] = [selectors.map((one) => toClusterName(tenant, one)), toFilter(patterns)];
+      const [scope, isSelected] = [selectors.map((selector) => toClusterName(tenant, selector)), toFilter(patterns)];
       for await (const page of eachSelected(node, scope, pageLength)) yield page.filter(isSelected);
     },
     read: (device) => readLatest(node, device),

@@ -51,7 +51,7 @@ export interface TotalVersion {
  * - `settled`: a second read after that, when the directory has finished moving its data between nodes.
  * - `trust`: the period otherwise, because a change can also be lost without any sign.
  */
-const readAfterMs = { doubt: 2000, settled: 30_000, trust: 3_600_000 };
+const rereadDelaysMs = { doubt: 2000, settled: 30_000, trust: 3_600_000 };
 /**
  * Consecutive failed reads that are only logged at debug level. In a starting cluster, the first reads of the directory
  * can fail.
@@ -133,8 +133,8 @@ export class LiveTotal {
    * stopped or the version reads different values.
    */
   tryUpdate(next: TotalVersion): boolean {
-    const [before, now] = [this.#version.total, next.total].map(({ from, label, paths }) => [from, label, paths]);
-    if (this.#isStopped || JSON.stringify(before) !== JSON.stringify(now)) return false;
+    const [current, updated] = [this.#version.total, next.total].map(({ from, label, paths }) => [from, label, paths]);
+    if (this.#isStopped || JSON.stringify(current) !== JSON.stringify(updated)) return false;
     this.#version = next;
     this.#scheduleTick(0);
     return true;
@@ -166,20 +166,20 @@ export class LiveTotal {
 
   #onEvent({ topic, value, headers, source }: BusEvent): void {
     const { name } = this.#version.rule;
-    const found = findTopicDevice(name, topic);
+    const topicDevice = findTopicDevice(name, topic);
     // A total that is published as a report must not count itself.
-    if (found === undefined || headers[idHeader]?.startsWith(`${name}/`) === true) return;
+    if (topicDevice === undefined || headers[idHeader]?.startsWith(`${name}/`) === true) return;
     // The name is copied, because a substring would keep the whole topic alive in the cache.
-    const [device, timeMs] = [copyText(found), findReportMs(value, this.#deps.clock.wallMs())];
+    const [device, timeMs] = [copyText(topicDevice), findReportMs(value, this.#deps.clock.wallMs())];
     try {
       // `order` holds the device's own timestamp, by which the table recognizes a report that arrives late.
       const order = findOrder({ topic, value, headers }, this.#deps.clock.wallMs());
-      if (topic.endsWith(reportEnd)) return this.#table.take(device, value, timeMs, order);
+      if (topic.endsWith(reportEnd)) return this.#table.addReport(device, value, timeMs, order);
       // Any other subscribed topic announces the removal of the device.
       this.#changed?.add(device);
       this.#table.remove(device, timeMs);
     } catch (error) {
-      this.#report(error, { topic, value, headers, source, captures: {} });
+      this.#reportError(error, { topic, value, headers, source, captures: {} });
     }
   }
 
@@ -188,11 +188,11 @@ export class LiveTotal {
       this.#changed?.add(device);
       this.#table.setLabels(device, labels);
     } catch (error) {
-      this.#report(error);
+      this.#reportError(error);
     }
   }
 
-  #report(error: unknown, message?: RuleMessage): void {
+  #reportError(error: unknown, message?: RuleMessage): void {
     if (!this.#isStopped) this.#deps.monitor.report(error, message);
   }
 
@@ -203,9 +203,9 @@ export class LiveTotal {
    */
   #markStale(cause: 'loss' | 'members'): void {
     this.#mayBeStale = true;
-    const pauseMs = cause === 'loss' ? readAfterMs.settled : readAfterMs.doubt;
+    const pauseMs = cause === 'loss' ? rereadDelaysMs.settled : rereadDelaysMs.doubt;
     if (this.#changed !== undefined) this.#resyncDelayMs = Math.min(this.#resyncDelayMs, pauseMs);
-    else this.#scheduleRead(Math.max(readAfterMs.doubt, this.#readEndMs + pauseMs - this.#deps.clock.now()));
+    else this.#scheduleRead(Math.max(rereadDelaysMs.doubt, this.#readEndMs + pauseMs - this.#deps.clock.now()));
   }
 
   /** Schedules a full read, unless one is already scheduled for an earlier time. */
@@ -221,7 +221,7 @@ export class LiveTotal {
   async #read(): Promise<void> {
     const { logger } = this.#deps;
     const changed = new Set<string>();
-    let nextMs = this.#mayBeStale ? readAfterMs.settled : readAfterMs.trust;
+    let nextMs = this.#mayBeStale ? rereadDelaysMs.settled : rereadDelaysMs.trust;
     [this.#changed, this.#mayBeStale, this.#readAt, this.#resyncDelayMs] = [changed, false, Infinity, Infinity];
     try {
       await this.#ready;
@@ -230,9 +230,9 @@ export class LiveTotal {
       [this.#isLoaded, this.#failureCount] = [true, 0];
     } catch (error) {
       this.#failureCount += 1;
-      nextMs = Math.min(this.#failureCount * readAfterMs.doubt, readAfterMs.settled);
+      nextMs = Math.min(this.#failureCount * rereadDelaysMs.doubt, rereadDelaysMs.settled);
       const text = `the total cannot read the directory, and retries: ${withoutCode(errorText(error))}`;
-      if (this.#failureCount > quietFailuresMax) this.#report(new ClusterError('unavailable', text));
+      if (this.#failureCount > quietFailuresMax) this.#reportError(new ClusterError('unavailable', text));
       else logger.debug('a total could not read the directory', { rule: this.#version.rule.name, error });
     }
     [this.#changed, this.#readEndMs] = [undefined, this.#deps.clock.now()];
@@ -246,7 +246,7 @@ export class LiveTotal {
     for await (const page of devices.list(from)) {
       if (this.#isStopped) return;
       for (const { device } of page) listed.add(device);
-      await Promise.all(page.map((one) => this.#readOne(one, changed)));
+      await Promise.all(page.map((device) => this.#readOne(device, changed)));
     }
     const isListed = (device: string): boolean => listed.has(device) || changed.has(device);
     // Drop the devices that no longer exist, and unlisted ones whose values are too old to count.
@@ -256,21 +256,21 @@ export class LiveTotal {
   async #readOne({ device, labels = {} }: ListedDevice, changed: ReadonlySet<string>): Promise<void> {
     const requestedMs = this.#deps.clock.wallMs();
     const { properties, timesMs, orders } = await this.#deps.devices.read(device);
-    const attempt = (change: () => void): void => {
+    const applyOrReport = (change: () => void): void => {
       try {
         change();
       } catch (error) {
-        this.#report(error);
+        this.#reportError(error);
       }
     };
-    if (!changed.has(device)) attempt(() => this.#table.setLabels(device, labels));
+    if (!changed.has(device)) applyOrReport(() => this.#table.setLabels(device, labels));
     const { paths } = this.#version.total;
     for (const [name, value] of Object.entries(properties)) {
       if (!paths.some(({ path }) => path.startsWith(name))) continue;
       // Subtract 1 ms, so that a report received by this node wins over a stored value with the same time.
       const timeMs = Math.min(timesMs[name] ?? 0, requestedMs) - 1;
-      const order = orders?.find(([one]) => one === name)?.[1];
-      attempt(() => this.#table.take(device, { properties: { [name]: value } }, timeMs, order));
+      const order = orders?.find(([property]) => property === name)?.[1];
+      applyOrReport(() => this.#table.addReport(device, { properties: { [name]: value } }, timeMs, order));
     }
   }
 
@@ -289,7 +289,7 @@ export class LiveTotal {
     if (this.#isStopped) return;
     this.#cancelTick = clock.setTimer(after(clock.now(), timeMs - nowMs), () => {
       void this.#tick(version, Math.round(timeMs))
-        .catch((error: unknown) => this.#report(error))
+        .catch((error: unknown) => this.#reportError(error))
         .finally(() => this.#scheduleTick(timeMs));
     });
   }
@@ -297,17 +297,17 @@ export class LiveTotal {
   async #tick(version: TotalVersion, timeMs: number): Promise<void> {
     const { rule, total, keyed } = version;
     const { clock, monitor } = this.#deps;
-    const isOver = (): boolean => this.#isStopped || this.#version !== version || keyed.state.isPaused;
+    const shouldAbort = (): boolean => this.#isStopped || this.#version !== version || keyed.state.isPaused;
     // Apply backpressure while the rule's queue of outputs is half full, or its tenant's quota is nearly used up.
     const isBusy = (): boolean => keyed.state.outbox.fill >= 0.5 || rule.budget?.isLowFor('work') === true;
-    if (!this.#isLoaded || isOver()) return;
+    if (!this.#isLoaded || shouldAbort()) return;
     const pause = createYield(clock);
     // Include the keys with an active alarm: a key may have lost its last device while no node ran the rule.
     const sums = this.#table.sum(total, timeMs, keyed.findAlarmKeys('', alarmKeysMax));
     for (const [key, sum] of await finishWithPauses(sums, pause)) {
       await pause();
-      while (!isOver() && isBusy()) await sleep(clock, quotaRetryMs);
-      if (isOver()) return;
+      while (!shouldAbort() && isBusy()) await sleep(clock, quotaRetryMs);
+      if (shouldAbort()) return;
       const event = totalToEvent(rule.plan, key, timeMs, sum);
       try {
         // Every node computes all totals, but only the owner of a key (`serves`) passes its total to the rule.

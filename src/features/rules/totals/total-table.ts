@@ -68,7 +68,7 @@ export class TotalTable {
   readonly #input: TotalInput;
   readonly #rows = new Map<string, DeviceRow>();
   /** Time at which each key last had a device. */
-  readonly #usedMs = new Map<string, number>();
+  readonly #lastDeviceMs = new Map<string, number>();
   /** First segment of each path, which is the name of a property. */
   readonly #roots: readonly string[];
   /**
@@ -90,7 +90,7 @@ export class TotalTable {
    * Stores the values of a report, except where the table has newer ones. If a value is not a number, it throws after
    * storing the others.
    */
-  take(device: string, report: unknown, timeMs: number, order?: ReportOrder): void {
+  addReport(device: string, report: unknown, timeMs: number, order?: ReportOrder): void {
     const properties = findGoodValues(report) ?? {};
     const { numbers, orders, removedMs } = this.#getOrCreate(device);
     if (timeMs <= removedMs) return;
@@ -140,54 +140,54 @@ export class TotalTable {
    * older than `beforeMs`.
    */
   *prune(isListed: (device: string) => boolean, beforeMs: number): Sliced<void> {
-    const isFull = countSteps(stepsPerSlice);
+    const isSliceFull = countSteps(stepsPerSlice);
     for (const [device, row] of this.#rows) {
       const isOld = row.numbers.every((timeMs, at) => at % 2 === 1 || timeMs < beforeMs);
       if (row.isListed ? !isListed(device) : isOld) {
         this.#rows.delete(device);
         this.#onBytes(-this.#estimateBytes(device));
       }
-      if (isFull(row.numbers.length)) yield;
+      if (isSliceFull(row.numbers.length)) yield;
     }
   }
 
   /**
-   * Computes the totals at `nowMs`. The `known` keys get a total even if they have no device, and so does a key that
+   * Computes the totals at `nowMs`. The `requiredKeys` keys get a total even if they have no device, and so does a key that
    * recently lost its last one.
    */
-  *sum({ results, maxAgeMs, everyMs }: TotalPlan, nowMs: number, known: Iterable<string> = []): Sliced<Totals> {
-    const isFull = countSteps(stepsPerSlice);
+  *sum({ results, maxAgeMs, everyMs }: TotalPlan, nowMs: number, requiredKeys: Iterable<string> = []): Sliced<Totals> {
+    const isSliceFull = countSteps(stepsPerSlice);
     // The *cells* of a key accumulate four numbers per path: count, sum, minimum and maximum. `fresh` omits expired
     // values, and `all` includes them.
     const cells = new Map<string, { readonly fresh: number[]; readonly all: number[] }>();
     const createCells = (): number[] => this.#roots.flatMap(() => [0, 0, Infinity, -Infinity]);
-    const open = (key: string) => {
-      const own = cells.get(key) ?? { fresh: createCells(), all: createCells() };
-      cells.set(key, own);
-      return own;
+    const getOrCreateCells = (key: string) => {
+      const keyCells = cells.get(key) ?? { fresh: createCells(), all: createCells() };
+      cells.set(key, keyCells);
+      return keyCells;
     };
     for (const { key, numbers, removedMs } of this.#rows.values()) {
-      const isGone = removedMs > -Infinity && numbers.every((timeMs, at) => at % 2 === 1 || timeMs <= removedMs);
-      if (key !== undefined && !isGone) {
-        const { fresh, all } = cells.get(key) ?? open(key);
+      const isRemoved = removedMs > -Infinity && numbers.every((timeMs, at) => at % 2 === 1 || timeMs <= removedMs);
+      if (key !== undefined && !isRemoved) {
+        const { fresh, all } = cells.get(key) ?? getOrCreateCells(key);
         addValues(fresh, numbers, nowMs - maxAgeMs);
         addValues(all, numbers, nowMs - toForgottenMs(maxAgeMs));
       }
-      if (isFull(numbers.length)) yield;
+      if (isSliceFull(numbers.length)) yield;
     }
     const withDevices = new Set(cells.keys());
-    for (const key of withDevices) this.#usedMs.set(key, nowMs);
-    for (const [key, usedMs] of this.#usedMs) {
-      if (nowMs - usedMs <= Math.max(everyMs, emptyKeyMs)) open(key);
-      else this.#usedMs.delete(key);
+    for (const key of withDevices) this.#lastDeviceMs.set(key, nowMs);
+    for (const [key, usedMs] of this.#lastDeviceMs) {
+      if (nowMs - usedMs <= Math.max(everyMs, emptyKeyMs)) getOrCreateCells(key);
+      else this.#lastDeviceMs.delete(key);
     }
-    for (const key of known) open(key);
+    for (const key of requiredKeys) getOrCreateCells(key);
     const emptied = new Set([...cells.keys()].filter((key) => !withDevices.has(key)));
-    if (this.#input.label === undefined) open(singleKey);
+    if (this.#input.label === undefined) getOrCreateCells(singleKey);
     const totals = new Map<string, Total>();
     for (const [key, { fresh, all }] of cells) {
       totals.set(key, toTotal(results, toProperties(results, fresh, emptied.has(key)), all));
-      if (isFull(20 * results.length)) yield;
+      if (isSliceFull(20 * results.length)) yield;
     }
     return totals;
   }
@@ -200,8 +200,8 @@ export class TotalTable {
   }
 
   #getOrCreate(device: string): DeviceRow {
-    const known = this.#rows.get(device);
-    if (known !== undefined) return known;
+    const existing = this.#rows.get(device);
+    if (existing !== undefined) return existing;
     this.#onBytes(this.#estimateBytes(device));
     const key = this.#input.label === undefined ? singleKey : undefined;
     const [numbers, orders] = [this.#roots.flatMap(() => [0, Number.NaN]), this.#roots.map(() => undefined)];
@@ -249,9 +249,11 @@ function addValues(cells: number[], numbers: readonly number[], oldestMs: number
  * `withExpired`, because a count of the fresh values is always exact.
  */
 function toTotal(results: TotalPlan['results'], properties: Total['properties'], all: readonly number[]): Total {
-  const uncertain = results.filter(({ name, kind }) => kind !== 'count' && Object.hasOwn(properties, name));
-  const others = Object.entries(toProperties(uncertain, all, false)).filter(([name, one]) => one !== properties[name]);
-  return others.length === 0 ? { properties } : { properties, withExpired: Object.fromEntries(others) };
+  const nonCounts = results.filter(({ name, kind }) => kind !== 'count' && Object.hasOwn(properties, name));
+  const differing = Object.entries(toProperties(nonCounts, all, false)).filter(
+    ([name, value]) => value !== properties[name],
+  );
+  return differing.length === 0 ? { properties } : { properties, withExpired: Object.fromEntries(differing) };
 }
 
 /**

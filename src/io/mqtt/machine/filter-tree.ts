@@ -58,9 +58,9 @@ export class FilterTree<T extends Value> {
     prune(path, levels);
   }
 
-  /** Calls `found` for the values of each filter that the topic matches. */
-  match(topic: string, found: (values: Iterable<T>) => void): void {
-    walk(this.#root, topic.split('/'), 0, found);
+  /** Calls `onMatch` for the values of each filter that the topic matches. */
+  match(topic: string, onMatch: (values: Iterable<T>) => void): void {
+    walk(this.#root, topic.split('/'), 0, onMatch);
   }
 }
 
@@ -74,22 +74,22 @@ function walk<T extends Value>(
   node: TreeNode<T>,
   topic: readonly string[],
   at: number,
-  found: (values: Iterable<T>) => void,
+  onMatch: (values: Iterable<T>) => void,
 ): void {
   // A wildcard in the first level does not match topics that begin with `$`, such as `$SYS` (4.7.2).
-  const isHidden = at === 0 && topic[0]?.startsWith('$') === true;
-  if (node.restValues !== undefined && !isHidden) found(node.restValues.keys());
+  const isSystemTopic = at === 0 && topic[0]?.startsWith('$') === true;
+  if (node.restValues !== undefined && !isSystemTopic) onMatch(node.restValues.keys());
   const level = topic[at];
   if (level === undefined) {
-    if (node.values !== undefined) found(node.values.keys());
+    if (node.values !== undefined) onMatch(node.values.keys());
     return;
   }
   const { children } = node;
   if (children === undefined) return;
   const exact = children.get(level);
-  if (exact !== undefined) walk(exact, topic, at + 1, found);
-  const any = isHidden ? undefined : children.get('+');
-  if (any !== undefined) walk(any, topic, at + 1, found);
+  if (exact !== undefined) walk(exact, topic, at + 1, onMatch);
+  const wildcardChild = isSystemTopic ? undefined : children.get('+');
+  if (wildcardChild !== undefined) walk(wildcardChild, topic, at + 1, onMatch);
 }
 
 function prune<T extends Value>(path: readonly TreeNode<T>[], levels: readonly string[]): void {

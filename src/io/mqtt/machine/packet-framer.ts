@@ -1,7 +1,7 @@
 import { emptyBytes } from '../../../base/bytes.js';
 import { LargePacket } from './large-packet.js';
 
-/** Returned by the packet callback: deliver `more` packets, `wait` until `proceed` is called, or `stop` permanently. */
+/** Returned by the packet callback: deliver `addedBytes` packets, `wait` until `resume` is called, or `stop` permanently. */
 export type FrameAction = 'more' | 'wait' | 'stop';
 
 /**
@@ -50,7 +50,7 @@ export class PacketFramer {
       const used = this.#large.push(bytes);
       if (!this.#large.isComplete) return 'more';
       if (this.#endLarge() === 'stop') return 'stopped';
-      return used < bytes.length ? this.push(bytes.subarray(used), onPacket) : this.#state();
+      return used < bytes.length ? this.push(bytes.subarray(used), onPacket) : this.#outcome();
     }
     if (this.#isWaiting) {
       this.#append(bytes, 0);
@@ -63,11 +63,11 @@ export class PacketFramer {
     const at = this.#split(bytes, 0, bytes.length, onPacket);
     if (typeof at === 'string') return at;
     if (at < bytes.length) this.#append(bytes, at);
-    return this.#state();
+    return this.#outcome();
   }
 
   /** Continues after `onPacket` returned `wait`. */
-  proceed(onPacket: (packet: Uint8Array) => FrameAction): FrameOutcome {
+  resume(onPacket: (packet: Uint8Array) => FrameAction): FrameOutcome {
     this.#isWaiting = false;
     return this.#splitBuffered(onPacket);
   }
@@ -84,10 +84,10 @@ export class PacketFramer {
     if (typeof at === 'string') return at;
     this.#start = at;
     if (this.#start === this.#end) this.clear();
-    return this.#state();
+    return this.#outcome();
   }
 
-  #state(): FrameOutcome {
+  #outcome(): FrameOutcome {
     return this.#isWaiting ? 'waiting' : 'more';
   }
 
@@ -134,17 +134,17 @@ export class PacketFramer {
   }
 
   #append(bytes: Uint8Array, from: number): void {
-    const more = bytes.length - from;
+    const addedBytes = bytes.length - from;
     const size = this.#end - this.#start;
-    if (this.#end + more > this.#buffer.length) {
-      const grown = new Uint8Array(Math.max(size + more, Math.min(size * 2, this.bytesMax + headerBytesMax)));
+    if (this.#end + addedBytes > this.#buffer.length) {
+      const grown = new Uint8Array(Math.max(size + addedBytes, Math.min(size * 2, this.bytesMax + headerBytesMax)));
       grown.set(this.#buffer.subarray(this.#start, this.#end));
       this.#buffer = grown;
       this.#start = 0;
       this.#end = size;
     }
     this.#buffer.set(from === 0 ? bytes : bytes.subarray(from), this.#end);
-    this.#end += more;
+    this.#end += addedBytes;
   }
 }
 

@@ -74,11 +74,11 @@ function readPublish(head: number, reader: ByteReader, level: MqttLevel): Publis
   if (qos > 0 && packetId === 0) return 'protocol-error';
   let properties = noProperties;
   if (level === 5) {
-    const found = readProperties(reader, 'publish');
-    if (typeof found === 'string') return found;
+    const parsed = readProperties(reader, 'publish');
+    if (typeof parsed === 'string') return parsed;
     // Only a server sends subscription identifiers (3.3.4).
-    if (found.subscriptionIds !== undefined) return 'protocol-error';
-    properties = found;
+    if (parsed.subscriptionIds !== undefined) return 'protocol-error';
+    properties = parsed;
   }
   const payload = reader.remaining === 0 ? emptyBytes : reader.rest();
   return { kind: 'publish', topic, payload, qos: toQos(qos), dup, retain: (head & 1) === 1, packetId, properties };
@@ -106,8 +106,8 @@ function readAcknowledgement(
 }
 
 /** Reads properties that may be omitted entirely, including their length. */
-function readOptionalProperties(reader: ByteReader, place: PropertyContext): Properties | PacketError {
-  return reader.remaining === 0 ? noProperties : readProperties(reader, place);
+function readOptionalProperties(reader: ByteReader, context: PropertyContext): Properties | PacketError {
+  return reader.remaining === 0 ? noProperties : readProperties(reader, context);
 }
 
 function readSubscribe(reader: ByteReader, level: MqttLevel, filtersMax: number): ClientPacket | PacketError {

@@ -27,24 +27,26 @@ export function readProperties(reader: ByteReader, context: PropertyContext): Pr
   if (length === 0) return noProperties;
   const end = reader.offset + length;
   const allowed = isLenient(reader) ? allIds : allowedIds[context];
-  const found: Draft = {};
-  let seen = 0;
+  const properties: MutableProperties = {};
+  let seenIds = 0;
   while (isIntact(reader) && reader.offset < end) {
     const id = readVariableInteger(reader);
     if (!allowed.has(id)) return 'malformed';
     if (id !== userPropertyId) {
-      // `seen` is a bit set. The 42 ids fit into the 53 exact bits of a number, but bitwise operators cover only 32.
+      // `seenIds` is a bit set. The 42 ids fit into the 53 exact bits of a number, but bitwise operators cover only 32.
       const bit = 2 ** id;
-      if (Math.floor(seen / bit) % 2 === 1) return 'protocol-error';
-      seen += bit;
+      if (Math.floor(seenIds / bit) % 2 === 1) return 'protocol-error';
+      seenIds += bit;
     }
-    if (readProperty(reader, id, found) || isLenient(reader)) continue;
+    if (readProperty(reader, id, properties) || isLenient(reader)) continue;
     return isIntact(reader) ? 'protocol-error' : 'malformed';
   }
-  return isIntact(reader) && reader.offset === end ? found : 'malformed';
+  return isIntact(reader) && reader.offset === end ? properties : 'malformed';
 }
 
-type Draft = { -readonly [Name in keyof Properties]: Properties[Name] } & { userProperties?: UserProperty[] };
+type MutableProperties = { -readonly [Name in keyof Properties]: Properties[Name] } & {
+  userProperties?: UserProperty[];
+};
 
 const userPropertyId = 0x26;
 
@@ -65,16 +67,16 @@ const allowedIds: Readonly<Record<PropertyContext, ReadonlySet<number>>> = {
 
 const allIds: ReadonlySet<number> = new Set(Object.values(allowedIds).flatMap((ids) => Array.from(ids)));
 
-/** Reads one property value into `found`. Returns false if the value is invalid. */
-function readProperty(reader: ByteReader, id: number, found: Draft): boolean {
+/** Reads one property value into `properties`. Returns false if the value is invalid. */
+function readProperty(reader: ByteReader, id: number, properties: MutableProperties): boolean {
   if (id === userPropertyId) {
-    (found.userProperties ??= []).push([readString(reader), readString(reader)]);
+    (properties.userProperties ??= []).push([readString(reader), readString(reader)]);
     return true;
   }
   return (
-    readFlagOrNumber(reader, id, found) ??
-    readConnackProperty(reader, id, found) ??
-    readStringOrBytes(reader, id, found)
+    readFlagOrNumber(reader, id, properties) ??
+    readConnackProperty(reader, id, properties) ??
+    readStringOrBytes(reader, id, properties)
   );
 }
 
@@ -87,12 +89,12 @@ const serverFlags = new Map<number, 'qosMax' | `${'retain' | 'wildcards' | 'subs
 ]);
 
 /** Reads a property that only CONNACK has. Returns `undefined` for any other id. */
-function readConnackProperty(reader: ByteReader, id: number, found: Draft): boolean | undefined {
+function readConnackProperty(reader: ByteReader, id: number, properties: MutableProperties): boolean | undefined {
   const flag = serverFlags.get(id);
-  if (flag !== undefined) found[flag] = reader.u8();
-  else if (id === 0x12) found.assignedClientId = readString(reader);
-  else if (id === 0x13) found.serverKeepAlive = reader.u16();
-  else if (id === 0x1a) found.responseInformation = readString(reader);
+  if (flag !== undefined) properties[flag] = reader.u8();
+  else if (id === 0x12) properties.assignedClientId = readString(reader);
+  else if (id === 0x13) properties.serverKeepAlive = reader.u16();
+  else if (id === 0x1a) properties.responseInformation = readString(reader);
   else return undefined;
   return true;
 }
@@ -100,69 +102,69 @@ function readConnackProperty(reader: ByteReader, id: number, found: Draft): bool
 /**
  * Reads a numeric property. Returns whether its value is valid, or `undefined` if `id` is not one of these properties.
  */
-function readFlagOrNumber(reader: ByteReader, id: number, found: Draft): boolean | undefined {
+function readFlagOrNumber(reader: ByteReader, id: number, properties: MutableProperties): boolean | undefined {
   switch (id) {
     case 0x01:
-      found.payloadFormat = reader.u8();
-      return found.payloadFormat <= 1;
+      properties.payloadFormat = reader.u8();
+      return properties.payloadFormat <= 1;
     case 0x02:
-      found.messageExpiry = reader.u32();
+      properties.messageExpiry = reader.u32();
       return true;
     case 0x0b:
-      found.subscriptionIds = [readVariableInteger(reader)];
-      return found.subscriptionIds[0] !== 0;
+      properties.subscriptionIds = [readVariableInteger(reader)];
+      return properties.subscriptionIds[0] !== 0;
     case 0x11:
-      found.sessionExpiry = reader.u32();
+      properties.sessionExpiry = reader.u32();
       return true;
     case 0x17:
-      found.requestProblemInformation = reader.u8();
-      return found.requestProblemInformation <= 1;
+      properties.requestProblemInformation = reader.u8();
+      return properties.requestProblemInformation <= 1;
     case 0x18:
-      found.willDelay = reader.u32();
+      properties.willDelay = reader.u32();
       return true;
     case 0x19:
-      found.requestResponseInformation = reader.u8();
-      return found.requestResponseInformation <= 1;
+      properties.requestResponseInformation = reader.u8();
+      return properties.requestResponseInformation <= 1;
     case 0x21:
-      found.receiveMax = reader.u16();
-      return found.receiveMax > 0;
+      properties.receiveMax = reader.u16();
+      return properties.receiveMax > 0;
     case 0x22:
-      found.topicAliasMax = reader.u16();
+      properties.topicAliasMax = reader.u16();
       return true;
     case 0x23:
-      found.topicAlias = reader.u16();
+      properties.topicAlias = reader.u16();
       return true;
     case 0x27:
-      found.packetBytesMax = reader.u32();
-      return found.packetBytesMax > 0;
+      properties.packetBytesMax = reader.u32();
+      return properties.packetBytesMax > 0;
     default:
       return undefined;
   }
 }
 
 /** Reads any remaining property. The id has been validated, so the default case is the Reason String (0x1f). */
-function readStringOrBytes(reader: ByteReader, id: number, found: Draft): boolean {
+function readStringOrBytes(reader: ByteReader, id: number, properties: MutableProperties): boolean {
   switch (id) {
     case 0x03:
-      found.contentType = readString(reader);
+      properties.contentType = readString(reader);
       return true;
     case 0x08:
-      found.responseTopic = readString(reader);
+      properties.responseTopic = readString(reader);
       return true;
     case 0x09:
-      found.correlationData = readBinary(reader);
+      properties.correlationData = readBinary(reader);
       return true;
     case 0x15:
-      found.authMethod = readString(reader);
+      properties.authMethod = readString(reader);
       return true;
     case 0x16:
-      found.authData = readBinary(reader);
+      properties.authData = readBinary(reader);
       return true;
     case 0x1c:
-      found.serverReference = readString(reader);
+      properties.serverReference = readString(reader);
       return true;
     default:
-      found.reasonString = readString(reader);
+      properties.reasonString = readString(reader);
       return true;
   }
 }

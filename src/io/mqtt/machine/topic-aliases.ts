@@ -38,8 +38,8 @@ export class IncomingAliases {
       (this.#topics ??= new Map()).set(topicAlias, topic);
       return { topic };
     }
-    const known = this.#topics?.get(topicAlias);
-    return known === undefined ? 'unknown' : { topic: known };
+    const aliasedTopic = this.#topics?.get(topicAlias);
+    return aliasedTopic === undefined ? 'unknown' : { topic: aliasedTopic };
   }
 }
 
@@ -62,8 +62,8 @@ export class OutgoingAliases {
    * `undefined` if the topic gets no alias.
    */
   find(topic: string): { readonly alias: number; readonly isKnown: boolean } | undefined {
-    const known = this.#aliases.get(topic);
-    if (known !== undefined) return { alias: known, isKnown: true };
+    const existingAlias = this.#aliases.get(topic);
+    if (existingAlias !== undefined) return { alias: existingAlias, isKnown: true };
     if (this.#aliases.size >= this.#aliasMax || topic.length < aliasedTopicLengthMin) return undefined;
     if (!this.#capacity.keep(estimateAliasBytes(topic))) return undefined;
     const alias = this.#aliases.size + 1;

@@ -116,24 +116,24 @@ function isHiddenFromWildcard(wildcard = '', level = ''): boolean {
 
 /**
  * Returns the recipient of a point-to-point topic, whose messages go to one client only. That is the client id in
- * `$p2p/{clientId}/…` or, if `hasParents` is set (the broker's option `p2p`), in `{parent}/p2p/{clientId}`, where the
+ * `$p2p/{clientId}/…` or, if `allowsParentForm` is set (the broker's option `p2p`), in `{parent}/p2p/{clientId}`, where the
  * parent is any first level. Returns `undefined` for any other topic.
  *
  * The topic of a tenant, a customer who shares the cluster, begins with `$tenant/{name}/`. Its recipient is a client of
  * that tenant, so the id gets the tenant's prefix.
  */
-export function findRecipient(topic: string, hasParents: boolean): string | undefined {
+export function findRecipient(topic: string, allowsParentForm: boolean): string | undefined {
   if (!topic.includes('p2p/')) return undefined;
   const levels = topic.split('/');
   const tenant = isTenantMqttTopic(topic) ? levels.splice(0, 2)[1] : undefined;
-  const clientId = findNamedClient(levels, hasParents);
+  const clientId = findNamedClient(levels, allowsParentForm);
   if (clientId === undefined) return undefined;
   // A topic must not reach another tenant's client by naming its prefixed id. Return the empty id, which no connected
   // client has.
   return findTenant(clientId) === undefined ? toClusterName(tenant, clientId) : '';
 }
 
-function findNamedClient([first, second, ...rest]: readonly string[], hasParents: boolean): string | undefined {
+function findNamedClient([first, second, ...rest]: readonly string[], allowsParentForm: boolean): string | undefined {
   if (first === '$p2p') return second;
-  return hasParents && second === 'p2p' && rest.length === 1 ? rest[0] : undefined;
+  return allowsParentForm && second === 'p2p' && rest.length === 1 ? rest[0] : undefined;
 }

@@ -47,10 +47,10 @@ export function filterToPattern(filter: string, levelsMax: number = topicSegment
     if (level === '+') return '*';
     return level === '#' ? '**' : topicSegment(level);
   });
-  const rest = levels.length > levelsMax && segments.at(-1) !== '**' ? ['**'] : [];
+  const wildcardSuffix = levels.length > levelsMax && segments.at(-1) !== '**' ? ['**'] : [];
   // The truncated filter no longer names the tenant, so match all tenants.
   if (segments.length < 2 && isTenantMqttTopic(filter)) return '/$tenant/*/mqtt/**';
-  return toBusPath([...segments, ...rest].join('/'));
+  return toBusPath([...segments, ...wildcardSuffix].join('/'));
 }
 
 function topicIfWithinLimits(busTopic: string): string | undefined {

@@ -30,11 +30,17 @@ export interface PublishFields {
  * as is. Otherwise the template is copied, and its first byte and packet identifier are patched.
  */
 export function writePublish(level: MqttLevel, message: Message, fields: PublishFields): Uint8Array {
-  const { qos, packetId, own, omitTopic } = fields;
+  const { qos, packetId, own: subscriberProperties, omitTopic } = fields;
   const head = toHead(fields);
   const { templates } = message;
-  if (templates === undefined || own !== undefined || omitTopic) {
-    return build(level, message, { head, packetId, own, topic: omitTopic ? '' : message.topic, hasPayload: true });
+  if (templates === undefined || subscriberProperties !== undefined || omitTopic) {
+    return build(level, message, {
+      head,
+      packetId,
+      own: subscriberProperties,
+      topic: omitTopic ? '' : message.topic,
+      hasPayload: true,
+    });
   }
   const template = (templates[toTemplateIndex(level, qos)] ??= buildTemplate(level, message, qos));
   return head === 0x30 ? template : copyTemplate(template, head, packetId);
@@ -52,35 +58,35 @@ const [firstTailIndex, payloadIndex] = [4, 8];
 
 /**
  * Writes a large PUBLISH as two parts: a prefix for this subscriber, and a tail that all subscribers share. Returns
- * `undefined` if `writePublish` is at least as cheap. `routed` is the message that all subscribers share, and holds the
+ * `undefined` if `writePublish` is at least as cheap. `original` is the message that all subscribers share, and holds the
  * cache. `message` is either the same object or, for a client of a tenant, a variant of it as that client sees it.
  */
 export function splitPublish(
   level: MqttLevel,
   message: Message,
   fields: PublishFields,
-  routed: Message,
+  original: Message,
 ): readonly [Uint8Array, Uint8Array] | undefined {
-  const { templates, payload, propertyBytes } = routed;
+  const { templates, payload, propertyBytes } = original;
   if (templates === undefined || payload.length + propertyBytes < sharedBytesMin) return undefined;
-  const { qos, packetId, own, omitTopic } = fields;
+  const { qos, packetId, own: subscriberProperties, omitTopic } = fields;
   const head = toHead(fields);
-  if (message !== routed || own !== undefined || omitTopic) {
-    const first = build(level, message, {
+  if (message !== original || subscriberProperties !== undefined || omitTopic) {
+    const prefix = build(level, message, {
       head,
       packetId,
-      own,
+      own: subscriberProperties,
       topic: omitTopic ? '' : message.topic,
       hasPayload: false,
     });
-    return [first, (templates[payloadIndex] ??= new Uint8Array(payload))];
+    return [prefix, (templates[payloadIndex] ??= new Uint8Array(payload))];
   }
   if (head === 0x30) return undefined;
   const index = toTemplateIndex(level, qos);
   const template = (templates[index] ??= buildTemplate(level, message, qos));
-  const firstLength = findTopicEnd(template) + (qos === 0 ? 0 : 2);
-  const rest = (templates[firstTailIndex + index] ??= template.subarray(firstLength));
-  return [copyTemplate(template.subarray(0, firstLength), head, packetId), rest];
+  const prefixLength = findTopicEnd(template) + (qos === 0 ? 0 : 2);
+  const tail = (templates[firstTailIndex + index] ??= template.subarray(prefixLength));
+  return [copyTemplate(template.subarray(0, prefixLength), head, packetId), tail];
 }
 
 function toHead({ qos, dup, retain }: PublishFields): number {
@@ -124,9 +130,13 @@ interface Parts {
   readonly hasPayload: boolean;
 }
 
-function build(level: MqttLevel, message: Message, { head, packetId, own, topic, hasPayload }: Parts): Uint8Array {
+function build(
+  level: MqttLevel,
+  message: Message,
+  { head, packetId, own: subscriberProperties, topic, hasPayload }: Parts,
+): Uint8Array {
   const { payload } = message;
-  const properties = level === 5 ? propertiesOf(message, own) : emptyBytes;
+  const properties = level === 5 ? propertiesOf(message, subscriberProperties) : emptyBytes;
   const topicBytes = utf8Length(topic);
   const idBytes = (head & 6) === 0 ? 0 : 2;
   const length = 2 + topicBytes + idBytes + properties.length + payload.length;
@@ -161,10 +171,10 @@ function putTopic(bytes: Uint8Array, start: number, topic: string, topicBytes: n
 const writer = new ByteWriter(512);
 const noPropertyBytes = Uint8Array.of(0);
 
-function propertiesOf({ properties }: Message, own: Properties | undefined): Uint8Array {
-  if (properties === undefined && own === undefined) return noPropertyBytes;
+function propertiesOf({ properties }: Message, subscriberProperties: Properties | undefined): Uint8Array {
+  if (properties === undefined && subscriberProperties === undefined) return noPropertyBytes;
   writer.reset();
-  writeProperties(writer, { ...properties, ...own });
+  writeProperties(writer, { ...properties, ...subscriberProperties });
   // A view of the shared writer is safe, because the caller copies it before the next write.
   return writer.view();
 }

@@ -54,9 +54,9 @@ export type SegmentHeaderRead =
 const segmentMagic = 0x314c4253;
 /** The ASCII bytes `SBB1`, with which every batch begins. */
 export const batchMagic = 0x31424253;
-const copyBytes = 64;
+const headerCopyBytes = 64;
 /** Offset of the header's checksum, which also serves as the seed of the segment. */
-const seedAt = copyBytes - 4;
+const seedAt = headerCopyBytes - 4;
 
 /** Returns the first `segmentStart` bytes of a segment. */
 export function encodeSegmentHeader(header: SegmentHeader, checksum: Checksum): Uint8Array {
@@ -71,19 +71,19 @@ export function encodeSegmentHeader(header: SegmentHeader, checksum: Checksum): 
   view.setUint32(40, header.life, true);
   view.setUint32(seedAt, checksum(bytes.subarray(0, seedAt)), true);
   // Write the header twice, so that one corrupt byte does not make the whole file unreadable.
-  bytes.copyWithin(copyBytes, 0, copyBytes);
+  bytes.copyWithin(headerCopyBytes, 0, headerCopyBytes);
   return bytes;
 }
 
 /** Parses the segment header. One intact copy is enough. */
 export function readSegmentHeader(bytes: Uint8Array, checksum: Checksum): SegmentHeaderRead {
-  const first = readCopy(bytes, 0, checksum);
-  return first.kind === 'good' ? first : readCopy(bytes, copyBytes, checksum);
+  const first = readHeaderCopy(bytes, 0, checksum);
+  return first.kind === 'good' ? first : readHeaderCopy(bytes, headerCopyBytes, checksum);
 }
 
-function readCopy(bytes: Uint8Array, at: number, checksum: Checksum): SegmentHeaderRead {
-  if (bytes.length < at + copyBytes) return { kind: 'damaged' };
-  const view = new DataView(bytes.buffer, bytes.byteOffset + at, copyBytes);
+function readHeaderCopy(bytes: Uint8Array, at: number, checksum: Checksum): SegmentHeaderRead {
+  if (bytes.length < at + headerCopyBytes) return { kind: 'damaged' };
+  const view = new DataView(bytes.buffer, bytes.byteOffset + at, headerCopyBytes);
   const seed = view.getUint32(seedAt, true);
   const isValid = view.getUint32(0, true) === segmentMagic && checksum(bytes.subarray(at, at + seedAt)) === seed;
   if (!isValid) return { kind: 'damaged' };

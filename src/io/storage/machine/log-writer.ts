@@ -28,7 +28,7 @@ export interface WriterEffects {
   /** Reports that the records from this sequence on could not be stored and were dropped. */
   dropped(from: number, code: DiskErrorCode): void;
   /**
-   * Reports that the sync failed for records that were already acknowledged as `written` or `interval`. They may not
+   * Reports that the sync failed for records that were already acknowledged as `writtenCount` or `interval`. They may not
    * survive a power failure.
    */
   durabilityLost(from: number, next: number): void;
@@ -78,14 +78,14 @@ export class LogWriter {
   /** Tracks which segments have unsynced writes, and the sync that is in flight. */
   readonly #syncs: SyncPlan;
   /**
-   * Complete batches that are not stored yet, oldest first. The first `#written` have been written, and the next
-   * `#writing` are being written.
+   * Complete batches that are not stored yet, oldest first. The first `#writtenCount` have been written, and the next
+   * `#writingCount` are being written.
    */
   readonly #queue: PendingBatch[] = [];
-  #written = 0;
-  #writing = 0;
+  #writtenCount = 0;
+  #writingCount = 0;
   /** The batch that new records are added to. It is not in `#queue` yet. */
-  #open: PendingBatch | undefined;
+  #currentBatch: PendingBatch | undefined;
   /** Buffer size for the next batch, adapted to the recent volume. */
   #openBytes = 1024;
   /**
@@ -95,7 +95,7 @@ export class LogWriter {
   #heldFrom = Infinity;
   #segment: WriterSegment | undefined;
   /** A segment that `endSegment` has ended early. It is treated as full. */
-  #ended: WriterSegment | undefined;
+  #segmentEndedEarly: WriterSegment | undefined;
   /** `requestSync` has requested a sync of all records before this sequence. */
   #syncRequestedNext = 0;
   /** True if the pending sync has already been deferred once for a write in flight. */
@@ -184,7 +184,9 @@ export class LogWriter {
 
   /** True if no record is pending and no write or sync is in flight. */
   get isIdle(): boolean {
-    return this.#open === undefined && this.#queue.length === 0 && this.#writing === 0 && !this.#syncs.isRunning;
+    return (
+      this.#currentBatch === undefined && this.#queue.length === 0 && this.#writingCount === 0 && !this.#syncs.isRunning
+    );
   }
 
   /** The error with which appends are currently refused, if any. */
@@ -218,7 +220,11 @@ export class LogWriter {
   /** Returns the first unstored record that was appended at `wallMs` or later, or `next` if there is none. */
   findWaiting(wallMs: number): number {
     const first = this.#queue.find(({ timeMs }) => timeMs >= wallMs)?.first;
-    return first ?? this.#next - (this.#open !== undefined && this.#open.timeMs >= wallMs ? this.#open.count : 0);
+    return (
+      first ??
+      this.#next -
+        (this.#currentBatch !== undefined && this.#currentBatch.timeMs >= wallMs ? this.#currentBatch.count : 0)
+    );
   }
 
   /**
@@ -229,8 +235,8 @@ export class LogWriter {
     const bytes = recordBytesUpperBound(record);
     // A held batch can stay open for many turns. Start a new one when the time advances, because a search by time finds
     // only batches.
-    if (this.#open !== undefined && this.#open.timeMs < wallMs) this.#closeBatch();
-    let batch = this.#open;
+    if (this.#currentBatch !== undefined && this.#currentBatch.timeMs < wallMs) this.#closeBatch();
+    let batch = this.#currentBatch;
     if (batch === undefined || !batch.fits(bytes)) batch = this.#openBatch(bytes, wallMs, out);
     batch.add(record, Math.max(wallMs, batch.timeMs));
     const sequence = this.#next;
@@ -240,7 +246,7 @@ export class LogWriter {
 
   /** Appends a batch of already encoded records, and returns the sequence of the first one. */
   appendBatch(batch: NewBatch, wallMs: number, out: WriterEffects): number {
-    this.#checkOpen();
+    this.#checkAcceptsRecords();
     const term = batch.term ?? this.#term;
     if (term < this.#term) throw new ClusterError('invalid-value', `term ${term} is lower than ${this.#term}`);
     this.#closeBatch();
@@ -255,7 +261,7 @@ export class LogWriter {
 
   /** Makes the next write start a new segment, unless the current one has no records. */
   endSegment(): void {
-    if (this.#segment !== undefined && this.#segment.first < this.#writtenNext) this.#ended = this.#segment;
+    if (this.#segment !== undefined && this.#segment.first < this.#writtenNext) this.#segmentEndedEarly = this.#segment;
   }
 
   /** Closes the open batch, and writes everything that was appended or held. */
@@ -300,15 +306,15 @@ export class LogWriter {
 
   /** Called by the driver when the write in flight has succeeded. */
   wrote(out: WriterEffects): void {
-    this.#written += this.#writing;
-    this.#writing = 0;
-    this.#writtenNext = this.#queue[this.#written - 1]?.next ?? this.#writtenNext;
+    this.#writtenCount += this.#writingCount;
+    this.#writingCount = 0;
+    this.#writtenNext = this.#queue[this.#writtenCount - 1]?.next ?? this.#writtenNext;
     // A clock jump ends the segment in which it happened. Once a later segment has been written, its header has the old
     // time, which can then be forgotten.
     if (this.#beforeClockJump !== undefined && this.#beforeClockJump.segment === this.#segment) this.endSegment();
     else this.#beforeClockJump = undefined;
     if (this.#segment !== undefined) this.#syncs.add(this.#segment, this.#writtenNext);
-    this.#advance(out);
+    this.#advanceStored(out);
     if (this.#pendingError !== undefined) {
       this.#recover(out);
       return;
@@ -318,17 +324,17 @@ export class LogWriter {
   }
 
   writeFailed(code: DiskErrorCode, out: WriterEffects): void {
-    this.#writing = 0;
+    this.#writingCount = 0;
     this.#pendingError ??= code;
     this.#recover(out);
   }
 
   /** Called by the driver when the sync in flight has succeeded. */
   synced(out: WriterEffects): void {
-    const safe = this.#syncs.finish();
-    if (safe !== undefined && safe !== this.#segment) out.release(safe);
+    const fullySyncedSegment = this.#syncs.finish();
+    if (fullySyncedSegment !== undefined && fullySyncedSegment !== this.#segment) out.release(fullySyncedSegment);
     this.#failures = 0;
-    this.#advance(out);
+    this.#advanceStored(out);
     if (this.#pendingError !== undefined) {
       this.#recover(out);
       return;
@@ -352,7 +358,7 @@ export class LogWriter {
     this.#recover(out);
   }
 
-  #checkOpen(): void {
+  #checkAcceptsRecords(): void {
     if (this.#refusal !== undefined) throw new ClusterError(this.#refusal, refusalMessages[this.#refusal]);
     if (this.isOverloaded) {
       throw new ClusterError('overloaded', `${this.#waitingBytes} bytes wait for the disk; wait for ready()`);
@@ -360,18 +366,18 @@ export class LogWriter {
   }
 
   #openBatch(recordBytes: number, wallMs: number, out: WriterEffects): PendingBatch {
-    if (this.#open !== undefined) {
+    if (this.#currentBatch !== undefined) {
       // The batch is full: use larger buffers, and start writing while the rest of the turn is encoded.
       this.#openBytes = Math.min(this.#openBytes * 4, this.#pool.bytesMax);
       this.#closeBatch();
       this.#write(out);
     }
-    this.#checkOpen();
+    this.#checkAcceptsRecords();
     this.#setTime(wallMs);
     // The 8 extra bytes leave room for padding.
     const target = this.#pool.take(Math.max(this.#openBytes, batchHeaderBytes + recordBytes + 8));
     const batch = new PendingBatch(target, this.#timeMs, this.#term);
-    this.#open = batch;
+    this.#currentBatch = batch;
     return batch;
   }
 
@@ -388,9 +394,9 @@ export class LogWriter {
   }
 
   #closeBatch(): void {
-    const batch = this.#open;
+    const batch = this.#currentBatch;
     if (batch === undefined) return;
-    this.#open = undefined;
+    this.#currentBatch = undefined;
     if (batch.count === 0) {
       // The batch is empty because its only record was rejected.
       this.#pool.release(batch.target);
@@ -409,19 +415,19 @@ export class LogWriter {
 
   /** Starts writing the queued batches, unless a write is in flight. */
   #write(out: WriterEffects): void {
-    const first = this.#queue[this.#written];
+    const first = this.#queue[this.#writtenCount];
     if (first === undefined || first.first >= this.#heldFrom) return;
-    if (this.#writing > 0 || this.#pendingError !== undefined || this.#mustWaitForSync()) return;
+    if (this.#writingCount > 0 || this.#pendingError !== undefined || this.#mustWaitForSync()) return;
     const segment = this.#segmentFor(first, out);
-    const place = { life: this.#generation, seed: segment.seed, synced: this.#syncs.syncedNext };
+    const sealContext = { life: this.#generation, seed: segment.seed, synced: this.#syncs.syncedNext };
     const parts: Uint8Array[] = [];
     const { at } = segment;
     if (segment.isNew) parts.push(segment.takeHeader());
-    for (let index = this.#written; index < this.#queue.length && segment.at - at < writeBytesMax; index += 1) {
-      const bytes = must(this.#queue[index], 'a batch').seal(place, this.#checksum);
+    for (let index = this.#writtenCount; index < this.#queue.length && segment.at - at < writeBytesMax; index += 1) {
+      const bytes = must(this.#queue[index], 'a batch').seal(sealContext, this.#checksum);
       parts.push(bytes);
       segment.at += bytes.length;
-      this.#writing += 1;
+      this.#writingCount += 1;
     }
     out.write(segment, at, parts);
   }
@@ -436,7 +442,7 @@ export class LogWriter {
   }
 
   #isFull(segment: WriterSegment): boolean {
-    return segment.at >= this.#options.segmentBytes || segment === this.#ended;
+    return segment.at >= this.#options.segmentBytes || segment === this.#segmentEndedEarly;
   }
 
   #segmentFor(batch: PendingBatch, out: WriterEffects): WriterSegment {
@@ -458,7 +464,7 @@ export class LogWriter {
     const target = requiresSync ? this.#writtenNext : Math.min(this.#syncRequestedNext, this.#writtenNext);
     if (target <= this.#syncs.syncedNext || this.#syncs.isRunning) return;
     // The write in flight may belong to the same turn. Waiting for it once merges two syncs into one.
-    if (this.#writing > 0 && !this.#isSyncDeferred) {
+    if (this.#writingCount > 0 && !this.#isSyncDeferred) {
       this.#isSyncDeferred = true;
       return;
     }
@@ -477,15 +483,17 @@ export class LogWriter {
   }
 
   /** Advances `storedNext` after a write or sync, and frees the batches that are now stored. */
-  #advance(out: WriterEffects): void {
+  #advanceStored(out: WriterEffects): void {
     const requiresSync = this.#options.durability === 'synced' || !this.#isGenerationSynced();
     this.#storedNext = Math.max(this.#storedNext, requiresSync ? this.#syncs.syncedNext : this.#writtenNext);
     // If `storedNext` ran ahead of `next`, a later record would be acknowledged before it is written.
     invariant(this.#storedNext <= this.#next, 'that only appended records count as stored');
-    let stored = 0;
-    while (stored < this.#written && must(this.#queue[stored], 'a batch').next <= this.#storedNext) stored += 1;
-    for (const batch of this.#queue.splice(0, stored)) this.#release(batch);
-    this.#written -= stored;
+    let storedCount = 0;
+    while (storedCount < this.#writtenCount && must(this.#queue[storedCount], 'a batch').next <= this.#storedNext) {
+      storedCount += 1;
+    }
+    for (const batch of this.#queue.splice(0, storedCount)) this.#release(batch);
+    this.#writtenCount -= storedCount;
     out.advanced();
   }
 
@@ -496,7 +504,7 @@ export class LogWriter {
 
   /** Sequence of the first record that is still in memory, or `next` if there is none. */
   #firstInMemory(): number {
-    return this.#queue[0]?.first ?? this.#next - (this.#open?.count ?? 0);
+    return this.#queue[0]?.first ?? this.#next - (this.#currentBatch?.count ?? 0);
   }
 
   /**
@@ -505,20 +513,22 @@ export class LogWriter {
    */
   #recover(out: WriterEffects): void {
     const code = this.#pendingError;
-    if (code === undefined || this.#writing > 0 || this.#syncs.isRunning) return;
+    if (code === undefined || this.#writingCount > 0 || this.#syncs.isRunning) return;
     this.#pendingError = undefined;
     this.#failures += 1;
     const first = this.#firstInMemory();
     // Stored records cannot be taken back: readers have seen them, and they were acknowledged.
     invariant(first >= this.#storedNext, 'that a fault takes no stored record back');
-    const left = this.#syncs.cut(first);
-    for (const segment of left) out.release(segment);
+    const abandonedSegments = this.#syncs.cut(first);
+    for (const segment of abandonedSegments) out.release(segment);
     const current = this.#segment;
-    if (current !== undefined && !left.includes(current) && !this.#syncs.has(current)) out.release(current);
+    if (current !== undefined && !abandonedSegments.includes(current) && !this.#syncs.has(current)) {
+      out.release(current);
+    }
     this.#segment = undefined;
     this.#mustReplace = true;
     this.#generation += 1;
-    this.#written = 0;
+    this.#writtenCount = 0;
     this.#generationFirst = first;
     this.#writtenNext = first;
     if (code === 'disk-full' || this.#failures > 1) this.#dropUnstored(first, code, out);
@@ -527,8 +537,8 @@ export class LogWriter {
 
   #dropUnstored(first: number, code: DiskErrorCode, out: WriterEffects): void {
     for (const batch of this.#queue.splice(0)) this.#release(batch);
-    if (this.#open !== undefined) this.#pool.release(this.#open.target);
-    this.#open = undefined;
+    if (this.#currentBatch !== undefined) this.#pool.release(this.#currentBatch.target);
+    this.#currentBatch = undefined;
     this.#next = first;
     this.#refusal = code;
     out.dropped(first, code);

@@ -43,12 +43,12 @@ function readOrigin(body: Uint8Array, header: BatchHeader, first: number, next: 
   // Layout: log id (16 bytes), generation (4), `lost` flag (4), first sequence (8), next sequence (8).
   const view = new DataView(body.buffer, body.byteOffset, originBytes);
   const [originFirst, originNext] = [getU64(view, 24), getU64(view, 32)];
-  const isWhole = originNext - originFirst === header.count;
+  const mapsOneToOne = originNext - originFirst === header.count;
   const origin = {
     log: bytesToHex(body, 0, 16),
     life: view.getUint32(16, true),
-    first: isWhole ? originFirst + first - header.first : originFirst,
-    next: isWhole ? originFirst + next - header.first : originNext,
+    first: mapsOneToOne ? originFirst + first - header.first : originFirst,
+    next: mapsOneToOne ? originFirst + next - header.first : originNext,
   };
   return view.getUint32(20, true) === 1 ? { ...origin, lost: true } : origin;
 }

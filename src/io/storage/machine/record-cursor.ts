@@ -43,14 +43,14 @@ export class RecordCursor {
     const at = this.valueEnd;
     const view = this.#view;
     const topicStart = at + recordHeadBytes;
-    if (topicStart > view.byteLength) return this.#stop();
+    if (topicStart > view.byteLength) return this.#stopAtMalformed();
     const topicBytes = view.getUint16(at + 8, true);
     const valueBytes = view.getUint32(at, true);
-    if (topicBytes === removedMark) return this.#skip();
+    if (topicBytes === removedMark) return this.#skipRemoved();
     const headersStart = topicStart + topicBytes;
     const valueStart = headersStart + view.getUint16(at + 10, true);
     const valueEnd = valueStart + valueBytes;
-    if (valueEnd > view.byteLength) return this.#stop();
+    if (valueEnd > view.byteLength) return this.#stopAtMalformed();
     this.#remaining -= 1;
     this.#topicStart = topicStart;
     this.headersStart = headersStart;
@@ -85,12 +85,12 @@ export class RecordCursor {
    * Skips marks for removed records. It loops instead of recursing, because an untrusted body could have enough
    * consecutive marks to overflow the stack.
    */
-  #skip(): boolean {
+  #skipRemoved(): boolean {
     const view = this.#view;
     for (let at = this.valueEnd; this.#remaining > 0 && at + recordHeadBytes <= view.byteLength; at = this.valueEnd) {
       if (view.getUint16(at + 8, true) !== removedMark) break;
       const count = view.getUint32(at, true);
-      if (count < 1) return this.#stop();
+      if (count < 1) return this.#stopAtMalformed();
       this.#remaining -= count;
       this.sequence += count;
       this.valueEnd = at + recordHeadBytes;
@@ -102,7 +102,7 @@ export class RecordCursor {
    * Ends the iteration on a malformed body. Such a body can only come from outside a log, because a log's checksums
    * detect corruption.
    */
-  #stop(): boolean {
+  #stopAtMalformed(): boolean {
     this.#remaining = 0;
     return false;
   }
@@ -150,7 +150,7 @@ export function sliceRecords(body: Uint8Array, from: number, to: number): Uint8A
   if (start.at >= end.at) return removedRecords(to - from);
   const isEndCut = end.index > to;
   const middle = body.subarray(start.at, isEndCut ? end.at - recordHeadBytes : end.at);
-  const removedAtEnd = isEndCut ? countMarked(body, end.at - recordHeadBytes) - (end.index - to) : 0;
+  const removedAtEnd = isEndCut ? readRemovedCount(body, end.at - recordHeadBytes) - (end.index - to) : 0;
   return joinBytes([removedRecords(start.index - from), middle, removedRecords(removedAtEnd)]);
 }
 
@@ -165,7 +165,7 @@ export function joinBytes(parts: readonly Uint8Array[]): Uint8Array {
   return joined;
 }
 
-function countMarked(body: Uint8Array, at: number): number {
+function readRemovedCount(body: Uint8Array, at: number): number {
   return new DataView(body.buffer, body.byteOffset + at, recordHeadBytes).getUint32(0, true);
 }
 
@@ -186,7 +186,7 @@ interface CachedString {
 
 /** A cache of recently decoded strings, keyed by their bytes. A lookup is several times faster than decoding. */
 class StringCache {
-  #known: (CachedString | undefined)[] | undefined;
+  #slots: (CachedString | undefined)[] | undefined;
 
   get(bytes: Uint8Array, view: DataView, start: number, end: number): string {
     const lengthBytes = end - start;
@@ -196,13 +196,13 @@ class StringCache {
     // one.
     for (let at = start; at < end; at += 4) hash = Math.imul(hash ^ (hash >>> 15) ^ wordAt(view, at, end), 0x2c1b3c6d);
     const slot = hash >>> (32 - slotBits);
-    this.#known ??= Array.from({ length: 2 ** slotBits }, () => undefined);
-    const known = this.#known[slot];
-    if (known?.lengthBytes === lengthBytes && isSame(known.words, view, start, end)) return known.text;
+    this.#slots ??= Array.from({ length: 2 ** slotBits }, () => undefined);
+    const cached = this.#slots[slot];
+    if (cached?.lengthBytes === lengthBytes && hasSameWords(cached.words, view, start, end)) return cached.text;
     const text = bytesToText(bytes.subarray(start, end));
     const words: number[] = [];
     for (let at = start; at < end; at += 4) words.push(wordAt(view, at, end));
-    this.#known[slot] = { text, lengthBytes, words };
+    this.#slots[slot] = { text, lengthBytes, words };
     return text;
   }
 }
@@ -217,7 +217,7 @@ function wordAt(view: DataView, at: number, end: number): number {
   return view.getInt32(Math.min(at, end - 4), true);
 }
 
-function isSame(words: readonly number[], view: DataView, start: number, end: number): boolean {
+function hasSameWords(words: readonly number[], view: DataView, start: number, end: number): boolean {
   for (let index = 0; index < words.length; index += 1) {
     if (words[index] !== wordAt(view, start + index * 4, end)) return false;
   }

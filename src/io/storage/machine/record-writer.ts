@@ -39,13 +39,13 @@ export function newTarget(capacityBytes: number): RecordTarget {
  */
 export function recordBytesUpperBound(record: LogRecord): number {
   const headersBytes = record.headers?.length ?? 0;
-  if (record.value.length > valueBytesMax) refuse('value', record.value.length, valueBytesMax);
-  if (headersBytes > topicBytesMax) refuse('headers', headersBytes, topicBytesMax);
+  if (record.value.length > valueBytesMax) throwTooLarge('value', record.value.length, valueBytesMax);
+  if (headersBytes > topicBytesMax) throwTooLarge('headers', headersBytes, topicBytesMax);
   // UTF-8 has at most three bytes for each UTF-16 unit.
   return recordHeadBytes + record.topic.length * 3 + headersBytes + record.value.length;
 }
 
-function refuse(part: string, bytes: number, bytesMax: number): never {
+function throwTooLarge(part: string, bytes: number, bytesMax: number): never {
   throw new ClusterError('too-large', `a record's ${part} has ${bytes} bytes, more than ${bytesMax}`);
 }
 
@@ -82,18 +82,18 @@ export function writeRemoved(view: DataView, at: number, count: number): void {
 
 /** A cache of the UTF-8 encodings of recent topics. Most topics repeat, and a lookup is faster than encoding. */
 class TopicEncoder {
-  readonly #known = new Map<string, Uint8Array>();
+  readonly #cache = new Map<string, Uint8Array>();
 
   encode(topic: string): Uint8Array {
-    return this.#known.get(topic) ?? this.#add(topic);
+    return this.#cache.get(topic) ?? this.#add(topic);
   }
 
   #add(topic: string): Uint8Array {
     const bytes = textToBytes(topic);
-    if (bytes.length > topicBytesMax) refuse('topic', bytes.length, topicBytesMax);
+    if (bytes.length > topicBytesMax) throwTooLarge('topic', bytes.length, topicBytesMax);
     if (bytes.length > cachedTopicBytesMax) return bytes;
-    if (this.#known.size === cachedTopicsMax) this.#known.clear();
-    this.#known.set(topic, bytes);
+    if (this.#cache.size === cachedTopicsMax) this.#cache.clear();
+    this.#cache.set(topic, bytes);
     return bytes;
   }
 }

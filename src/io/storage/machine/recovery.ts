@@ -133,22 +133,22 @@ export interface LogEnd {
  * changes without earlier ones. Other logs retain whatever is readable.
  */
 export function findLogEnd(ends: readonly SegmentEnd[], cutsUnsynced: boolean): LogEnd {
-  const lastIndex = Math.max(
+  const lastWithRecords = Math.max(
     0,
     ends.findLastIndex(({ hasRecords }) => hasRecords),
   );
   // If a segment ends before the next one begins, the sequences in between are a gap too.
-  const gaps = ends.slice(0, lastIndex + 1).flatMap((end, index) => {
-    const isShort = index < lastIndex && end.next < end.limit;
-    return isShort ? end.gaps.concat({ first: end.next, next: end.limit }) : end.gaps;
+  const gaps = ends.slice(0, lastWithRecords + 1).flatMap((end, index) => {
+    const lacksLastRecords = index < lastWithRecords && end.next < end.limit;
+    return lacksLastRecords ? end.gaps.concat({ first: end.next, next: end.limit }) : end.gaps;
   });
   const synced = Math.max(...ends.map((end) => end.synced));
-  const cut = cutsUnsynced ? gaps.find((gap) => gap.next > synced) : undefined;
+  const truncatingGap = cutsUnsynced ? gaps.find((gap) => gap.next > synced) : undefined;
   // A gap may begin before `synced` and reach beyond it. The log is then truncated at `synced`: the earlier part stays
   // as ordinary corruption. It must be truncated now, or the next open would cut off records that readers have seen by
   // then.
-  const next = cut === undefined ? (ends[lastIndex]?.next ?? 1) : Math.max(cut.first, synced);
-  const restBytes = ends.slice(lastIndex).reduce((sum, end) => sum + end.restBytes, 0);
+  const next = truncatingGap === undefined ? (ends[lastWithRecords]?.next ?? 1) : Math.max(truncatingGap.first, synced);
+  const restBytes = ends.slice(lastWithRecords).reduce((sum, end) => sum + end.restBytes, 0);
   const last = ends.at(-1);
   return {
     next,
@@ -158,8 +158,8 @@ export function findLogEnd(ends: readonly SegmentEnd[], cutsUnsynced: boolean): 
     ownMs: Math.max(...ends.map((end) => end.ownMs ?? 0)),
     synced: Math.min(synced, next),
     // A truncation must be reported as a loss even if no unreadable bytes follow the last batch, hence at least 1.
-    lostBytes: cut === undefined ? restBytes : Math.max(1, restBytes),
-    canContinue: cut === undefined && restBytes === 0 && last?.next === next,
+    lostBytes: truncatingGap === undefined ? restBytes : Math.max(1, restBytes),
+    canContinue: truncatingGap === undefined && restBytes === 0 && last?.next === next,
     damaged: gaps.filter(({ first }) => first < next),
   };
 }

@@ -37,8 +37,8 @@ export function retainedFrom(limits: LogRetention, state: RetentionState): numbe
   if (limits.bytes !== undefined) from = Math.max(from, firstWithinBytes(limits.bytes, state));
   if (limits.ageMs !== undefined) from = Math.max(from, firstUnexpired(state.nowMs - limits.ageMs, state));
   from = Math.min(from, Math.max(first, heldFrom));
-  const isHard = limits.whenFull === 'drop-oldest' && limits.bytesMax !== undefined;
-  return isHard ? Math.max(from, firstWithinBytes(limits.bytesMax ?? 0, state)) : from;
+  const dropsHeldRecords = limits.whenFull === 'drop-oldest' && limits.bytesMax !== undefined;
+  return dropsHeldRecords ? Math.max(from, firstWithinBytes(limits.bytesMax ?? 0, state)) : from;
 }
 
 /**

@@ -9,11 +9,11 @@ export class SeekIndex {
   readonly #offsets: number[] = [];
 
   /** Records the offset of a batch, unless it is too close to an existing entry. */
-  note(sequence: number, at: number): void {
+  record(sequence: number, at: number): void {
     const index = this.#countUpTo(sequence);
-    const [before, behind] = [this.#offsets[index - 1] ?? segmentStart, this.#offsets[index]];
+    const [before, after] = [this.#offsets[index - 1] ?? segmentStart, this.#offsets[index]];
     const distanceBytes = Math.min(distanceBytesMax, Math.max(distanceBytesMin, at / 64));
-    if (at - before < distanceBytes || (behind !== undefined && behind - at < distanceBytes)) return;
+    if (at - before < distanceBytes || (after !== undefined && after - at < distanceBytes)) return;
     this.#sequences.splice(index, 0, sequence);
     this.#offsets.splice(index, 0, at);
   }
@@ -21,8 +21,8 @@ export class SeekIndex {
   /** Returns the last indexed batch that starts at or before `sequence`. */
   find(sequence: number): { readonly sequence: number; readonly at: number } | undefined {
     const index = this.#countUpTo(sequence) - 1;
-    const [known, at] = [this.#sequences[index], this.#offsets[index]];
-    return known === undefined || at === undefined ? undefined : { sequence: known, at };
+    const [indexedSequence, at] = [this.#sequences[index], this.#offsets[index]];
+    return indexedSequence === undefined || at === undefined ? undefined : { sequence: indexedSequence, at };
   }
 
   /** Returns the offset of the first indexed batch that starts after `sequence`. */

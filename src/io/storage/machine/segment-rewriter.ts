@@ -25,7 +25,7 @@ export class SegmentRewriter {
   readonly #segment: WriterSegment;
   readonly #isNeeded: RecordFilter;
   readonly #checksum: Checksum;
-  #run: RemovedRun | undefined;
+  #removedRun: RemovedRun | undefined;
 
   /** `header` is that of the first replaced segment, whose name the new file gets. */
   constructor(header: SegmentHeader, isNeeded: RecordFilter, checksum: Checksum) {
@@ -47,21 +47,21 @@ export class SegmentRewriter {
     this.removed += removed;
     // A batch with an origin is written separately even if it is empty, so that its origin is preserved.
     if (kept > 0 || batch.origin !== undefined) return [...this.finish(), this.#seal(batch, { ...batch, body })];
-    const run = this.#run;
+    const run = this.#removedRun;
     const isSameRun = run?.next === batch.first && run.batch.life === batch.life && run.batch.term === batch.term;
     if (run !== undefined && isSameRun && batch.next - run.batch.first < runRecordsMax) {
       run.next = batch.next;
       return [];
     }
     const parts = this.finish();
-    this.#run = { batch, next: batch.next };
+    this.#removedRun = { batch, next: batch.next };
     return parts;
   }
 
   /** Flushes the pending run of removed batches, and returns the bytes to write. */
   finish(): readonly Uint8Array[] {
-    const run = this.#run;
-    this.#run = undefined;
+    const run = this.#removedRun;
+    this.#removedRun = undefined;
     if (run === undefined) return [];
     const { batch, next } = run;
     const count = next - batch.first;

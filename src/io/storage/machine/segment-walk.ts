@@ -72,7 +72,7 @@ export class SegmentWalk {
   #highestGeneration: number;
   #synced = 0;
   #view: DataView = new DataView(new ArrayBuffer(0));
-  #viewed: Uint8Array = emptyBytes;
+  #windowBytes: Uint8Array = emptyBytes;
 
   constructor(start: WalkStart, checksum: Checksum) {
     this.#seed = start.seed;
@@ -118,28 +118,28 @@ export class SegmentWalk {
   }
 
   step(window: FileWindow): WalkStep {
-    if (this.#viewed !== window.bytes) {
+    if (this.#windowBytes !== window.bytes) {
       const { bytes } = window;
-      this.#viewed = bytes;
+      this.#windowBytes = bytes;
       this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     }
     for (;;) {
       if (this.#expected >= this.#limit) return 'end';
       const offset = this.#at - window.base;
-      const left = window.bytes.length - offset;
-      if (left < batchHeaderBytes) return this.#needMore(batchHeaderBytes, window);
+      const remainingBytes = window.bytes.length - offset;
+      if (remainingBytes < batchHeaderBytes) return this.#needMore(batchHeaderBytes, window);
       if (!this.#readHeader(offset)) {
-        this.#search(offset, left);
+        this.#skipToNextMagic(offset, remainingBytes);
         continue;
       }
       const { totalBytes } = this.header;
-      if (left < totalBytes) return this.#needMore(totalBytes, window);
+      if (remainingBytes < totalBytes) return this.#needMore(totalBytes, window);
       if (!this.#isBodyValid(offset)) {
         // The header is valid, so its length can be used to skip the body. The gap is reported at the next valid batch.
         this.#at += totalBytes;
         continue;
       }
-      const step = this.#take(offset);
+      const step = this.#acceptBatch(offset);
       if (step !== undefined) return step;
     }
   }
@@ -148,7 +148,7 @@ export class SegmentWalk {
    * Handles the valid batch at `offset`. If there is a gap before it, reports that first, and the batch on the next
    * step. Returns `undefined` for a batch without records (the mark of a clean close), which the walk skips.
    */
-  #take(offset: number): WalkStep | undefined {
+  #acceptBatch(offset: number): WalkStep | undefined {
     const { header } = this;
     if (header.first >= this.#limit) return 'end';
     if (header.first > this.#expected) {
@@ -186,14 +186,14 @@ export class SegmentWalk {
 
   #isBodyValid(offset: number): boolean {
     const start = offset + batchHeaderBytes;
-    const body = this.#viewed.subarray(start, start + this.header.bodyBytes);
+    const body = this.#windowBytes.subarray(start, start + this.header.bodyBytes);
     return this.#checksum(body) === this.header.bodyChecksum;
   }
 
   /** Advances to the next offset in the window at which a header may begin. */
-  #search(offset: number, left: number): void {
+  #skipToNextMagic(offset: number, remainingBytes: number): void {
     const view = this.#view;
-    const last = offset + left - batchHeaderBytes;
+    const last = offset + remainingBytes - batchHeaderBytes;
     let next = alignedAt(offset + 1);
     while (next <= last && view.getUint32(next, true) !== batchMagic) next += batchAlignment;
     this.#at += next - offset;

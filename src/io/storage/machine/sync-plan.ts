@@ -6,9 +6,9 @@ import type { WriterSegment } from './writer-segment.js';
  */
 export class SyncPlan {
   #unsynced: WriterSegment[] = [];
-  #running: WriterSegment | undefined;
+  #syncingSegment: WriterSegment | undefined;
   /** The end of the records that the running sync covers. */
-  #runningTo = 0;
+  #syncingUpTo = 0;
   #syncedNext: number;
 
   constructor(syncedNext: number) {
@@ -21,7 +21,7 @@ export class SyncPlan {
   }
 
   get isRunning(): boolean {
-    return this.#running !== undefined;
+    return this.#syncingSegment !== undefined;
   }
 
   /** Records that the segment has been written up to `next`. */
@@ -40,27 +40,27 @@ export class SyncPlan {
    */
   begin(): WriterSegment | undefined {
     const segment = this.#unsynced[0];
-    if (this.#running !== undefined || segment === undefined) return undefined;
-    this.#running = segment;
-    this.#runningTo = segment.next;
+    if (this.#syncingSegment !== undefined || segment === undefined) return undefined;
+    this.#syncingSegment = segment;
+    this.#syncingUpTo = segment.next;
     return segment;
   }
 
   /** Completes the running sync. Returns its segment if that has no unsynced writes left. */
   finish(): WriterSegment | undefined {
-    const segment = this.#running;
-    this.#running = undefined;
-    this.#syncedNext = Math.max(this.#syncedNext, this.#runningTo);
+    const segment = this.#syncingSegment;
+    this.#syncingSegment = undefined;
+    this.#syncedNext = Math.max(this.#syncedNext, this.#syncingUpTo);
     // If the segment was written to during the sync, it needs another one.
-    if (segment === undefined || segment.next !== this.#runningTo) return undefined;
+    if (segment === undefined || segment.next !== this.#syncingUpTo) return undefined;
     this.#forget(segment);
     return segment;
   }
 
   /** Abandons the running sync, which is never retried, and returns its segment. */
   fail(): WriterSegment | undefined {
-    const segment = this.#running;
-    this.#running = undefined;
+    const segment = this.#syncingSegment;
+    this.#syncingSegment = undefined;
     if (segment !== undefined) this.#forget(segment);
     return segment;
   }

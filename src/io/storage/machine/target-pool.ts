@@ -28,8 +28,8 @@ export class TargetPool {
   /** Returns a buffer to the pool. The caller MUST NOT use it afterwards. */
   release(target: RecordTarget): void {
     const size = target.bytes.length;
-    const isOurs = size <= this.bytesMax && size >= smallestBytes && Number.isInteger(Math.log2(size));
-    if (!isOurs || this.#pooledBytes + size > this.#pooledBytesMax) return;
+    const hasPooledSize = size <= this.bytesMax && size >= smallestBytes && Number.isInteger(Math.log2(size));
+    if (!hasPooledSize || this.#pooledBytes + size > this.#pooledBytesMax) return;
     const free = this.#free.get(size);
     if (free === undefined) this.#free.set(size, [target]);
     else free.push(target);

@@ -5,7 +5,7 @@ export const writeTickMs = 40;
  * Writes are deferred once this many event loop turns within one tick have appended records that no caller waits for.
  * With fewer, deferring would save little.
  */
-const denseTurns = 4;
+const turnsToDeferMin = 4;
 const backoffMaxMs = 2000;
 
 /**
@@ -19,9 +19,9 @@ const backoffMaxMs = 2000;
 export class WriteCoalescer {
   #isDeferring = false;
   /** Start of the current counting window, one tick long, in which `#turnCount` turns have appended records. */
-  #countFromMs = -Infinity;
+  #windowStartMs = -Infinity;
   #turnCount = 0;
-  #lastMs = 0;
+  #lastRecordMs = 0;
   /** Number of consecutive ticks with records since deferring began. */
   #tickCount = 0;
   #backoffMs = 0;
@@ -32,15 +32,15 @@ export class WriteCoalescer {
    * Called for a record while no write is scheduled. Returns true if the record is deferred; the caller MUST then call
    * `tick` at each tick until that returns false.
    */
-  take(nowMs: number): boolean {
-    this.#lastMs = nowMs;
+  shouldDefer(nowMs: number): boolean {
+    this.#lastRecordMs = nowMs;
     if (this.#isDeferring) return true;
-    if (nowMs - this.#countFromMs >= writeTickMs) {
-      this.#countFromMs = nowMs;
+    if (nowMs - this.#windowStartMs >= writeTickMs) {
+      this.#windowStartMs = nowMs;
       this.#turnCount = 0;
     }
     this.#turnCount += 1;
-    this.#isDeferring = this.#turnCount >= denseTurns && nowMs >= this.#backoffUntilMs;
+    this.#isDeferring = this.#turnCount >= turnsToDeferMin && nowMs >= this.#backoffUntilMs;
     return this.#isDeferring;
   }
 
@@ -54,7 +54,7 @@ export class WriteCoalescer {
 
   /** Handles the tick that was due at `dueMs`. Returns true if records continue to be deferred. */
   tick(dueMs: number): boolean {
-    if (dueMs - this.#lastMs < writeTickMs / 2) {
+    if (dueMs - this.#lastRecordMs < writeTickMs / 2) {
       this.#tickCount += 1;
       return true;
     }
@@ -64,7 +64,7 @@ export class WriteCoalescer {
     this.#backoffUntilMs = dueMs + this.#backoffMs;
     this.#isDeferring = false;
     this.#tickCount = 0;
-    this.#countFromMs = -Infinity;
+    this.#windowStartMs = -Infinity;
     return false;
   }
 }

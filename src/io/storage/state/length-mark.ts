@@ -40,14 +40,14 @@ export async function readLengthMark(files: Files): Promise<number> {
  */
 export class LengthMark {
   readonly #deps: LengthMarkDeps;
-  #marked: number;
-  #marking: Promise<void> = Promise.resolve();
+  #markedSequence: number;
+  #pendingWrite: Promise<void> = Promise.resolve();
   #cancelTimer: CancelTimer | undefined;
 
   /** `marked` is the result of `readLengthMark`. */
   constructor(deps: LengthMarkDeps, marked: number) {
     this.#deps = deps;
-    this.#marked = marked;
+    this.#markedSequence = marked;
     this.#markLater();
   }
 
@@ -56,10 +56,10 @@ export class LengthMark {
    * which also retries changes that a full disk has rejected.
    */
   mark(): Promise<void> {
-    this.#marking = this.#marking
+    this.#pendingWrite = this.#pendingWrite
       .then(() => this.#write())
       .catch((cause: unknown) => this.#deps.logger.debug('the length of the state log was not noted', { cause }));
-    return this.#marking;
+    return this.#pendingWrite;
   }
 
   /** Stops the timer and writes a final mark. */
@@ -84,7 +84,7 @@ export class LengthMark {
     await state.stored();
     const { end } = log;
     // An empty log ends at 1, and needs no mark.
-    if (end === Math.max(1, this.#marked)) return;
+    if (end === Math.max(1, this.#markedSequence)) return;
     const draft = `${markFile}.new`;
     await files.remove(draft);
     const file = await files.open(draft, 'create');
@@ -94,6 +94,6 @@ export class LengthMark {
       await file.close();
     }
     await files.rename(draft, markFile);
-    this.#marked = end;
+    this.#markedSequence = end;
   }
 }

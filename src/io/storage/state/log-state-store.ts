@@ -54,9 +54,9 @@ export class LogStateStore implements StateStore, TableOwner {
    * Limits the growth of small tables once the store has reached `bytesMax`. It is unrelated to the reserve of disk
    * space.
    */
-  readonly #reserve = new StateReserve(this.#tables);
+  readonly #growthLimiter = new StateReserve(this.#tables);
   readonly #memory = new ValueMemory();
-  readonly #writer = new ByteWriter(1024);
+  readonly #encoder = new ByteWriter(1024);
   readonly #unstored = new UnstoredChanges();
   /** Approximate size that the live keys and values take in the log. */
   #liveBytes = 0;
@@ -72,10 +72,10 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   /**
-   * Replays the log into memory. The store owns the log from then on. `reached` is a sequence that the log is known to
+   * Replays the log into memory. The store owns the log from then on. `knownEnd` is a sequence that the log is known to
    * have reached.
    */
-  static async open(log: SegmentLog, logger: Logger, reached = 0): Promise<LogStateStore> {
+  static async open(log: SegmentLog, logger: Logger, knownEnd = 0): Promise<LogStateStore> {
     const store = new LogStateStore(log, logger);
     const reader = log.read(log.first);
     const gaps: SequenceRange[] = [];
@@ -83,7 +83,8 @@ export class LogStateStore implements StateStore, TableOwner {
     reader.close();
     const record = store.#corruptionRecord;
     // A loss is new if the log is shorter than it once was, or has a gap that no earlier opening has recorded.
-    const gap = log.next < reached ? { first: log.next, next: reached } : gaps.find((one) => !isKnownGap(record, one));
+    const gap =
+      log.next < knownEnd ? { first: log.next, next: knownEnd } : gaps.find((one) => !isKnownGap(record, one));
     if (gap !== undefined) store.#loss = `records ${gap.first} to ${gap.next - 1} of the state log cannot be read`;
     if (gap !== undefined || log.loss !== undefined) await store.#recordCorruption(gaps);
     return store;
@@ -114,7 +115,7 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   table(name: string): StateTable {
-    return this.#tables.get(name) ?? this.#emptyTable(name);
+    return this.#tables.get(name) ?? this.#getOrCreateEmptyTable(name);
   }
 
   *tables(): Iterable<string> {
@@ -122,9 +123,9 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   write(changes: readonly StateChange[], limit: 'checked' | 'exempt' | 'reserve' = 'checked'): void {
-    this.#prepare();
+    this.#beginChange();
     const growth = this.#isFull && limit === 'checked' ? this.#checkGrowth(changes) : 0;
-    for (const { table, key, value } of changes) writeChange(this.#writer, table, key, value);
+    for (const { table, key, value } of changes) writeChange(this.#encoder, table, key, value);
     if (changes.length === 0) return;
     const sequence = this.#append(
       limit !== 'reserve' && changes.some(({ table, key, value }) => this.#needsSpace(table, key, value))
@@ -132,21 +133,21 @@ export class LogStateStore implements StateStore, TableOwner {
         : 'reserve',
     );
     for (const { table, key, value } of changes) this.#apply(table, key, value, sequence);
-    this.#reserve.use(growth);
+    this.#growthLimiter.use(growth);
     this.#compactIfNeeded();
   }
 
   /** Puts or deletes one key on behalf of a table. */
   change(table: string, key: string, value: Uint8Array | undefined): void {
     if (this.#isFull) return this.write([value === undefined ? { table, key } : { table, key, value }]);
-    this.#prepare();
-    writeChange(this.#writer, table, key, value);
+    this.#beginChange();
+    writeChange(this.#encoder, table, key, value);
     this.#apply(table, key, value, this.#append(this.#needsSpace(table, key, value) ? 'free' : 'reserve'));
     this.#compactIfNeeded();
   }
 
   async stored(durability: 'written' | 'synced' = 'synced'): Promise<void> {
-    this.#prepare();
+    this.#beginChange();
     await this.#log.stored(durability);
   }
 
@@ -166,7 +167,7 @@ export class LogStateStore implements StateStore, TableOwner {
     const { next } = this.#log;
     // A no-op change that creates the new file even if the store has no values.
     this.change(internalTable, '', undefined);
-    await this.#moveBefore(next, 'free');
+    await this.#rewriteValuesBefore(next, 'free');
     await this.stored();
     this.#log.trim(next);
   }
@@ -181,27 +182,27 @@ export class LogStateStore implements StateStore, TableOwner {
    * Runs before each change. Rewrites the changes that the log dropped after a disk error, so that the changes on disk
    * keep their order.
    */
-  #prepare(): void {
+  #beginChange(): void {
     if (this.#isClosed) throw new ClusterError('stopped', 'the state store is closed');
-    if (!this.#isFull) this.#reserve.reset();
-    this.#writer.reset();
+    if (!this.#isFull) this.#growthLimiter.reset();
+    this.#encoder.reset();
     const lost = this.#unstored.takeLost(this.#log.next, this.#log.end);
     if (lost.length === 0) return;
     // Write the latest value of each key in a single record, because a crash must not split changes that were atomic.
-    for (const { table, key } of lost) writeChange(this.#writer, table, key, this.#tables.get(table)?.get(key));
+    for (const { table, key } of lost) writeChange(this.#encoder, table, key, this.#tables.get(table)?.get(key));
     try {
       const sequence = this.#append('reserve');
-      for (const { table, key } of lost) this.#move(table, key, sequence);
+      for (const { table, key } of lost) this.#reassignToRecord(table, key, sequence);
     } catch (error) {
       this.#unstored.putBack(lost);
       throw error;
     }
-    this.#writer.reset();
+    this.#encoder.reset();
   }
 
   /** Returns the bytes that the changes add to a full store. Throws `too-large`. */
   #checkGrowth(changes: readonly StateChange[]): number {
-    const growth = this.#reserve.findGrowth(changes, this.bytesMax);
+    const growth = this.#growthLimiter.findGrowth(changes, this.bytesMax);
     if (growth !== undefined) return growth;
     const text = `the state store is full: it holds ${this.#liveBytes} bytes, and its limit is ${this.bytesMax}; delete stored data, or add nodes`;
     throw new ClusterError('too-large', text);
@@ -217,11 +218,11 @@ export class LogStateStore implements StateStore, TableOwner {
 
   /**
    * Appends the encoded changes as one record, and returns its sequence. With `free` the append needs free disk space.
-   * With `reserve` it is also accepted when the disk is nearly full.
+   * With `growthLimiter` it is also accepted when the disk is nearly full.
    */
   #append(space: 'free' | 'reserve'): number {
-    this.#writtenBytes += this.#writer.length;
-    const record = { topic: '', value: this.#writer.view() };
+    this.#writtenBytes += this.#encoder.length;
+    const record = { topic: '', value: this.#encoder.view() };
     return space === 'free' ? this.#log.append(record, 'tick') : this.#log.appendToReserve(record, 'tick');
   }
 
@@ -231,7 +232,7 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   #set(name: string, key: string, value: Uint8Array | undefined, sequence: number): void {
-    const table = this.#tables.get(name) ?? this.#emptyTable(name);
+    const table = this.#tables.get(name) ?? this.#getOrCreateEmptyTable(name);
     const { values } = table;
     const old = values.get(key);
     const growth = recordBytes(name, key, value?.length) - recordBytes(name, key, old?.length);
@@ -245,14 +246,14 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   /** Records that the value of a key is now in the record with this sequence. */
-  #move(name: string, key: string, sequence: number): void {
+  #reassignToRecord(name: string, key: string, sequence: number): void {
     const value = this.#tables.get(name)?.get(key);
     this.#apply(name, key, value, sequence);
   }
 
-  #emptyTable(name: string): MemoryTable {
-    const held = this.#weakTables.get(name)?.deref();
-    if (held !== undefined) return held;
+  #getOrCreateEmptyTable(name: string): MemoryTable {
+    const existing = this.#weakTables.get(name)?.deref();
+    if (existing !== undefined) return existing;
     const table = new MemoryTable(name, this);
     this.#weakTables.set(name, new WeakRef(table));
     this.#finalizer.register(table, name);
@@ -273,7 +274,7 @@ export class LogStateStore implements StateStore, TableOwner {
 
   /**
    * Stores the corruption record. It is applied with the log's next sequence, so it looks like a change that the log
-   * has dropped, and `#prepare` writes it before any later change.
+   * has dropped, and `#beginChange` writes it before any later change.
    */
   async #recordCorruption(gaps: readonly SequenceRange[]): Promise<void> {
     // The id is a hash of the log's id and generation, not a counter. The corruption may have destroyed the previous
@@ -317,7 +318,7 @@ export class LogStateStore implements StateStore, TableOwner {
     const batches = await reader.next(readBytes);
     reader.close();
     const { position } = reader;
-    this.#prepare();
+    this.#beginChange();
     eachRecord(batches, (sequence, bytes) => {
       readChanges(bytes, (table, key) => {
         // The value is live if this record is still the latest one for its key.
@@ -325,18 +326,18 @@ export class LogStateStore implements StateStore, TableOwner {
       });
     });
     // The keys of a corrupt record are unknown, so scan all keys.
-    if (batches.some(({ kind }) => kind === 'gap')) await this.#moveBefore(position, 'reserve');
+    if (batches.some(({ kind }) => kind === 'gap')) await this.#rewriteValuesBefore(position, 'reserve');
     await this.#log.stored();
     this.#log.trim(position);
   }
 
   /** Rewrites every value whose record is before `next`. This scans all keys. */
-  async #moveBefore(next: number, space: 'free' | 'reserve'): Promise<void> {
+  async #rewriteValuesBefore(next: number, space: 'free' | 'reserve'): Promise<void> {
     let bytes = 0;
     for (const [table, { values }] of this.#tables) {
       for (const [key, { sequence, length }] of values) {
         if (sequence >= next) continue;
-        this.#prepare();
+        this.#beginChange();
         this.#writeAgain(table, key, space);
         bytes += recordBytes(table, key, length);
         // After every `readBytes`, wait for the disk, so that the log is not overloaded.
@@ -349,18 +350,18 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   #writeAgain(table: string, key: string, space: 'free' | 'reserve'): void {
-    this.#writer.reset();
-    writeChange(this.#writer, table, key, this.#tables.get(table)?.get(key));
-    this.#move(table, key, this.#append(space));
+    this.#encoder.reset();
+    writeChange(this.#encoder, table, key, this.#tables.get(table)?.get(key));
+    this.#reassignToRecord(table, key, this.#append(space));
   }
 }
 
-function eachRecord(batches: readonly LogBatch[], take: (sequence: number, bytes: Uint8Array) => void): void {
+function eachRecord(batches: readonly LogBatch[], onRecord: (sequence: number, bytes: Uint8Array) => void): void {
   const cursor = new RecordCursor();
   for (const batch of batches) {
     if (batch.kind === 'gap') continue;
     cursor.open(batch);
-    while (cursor.move()) take(cursor.sequence, cursor.value);
+    while (cursor.move()) onRecord(cursor.sequence, cursor.value);
   }
 }
 

@@ -28,16 +28,16 @@ interface ValueBlock {
  * at most twice the size of their values, apart from the two that are being filled.
  */
 export class ValueMemory {
-  #fresh = createBlock(emptyBytes);
+  #blockForNew = createBlock(emptyBytes);
   /**
    * The block for values that were moved out of sparse blocks. These long-lived values are separated from new ones,
    * among which they would be moved repeatedly.
    */
-  #moved = createBlock(emptyBytes);
+  #blockForMoved = createBlock(emptyBytes);
 
   store(value: Uint8Array, sequence: number): StoredValue {
     const { length } = value;
-    const block = length > largeBytes ? createBlock(new Uint8Array(length)) : this.#openFresh(length);
+    const block = length > largeBytes ? createBlock(new Uint8Array(length)) : this.#getBlockForNew(length);
     const stored = { block, start: 0, index: 0, length, sequence };
     append(block, stored, value);
     return stored;
@@ -52,32 +52,34 @@ export class ValueMemory {
       last.index = index;
     }
     block.usedBytes -= length;
-    this.#emptyIfSparse(block);
+    this.#evacuateIfSparse(block);
   }
 
-  #openFresh(length: number): ValueBlock {
-    const block = this.#fresh;
+  #getBlockForNew(length: number): ValueBlock {
+    const block = this.#blockForNew;
     if (hasCapacity(block, length)) return block;
-    this.#fresh = createBlock(new Uint8Array(blockBytes));
-    this.#emptyIfSparse(block);
-    return this.#fresh;
+    this.#blockForNew = createBlock(new Uint8Array(blockBytes));
+    this.#evacuateIfSparse(block);
+    return this.#blockForNew;
   }
 
   /**
    * Returns a block with room for a moved value. Replacing a full block may evacuate that block into its successor.
    * Those values take less than half a block, so this value still fits.
    */
-  #openMoved(length: number): ValueBlock {
-    const block = this.#moved;
+  #getBlockForMoved(length: number): ValueBlock {
+    const block = this.#blockForMoved;
     if (hasCapacity(block, length)) return block;
-    this.#moved = createBlock(new Uint8Array(blockBytes));
-    this.#emptyIfSparse(block);
-    return this.#moved;
+    this.#blockForMoved = createBlock(new Uint8Array(blockBytes));
+    this.#evacuateIfSparse(block);
+    return this.#blockForMoved;
   }
 
-  #emptyIfSparse(block: ValueBlock): void {
-    if (2 * block.usedBytes >= block.bytes.length || block === this.#fresh || block === this.#moved) return;
-    for (const stored of block.values) append(this.#openMoved(stored.length), stored, valueToBytes(stored));
+  #evacuateIfSparse(block: ValueBlock): void {
+    if (2 * block.usedBytes >= block.bytes.length || block === this.#blockForNew || block === this.#blockForMoved) {
+      return;
+    }
+    for (const stored of block.values) append(this.#getBlockForMoved(stored.length), stored, valueToBytes(stored));
   }
 }
 

@@ -24,7 +24,7 @@ const checkIntervalMs = 250;
  * the seconds in which the network works.
  */
 const stuckLinkMs = 6000;
-const nobody: readonly string[] = [];
+const noNodes: readonly string[] = [];
 const causeMessages: Readonly<Record<DegradationCause, { readonly fault: string; readonly remedy: string }>> = {
   'slow-disk': { fault: 'has a slow disk', remedy: 'Check its disk, and what else uses that disk or the processor.' },
   'cut-off': { fault: 'was partitioned from all other nodes', remedy: 'Check its network.' },
@@ -40,7 +40,7 @@ const causeMessages: Readonly<Record<DegradationCause, { readonly fault: string;
  */
 export class DegradedNodes {
   readonly #host: FeatureHost;
-  readonly #own = new Degradation();
+  readonly #ownDegradation = new Degradation();
   #checkedAt = Number.NEGATIVE_INFINITY;
   #clearWarning: (() => void) | undefined;
   #isCheckScheduled = false;
@@ -57,8 +57,8 @@ export class DegradedNodes {
   check(): void {
     const { environment, stopRequested } = this.#host;
     const now = environment.clock.now();
-    if (now - this.#checkedAt >= checkIntervalMs / 2) this.#judge(now);
-    if (this.#own.cause === undefined || this.#isCheckScheduled || stopRequested.cancelled) return;
+    if (now - this.#checkedAt >= checkIntervalMs / 2) this.#evaluate(now);
+    if (this.#ownDegradation.cause === undefined || this.#isCheckScheduled || stopRequested.cancelled) return;
     // While degraded, use a timer of its own. The other nodes may take all data away from this one, and then no feature
     // would call `check` and notice the recovery.
     this.#isCheckScheduled = true;
@@ -76,8 +76,8 @@ export class DegradedNodes {
     const { name: self, clusterParts } = this.#host;
     const table = clusterParts.placementTable;
     const others = table.nodes().filter((node) => table.rowsOf(node).has(degradedRow));
-    const names = others.length === 0 ? nobody : others.map(({ name }) => name);
-    return this.#own.cause === undefined ? names : [...names, self];
+    const names = others.length === 0 ? noNodes : others.map(({ name }) => name);
+    return this.#ownDegradation.cause === undefined ? names : [...names, self];
   }
 
   /**
@@ -86,7 +86,7 @@ export class DegradedNodes {
    */
   findAvoided(listReplicas: () => readonly string[]): readonly string[] {
     const degraded = this.list();
-    if (degraded.length === 0) return nobody;
+    if (degraded.length === 0) return noNodes;
     const { membership, zoneOf } = this.#host.clusterParts;
     const hostOf = (name: string): string | undefined => findAddress(membership.findMember(name)?.address ?? '')?.host;
     return chooseAvoided(listReplicas(), degraded, [hostOf, zoneOf]);
@@ -101,30 +101,30 @@ export class DegradedNodes {
   isUnresponsive(name: string): boolean {
     const { links, membership } = this.#host.clusterParts;
     const unansweredMs = links.watch.measureUnresponsiveMs(name);
-    if (unansweredMs === 0 || this.#own.cause !== undefined) return false;
+    if (unansweredMs === 0 || this.#ownDegradation.cause !== undefined) return false;
     if (unansweredMs >= stuckLinkMs && membership.findMember(name)?.status === 'alive') return true;
-    return this.findAvoided(() => this.#listStoring()).includes(name);
+    return this.findAvoided(() => this.#listStorageNodes()).includes(name);
   }
 
   /** True if the cluster must survive two concurrent failures, so that two disks are not enough for any data. */
   get isLargeCluster(): boolean {
-    return this.#listStoring().length >= largeClusterNodes;
+    return this.#listStorageNodes().length >= largeClusterNodes;
   }
 
-  #listStoring(): readonly string[] {
+  #listStorageNodes(): readonly string[] {
     return [this.#host.name, ...findStoringMembers(this.#host.clusterParts)];
   }
 
-  #judge(now: MonotonicMs): void {
+  #evaluate(now: MonotonicMs): void {
     const { storage, clusterParts } = this.#host;
-    const { cause } = this.#own;
+    const { cause } = this.#ownDegradation;
     // How long each peer has been silent. Silence from all of them means that this node is cut off.
     const silencesMs = clusterParts.links.measureSilence(probePeersMs);
     this.#checkedAt = now;
     const speed = storage?.readSpeed?.() ?? { slowSyncs: 0, syncMs: 0 };
-    this.#own.update({ ...speed, listPeerSyncsMs: () => this.#listPeerSyncsMs(), silencesMs }, now);
+    this.#ownDegradation.update({ ...speed, listPeerSyncsMs: () => this.#listPeerSyncsMs(), silencesMs }, now);
     this.#announceSpeed(chooseAnnouncedMs(speed.syncMs, this.#announcedSyncMs));
-    if (this.#own.cause !== cause) this.#announce(this.#own.cause);
+    if (this.#ownDegradation.cause !== cause) this.#announce(this.#ownDegradation.cause);
     this.#updateWarning();
   }
 
@@ -168,8 +168,8 @@ export class DegradedNodes {
    */
   #updateWarning(): void {
     const { name } = this.#host;
-    const { cause } = this.#own;
-    if (cause === undefined || !this.findAvoided(() => this.#listStoring()).includes(name)) {
+    const { cause } = this.#ownDegradation;
+    if (cause === undefined || !this.findAvoided(() => this.#listStorageNodes()).includes(name)) {
       this.#clearWarning?.();
       return;
     }

@@ -22,11 +22,11 @@ export async function findLostSlots(
   nodes: ReadonlySet<string>,
 ): Promise<readonly LostSlots[]> {
   const { entries } = await registry.list(claimsPath);
-  const endedAt = new Map(entries.map(({ path, revision }) => [path, revision]));
+  const revisionByPath = new Map(entries.map(({ path, revision }) => [path, revision]));
   const roles = new Map<string, number[]>();
   for (const { path, value, revision } of entries) {
     const [role = '', kind, slot] = path.slice(claimsPath.length + 1).split('/');
-    if (kind !== 'slots' || revision < (endedAt.get(`${claimsPath}/${role}/ended`) ?? 0)) continue;
+    if (kind !== 'slots' || revision < (revisionByPath.get(`${claimsPath}/${role}/ended`) ?? 0)) continue;
     const replicas = jsonToClaim(value)?.holders ?? [];
     if (replicas.length === 0 || !replicas.every((node) => nodes.has(node))) continue;
     const slots = roles.get(role) ?? [];

@@ -34,7 +34,7 @@ export class RetainedRecords {
    * then not be deleted.
    */
   retainRole(role: string): boolean {
-    const revision = this.#listRetainedRevisions(roleToOwner(role)).at(-1);
+    const revision = this.#listRetainedRevisions(roleToResourceId(role)).at(-1);
     if (revision === undefined) return false;
     // `exempt` writes are accepted even by a full store.
     this.#state.write([{ table: headTableOf(role), key: retainedKey, value: textToBytes(`${revision}`) }], 'exempt');
@@ -43,8 +43,8 @@ export class RetainedRecords {
 
   /** True if the tables of a role belong to an ended one, and no rollback has restored it. */
   isHidden(role: string): boolean {
-    const revision = this.#findRevision(role);
-    return revision !== undefined && !this.#owners.isUndone(roleToOwner(role), revision);
+    const revision = this.#findEndedRevision(role);
+    return revision !== undefined && !this.#owners.isUndone(roleToResourceId(role), revision);
   }
 
   /**
@@ -52,25 +52,29 @@ export class RetainedRecords {
    * Throws what the state store throws.
    */
   prepare(role: string): void {
-    const [id, ended, heads] = [roleToOwner(role), this.#findRevision(role), headTableOf(role)];
-    if (ended === undefined) return;
-    if (this.isHidden(role)) return this.#archive(role, ended);
+    const [resourceId, endedRevision, headTable] = [
+      roleToResourceId(role),
+      this.#findEndedRevision(role),
+      headTableOf(role),
+    ];
+    if (endedRevision === undefined) return;
+    if (this.isHidden(role)) return this.#archive(role, endedRevision);
     // A rollback has restored the role. If it also reverted an earlier revision whose tables were archived, those are
     // the ones to restore, and the current tables are archived in their place.
     const isRestored = (revision: number): boolean =>
-      revision < ended &&
-      this.#owners.isUndone(id, revision) &&
-      this.#state.table(archivePrefixOf(revision) + heads).size > 0;
-    const earlier = this.#listRetainedRevisions(id).find(isRestored);
-    if (earlier !== undefined) this.#archive(role, ended);
+      revision < endedRevision &&
+      this.#owners.isUndone(resourceId, revision) &&
+      this.#state.table(archivePrefixOf(revision) + headTable).size > 0;
+    const restoredRevision = this.#listRetainedRevisions(resourceId).find(isRestored);
+    if (restoredRevision !== undefined) this.#archive(role, endedRevision);
     // The marked head table is moved away last and moved back first, so the next start completes a move that a crash
     // has interrupted.
-    const prefix = archivePrefixOf(earlier ?? ended);
-    for (const table of [prefix + heads, ...this.#state.tables()]) {
-      const own = table.slice(prefix.length);
-      if (table.startsWith(prefix) && tableToRole(own) === role) this.#move(table, own);
+    const prefix = archivePrefixOf(restoredRevision ?? endedRevision);
+    for (const table of [prefix + headTable, ...this.#state.tables()]) {
+      const originalName = table.slice(prefix.length);
+      if (table.startsWith(prefix) && tableToRole(originalName) === role) this.#move(table, originalName);
     }
-    this.#state.table(heads).delete(retainedKey);
+    this.#state.table(headTable).delete(retainedKey);
   }
 
   /** Retains a record that the newest version of a resource replaces. Throws what the state store throws. */
@@ -94,26 +98,26 @@ export class RetainedRecords {
 
   /** Deletes all records whose grace period has ended. It yields after each short step. */
   *sweep(): Generator<void, void> {
-    const heads = headTableOf('');
+    const headTablePrefix = headTableOf('');
     for (const table of Array.from(this.#state.tables())) {
-      const role = table.startsWith(heads) ? table.slice(heads.length) : undefined;
+      const role = table.startsWith(headTablePrefix) ? table.slice(headTablePrefix.length) : undefined;
       if (role !== undefined) {
-        while (this.#isExpired(role) && this.#deleteSome(listRoleTables(this.#state, role))) yield;
+        while (this.#isExpired(role) && this.#deleteBatch(listRoleTables(this.#state, role))) yield;
       }
       // Archived tables are named `spared/<revision>/<table>` for a whole role, or `spared/<revision>.<slot>/<resource
       // id>` for single records.
-      const [, revision, rest] = /^spared\/(\d+)(?:\.\d+)?\/(.+)$/.exec(table) ?? [];
-      const archivedRole = tableToRole(rest ?? '');
-      const id = archivedRole === undefined ? rest : roleToOwner(archivedRole);
+      const [, revision, archivedName] = /^spared\/(\d+)(?:\.\d+)?\/(.+)$/.exec(table) ?? [];
+      const archivedRole = tableToRole(archivedName ?? '');
+      const id = archivedRole === undefined ? archivedName : roleToResourceId(archivedRole);
       if (id !== undefined && !this.#listRetainedRevisions(id).includes(Number(revision))) {
-        while (this.#deleteSome([table])) yield;
+        while (this.#deleteBatch([table])) yield;
       }
     }
   }
 
   #archive(role: string, revision: number): void {
     const tables = listRoleTables(this.#state, role);
-    if (this.#isExpired(role)) while (this.#deleteSome(tables));
+    if (this.#isExpired(role)) while (this.#deleteBatch(tables));
     else for (const table of tables) this.#move(table, archivePrefixOf(revision) + table);
   }
 
@@ -133,8 +137,8 @@ export class RetainedRecords {
   }
 
   #isExpired(role: string): boolean {
-    const revision = this.#findRevision(role);
-    return revision !== undefined && !this.#listRetainedRevisions(roleToOwner(role)).includes(revision);
+    const revision = this.#findEndedRevision(role);
+    return revision !== undefined && !this.#listRetainedRevisions(roleToResourceId(role)).includes(revision);
   }
 
   /**
@@ -147,7 +151,7 @@ export class RetainedRecords {
     return size !== undefined && size.bytes > 0.75 * size.bytesMax ? [] : revisions;
   }
 
-  #findRevision(role: string): number | undefined {
+  #findEndedRevision(role: string): number | undefined {
     const bytes = this.#state.table(headTableOf(role)).get(retainedKey);
     return bytes && Number(bytesToText(bytes));
   }
@@ -157,7 +161,7 @@ export class RetainedRecords {
   }
 
   /** Deletes one batch of keys. Returns false if the tables are empty. */
-  #deleteSome(tables: readonly string[]): boolean {
+  #deleteBatch(tables: readonly string[]): boolean {
     const changes = [];
     for (const table of tables) {
       if (changes.length >= deletionsPerStep) break;
@@ -179,7 +183,7 @@ function archivePrefixOf(revision: number): string {
  * The id of the resource that owns a role, such as `rule/hot` for `rule-strict/hot`. Empty for the role of another
  * feature.
  */
-function roleToOwner(role: string): string {
+function roleToResourceId(role: string): string {
   const [, kind, name] = /^(?:messages\/)?(rule|receiver)[a-z-]*\/(.+)$/.exec(role) ?? [];
   return kind === undefined ? '' : `${kind}/${name}`;
 }

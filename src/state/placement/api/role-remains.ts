@@ -24,16 +24,18 @@ export async function searchRoles(
   what: string,
   tenantOf: (role: string) => string | undefined,
 ): Promise<void> {
-  const start = headTableOf('');
-  const stored = listTables(host).flatMap((table) => (table.startsWith(start) ? table.slice(start.length) : []));
+  const headTablePrefix = headTableOf('');
+  const stored = listTables(host).flatMap((table) =>
+    table.startsWith(headTablePrefix) ? table.slice(headTablePrefix.length) : [],
+  );
   for (const role of new Set([...stored, ...listJoined(host)])) {
     // Reports one finding with its description, its tenant, and a function that deletes it.
     search.shared(what, tenantOf(role), () => eraseStored(host, role));
   }
-  const keys = host.api(registry);
-  for (const name of await keys.children(claimsPath)) {
+  const registryApi = host.api(registry);
+  for (const name of await registryApi.children(claimsPath)) {
     search.shared(`claims for ${what}`, tenantOf(name.replaceAll('%2F', '/')), async () => {
-      for (const { path } of (await keys.list(`${claimsPath}/${name}`)).entries) await keys.delete(path);
+      for (const { path } of (await registryApi.list(`${claimsPath}/${name}`)).entries) await registryApi.delete(path);
     });
   }
 }

@@ -37,7 +37,9 @@ export class RoleSuccession {
   offer(join: () => void): void {
     const check = (): void => {
       const nodes = this.#table.nodes();
-      if (nodes.some((node) => this.#requestsSuccessor(node)) && !nodes.some((node) => this.#stays(node))) join();
+      if (nodes.some((node) => this.#requestsSuccessor(node)) && !nodes.some((node) => this.#isStayingMember(node))) {
+        join();
+      }
     };
     this.#table.listen((change) => {
       if (change.kind === 'gone' || change.key === this.#requestKey || change.key === this.#roleKey) check();
@@ -59,7 +61,8 @@ export class RoleSuccession {
     // successors.
     await waitFor(clock, roundTripMsMax, (done) => table.whenHeld(table.revision, done));
     const isDecided = (): boolean =>
-      table.nodes().some((node) => this.#stays(node)) || table.nodes().every((node) => this.#requestsSuccessor(node));
+      table.nodes().some((node) => this.#isStayingMember(node)) ||
+      table.nodes().every((node) => this.#requestsSuccessor(node));
     await waitUntil(clock, joinMsMax, isDecided, (check) => table.listen(check));
   }
 
@@ -67,7 +70,7 @@ export class RoleSuccession {
     return this.#table.rowsOf(node).has(this.#requestKey);
   }
 
-  #stays(node: NodeId): boolean {
+  #isStayingMember(node: NodeId): boolean {
     const value = this.#table.rowsOf(node).get(this.#roleKey);
     return value !== undefined && readRoleRow(value)?.phase !== 'leaving' && !this.#requestsSuccessor(node);
   }

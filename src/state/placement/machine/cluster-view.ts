@@ -29,14 +29,14 @@ export class ClusterView {
   /** The nodes that each present node has reported seeing. */
   readonly #views = new Map<string, ReadonlySet<string>>();
   /** When this node last granted a lease to each node, in any epoch. Used for the short leases in `hasOpenLease`. */
-  readonly #leases = new Map<string, MonotonicMs>();
+  readonly #openLeasesByName = new Map<string, MonotonicMs>();
   /** When this node last granted a lease to the current epoch of each present node. */
   readonly #grantedAt = new Map<string, MonotonicMs>();
   /**
    * When this node last granted a lease to the most recent ended epoch of each node. Used for the leases of strict
    * slots in `hasOusted`.
    */
-  readonly #grantedToEndedAt = new Map<string, MonotonicMs>();
+  readonly #grantedToEndedEpochAt = new Map<string, MonotonicMs>();
   readonly #startedAt: MonotonicMs;
 
   constructor(self: NodeId, now: MonotonicMs) {
@@ -68,13 +68,13 @@ export class ClusterView {
    */
   setPresent(nodes: ReadonlyMap<string, number>, now: MonotonicMs): void {
     for (const [node, { untilMs }] of this.#removed) if (untilMs + leaseMs < now) this.#removed.delete(node);
-    for (const [node, grantedAt] of this.#grantedToEndedAt) {
-      if (now - grantedAt > replicaLeaseMs) this.#grantedToEndedAt.delete(node);
+    for (const [node, grantedAt] of this.#grantedToEndedEpochAt) {
+      if (now - grantedAt > replicaLeaseMs) this.#grantedToEndedEpochAt.delete(node);
     }
     for (const [node, epoch] of this.#present) {
       const grantedAt = this.#grantedAt.get(node);
       if (grantedAt !== undefined && nodes.get(node) !== epoch) {
-        this.#grantedToEndedAt.set(node, grantedAt);
+        this.#grantedToEndedEpochAt.set(node, grantedAt);
         this.#grantedAt.delete(node);
       }
       // If it returns, it is refused leases for long enough that its own lease becomes stale.
@@ -112,7 +112,7 @@ export class ClusterView {
     // A node that returns immediately must still lose its lease, so that it notices that it was removed.
     const removed = this.#removed.get(node);
     if (removed !== undefined && removed.epoch === this.#present.get(node) && now < removed.untilMs) return false;
-    this.#leases.set(node, now);
+    this.#openLeasesByName.set(node, now);
     this.#grantedAt.set(node, now);
     return true;
   }
@@ -123,7 +123,7 @@ export class ClusterView {
    */
   hasOusted({ node, epoch }: Term, now: MonotonicMs): boolean {
     if ((this.#present.get(node) ?? Number.POSITIVE_INFINITY) <= epoch) return false;
-    return now - (this.#grantedToEndedAt.get(node) ?? this.#startedAt) > replicaLeaseMs;
+    return now - (this.#grantedToEndedEpochAt.get(node) ?? this.#startedAt) > replicaLeaseMs;
   }
 
   /** True for a node that has returned after its removal, until it has had time to get a lease. */
@@ -136,13 +136,13 @@ export class ClusterView {
    * Forgets the lease of a node that has announced that it owns nothing, so that no takeover waits for it to expire.
    */
   endLease(node: string): void {
-    this.#leases.delete(node);
+    this.#openLeasesByName.delete(node);
   }
 
   /** True while a node that is no longer present may still be serving under a lease from this node. */
   hasOpenLease(now: MonotonicMs): boolean {
-    for (const [node, grantedAt] of this.#leases) {
-      if (now - grantedAt > leaseMs) this.#leases.delete(node);
+    for (const [node, grantedAt] of this.#openLeasesByName) {
+      if (now - grantedAt > leaseMs) this.#openLeasesByName.delete(node);
       else if (!this.#present.has(node)) return true;
     }
     return false;

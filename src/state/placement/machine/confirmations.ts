@@ -17,20 +17,20 @@ import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-sta
 export function confirmChanges(context: RoleContext, ownership: Ownership): void {
   const { strict } = ownership;
   const isSingle = isAlone(context, ownership);
-  let number = ownership.stored;
-  if (strict !== undefined) number = Math.min(number, heldByAll(context, ownership, strict));
-  else if (!isSingle) number = Math.min(number, heldByFollowers(context, ownership));
+  let confirmable = ownership.stored;
+  if (strict !== undefined) confirmable = Math.min(confirmable, lastOnAllListed(context, ownership, strict));
+  else if (!isSingle) confirmable = Math.min(confirmable, lastOnEnoughFollowers(context, ownership));
   // Until the view of the cluster is ready, this node may only seem to be alone.
   else if (context.settings.copies > 1 && !context.view.isReady) return;
   // `isStale` means that another node may have replaced this owner without its knowledge.
-  if (number <= ownership.confirmed || context.isStale) return;
-  assertHeld(ownership, number, isSingle);
-  ownership.confirmed = number;
+  if (confirmable <= ownership.confirmed || context.isStale) return;
+  assertReplicated(ownership, confirmable, isSingle);
+  ownership.confirmed = confirmable;
   ownership.progressAt = context.now;
   notifyWaiting(ownership, isSingle ? 1 : Math.max(2, countReplicas(context, ownership)));
 }
 
-function assertHeld({ stored, strict, followers }: Ownership, number: number, isSingle: boolean): void {
+function assertReplicated({ stored, strict, followers }: Ownership, number: number, isSingle: boolean): void {
   invariant(number <= stored, 'a confirmed change on the disk of its owner');
   if (strict === undefined) {
     invariant(isSingle || countHolding(followers.values(), number) > 0, 'a confirmed change on a follower');
@@ -124,27 +124,29 @@ function isAlone({ settings, ranking, self }: RoleContext, { followers }: Owners
  * The last change that enough followers have, in a role that is not strict. One follower is enough. With three replicas
  * a second one is needed too, unless that is silent or still being filled.
  */
-function heldByFollowers(context: RoleContext, { followers }: Ownership): number {
+function lastOnEnoughFollowers(context: RoleContext, { followers }: Ownership): number {
   // Fast path for a single follower. A retiring follower is being replaced, and its acknowledgements do not count.
   const { only } = followers;
   if (only?.isRetiring === false && isApart(context, only.node)) return only.held;
-  let [first, second, apart, responsive] = [-1, -1, -1, 0];
+  let [highest, secondHighest, highestOnOtherHost, responsiveCount] = [-1, -1, -1, 0];
   for (const follower of followers.values()) {
     const { held, isRetiring, node } = follower;
     if (isRetiring) continue;
-    if (isResponsive(follower)) responsive += 1;
-    if (held > apart && isApart(context, node)) apart = held;
-    second = Math.max(second, Math.min(first, held));
-    first = Math.max(first, held);
+    if (isResponsive(follower)) responsiveCount += 1;
+    if (held > highestOnOtherHost && isApart(context, node)) highestOnOtherHost = held;
+    secondHighest = Math.max(secondHighest, Math.min(highest, held));
+    highest = Math.max(highest, held);
   }
-  return context.settings.copies === 3 && responsive >= 2 ? Math.min(apart, second) : apart;
+  return context.settings.copies === 3 && responsiveCount >= 2
+    ? Math.min(highestOnOtherHost, secondHighest)
+    : highestOnOtherHost;
 }
 
 /**
  * The last change that enough followers have, in a strict role. It needs each replica that the registry may list,
  * because any of them can take over. Without a listed follower, nothing is confirmed.
  */
-function heldByAll(
+function lastOnAllListed(
   { ledger, degradedFollower }: RoleContext,
   { followers }: Ownership,
   strict: StrictOwnership,

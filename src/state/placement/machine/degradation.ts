@@ -71,8 +71,8 @@ export class Degradation {
   ): DegradationCause | undefined {
     // With only one peer, its silence may be that peer's fault, so two are required. Once cut off, the node stays so
     // even with fewer, because a long partition closes the links. It ends when something is received from a peer.
-    const isSignificant = silencesMs.length >= 2 || this.cause === 'cut-off';
-    if (isSignificant && Math.min(now - this.#runningSince, ...silencesMs) >= cutOffMs) return 'cut-off';
+    const canBeCutOff = silencesMs.length >= 2 || this.cause === 'cut-off';
+    if (canBeCutOff && Math.min(now - this.#runningSince, ...silencesMs) >= cutOffMs) return 'cut-off';
     if (slowSyncs === this.#slowSyncs) return undefined;
     const peersMs = listPeerSyncsMs().toSorted((left, right) => left - right);
     return syncMs >= slowFactor * (peersMs[peersMs.length >> 1] ?? 0) ? 'slow-disk' : undefined;
@@ -91,15 +91,15 @@ export function chooseAnnouncedMs(syncMs: number, announcedMs: number): number {
 /**
  * Chooses the degraded nodes to avoid among those that can hold some data. There are none unless the healthy nodes can
  * do without them: these must be a majority, and must not all be on one machine or in one zone if the full set is not.
- * Each function of `places` returns such a place for a node.
+ * Each function of `failureDomains` returns such a place for a node.
  */
 export function chooseAvoided(
   replicas: readonly string[],
   degraded: readonly string[],
-  places: readonly ((node: string) => string | undefined)[],
+  failureDomains: readonly ((node: string) => string | undefined)[],
 ): readonly string[] {
   const healthy = replicas.filter((name) => !degraded.includes(name));
-  const staysSpread = places.every((placeOf) => {
+  const staysSpread = failureDomains.every((placeOf) => {
     const isSpread = (names: readonly string[]): boolean =>
       new Set(names.flatMap((name) => placeOf(name) ?? [])).size > 1;
     return isSpread(healthy) === isSpread(replicas);

@@ -30,11 +30,11 @@ export class Followings {
     const { effects, now, limits } = this.#context;
     invariant(slot.ownership === undefined && slot.takeover === undefined, 'a follower that neither owns nor asks');
     invariant(compareTerms(slot.promised ?? term, term) <= 0, 'no owner of an older term than the promised one');
-    const known = slot.following;
-    const knownAttempt = known !== undefined && compareTerms(known.term, term) === 0 ? known.attempt : 0;
+    const current = slot.following;
+    const currentAttempt = current !== undefined && compareTerms(current.term, term) === 0 ? current.attempt : 0;
     // Ignore an outdated attempt. A repeated one keeps its state, and only gets the response again.
-    if (knownAttempt > attempt) return;
-    if (knownAttempt < attempt) slot.following = { owner, term, attempt, incoming: undefined, isLive: false };
+    if (currentAttempt > attempt) return;
+    if (currentAttempt < attempt) slot.following = { owner, term, attempt, incoming: undefined, isLive: false };
     // Refuse older terms from now on, and postpone this node's own takeover and its next report to the owner.
     slot.promised = term;
     slot.takeoverAt = now + limits.backOffMs;
@@ -62,7 +62,7 @@ export class Followings {
     );
     following.incoming = undefined;
     following.isLive = true;
-    this.#sendHeld(slot, following);
+    this.#acknowledge(slot, following);
   }
 
   /**
@@ -78,7 +78,7 @@ export class Followings {
         slot.contents.change(key, value, memory);
         effects.changed(slot, key);
       }
-      this.#sendHeld(slot, following);
+      this.#acknowledge(slot, following);
       return;
     }
     if (incoming?.number !== from - 1) return;
@@ -133,7 +133,7 @@ export class Followings {
     return ranking.has(self) && this.#context.isBackground(slot) ? limits.askBehindMs : limits.offerMs;
   }
 
-  #sendHeld(slot: SlotState, following: Following): void {
+  #acknowledge(slot: SlotState, following: Following): void {
     const { effects } = this.#context;
     invariant(following.isLive && slot.ownership === undefined, 'that only a complete follower acknowledges changes');
     const { attempt, owner } = following;

@@ -109,10 +109,12 @@ export class Handovers {
     const { followers, strict } = ownership;
     // Wait after a failed handover, and in a strict role until the registry lists the current replicas.
     if (now < ownership.handoverAt || (strict !== undefined && !isListed(strict))) return undefined;
-    const stays = ranking.has(self);
+    const isThisNodeStaying = ranking.has(self);
     const target = ranking
       .orderOf(slot.index)
-      .find(({ name, isCopyOnly }) => isCopyOnly !== true && (stays || followers.get(name)?.isSilent !== true));
+      .find(
+        ({ name, isCopyOnly }) => isCopyOnly !== true && (isThisNodeStaying || followers.get(name)?.isSilent !== true),
+      );
     // Without a lease the target would not take the slot over, and no node would serve it meanwhile.
     if (target === undefined || (settings.lease && view.mayHaveNoLease(target.name, now))) return undefined;
     // Calls are held back from here on, and must not wait for a transfer.
@@ -128,15 +130,15 @@ export class Handovers {
 
   #continue(slot: SlotState, ownership: Ownership, { to, startedAt, isDrained }: Handover): void {
     const { now, limits, ranking, isClosing, drainUntil } = this.#context;
-    const isLate = now - startedAt > limits.handoverMs && now >= drainUntil;
+    const hasTimedOut = now - startedAt > limits.handoverMs && now >= drainUntil;
     // *Drained* means that the running calls have ended. `waiting` holds the changes that are not confirmed yet.
     const isIdle = isDrained && ownership.waiting.length === 0;
     if (to === undefined) {
-      if (isLate || (isClosing ? isIdle : isDrained)) this.#release(slot, ownership, undefined);
+      if (hasTimedOut || (isClosing ? isIdle : isDrained)) this.#release(slot, ownership, undefined);
       return;
     }
     const next = ownership.followers.get(to);
-    if (isLate || next === undefined || next.isSilent || !ranking.has(to)) this.#abort(slot, ownership);
+    if (hasTimedOut || next === undefined || next.isSilent || !ranking.has(to)) this.#abort(slot, ownership);
     // `held` is the last change that the next owner has acknowledged.
     else if (isIdle && next.held >= slot.contents.number) this.#release(slot, ownership, to);
   }
@@ -146,12 +148,12 @@ export class Handovers {
     invariant(to === undefined || waiting.length === 0, 'no unconfirmed change when another node takes the slot');
     slot.ownership = undefined;
     // Unconfirmed changes are carried over to this node's next term, which may still confirm them.
-    slot.carried = waiting.splice(0);
+    slot.carriedOverChanges = waiting.splice(0);
     // To renew the term, take the slot over immediately. Otherwise give the next owner time to do so.
     slot.takeoverAt = to === undefined ? now : now + limits.backOffMs;
     slot.offerAt = now + limits.askAgainMs;
     slot.isOffered = to === undefined;
-    slot.givenTo = to;
+    slot.presumedOwner = to;
     if (to !== undefined) {
       effects.count('handed-over');
       effects.send(to, { kind: 'take', slot: slot.index });

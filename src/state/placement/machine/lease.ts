@@ -14,7 +14,7 @@ import type { MonotonicMs } from '../../../base/clock.js';
  */
 export class Lease {
   /** When the newest request that was granted was sent. The lease counts from then. `-Infinity` makes it `over`. */
-  #heldFrom: number;
+  #validFrom: number;
   #isAlone = false;
   #grantor: string | undefined;
   /** When each recent request was sent, by its number. */
@@ -23,11 +23,11 @@ export class Lease {
 
   constructor(now: MonotonicMs) {
     // Start with a lease that has just expired, which any node can renew.
-    this.#heldFrom = now - leaseMs;
+    this.#validFrom = now - leaseMs;
   }
 
   stateAt(now: MonotonicMs): 'valid' | 'doubtful' | 'stale' | 'over' {
-    const ageMs = now - this.#heldFrom;
+    const ageMs = now - this.#validFrom;
     if (ageMs < leaseMs || this.#isAlone) return 'valid';
     if (ageMs < leaseMs + leaseGraceMs) return 'doubtful';
     return ageMs < overMs ? 'stale' : 'over';
@@ -45,8 +45,8 @@ export class Lease {
     const requestId = this.#nextRequestId;
     this.#nextRequestId += 1;
     this.#requests.set(requestId, now);
-    for (const [old, sentAt] of this.#requests) if (now - sentAt > overMs) this.#requests.delete(old);
-    const isLate = now - this.#heldFrom > lateMs;
+    for (const [oldId, sentAt] of this.#requests) if (now - sentAt > overMs) this.#requests.delete(oldId);
+    const isLate = now - this.#validFrom > lateMs;
     const grantor = this.#grantor;
     return {
       question: requestId,
@@ -64,7 +64,7 @@ export class Lease {
    * age. That node had lost sight of this one, and may have let others take its slots.
    */
   checkWitness(seenMs: number, now: MonotonicMs): void {
-    if (this.stateAt(now) === 'stale' && seenMs < now - this.#heldFrom) this.#heldFrom = Number.NEGATIVE_INFINITY;
+    if (this.stateAt(now) === 'stale' && seenMs < now - this.#validFrom) this.#validFrom = Number.NEGATIVE_INFINITY;
   }
 
   /** Renews the lease from the time when the granted request was sent. */
@@ -72,18 +72,18 @@ export class Lease {
     const sentAt = this.#requests.get(requestId);
     if (sentAt === undefined) return;
     this.#grantor = grantor;
-    if (sentAt > this.#heldFrom) this.#heldFrom = sentAt;
+    if (sentAt > this.#validFrom) this.#validFrom = sentAt;
   }
 
   /** A node that is alone needs no lease. When another node appears, it has one lease period to request one. */
   setAlone(isAlone: boolean, now: MonotonicMs): void {
-    if (this.#isAlone) this.#heldFrom = now;
+    if (this.#isAlone) this.#validFrom = now;
     this.#isAlone = isAlone;
   }
 
   /** Resets the lease after the slots were released, so that any node can grant the next one. */
   restart(now: MonotonicMs): void {
-    this.#heldFrom = now - leaseMs;
+    this.#validFrom = now - leaseMs;
   }
 }
 

@@ -25,8 +25,8 @@ export interface Outsiders {
  * The outsiders that may have later changes than the nodes from which the new owner would take the records (`chosen`).
  */
 export function findAhead(outside: OutsideEnds, chosen: readonly Source[]): readonly string[] {
-  const isReached = ([counter, last]: SlotEnd): boolean =>
+  const isCovered = ([counter, last]: SlotEnd): boolean =>
     // Compare by term counter first, and within a term by change number.
     chosen.some(([, { newest }]) => ((newest?.term.counter ?? 0) - counter || (newest?.last ?? 0) - last) >= 0);
-  return [...outside].filter(([, end]) => end === undefined || !isReached(end)).map(([node]) => node);
+  return [...outside].filter(([, end]) => end === undefined || !isCovered(end)).map(([node]) => node);
 }

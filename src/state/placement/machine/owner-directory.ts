@@ -15,13 +15,13 @@ export class OwnerDirectory {
   /** The owners of each slot; more than one only for a moment, or when two halves of a cluster have just met. */
   readonly #owners: (readonly KnownOwner[])[];
   /** The highest term counter that was seen for each slot, including those of nodes that are gone. */
-  readonly #highest: Float64Array;
+  readonly #highestCounters: Float64Array;
   /** The revision at which the owners of each slot last changed. */
   readonly #changedAt: Float64Array;
 
   constructor(slots: number) {
     this.#owners = Array.from({ length: slots }, () => noOwners);
-    this.#highest = new Float64Array(slots);
+    this.#highestCounters = new Float64Array(slots);
     this.#changedAt = new Float64Array(slots);
   }
 
@@ -34,10 +34,10 @@ export class OwnerDirectory {
     for (let offset = 0; offset < counters.length; offset += 1) {
       const counter = counters[offset] ?? 0;
       const slot = start + offset;
-      const known = this.#owners[slot];
-      if (known === undefined) return;
-      this.#highest[slot] = Math.max(this.#highest[slot] ?? 0, counter);
-      if (counter !== counterOf(known, node)) this.#replace(slot, node, counter);
+      const owners = this.#owners[slot];
+      if (owners === undefined) return;
+      this.#highestCounters[slot] = Math.max(this.#highestCounters[slot] ?? 0, counter);
+      if (counter !== counterOf(owners, node)) this.#replace(slot, node, counter);
     }
   }
 
@@ -70,7 +70,7 @@ export class OwnerDirectory {
   }
 
   highestOf(slot: number): number {
-    return this.#highest[slot] ?? 0;
+    return this.#highestCounters[slot] ?? 0;
   }
 
   #replace(slot: number, node: string, counter: number): void {

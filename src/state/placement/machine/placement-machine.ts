@@ -45,9 +45,9 @@ export class PlacementMachine {
   readonly #replicaLeases = new ReplicaLeases();
   readonly #effects: PlacementEffects;
   /** Rate limit for the record transfers of all roles, so that calls and events keep their speed while slots move. */
-  readonly #budget: RateLimit;
+  readonly #transferLimit: RateLimit;
   /** Nodes that recently sent `ask`, with the time. They are notified when this node's view changes. */
-  readonly #requesters = new Map<string, MonotonicMs>();
+  readonly #recentAskers = new Map<string, MonotonicMs>();
   #leaseRequestedAt = 0;
   /** Nodes that have not responded to the last lease request yet. */
   readonly #awaitedGrants = new Set<string>();
@@ -58,7 +58,7 @@ export class PlacementMachine {
     this.view = new ClusterView(self, now);
     this.lease = new Lease(now);
     this.#effects = effects;
-    this.#budget = new RateLimit(transferBytesPerSecond, transferBytesPerSecond / 5);
+    this.#transferLimit = new RateLimit(transferBytesPerSecond, transferBytesPerSecond / 5);
   }
 
   /** Creates a role. This node takes part in it once it is in `roles`. */
@@ -79,7 +79,7 @@ export class PlacementMachine {
       ranking: new Ranking([]),
       now,
     });
-    return new RoleMachine(context, this.#budget);
+    return new RoleMachine(context, this.#transferLimit);
   }
 
   /** Sets the other nodes that are alive or suspect and take part in placement. */
@@ -87,15 +87,15 @@ export class PlacementMachine {
     this.#checkLease(now);
     this.view.setPresent(nodes, now);
     if (nodes.size > 0) this.lease.setAlone(false, now);
-    for (const [node, requestedAt] of this.#requesters) {
-      if (now - requestedAt > requesterMs) this.#requesters.delete(node);
+    for (const [node, requestedAt] of this.#recentAskers) {
+      if (now - requestedAt > requesterMs) this.#recentAskers.delete(node);
       else this.#sendView(node);
     }
   }
 
   /** A node has left, failed, or restarted with a new epoch. */
   nodeGone(node: string, now: MonotonicMs): void {
-    this.#requesters.delete(node);
+    this.#recentAskers.delete(node);
     this.#replicaLeases.remove(node);
     for (const role of this.roles.values()) role.nodeGone(node, now);
   }
@@ -169,8 +169,8 @@ export class PlacementMachine {
     this.#checkLease(now);
     // Send the view once for all `ask` messages of a batch, which share `now`, and again for each batch, because an
     // earlier one may have been lost.
-    if (message.kind === 'ask' && this.#requesters.get(from) !== now) {
-      this.#requesters.set(from, now);
+    if (message.kind === 'ask' && this.#recentAskers.get(from) !== now) {
+      this.#recentAskers.set(from, now);
       this.#sendView(from);
     }
     const machine = this.roles.get(role);
@@ -203,14 +203,14 @@ export class PlacementMachine {
     const { present } = this.view;
     const pauseMs = Math.min(this.#requestIntervalMs, now - this.#leaseRequestedAt);
     // While idle, this node requests less often. The omitted requests still count toward a replica's lease lapsing.
-    const skipped = Math.max(0, pauseMs / leaseRequestMs - 1);
+    const skippedRequests = Math.max(0, pauseMs / leaseRequestMs - 1);
     const haveAllResponded = this.#awaitedGrants.size === 0;
     // `question` is the number of the request. While idle and healthy, an older lease is normal, and must not cause a
     // request to all nodes.
     const { question, nodes } = this.lease.request(
       now,
       present,
-      haveAllResponded && skipped > 0 ? 2 * restMs : undefined,
+      haveAllResponded && skippedRequests > 0 ? 2 * restMs : undefined,
     );
     const strictRoles = this.#strictRoles;
     if (!haveAllResponded) this.#effects.woken?.();
@@ -222,7 +222,9 @@ export class PlacementMachine {
       const isReplica = strictRoles.some(({ context }) => context.peers.has(node));
       if (!isReplica) this.#replicaLeases.remove(node);
       // `requested` returns true if the node's lease lapses now, and the strict roles must then review their replicas.
-      else if (this.#replicaLeases.requested(node, question, skipped)) for (const role of strictRoles) role.review(now);
+      else if (this.#replicaLeases.requested(node, question, skippedRequests)) {
+        for (const role of strictRoles) role.review(now);
+      }
       if (!isReplica && !nodes.includes(node)) continue;
       this.#awaitedGrants.add(node);
       this.#effects.sendNode(node, { kind: 'lease', question });
@@ -231,10 +233,10 @@ export class PlacementMachine {
 
   /** Lengthens the timeouts of all roles when most nodes respond slowly. */
   #adaptLimits(): void {
-    const before = this.#replicaLeases.slowdown;
+    const previousSlowdown = this.#replicaLeases.slowdown;
     this.#replicaLeases.adapt();
     const { slowdown } = this.#replicaLeases;
-    if (slowdown === before) return;
+    if (slowdown === previousSlowdown) return;
     const limits = toSlowLimits(slowdown);
     for (const { context } of this.roles.values()) context.limits = limits;
   }

@@ -260,10 +260,10 @@ function readRecords(reader: ByteReader): Omit<RecordsMessage, 'kind' | 'slot' |
   for (let at = 0; at < count && reader.ok; at += 1) {
     const key = reader.text(wireKeyBytesMax);
     const term = terms[reader.varint()];
-    const version = reader.varint();
+    const changeNumber = reader.varint();
     const value = reader.block(valueBytesMax);
     if (term === undefined) reader.fail();
-    else records.push([key, { term, number: version, value }]);
+    else records.push([key, { term, number: changeNumber, value }]);
   }
   const unchanged: string[] = [];
   for (let left = readCount(reader, 1); left > 0; left -= 1) unchanged.push(reader.text(wireKeyBytesMax));

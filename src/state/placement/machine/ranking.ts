@@ -24,14 +24,14 @@ export class Ranking {
   readonly #candidates: readonly (Candidate & { readonly hash: number })[];
   readonly #byName: ReadonlyMap<string, Candidate>;
   readonly #hasOwner: boolean;
-  readonly #orders = new Map<number, readonly Candidate[]>();
-  readonly #firsts: (string | undefined)[] = [];
+  readonly #orderBySlot = new Map<number, readonly Candidate[]>();
+  readonly #firstBySlot: (string | undefined)[] = [];
   /**
    * The distinct orders. A few nodes have few permutations, so thousands of slots share each array, and the followers
    * derived from it.
    */
   readonly #sharedOrders = new Map<string, readonly Candidate[]>();
-  readonly #followers = new Map<
+  readonly #followersByOrder = new Map<
     readonly Candidate[],
     { readonly owner: string; readonly nodes: readonly Candidate[] }
   >();
@@ -54,13 +54,16 @@ export class Ranking {
 
   /** True if a ranking of these nodes would be the same. */
   matches(candidates: readonly Candidate[]): boolean {
-    const isKnown = ({ name, host, zone, isSettled, isCopyOnly = false }: Candidate): boolean => {
-      const known = this.#byName.get(name);
+    const isUnchanged = ({ name, host, zone, isSettled, isCopyOnly = false }: Candidate): boolean => {
+      const existing = this.#byName.get(name);
       return (
-        known?.host === host && known.zone === zone && known.isSettled === isSettled && known.isCopyOnly === isCopyOnly
+        existing?.host === host &&
+        existing.zone === zone &&
+        existing.isSettled === isSettled &&
+        existing.isCopyOnly === isCopyOnly
       );
     };
-    return candidates.length === this.size && candidates.every(isKnown);
+    return candidates.length === this.size && candidates.every(isUnchanged);
   }
 
   get size(): number {
@@ -74,7 +77,7 @@ export class Ranking {
 
   /** The node that should own a slot. Each node needs it for every slot, so it does not sort. */
   firstOf(slot: number): string | undefined {
-    let first = this.#firsts[slot];
+    let first = this.#firstBySlot[slot];
     if (first !== undefined) return first;
     const slotHash = hashSlot(slot);
     let best = Number.NEGATIVE_INFINITY;
@@ -84,7 +87,7 @@ export class Ranking {
       best = score;
       first = one.name;
     }
-    this.#firsts[slot] = first;
+    this.#firstBySlot[slot] = first;
     return first;
   }
 
@@ -103,8 +106,8 @@ export class Ranking {
 
   /** All nodes in rank order for a slot, beginning with the one that should own it. */
   orderOf(slot: number): readonly Candidate[] {
-    const known = this.#orders.get(slot);
-    if (known !== undefined) return known;
+    const cached = this.#orderBySlot.get(slot);
+    if (cached !== undefined) return cached;
     const slotHash = hashSlot(slot);
     const scored = this.#candidates.map((one, index) => ({ one, index, score: scoreOf(slotHash, one) }));
     scored.sort((left, right) => right.score - left.score);
@@ -113,7 +116,7 @@ export class Ranking {
     for (const { index } of scored) key += String.fromCharCode(index);
     const order = this.#sharedOrders.get(key) ?? scored.map(({ one }) => one);
     this.#sharedOrders.set(key, order);
-    this.#orders.set(slot, order);
+    this.#orderBySlot.set(slot, order);
     return order;
   }
 
@@ -133,8 +136,8 @@ export class Ranking {
    */
   followersOf(slot: number, owner: string): readonly Candidate[] {
     const order = this.orderOf(slot);
-    const known = this.#followers.get(order);
-    if (known?.owner === owner) return known.nodes;
+    const cached = this.#followersByOrder.get(order);
+    if (cached?.owner === owner) return cached.nodes;
     const { host, zone } = this.#find(owner) ?? {};
     const hosts = new Set<string>();
     // The first node of each other host, the further nodes of those hosts, and the nodes on the owner's host.
@@ -147,7 +150,7 @@ export class Ranking {
     }
     // Use `concat`, because `flat` is much slower.
     const nodes = spreadOverZones(groups[0], zone, (one) => one.zone).concat(groups[1], groups[2]);
-    this.#followers.set(order, { owner, nodes });
+    this.#followersByOrder.set(order, { owner, nodes });
     return nodes;
   }
 

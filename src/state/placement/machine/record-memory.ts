@@ -50,7 +50,7 @@ export class RecordMemory {
   #block: Uint8Array = emptyBytes;
   readonly #isShared: ((key: string) => boolean) | undefined;
   readonly #shared = new Map<string, WeakRef<Uint8Array>>();
-  #used = 0;
+  #blockUsedBytes = 0;
   /** Bytes that were placed since the last compaction began. */
   #placedBytes = 0;
   /** Bytes that were placed since the last compaction step. */
@@ -76,7 +76,7 @@ export class RecordMemory {
     record.start = 0;
     if (value.length >= sharedBytesMin && this.#isShared?.(key) === true) record.block = this.#share(key, value);
     else if (value.length > packedBytesMax) record.block = new Uint8Array(value);
-    else this.#place(record, value);
+    else this.#copyIntoBlock(record, value);
     this.#placedBytes += value.length;
     this.#recentBytes += value.length;
   }
@@ -100,7 +100,7 @@ export class RecordMemory {
     for (; budget > 0 && this.#nextSlot < slots.length; this.#nextSlot += 1) {
       for (const record of slots[this.#nextSlot]?.contents.records.values() ?? []) {
         // A value that has an array of its own (a large or shared one) is not moved.
-        if (record.length < record.block.length) this.#place(record, record.value);
+        if (record.length < record.block.length) this.#copyIntoBlock(record, record.value);
         this.#placedBytes += record.length;
         budget -= record.length + recordCostBytes;
       }
@@ -110,22 +110,22 @@ export class RecordMemory {
   }
 
   #share(key: string, value: Uint8Array): Uint8Array {
-    const known = this.#shared.get(key)?.deref();
-    if (known?.length === value.length) return known;
+    const existing = this.#shared.get(key)?.deref();
+    if (existing?.length === value.length) return existing;
     const copy = new Uint8Array(value);
     this.#shared.set(key, new WeakRef(copy));
     return copy;
   }
 
-  #place(record: PackedRecord, value: Uint8Array): void {
-    if (this.#used + value.length > this.#block.length) {
+  #copyIntoBlock(record: PackedRecord, value: Uint8Array): void {
+    if (this.#blockUsedBytes + value.length > this.#block.length) {
       this.#block = new Uint8Array(blockBytes);
-      this.#used = 0;
+      this.#blockUsedBytes = 0;
     }
-    this.#block.set(value, this.#used);
+    this.#block.set(value, this.#blockUsedBytes);
     record.block = this.#block;
-    record.start = this.#used;
-    this.#used += value.length;
+    record.start = this.#blockUsedBytes;
+    this.#blockUsedBytes += value.length;
   }
 }
 

@@ -45,17 +45,17 @@ export class RecordUnion {
   add(records: ReadonlyMap<string, PackedRecord>, history: History, standing: Standing = 'unknown'): void {
     this.#sides.push({ history, standing });
     const joined = new Map<string, readonly PackedRecord[]>();
-    for (const [key, known] of this.#records) {
+    for (const [key, versions] of this.#records) {
       const other = records.get(key);
       // A version survives if the new side has it too, or has never seen it. Otherwise that side has replaced or
       // deleted it.
-      const surviving = known.filter((record) => isSame(record, other) || !history.contains(record));
+      const surviving = versions.filter((record) => isSame(record, other) || !history.contains(record));
       if (surviving.length > 0) joined.set(key, surviving);
     }
     for (const [key, record] of records) {
-      const known = this.#records.get(key) ?? [];
+      const versions = this.#records.get(key) ?? [];
       // Likewise, skip a version of the new side that the earlier sides have, or have seen and replaced.
-      if (known.some((one) => isSame(one, record)) || this.#history.contains(record)) continue;
+      if (versions.some((one) => isSame(one, record)) || this.#history.contains(record)) continue;
       joined.set(key, [...(joined.get(key) ?? []), record]);
     }
     this.#records = joined;
@@ -69,8 +69,11 @@ export class RecordUnion {
   finish(term: Term, merge: MergeRecords, memory: RecordMemory): SlotContents {
     const records = new Map<string, PackedRecord>();
     const conflicts = new Map<string, readonly PackedRecord[]>();
-    for (const [key, all] of this.#records) {
-      const versions = all.length === 1 ? all : all.filter((record) => !all.some((other) => supersedes(other, record)));
+    for (const [key, candidates] of this.#records) {
+      const versions =
+        candidates.length === 1
+          ? candidates
+          : candidates.filter((record) => !candidates.some((other) => supersedes(other, record)));
       if (versions.length === 1 && versions[0] !== undefined) records.set(key, versions[0]);
       else conflicts.set(key, versions);
     }
@@ -85,21 +88,27 @@ export class RecordUnion {
    * later. Among equals, a minority comes after a majority, and then the newer version comes first.
    */
   #toSides(versions: readonly PackedRecord[]): readonly RecordSide[] {
-    const all = this.#sides.map(({ standing }) => standing);
+    const allStandings = this.#sides.map(({ standing }) => standing);
     const ranked = versions.map((record) => {
       const { history, standing = 'unknown' } = this.#sides.find((side) => side.history.contains(record)) ?? {};
-      const since = isLoneStarter(standing, all) ? Number.MAX_SAFE_INTEGER : partialSince(history, record.term);
-      return { record, since, outvoted: Number(standing === 'minority' && all.includes('majority')) };
+      const missingSince = isLoneStarter(standing, allStandings)
+        ? Number.MAX_SAFE_INTEGER
+        : partialSince(history, record.term);
+      return {
+        record,
+        since: missingSince,
+        outvoted: Number(standing === 'minority' && allStandings.includes('majority')),
+      };
     });
     ranked.sort(
       (left, right) =>
         left.since - right.since || left.outvoted - right.outvoted || compareVersions(right.record, left.record),
     );
-    const best = ranked[0]?.since;
+    const leastMissing = ranked[0]?.since;
     return ranked.map(({ record, since }) => ({
       value: record.value,
       writer: record.term.node,
-      isPartial: since !== best,
+      isPartial: since !== leastMissing,
     }));
   }
 }

@@ -47,7 +47,7 @@ export class ReplicaLeases {
   adapt(): void {
     const times = Array.from(this.#leases.values(), ({ roundTripMs }) => roundTripMs).toSorted((a, b) => a - b);
     const medianMs = times.length < 2 ? 0 : (times[(times.length - 1) >> 1] ?? 0);
-    this.#slowdown = Math.max(1, Math.min(slowdownMax, medianMs / quickMs), this.#slowdown * slowdownDecay);
+    this.#slowdown = Math.max(1, Math.min(slowdownMax, medianMs / normalRoundTripMs), this.#slowdown * slowdownDecay);
   }
 
   isValid(node: string, now: MonotonicMs): boolean {
@@ -108,15 +108,15 @@ export class ReplicaLeases {
     // The grantor has seen this node only since `now - seenMs`. If that is after `trustedAt`, there is a gap in which
     // it may have supported a takeover.
     const isBroken = now - seenMs > lease.trustedAt;
-    const isBack = lease.isLapsed && now - sentAt < replicaLeaseMs;
+    const hasRecovered = lease.isLapsed && now - sentAt < replicaLeaseMs;
     lease.trustedAt = isBroken ? now : Math.max(lease.trustedAt, sentAt);
     lease.question = Math.max(lease.question, question);
     lease.skipped = 0;
     lease.roundTripMs = now - sentAt;
     lease.heldFrom = Math.max(lease.heldFrom, sentAt);
-    if (isBack) lease.isLapsed = false;
+    if (hasRecovered) lease.isLapsed = false;
     if (isBroken) return 'broken';
-    return isBack ? 'back' : 'same';
+    return hasRecovered ? 'back' : 'same';
   }
 
   remove(node: string): void {
@@ -129,7 +129,7 @@ export const replicaLeaseMs = 1500;
 /** The number of requests without a grant after which a lease lapses. */
 const missedRequestsMax = 7;
 /** The default limits suit round trips up to this time. */
-const quickMs = 150;
+const normalRoundTripMs = 150;
 const slowdownMax = 10;
 /**
  * The factor by which `slowdown` decays with each request. That halves it in seven seconds, unless the node is idle.

@@ -13,14 +13,14 @@ import type { SlotClaim } from './strict-ledger.js';
 /**
  * Writes the list of in-sync replicas if it has changed. A failure shortens the list, but never below two nodes. A
  * follower whose replication has restarted must be listed anew, because it may have forgotten a promise to another
- * owner. `written` is called with false if another node may have taken the slot. Returns true if the list needs no
+ * owner. `onWritten` is called with false if another node may have taken the slot. Returns true if the list needs no
  * change.
  */
 export function listReplicas(
   context: RoleContext,
   slot: SlotState,
   ownership: Ownership,
-  written: (isDone: boolean) => void,
+  onWritten: (isDone: boolean) => void,
 ): boolean {
   const { strict, term } = ownership;
   if (strict === undefined) return true;
@@ -33,7 +33,7 @@ export function listReplicas(
   // With no in-sync follower, the only possible update is to clear `isLeased`, the flag that says that the owner serves
   // only while every listed replica grants it a lease.
   if (inSync.length === 0 && !(entry.isLeased && mayServeAlone(context, ownership))) return false;
-  if (inSync.length > 0 && isSame(strict, inSync)) return true;
+  if (inSync.length > 0 && isListUpToDate(strict, inSync)) return true;
   const replicas = [context.self, ...inSync.map(({ node }) => node)];
   // An epoch identifies one run of a node's process, so the next owner can see whether a replica has restarted.
   const epochs = replicas.map((node) => context.view.findEpoch(node) ?? 0);
@@ -48,7 +48,7 @@ export function listReplicas(
     inSync.every((one) => isInSync(ownership, one)),
     'that a listed replica has every confirmed change',
   );
-  propose(context, slot, { ownership, strict, claim, copies: inSync }, written);
+  propose(context, slot, { ownership, strict, claim, copies: inSync }, onWritten);
   return false;
 }
 
@@ -61,12 +61,12 @@ export function renewClaim(
   context: RoleContext,
   slot: SlotState,
   ownership: Ownership,
-  written: (isDone: boolean) => void,
+  onWritten: (isDone: boolean) => void,
 ): void {
   const { strict } = ownership;
   const session = context.ledger?.session;
   if (strict === undefined || strict.proposed !== undefined || session === undefined) return;
-  propose(context, slot, { ownership, strict, claim: { ...strict.entry, session }, copies: strict.listed }, written);
+  propose(context, slot, { ownership, strict, claim: { ...strict.entry, session }, copies: strict.listed }, onWritten);
 }
 
 interface Proposal {
@@ -83,7 +83,7 @@ function propose(
   context: RoleContext,
   slot: SlotState,
   { ownership, strict, claim, copies }: Proposal,
-  written: (isDone: boolean) => void,
+  onWritten: (isDone: boolean) => void,
 ): void {
   strict.proposed = copies;
   context.ledger?.write(slot.index, claim, strict.entry.revision, (next, now) => {
@@ -94,7 +94,7 @@ function propose(
       if (copies.length > 0) strict.listed = copies;
       strict.proposed = undefined;
     }
-    written(next !== undefined);
+    onWritten(next !== undefined);
   });
 }
 
@@ -109,10 +109,10 @@ function chooseFollowers(context: RoleContext, ownership: Ownership): readonly F
   const inSync = responding.filter((one) => isInSync(ownership, one) && replicaLeases.isValid(one.node, now));
   const healthy = inSync.filter(({ node }) => node !== degradedFollower);
   if (degradedFollower !== undefined && healthy.some(({ node }) => isApart(context, node))) return healthy;
-  const isSafe = inSync.some(({ node }) => isApart(context, node));
-  if (isSafe && inSync.length >= settings.copies - 1) return inSync;
+  const hasFollowerApart = inSync.some(({ node }) => isApart(context, node));
+  if (hasFollowerApart && inSync.length >= settings.copies - 1) return inSync;
   if (responding.some((one) => !inSync.includes(one) && isResponsive(one))) return undefined;
-  return isSafe ? inSync : [];
+  return hasFollowerApart ? inSync : [];
 }
 
 /**
@@ -124,7 +124,7 @@ function mayServeAlone({ settings, replicaLeases }: RoleContext, { followers }: 
   return followers.values().some(({ node, transfer }) => transfer !== undefined && !replicaLeases.isLapsed(node));
 }
 
-function isSame(strict: StrictOwnership, inSync: readonly Follower[]): boolean {
+function isListUpToDate(strict: StrictOwnership, inSync: readonly Follower[]): boolean {
   const { entry, listed } = strict;
   return (
     isListed(strict) && entry.isLeased && inSync.length === listed.length && inSync.every((one) => listed.includes(one))

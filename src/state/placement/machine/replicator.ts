@@ -100,14 +100,14 @@ export class Replicator {
       phase: 'greeted',
       // Nothing is acknowledged yet, and the response to `follow` is outstanding from now on.
       held: -1,
-      owesSince: now,
+      awaitedSince: now,
       isSilent: ownership.followers.get(node)?.isSilent ?? false,
       isRetiring: false,
       transfer: undefined,
     };
     ownership.followers.set(follower);
     ownership.reconciledRevision = undefined;
-    this.#greet(slot, ownership, follower);
+    this.#sendFollow(slot, ownership, follower);
     return follower;
   }
 
@@ -122,19 +122,19 @@ export class Replicator {
     message: { attempt: number; history: History },
   ): boolean {
     const { attempt, history } = message;
-    const own = slot.contents.history;
+    const ownHistory = slot.contents.history;
     const follower = ownership.followers.get(from);
-    const isCovered = own.covers(history);
-    const isKnown = !needsNewTerm(ownership, own, from, history);
+    const isCovered = ownHistory.covers(history);
+    const isAccountedFor = !needsNewTerm(ownership, ownHistory, from, history);
     if (follower === undefined) {
-      if (isKnown) this.#onOffer(slot, ownership, from, history);
-      return isKnown;
+      if (isAccountedFor) this.#onUnsolicitedHolding(slot, ownership, from, history);
+      return isAccountedFor;
     }
     // Attempt 0 marks a report that the node sent on its own. From a live follower it means that the node no longer
     // follows this owner, so its replication restarts.
     if (attempt === 0 && follower.phase === 'live') this.follow(slot, ownership, from);
-    if (!isKnown || follower.attempt !== attempt || follower.phase !== 'greeted') return isKnown;
-    if (history.equals(own)) this.#sendEmptyTransfer(slot, follower);
+    if (!isAccountedFor || follower.attempt !== attempt || follower.phase !== 'greeted') return isAccountedFor;
+    if (history.equals(ownHistory)) this.#sendEmptyTransfer(slot, follower);
     // Records that the follower already has are skipped, unless it has changes that the owner does not have, or an
     // earlier transfer failed (`sendsAll`).
     else this.#sendRecords(slot, ownership, follower, isCovered && !ownership.sendsAll ? history : noHistory);
@@ -148,12 +148,12 @@ export class Replicator {
     follower.phase = 'live';
     follower.isSilent = false;
     follower.held = Math.max(follower.held, message.number);
-    follower.owesSince = follower.held < slot.contents.number ? this.#context.now : undefined;
+    follower.awaitedSince = follower.held < slot.contents.number ? this.#context.now : undefined;
     confirmChanges(this.#context, ownership);
   }
 
   #sendChanges({ index, contents }: SlotState, follower: Follower, changes: readonly KeyChange[]): void {
-    if (follower.phase === 'live') follower.owesSince ??= Math.floor(this.#context.now);
+    if (follower.phase === 'live') follower.awaitedSince ??= Math.floor(this.#context.now);
     else if (follower.phase !== 'loading') return;
     const from = contents.number - changes.length + 1;
     this.#context.effects.send(follower.node, {
@@ -169,7 +169,7 @@ export class Replicator {
    * Handles `holding` from a node that has records of the slot but is not a follower. It may delete them once the slot
    * is fully replicated.
    */
-  #onOffer(slot: SlotState, ownership: Ownership, from: string, history: History): void {
+  #onUnsolicitedHolding(slot: SlotState, ownership: Ownership, from: string, history: History): void {
     // A node that has just returned may get the slot soon. If it keeps its old records, it needs only what changed.
     if (this.#context.ranking.isNew(from) || mayBeListed(ownership, from)) return;
     const isReconciled = ownership.reconciledRevision === this.#context.revision;
@@ -182,39 +182,41 @@ export class Replicator {
    */
   #desiredFollowers(slot: SlotState, { followers }: Ownership): readonly string[] {
     const { ranking, settings, self, limits } = this.#context;
-    const first = ranking.firstOf(slot.index);
-    const desired = first === undefined || first === self ? [] : [first];
-    if (settings.copies === 1) return desired;
+    const preferredOwner = ranking.firstOf(slot.index);
+    const desiredNodes = preferredOwner === undefined || preferredOwner === self ? [] : [preferredOwner];
+    if (settings.copies === 1) return desiredNodes;
     let missing = settings.copies - 1;
     for (const { name } of ranking.followersOf(slot.index, self).slice(0, missing + limits.sparesMax)) {
-      if (name !== first) desired.push(name);
+      if (name !== preferredOwner) desiredNodes.push(name);
       if (followers.get(name)?.isSilent !== true) missing -= 1;
       if (missing === 0) break;
     }
-    return desired;
+    return desiredNodes;
   }
 
   /** Marks a follower as silent if its response is overdue, and then repeats `follow` or restarts its attempt. */
   #checkSilence(slot: SlotState, ownership: Ownership, follower: Follower): void {
     const { now, limits, effects } = this.#context;
-    const owedMs = now - (follower.owesSince ?? now);
+    const outstandingMs = now - (follower.awaitedSince ?? now);
     const isAwaited = follower.transfer !== undefined && ownership.waiting.length > 0;
-    if ((isAwaited ? this.#transfers.silenceMsOf(follower.node) : owedMs) < limits.silentMs) return;
+    if ((isAwaited ? this.#transfers.silenceMsOf(follower.node) : outstandingMs) < limits.silentMs) return;
     // A background slot is empty and has no call waiting. Its messages queue behind others, so it gets the longer limit
     // `askBehindMs`.
-    if (owedMs < limits.askBehindMs && ownership.waiting.length === 0 && this.#context.isBackground(slot)) return;
+    if (outstandingMs < limits.askBehindMs && ownership.waiting.length === 0 && this.#context.isBackground(slot)) {
+      return;
+    }
     if (!follower.isSilent) effects.count('copy-silent');
     follower.isSilent = true;
     if (follower.phase === 'greeted') {
-      follower.owesSince = now;
-      this.#greet(slot, ownership, follower);
-    } else if (owedMs >= limits.restartMs) {
+      follower.awaitedSince = now;
+      this.#sendFollow(slot, ownership, follower);
+    } else if (outstandingMs >= limits.restartMs) {
       ownership.sendsAll ||= follower.phase === 'loading';
       this.follow(slot, ownership, follower.node);
     }
   }
 
-  #greet({ index }: SlotState, { term }: Ownership, { node, attempt }: Follower): void {
+  #sendFollow({ index }: SlotState, { term }: Ownership, { node, attempt }: Follower): void {
     this.#context.effects.send(node, { kind: 'follow', slot: index, term, attempt });
   }
 
@@ -222,7 +224,7 @@ export class Replicator {
   #sendEmptyTransfer(slot: SlotState, follower: Follower): void {
     const { number, history } = slot.contents;
     follower.phase = 'loading';
-    follower.owesSince = this.#context.now;
+    follower.awaitedSince = this.#context.now;
     const chunk = { slot: slot.index, attempt: follower.attempt, index: 0, number, records: [], unchanged: [] };
     this.#context.effects.send(follower.node, { kind: 'records', ...chunk, history, keep: true });
   }
@@ -233,11 +235,11 @@ export class Replicator {
     const onSent = (isLast: boolean): void => {
       follower.phase = 'loading';
       if (!isLast) return;
-      follower.owesSince = this.#context.now;
+      follower.awaitedSince = this.#context.now;
       follower.transfer = undefined;
     };
     follower.phase = 'queued';
-    follower.owesSince = undefined;
+    follower.awaitedSince = undefined;
     follower.transfer = { slot, to: node, attempt, known, isCurrent, onSent };
     this.#transfers.add(follower.transfer, 'move');
     this.#prioritizeTransfers(ownership);
@@ -265,14 +267,14 @@ export class Replicator {
 }
 
 /** True if a node has changes that the owner is missing. */
-function needsNewTerm({ strict, taken }: Ownership, own: History, node: string, history: History): boolean {
+function needsNewTerm({ strict, taken }: Ownership, ownHistory: History, node: string, history: History): boolean {
   // A strict slot takes over from a replica with all confirmed changes, so a change that the owner is missing was never
   // confirmed.
   if (strict !== undefined) return false;
   // The owner began its term without the records of earlier owners, and its history is marked as partial. This node has
   // those records, or shows that there were none, so a new term can clear the mark.
-  if (completes(history, own) && taken.get(node)?.newest === undefined) return true;
-  return !own.covers(history) && taken.get(node)?.equals(history) !== true;
+  if (completes(history, ownHistory) && taken.get(node)?.newest === undefined) return true;
+  return !ownHistory.covers(history) && taken.get(node)?.equals(history) !== true;
 }
 
 /** True if the registry may list the node as a replica. */

@@ -106,11 +106,11 @@ export class RoleMachine {
    * node can replace them. If there are more nodes than replicas, the ranking moves their replicas instead, so that no
    * slot has fewer meanwhile.
    */
-  avoid(nodes: readonly string[], now: MonotonicMs): void {
+  setDegradedNodes(nodes: readonly string[], now: MonotonicMs): void {
     const { ranking, settings, self } = this.context;
-    const trailing = ranking.size > settings.copies ? undefined : nodes.find((node) => node !== self);
-    if (trailing === this.context.degradedFollower) return;
-    this.context.degradedFollower = trailing;
+    const degraded = ranking.size > settings.copies ? undefined : nodes.find((node) => node !== self);
+    if (degraded === this.context.degradedFollower) return;
+    this.context.degradedFollower = degraded;
     this.review(now);
   }
 
@@ -189,9 +189,9 @@ export class RoleMachine {
       if (slot.ownership === undefined) continue;
       // This node tries to take the slot again whatever its rank (`isOffered`), and its unconfirmed changes wait for
       // that term.
-      slot.carried = slot.ownership.waiting.splice(0);
+      slot.carriedOverChanges = slot.ownership.waiting.splice(0);
       slot.isOffered = true;
-      this.#lose(slot, slot.ownership);
+      this.#releaseAsLost(slot, slot.ownership);
     }
   }
 
@@ -204,7 +204,7 @@ export class RoleMachine {
     this.context.isStandingBy = true;
     for (const slot of this.context.slots) {
       this.#takeovers.stop(slot);
-      if (slot.ownership !== undefined) this.#lose(slot, slot.ownership);
+      if (slot.ownership !== undefined) this.#releaseAsLost(slot, slot.ownership);
     }
   }
 
@@ -215,7 +215,7 @@ export class RoleMachine {
     this.#transfers.reset(node);
     for (const slot of this.context.slots) {
       slot.ownership?.followers.delete(node);
-      if (slot.givenTo === node) slot.givenTo = undefined;
+      if (slot.presumedOwner === node) slot.presumedOwner = undefined;
       if (slot.following?.owner === node) {
         // The owner is gone. An `offerAt` of 0 makes this node report its records to the next owner without delay.
         slot.following = undefined;
@@ -246,7 +246,7 @@ export class RoleMachine {
 
   /** The other node that owns a slot, or is about to. */
   findOwner(index: number): string | undefined {
-    return this.context.directory.ownerOf(index)?.node ?? this.context.slots[index]?.givenTo;
+    return this.context.directory.ownerOf(index)?.node ?? this.context.slots[index]?.presumedOwner;
   }
 
   /**
@@ -323,13 +323,13 @@ export class RoleMachine {
       this.#handovers.renew(slot, ownership);
     } else {
       this.context.stayAwake(now);
-      this.#receiveRare(slot, from, message);
+      this.#receiveControlMessage(slot, from, message);
       this.#takeoverScheduler.received(slot);
     }
     this.#moves.received(slot);
   }
 
-  #receiveRare(
+  #receiveControlMessage(
     slot: SlotState,
     from: string,
     message: Exclude<SlotMessage, { kind: 'change' | 'held' | 'holding' }>,
@@ -401,8 +401,8 @@ export class RoleMachine {
 
   /** Reconciles a slot: does the step that it needs now. It stays due until it needs nothing more. */
   #reconcile(slot: SlotState): void {
-    const isQuiet = slot.ownership !== undefined && this.#reconcileOwned(slot, slot.ownership);
-    if (!(slot.ownership === undefined ? this.#reconcileUnowned(slot) : isQuiet)) this.#markDue(slot);
+    const isOwnedSlotDone = slot.ownership !== undefined && this.#reconcileOwned(slot, slot.ownership);
+    if (!(slot.ownership === undefined ? this.#reconcileUnowned(slot) : isOwnedSlotDone)) this.#markDue(slot);
   }
 
   /** Queues the background slots (empty ones that no call waits for) whose work can wait, and returns the others. */
@@ -449,7 +449,7 @@ export class RoleMachine {
     }
     const mustServe = ownership.strict !== undefined && !this.context.isThrottled(slot.index);
     if (mustServe && !this.context.isExclusiveOwner(ownership, this.context.now)) return false;
-    return ownership.waiting.length === 0 && this.#isInForce(slot, ownership);
+    return ownership.waiting.length === 0 && this.#isOwnershipValid(slot, ownership);
   }
 
   /** Reconciles an owned slot. Returns true if it needs no further visit. */
@@ -462,7 +462,7 @@ export class RoleMachine {
       this.#handovers.reconcile(slot, ownership);
       return false;
     }
-    if (!this.#isInForce(slot, ownership)) {
+    if (!this.#isOwnershipValid(slot, ownership)) {
       this.#renewOrLose(slot, ownership);
       return false;
     }
@@ -472,7 +472,7 @@ export class RoleMachine {
     if (ownership.reconciledRevision === context.revision && isOnTime) return isConfirmed;
     this.#failOverdue(ownership);
     const areReplicated = this.#replicator.reconcile(slot, ownership);
-    const areListed = listReplicas(context, slot, ownership, (isDone) => this.#onListed(slot, ownership, isDone));
+    const areListed = listReplicas(context, slot, ownership, (isWritten) => this.#onListed(slot, ownership, isWritten));
     const isReconciled =
       this.#handovers.reconcile(slot, ownership) && areReplicated && areListed && isComplete(context, ownership);
     ownership.reconciledRevision = isReconciled ? context.revision : undefined;
@@ -484,9 +484,9 @@ export class RoleMachine {
     if (now - progressAt > limits.confirmMs) for (const { done } of waiting.splice(0)) done(undefined);
   }
 
-  #onListed(slot: SlotState, ownership: Ownership, isDone: boolean): void {
-    if (!isDone) {
-      this.#lose(slot, ownership);
+  #onListed(slot: SlotState, ownership: Ownership, isWritten: boolean): void {
+    if (!isWritten) {
+      this.#releaseAsLost(slot, ownership);
       return;
     }
     if (ownership.handover === undefined) this.context.effects.resume(slot.index);
@@ -494,7 +494,7 @@ export class RoleMachine {
   }
 
   /** False if another node has a later term, or if the session named in the claim of a strict slot has ended. */
-  #isInForce(slot: SlotState, ownership: Ownership): boolean {
+  #isOwnershipValid(slot: SlotState, ownership: Ownership): boolean {
     const session = ownership.strict?.entry.session;
     const hasSession = session === undefined || session === this.#session || session === this.context.ledger?.session;
     return hasSession && !this.#isReplaced(slot, ownership);
@@ -510,10 +510,12 @@ export class RoleMachine {
     const isMoving = ownership.handover !== undefined || !context.ranking.has(context.self);
     // A running method must not outlast the session, and only releasing the slot aborts it.
     const isRunning = context.effects.isRunning?.(slot.index) === true;
-    if (!isRetained || isMoving || isRunning || this.#isReplaced(slot, ownership)) return this.#lose(slot, ownership);
+    if (!isRetained || isMoving || isRunning || this.#isReplaced(slot, ownership)) {
+      return this.#releaseAsLost(slot, ownership);
+    }
     this.#failOverdue(ownership);
-    renewClaim(context, slot, ownership, (isDone) => {
-      if (!isDone) return this.#lose(slot, ownership);
+    renewClaim(context, slot, ownership, (isWritten) => {
+      if (!isWritten) return this.#releaseAsLost(slot, ownership);
       confirmChanges(context, ownership);
       if (ownership.handover === undefined) context.effects.resume(slot.index);
     });
@@ -533,15 +535,15 @@ export class RoleMachine {
   /** Reconciles a slot that this node does not own. Returns true if it needs no further visit. */
   #reconcileUnowned(slot: SlotState): boolean {
     const { directory, ranking, self, now, limits } = this.context;
-    if (slot.carried.length > 0 && now - slot.takeoverAt > limits.confirmMs) slot.failCarried();
+    if (slot.carriedOverChanges.length > 0 && now - slot.takeoverAt > limits.confirmMs) slot.failCarried();
     if (slot.takeover !== undefined) {
       this.#takeovers.check(slot);
       return false;
     }
     const owner = directory.ownerOf(slot.index);
     if (owner === undefined || slot.isOffered) {
-      const isMine = slot.isOffered || ranking.firstOf(slot.index) === self;
-      return !isMine || (now >= slot.takeoverAt && this.context.mayOwn && this.#takeOver(slot));
+      const shouldOwn = slot.isOffered || ranking.firstOf(slot.index) === self;
+      return !shouldOwn || (now >= slot.takeoverAt && this.context.mayOwn && this.#takeOver(slot));
     }
     if (slot.contents.isEmpty && slot.following === undefined) return true;
     this.#followings.offer(slot, owner.node);
@@ -557,13 +559,13 @@ export class RoleMachine {
     // A slot that never had an owner is not throttled, because at the first start no caller is being served yet.
     const isThrottled = !slot.isOffered && directory.highestOf(slot.index) > 0 && this.context.isThrottled(slot.index);
     if ((isThrottled && !throttle.mayStart()) || !this.#takeovers.mayBegin(slot)) return false;
-    if (!slot.isOffered && !this.#takeoverScheduler.take(slot)) return true;
+    if (!slot.isOffered && !this.#takeoverScheduler.tryAdmit(slot)) return true;
     if (isThrottled) throttle.started();
     this.#takeovers.begin(slot);
     return false;
   }
 
-  #lose(slot: SlotState, ownership: Ownership): void {
+  #releaseAsLost(slot: SlotState, ownership: Ownership): void {
     const { effects, now } = this.context;
     slot.ownership = undefined;
     slot.takeoverAt = now;
@@ -581,7 +583,7 @@ export class RoleMachine {
     if (ownership !== undefined && compareTerms(ownership.term, term) < 0) this.#handovers.renew(slot, ownership);
   }
 
-  /** Handles `take`, with which another node hands the slot to this one. */
+  /** Handles `tryAdmit`, with which another node hands the slot to this one. */
   #onTake(slot: SlotState): void {
     const { isStandingBy, settings } = this.context;
     if (slot.ownership !== undefined || slot.takeover !== undefined || isStandingBy || settings.isCopyOnly === true) {
@@ -617,7 +619,7 @@ export class RoleMachine {
     }
     // Two owners meet after a partition. The state that this one has only in memory must be in the merge too.
     if (this.isServing(slot.index, now) && slot.ownership?.strict === undefined) effects.flush?.(slot.index);
-    if (slot.ownership !== undefined) this.#lose(slot, slot.ownership);
+    if (slot.ownership !== undefined) this.#releaseAsLost(slot, slot.ownership);
     this.#takeovers.stop(slot);
     this.#followings.begin(slot, from, message);
   }

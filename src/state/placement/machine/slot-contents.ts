@@ -19,7 +19,7 @@ export class SlotContents {
   /** The history as of the last read of `history`. It is updated lazily, so that a change does not allocate one. */
   #history: History;
   /** The XOR of the version hashes of all records. Maintained only once `checksum` has been read. */
-  #versions: number | undefined;
+  #versionsHash: number | undefined;
 
   /** `bytes` is the length of all values, if the caller knows it. */
   constructor(records: Map<string, PackedRecord> = new Map(), history: History = noHistory, bytes?: number) {
@@ -53,11 +53,11 @@ export class SlotContents {
    * change is another one.
    */
   get checksum(): number {
-    if (this.#versions === undefined) {
-      this.#versions = 0;
-      for (const { term, number } of this.records.values()) this.#versions ^= hashVersion(term, number);
+    if (this.#versionsHash === undefined) {
+      this.#versionsHash = 0;
+      for (const { term, number } of this.records.values()) this.#versionsHash ^= hashVersion(term, number);
     }
-    return addHash(this.#versions, this.#term === undefined ? 0 : hashVersion(this.#term, this.#number)) >>> 0;
+    return addHash(this.#versionsHash, this.#term === undefined ? 0 : hashVersion(this.#term, this.#number)) >>> 0;
   }
 
   /** Applies the next change of the current term; without a value the record is deleted. The value is copied. */
@@ -66,9 +66,9 @@ export class SlotContents {
     const term = must(this.#term, 'a term');
     const record = this.records.get(key);
     this.bytes += (value?.length ?? 0) - (record?.length ?? 0);
-    if (this.#versions !== undefined) {
-      if (record !== undefined) this.#versions ^= hashVersion(record.term, record.number);
-      if (value !== undefined) this.#versions ^= hashVersion(term, this.#number);
+    if (this.#versionsHash !== undefined) {
+      if (record !== undefined) this.#versionsHash ^= hashVersion(record.term, record.number);
+      if (value !== undefined) this.#versionsHash ^= hashVersion(term, this.#number);
     }
     if (value === undefined) this.records.delete(key);
     else if (record === undefined) this.records.set(key, memory.createRecord(key, term, this.#number, value));

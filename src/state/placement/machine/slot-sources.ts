@@ -36,13 +36,17 @@ export function chooseStrictSources(
   }
   // Every term of a strict slot writes its claim before it begins. So if a listed replica has a later term than the
   // claim, the claim is outdated and its list does not apply.
-  const isLater = ([node, { newest }]: Source): boolean =>
+  const hasLaterTerm = ([node, { newest }]: Source): boolean =>
     claim.holders.includes(node) && (newest?.term.counter ?? 0) > claim.term.counter;
-  if (all.some(isLater)) return chooseUnlisted(all);
-  const countOf = ([, { entries }]: Source): number =>
+  if (all.some(hasLaterTerm)) return chooseUnlisted(all);
+  const countChangesInListedTerm = ([, { entries }]: Source): number =>
     entries.find(({ term }) => term.counter === claim.listedIn)?.last ?? 0;
   const replicas = all.filter(([node, history]) => isReplica(claim, node, history));
-  if (replicas.length > 0) return replicas.toSorted((left, right) => countOf(right) - countOf(left)).slice(0, 1);
+  if (replicas.length > 0) {
+    return replicas
+      .toSorted((left, right) => countChangesInListedTerm(right) - countChangesInListedTerm(left))
+      .slice(0, 1);
+  }
   // Each corrupt replica had every confirmed change, so their union is missing only what all of them have lost.
   const corrupt = all.filter(([node, history]) => history.isDamaged && claim.holders.includes(node));
   if (corrupt.length === claim.holders.length) return corrupt;

@@ -38,7 +38,7 @@ export class SlotState {
    * Unconfirmed changes of this node's last term. They are confirmed in its next term, or fail if another node takes
    * the slot.
    */
-  carried: WaitingChange[] = [];
+  carriedOverChanges: WaitingChange[] = [];
   /** True if the next tick will visit this slot. */
   isDue: boolean = false;
   /** The earliest time at which this node starts a takeover. */
@@ -49,9 +49,9 @@ export class SlotState {
    * True if this node has left the takeover to a node with more records. It does so only once: the next time it fetches
    * the records itself.
    */
-  wasPassedOn: boolean = false;
+  wasDeferredToPeer: boolean = false;
   /** The node that probably owns the slot, used while the owner directory has no entry for it. */
-  givenTo: string | undefined;
+  presumedOwner: string | undefined;
   /** The earliest time at which this node next reports its records to the owner with `holding`. */
   offerAt: number = Number.NEGATIVE_INFINITY;
   /** Since when this node has had records of a partial term, which began without earlier records. */
@@ -72,7 +72,7 @@ export class SlotState {
   }
 
   failCarried(): void {
-    for (const { done } of this.carried.splice(0)) done(undefined);
+    for (const { done } of this.carriedOverChanges.splice(0)) done(undefined);
   }
 }
 
@@ -256,7 +256,7 @@ export interface Follower {
    * Since when a response of the follower is outstanding; `undefined` if none is. Whole milliseconds avoid an
    * allocation for each change.
    */
-  owesSince: number | undefined;
+  awaitedSince: number | undefined;
   /** True if the follower responds too late, so that another node holds a replica too. */
   isSilent: boolean;
   /** True if another node replaces this follower. Its acknowledgements no longer confirm changes. */

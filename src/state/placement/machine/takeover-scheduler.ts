@@ -6,11 +6,11 @@ import { loneTakeoverRecords, type StepBudget, takeoverRecords } from './step-bu
  * What a deferred takeover waits for: the next step of `StepBudget` (`step`), or the end of another background slot's
  * takeover (`answer`).
  */
-type Awaited = 'step' | 'answer';
+type DeferralReason = 'step' | 'answer';
 
 /**
  * Paces the takeovers of slots (groups of keys) that have no owner, because thousands can lose theirs at once.
- * `RoleMachine` calls `take` before it begins one. Two limits apply: the work in one step (`StepBudget`), and the
+ * `RoleMachine` calls `tryAdmit` before it begins one. Two limits apply: the work in one step (`StepBudget`), and the
  * concurrent takeovers of *background* slots, which are empty and have no call waiting. The scheduler resumes at the
  * first deferred slot, so that no step scans all slots.
  */
@@ -21,7 +21,7 @@ export class TakeoverScheduler {
   /** Background slots whose takeover is in progress. */
   readonly #inProgress = new Set<SlotState>();
   /** The lowest index of a deferred slot for each reason; infinite if there is none. */
-  readonly #firstWaiting: Record<Awaited, number> = { step: Infinity, answer: Infinity };
+  readonly #firstWaiting: Record<DeferralReason, number> = { step: Infinity, answer: Infinity };
 
   /** `reconcile` is called for a deferred slot that may be able to begin now. */
   constructor(context: RoleContext, step: StepBudget, reconcile: (slot: SlotState) => void) {
@@ -31,7 +31,7 @@ export class TakeoverScheduler {
   }
 
   /** Returns true if the takeover may begin now. Otherwise `reconcile` is called for the slot later. */
-  take(slot: SlotState): boolean {
+  tryAdmit(slot: SlotState): boolean {
     const { view, limits } = this.#context;
     const isAlone = view.present.size === 0;
     const isBackground = !isAlone && this.#context.isBackground(slot);
@@ -63,18 +63,18 @@ export class TakeoverScheduler {
     this.#resume('answer');
   }
 
-  #defer({ index }: SlotState, awaited: Awaited): false {
-    this.#firstWaiting[awaited] = Math.min(index, this.#firstWaiting[awaited]);
+  #defer({ index }: SlotState, reason: DeferralReason): false {
+    this.#firstWaiting[reason] = Math.min(index, this.#firstWaiting[reason]);
     return false;
   }
 
-  #resume(awaited: Awaited): void {
+  #resume(reason: DeferralReason): void {
     const { slots, directory } = this.#context;
     const first = this.#firstWaiting;
-    const from = first[awaited];
-    first[awaited] = Infinity;
-    // Stop when a slot is deferred again for the same reason, which sets `first[awaited]`.
-    for (let index = from; first[awaited] === Infinity; index += 1) {
+    const from = first[reason];
+    first[reason] = Infinity;
+    // Stop when a slot is deferred again for the same reason, which sets `first[reason]`.
+    for (let index = from; first[reason] === Infinity; index += 1) {
       const slot = slots[index];
       if (slot === undefined) return;
       // Only a slot with no owner and no takeover in progress can be waiting.

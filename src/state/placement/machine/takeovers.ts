@@ -36,13 +36,13 @@ import { compareTerms, laterTerm, type Term, toPartialTerm } from './term.js';
  */
 export class Takeovers {
   readonly #context: RoleContext;
-  readonly #started: (slot: SlotState, ownership: Ownership) => void;
+  readonly #onStarted: (slot: SlotState, ownership: Ownership) => void;
   /** When `#requestViews` last sent its messages, which limits their rate. */
   #viewsRequestedAt = 0;
 
-  constructor(context: RoleContext, started: (slot: SlotState, ownership: Ownership) => void) {
+  constructor(context: RoleContext, onStarted: (slot: SlotState, ownership: Ownership) => void) {
     this.#context = context;
-    this.#started = started;
+    this.#onStarted = onStarted;
   }
 
   /**
@@ -63,7 +63,7 @@ export class Takeovers {
     slot.promised = term;
     // This node stops being a follower, and forgets which node it assumed to be the owner.
     slot.following = undefined;
-    slot.givenTo = undefined;
+    slot.presumedOwner = undefined;
     slot.takeover = {
       term,
       askedAt: new Map(),
@@ -71,7 +71,7 @@ export class Takeovers {
       promises: new Map(),
       collection: undefined,
       entry,
-      wasFree: this.#isFree(entry),
+      wasFree: this.#isOwnerInactive(entry),
       outside: this.#findOutsiders(slot)?.endsOf(slot.index, now),
       joined: entry?.holders.filter((node) => peers.has(node) && view.present.has(node)) ?? [],
       isOusted: false,
@@ -93,17 +93,17 @@ export class Takeovers {
       if (now - takeover.collection.progressAt > limits.restartMs) this.begin(slot);
       return;
     }
-    let isComplete = mayOwn;
+    let hasAllPromises = mayOwn;
     for (const node of view.everyone) {
       if (takeover.promises.has(node)) continue;
-      isComplete = false;
+      hasAllPromises = false;
       const sentAt = takeover.askedAt.get(node);
       if (sentAt !== undefined && now - sentAt < this.#retryDelayMs(slot, node, sentAt)) continue;
       if (sentAt !== undefined && !view.present.has(node)) this.#requestViews(slot, takeover);
       takeover.askedAt.set(node, now);
       effects.send(node, { kind: 'ask', slot: slot.index, term: takeover.term });
     }
-    if (isComplete && !this.#hasOpenLease()) this.#decide(slot, takeover);
+    if (hasAllPromises && !this.#hasOutstandingLease()) this.#onAllPromised(slot, takeover);
   }
 
   /** Handles `ask`: another node requests this node's promise for a term. */
@@ -114,8 +114,14 @@ export class Takeovers {
       effects.send(from, { kind: 'mine', slot: index, term: ownership.term });
       return;
     }
-    const isAhead = takeover !== undefined && compareTerms(takeover.term, term) > 0;
-    if (ownership !== undefined || isAhead || isRestoring || this.#hasOpenLease() || this.#mayMissReplicas(slot)) {
+    const hasLaterTakeover = takeover !== undefined && compareTerms(takeover.term, term) > 0;
+    if (
+      ownership !== undefined ||
+      hasLaterTakeover ||
+      isRestoring ||
+      this.#hasOutstandingLease() ||
+      this.#mayMissReplicas(slot)
+    ) {
       effects.send(from, { kind: 'wait', slot: index, term });
     } else if (promised !== undefined && compareTerms(promised, term) > 0) {
       effects.send(from, { kind: 'refused', slot: index, term: promised });
@@ -153,7 +159,7 @@ export class Takeovers {
     if (slot.takeover === undefined) return;
     slot.promised = laterTerm(slot.promised, term);
     this.stop(slot);
-    slot.givenTo = term.node;
+    slot.presumedOwner = term.node;
   }
 
   /** Handles `refused`: another node has promised a later term. */
@@ -231,10 +237,10 @@ export class Takeovers {
     // The requesting node becomes the owner with this promise, so both would serve.
     invariant(slot.ownership === undefined, 'no promise of an owner');
     invariant(compareTerms(slot.promised ?? term, term) <= 0, 'no promise for an older term');
-    invariant(!this.#hasOpenLease(), 'no promise while a removed node may have a lease');
+    invariant(!this.#hasOutstandingLease(), 'no promise while a removed node may have a lease');
     this.stop(slot);
     slot.promised = term;
-    slot.givenTo = from;
+    slot.presumedOwner = from;
     slot.awaited = undefined;
     if (following === undefined || compareTerms(following.term, term) < 0) {
       slot.following = undefined;
@@ -255,12 +261,12 @@ export class Takeovers {
    * True while a removed node may still be serving under a lease from this one. Until that expires, this node neither
    * promises nor starts.
    */
-  #hasOpenLease(): boolean {
+  #hasOutstandingLease(): boolean {
     return this.#context.settings.lease && this.#context.view.hasOpenLease(this.#context.now);
   }
 
   /** True if the owner that the registry names is certainly not serving. */
-  #isFree(entry: LedgerEntry | undefined): boolean {
+  #isOwnerInactive(entry: LedgerEntry | undefined): boolean {
     const { ledger, view } = this.#context;
     if (entry === undefined || ledger?.isAlive(entry.session) !== true) return true;
     return (
@@ -281,7 +287,7 @@ export class Takeovers {
     const owner = entry?.term;
     const hasPromised = owner !== undefined && promises.has(owner.node) && view.present.get(owner.node) === owner.epoch;
     if (isCurrent && (wasFree || hasPromised || this.#isOusted(slot, takeover))) return true;
-    if (!isCurrent || this.#isFree(entry)) this.begin(slot);
+    if (!isCurrent || this.#isOwnerInactive(entry)) this.begin(slot);
     return false;
   }
 
@@ -312,9 +318,9 @@ export class Takeovers {
    * them was in the majority.
    */
   #standingOf(slot: SlotState, takeover: Takeover, history: History): Standing {
-    const having = this.#sourcesOf(slot, takeover).filter(([, other]) => other.equals(history));
-    const all = having.map(([node]) => this.#context.standingOf(node));
-    return all.includes('majority') ? 'majority' : (all[0] ?? 'unknown');
+    const sameHistorySources = this.#sourcesOf(slot, takeover).filter(([, other]) => other.equals(history));
+    const standings = sameHistorySources.map(([node]) => this.#context.standingOf(node));
+    return standings.includes('majority') ? 'majority' : (standings[0] ?? 'unknown');
   }
 
   #sourcesOf(slot: SlotState, { promises }: Takeover): readonly Source[] {
@@ -322,28 +328,33 @@ export class Takeovers {
   }
 
   /** Called when all nodes have promised. Claims the slot, passes it on, or collects its records. */
-  #decide(slot: SlotState, takeover: Takeover): void {
+  #onAllPromised(slot: SlotState, takeover: Takeover): void {
     for (const node of this.#context.view.everyone) invariant(takeover.promises.has(node), 'a promise of every node');
     if (!this.#isFenced(slot, takeover)) return;
     const { self, ranking, effects, ledger } = this.#context;
-    const sources = this.#choose(slot, takeover);
-    const only = sources.length === 1 ? sources[0]?.[0] : undefined;
-    if (only === self) this.#claim(slot, takeover);
+    const sources = this.#selectSources(slot, takeover);
+    const onlySource = sources.length === 1 ? sources[0]?.[0] : undefined;
+    if (onlySource === self) this.#claim(slot, takeover);
     else if (sources.length === 0) {
       effects.count('no-holder');
       this.stop(slot);
-    } else if (only !== undefined && !slot.wasPassedOn && ranking.hasOwner(only) && ledger === undefined) {
+    } else if (
+      onlySource !== undefined &&
+      !slot.wasDeferredToPeer &&
+      ranking.hasOwner(onlySource) &&
+      ledger === undefined
+    ) {
       // That node has everything and can start immediately; the records move later.
-      slot.wasPassedOn = true;
+      slot.wasDeferredToPeer = true;
       this.stop(slot);
-      effects.send(only, { kind: 'take', slot: slot.index });
+      effects.send(onlySource, { kind: 'take', slot: slot.index });
     } else this.#collect(slot, takeover, sources);
   }
 
   /**
    * The nodes from which to take the records. Empty if the takeover must wait for a node that may have later changes.
    */
-  #choose(slot: SlotState, takeover: Takeover): readonly Source[] {
+  #selectSources(slot: SlotState, takeover: Takeover): readonly Source[] {
     const { ledger } = this.#context;
     const all = this.#sourcesOf(slot, takeover);
     const awaited = findAwaitedReplicas(this.#context, slot, takeover, all);
@@ -381,8 +392,10 @@ export class Takeovers {
     const sources = new Map<string, IncomingTransfer>();
     const union = new RecordUnion();
     takeover.collection = { union, sources, progressAt: now };
-    const own = slot.contents.history.newest?.term ?? takeover.term;
-    const isSuperseded = chosen.some(([, { newest }]) => compareTerms(newest?.term ?? own, own) > 0);
+    const ownLatestTerm = slot.contents.history.newest?.term ?? takeover.term;
+    const isSuperseded = chosen.some(
+      ([, { newest }]) => compareTerms(newest?.term ?? ownLatestTerm, ownLatestTerm) > 0,
+    );
     // The changes of a later owner may replace the unconfirmed ones carried over from this node's last term, so those
     // cannot be confirmed.
     if (isSuperseded || takeover.entry !== undefined) slot.failCarried();
@@ -434,16 +447,18 @@ export class Takeovers {
     this.#context.replace(slot, contents ?? new SlotContents(records, history.with(term, 0), bytes));
     slot.takeover = undefined;
     slot.isOffered = false;
-    slot.wasPassedOn = false;
+    slot.wasDeferredToPeer = false;
     const ownership = new Ownership({ term, taken: promises, isPartial, entry }, now);
-    for (const { done } of slot.carried.splice(0)) ownership.waiting.push({ number: slot.contents.number, done });
+    for (const { done } of slot.carriedOverChanges.splice(0)) {
+      ownership.waiting.push({ number: slot.contents.number, done });
+    }
     slot.ownership = ownership;
     // Report the replicas that the takeover waited for until an operator declared them lost.
     if (slot.awaited !== undefined) effects.gaveUp?.(slot.awaited);
     slot.awaited = slot.outsideEnds = undefined;
     effects.count('taken-over');
     if (isPartial) effects.count('partial');
-    this.#started(slot, ownership);
+    this.#onStarted(slot, ownership);
   }
 
   /**
@@ -465,10 +480,10 @@ export class Takeovers {
   #isPartial({ index }: SlotState, histories: readonly History[]): boolean {
     const { directory, missesMembers } = this.#context;
     const highest = directory.highestOf(index);
-    const hasNone = (counter: number): boolean =>
+    const hasNoTermFrom = (counter: number): boolean =>
       histories.every(({ newest }) => (newest?.term.counter ?? 0) < counter);
-    if (highest > 0) return hasNone(highest);
-    return missesMembers || (hasNone(1) && histories.some(({ isDamaged }) => isDamaged));
+    if (highest > 0) return hasNoTermFrom(highest);
+    return missesMembers || (hasNoTermFrom(1) && histories.some(({ isDamaged }) => isDamaged));
   }
 
   /**
@@ -477,8 +492,8 @@ export class Takeovers {
    */
   #needsPartialMark(slot: SlotState, takeover: Takeover, histories: readonly History[]): boolean {
     const { directory, missesMembers } = this.#context;
-    const stays = histories.some(endsPartial) && staysPartial(this.#withoutLoneStarters(slot, takeover));
-    if (stays) return !this.#context.isPartialExpired(slot);
+    const remainsPartial = histories.some(endsPartial) && staysPartial(this.#withoutLoneStarters(slot, takeover));
+    if (remainsPartial) return !this.#context.isPartialExpired(slot);
     // Not partial if a replica is back after a restart of all nodes: whatever a late node has beyond its records was
     // probably never confirmed.
     const hasRecords = histories.some(({ newest, isDamaged }) => newest !== undefined && !isDamaged);

@@ -34,7 +34,7 @@ interface Progress {
  * The queued transfers and unacknowledged chunks for one node. Each node has its own, so that a slow one does not delay
  * the others.
  */
-interface Route {
+interface PeerQueue {
   readonly queues: Record<Urgency, Map<TransferOrder, Progress>>;
   readonly open: (ChunkId & { readonly bytes: number; readonly sentAt: MonotonicMs })[];
   openBytes: number;
@@ -47,26 +47,26 @@ interface Route {
  */
 export class Transfers {
   readonly #context: RoleContext;
-  readonly #budget: RateLimit;
+  readonly #rateLimit: RateLimit;
   /** Limits the records sent in one step, so that other events get their turn. */
   readonly #step: StepBudget;
-  readonly #routes = new Map<string, Route>();
+  readonly #peerQueues = new Map<string, PeerQueue>();
 
-  constructor(context: RoleContext, budget: RateLimit, step: StepBudget) {
+  constructor(context: RoleContext, rateLimit: RateLimit, step: StepBudget) {
     this.#context = context;
-    this.#budget = budget;
+    this.#rateLimit = rateLimit;
     this.#step = step;
   }
 
   get isIdle(): boolean {
-    return this.#routes.size === 0;
+    return this.#peerQueues.size === 0;
   }
 
   add(order: TransferOrder, urgency: Urgency): void {
-    let route = this.#routes.get(order.to);
+    let route = this.#peerQueues.get(order.to);
     if (route === undefined) {
       route = { queues: { awaited: new Map(), repair: new Map(), move: new Map() }, open: [], openBytes: 0 };
-      this.#routes.set(order.to, route);
+      this.#peerQueues.set(order.to, route);
     }
     route.queues[urgency].set(order, { records: undefined, index: 0 });
     this.#pump();
@@ -74,7 +74,7 @@ export class Transfers {
 
   /** Raises the priority of a transfer. */
   raise(order: TransferOrder, urgency: Exclude<Urgency, 'move'>): void {
-    const queues = this.#routes.get(order.to)?.queues;
+    const queues = this.#peerQueues.get(order.to)?.queues;
     const progress = queues?.move.get(order) ?? queues?.repair.get(order);
     if (queues === undefined || progress === undefined || queues[urgency].has(order)) return;
     queues.move.delete(order);
@@ -88,61 +88,61 @@ export class Transfers {
    * node.
    */
   acknowledge(from: string, { slot, attempt, index }: ChunkId): void {
-    const route = this.#routes.get(from);
+    const route = this.#peerQueues.get(from);
     if (route === undefined) return;
-    const at = route.open.findIndex((one) => one.slot === slot && one.attempt === attempt && one.index === index);
-    for (const { bytes } of route.open.splice(0, at + 1)) route.openBytes -= bytes;
+    const position = route.open.findIndex((one) => one.slot === slot && one.attempt === attempt && one.index === index);
+    for (const { bytes } of route.open.splice(0, position + 1)) route.openBytes -= bytes;
     this.#pump();
   }
 
   /** Milliseconds that the oldest chunk for a node has waited for its acknowledgement. */
   silenceMsOf(node: string): number {
     const { now } = this.#context;
-    return now - (this.#routes.get(node)?.open[0]?.sentAt ?? now);
+    return now - (this.#peerQueues.get(node)?.open[0]?.sentAt ?? now);
   }
 
   /** Treats the chunks in flight to a node as lost, which reopens its window. */
   reset(node: string): void {
-    const route = this.#routes.get(node);
+    const route = this.#peerQueues.get(node);
     if (route === undefined) return;
     route.open.length = 0;
     route.openBytes = 0;
   }
 
   tick(): void {
-    for (const [node, { open, queues }] of this.#routes) {
+    for (const [node, { open, queues }] of this.#peerQueues) {
       if (this.silenceMsOf(node) > this.#context.limits.restartMs) this.reset(node);
-      if (open.length === 0 && urgencies.every((urgency) => queues[urgency].size === 0)) this.#routes.delete(node);
+      if (open.length === 0 && urgencies.every((urgency) => queues[urgency].size === 0)) this.#peerQueues.delete(node);
     }
     this.#pump();
   }
 
   #pump(): void {
-    for (const urgency of urgencies) for (const route of this.#routes.values()) this.#sendQueue(route, urgency);
+    for (const urgency of urgencies) for (const route of this.#peerQueues.values()) this.#sendQueue(route, urgency);
   }
 
-  #sendQueue(route: Route, urgency: Urgency): void {
+  #sendQueue(route: PeerQueue, urgency: Urgency): void {
     const { limits, now } = this.#context;
     const queue = route.queues[urgency];
     for (const [order, progress] of queue) {
-      let isOver = !order.isCurrent();
-      while (!isOver) {
+      let isFinished = !order.isCurrent();
+      while (!isFinished) {
         if (route.openBytes >= limits.windowBytes) return;
-        if (urgency !== 'awaited' && this.#budget.available(now) <= 0) return;
+        if (urgency !== 'awaited' && this.#rateLimit.available(now) <= 0) return;
         if (!this.#step.mayWork()) return;
-        isOver = this.#sendChunk(route, order, progress);
+        isFinished = this.#sendChunk(route, order, progress);
       }
       queue.delete(order);
     }
   }
 
   /** Sends the next chunk of a transfer. Returns true if it was the last one. */
-  #sendChunk(route: Route, order: TransferOrder, progress: Progress): boolean {
+  #sendChunk(route: PeerQueue, order: TransferOrder, progress: Progress): boolean {
     const { slot, to, attempt } = order;
     const { records, unchanged, bytes, isLast } = this.#takeChunk(slot, progress, order.known);
     const id = { slot: slot.index, attempt, index: progress.index };
     progress.index += 1;
-    this.#budget.spend(bytes, this.#context.now);
+    this.#rateLimit.spend(bytes, this.#context.now);
     this.#step.spend(records.length + unchanged.length);
     route.open.push({ ...id, bytes, sentAt: this.#context.now });
     route.openBytes += bytes;
@@ -155,7 +155,7 @@ export class Transfers {
   }
 
   /** Collects the next chunk. For records that the receiver already has, only the key is sent, in `unchanged`. */
-  #takeChunk(slot: SlotState, progress: Progress, known: History): Chunk {
+  #takeChunk(slot: SlotState, progress: Progress, receiverHistory: History): Chunk {
     progress.records ??= slot.contents.records.entries();
     const chunk: Chunk = { records: [], unchanged: [], bytes: chunkHeadBytes, isLast: false };
     while (chunk.bytes < this.#context.limits.pieceBytes) {
@@ -163,7 +163,7 @@ export class Transfers {
       if (next.done === true) return { ...chunk, isLast: true };
       const [key, record] = next.value;
       chunk.bytes += key.length + recordHeadBytes;
-      if (known.contains(record)) chunk.unchanged.push(key);
+      if (receiverHistory.contains(record)) chunk.unchanged.push(key);
       else {
         chunk.records.push(next.value);
         chunk.bytes += record.value.length;

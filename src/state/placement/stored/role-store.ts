@@ -53,7 +53,7 @@ export class RoleStore {
   /** Since when changes have been waiting for space in the state store. */
   #heldSince: MonotonicMs | undefined;
   /** The number of plans that are waiting for the disk. */
-  #pending = 0;
+  #pendingPlanCount = 0;
   /** When the wait for the disk began, or an fsync last completed. */
   #progressAt = 0;
   #isClosed = false;
@@ -113,33 +113,33 @@ export class RoleStore {
   /** True if the disk or the state store has rejected changes for a second, or the disk has not responded for ten. */
   isFailing(now: MonotonicMs): boolean {
     const since = this.#failingSince ?? this.#heldSince ?? now;
-    return now - since >= failingMs || (this.#pending > 0 && now - this.#progressAt >= hangingMs);
+    return now - since >= failingMs || (this.#pendingPlanCount > 0 && now - this.#progressAt >= hangingMs);
   }
 
   /** Loads the stored slots into `context`, and writes the repairs that loading has found necessary. */
   load(context: RoleContext): void {
     const plan = new WritePlan();
-    const slots = this.#tables.load(context, plan);
+    const corruptSlotCount = this.#tables.load(context, plan);
     for (const { index, contents } of context.slots) this.#storedBytes[index] = estimateBytes(contents);
-    if (slots > 0) {
+    if (corruptSlotCount > 0) {
       const message =
         'the data directory lacks records of some slots, which come back from their other replicas: check the disk';
-      this.#deps.logger.warn(message, { role: this.#role, slots });
+      this.#deps.logger.warn(message, { role: this.#role, slots: corruptSlotCount });
     }
     this.#isWriting = true;
     void this.#write(plan, []);
   }
 
   setMetadata(members: readonly string[], format: number): void {
-    const known = this.#metadata;
-    if (format <= known.format && members.join() === known.members.join()) return;
-    this.#metadata = { slots: known.slots, format: Math.max(format, known.format), members };
+    const current = this.#metadata;
+    if (format <= current.format && members.join() === current.members.join()) return;
+    this.#metadata = { slots: current.slots, format: Math.max(format, current.format), members };
     this.#isMetadataStored = false;
     this.#scheduleFlush();
   }
 
   changed(slot: SlotState, key: string): void {
-    this.#unstoredOf(slot).keys.add(key);
+    this.#markUnstored(slot).keys.add(key);
   }
 
   /**
@@ -147,7 +147,7 @@ export class RoleStore {
    * `atomicKeysMax`, because beyond that the whole slot is rewritten anyway.
    */
   replaced(slot: SlotState, old: SlotContents): void {
-    const unstored = this.#unstoredOf(slot);
+    const unstored = this.#markUnstored(slot);
     const { records } = slot.contents;
     unstored.contents = slot.contents;
     unstored.hasNewHistory = true;
@@ -182,9 +182,9 @@ export class RoleStore {
     tables.push(this.#format.sharedTable, this.#format.headTable);
     // Let a write that is already waiting for the state store go first.
     await state.ready();
-    const filled = new Set(state.tables());
+    const nonEmptyTables = new Set(state.tables());
     const plan = new WritePlan();
-    for (const table of tables.filter((name) => filled.has(name))) {
+    for (const table of tables.filter((name) => nonEmptyTables.has(name))) {
       for (const [key] of state.table(table).entries()) plan.add([{ table, key }]);
     }
     for (const changes of plan.writes) {
@@ -193,7 +193,7 @@ export class RoleStore {
     }
   }
 
-  #unstoredOf({ index, contents }: SlotState): UnstoredSlot {
+  #markUnstored({ index, contents }: SlotState): UnstoredSlot {
     let unstored = this.#unstored.get(index);
     if (unstored === undefined) {
       unstored = { contents, keys: new Set(), hasNewHistory: false };
@@ -219,7 +219,7 @@ export class RoleStore {
 
   /** True if the unstored changes may be written: the store is below its hard limit, or they do not make it grow. */
   #hasCapacity(): boolean {
-    if (!isStoreFull(this.#deps.state, acceptedFactor)) return true;
+    if (!isStoreFull(this.#deps.state, hardLimitFactor)) return true;
     let growth = 0;
     for (const [slot, { contents }] of this.#unstored) {
       growth += estimateBytes(contents) - (this.#storedBytes[slot] ?? 0);
@@ -231,7 +231,7 @@ export class RoleStore {
    * Postpones the flush while there is no space. Changes wait before they are planned, so that later deletions can join
    * them. A waiting plan would block those deletions forever.
    */
-  #hold(): void {
+  #postponeFlush(): void {
     const { clock, logger } = this.#deps;
     if (this.#heldSince === undefined) {
       const message =
@@ -244,7 +244,7 @@ export class RoleStore {
 
   #flush(): void {
     if (this.#isClosed) return;
-    if (!this.#hasCapacity()) return this.#hold();
+    if (!this.#hasCapacity()) return this.#postponeFlush();
     this.#heldSince = undefined;
     const plan = new WritePlan();
     if (!this.#isMetadataStored) {
@@ -266,12 +266,12 @@ export class RoleStore {
 
   async #write(plan: WritePlan, waiting: readonly (() => void)[]): Promise<void> {
     const { state, clock } = this.#deps;
-    if (this.#pending === 0) this.#progressAt = clock.now();
-    this.#pending += 1;
-    // Large slots have deferred work (`plan.rest`). Begin it in a new turn, because this one has already spent time on
+    if (this.#pendingPlanCount === 0) this.#progressAt = clock.now();
+    this.#pendingPlanCount += 1;
+    // Large slots have deferred work (`plan.deferredWork`). Begin it in a new turn, because this one has already spent time on
     // copying their records.
-    if (plan.rest.length > 0) await new Promise<void>((resolve) => endTurnWith(clock, resolve));
-    for (const work of plan.rest) while (!this.#isClosed && work.next().done !== true) await nextTurn(clock);
+    if (plan.deferredWork.length > 0) await new Promise<void>((resolve) => endTurnWith(clock, resolve));
+    for (const work of plan.deferredWork) while (!this.#isClosed && work.next().done !== true) await nextTurn(clock);
     const isLong = plan.count > sameTurnKeysMax;
     for (const changes of plan.writes) {
       if (isLong) await nextTurn(clock);
@@ -288,7 +288,7 @@ export class RoleStore {
       this.#failingSince = undefined;
       this.#progressAt = clock.now();
     }
-    this.#pending -= 1;
+    this.#pendingPlanCount -= 1;
     if (!this.#isClosed) for (const run of waiting) run();
   }
 
@@ -323,7 +323,7 @@ function estimateBytes({ bytes, records }: SlotContents): number {
  * The hard limit, as a multiple of the state store's normal limit. The reserve is for changes that an owner has already
  * accepted, and for the records taken over from a failed node.
  */
-const acceptedFactor = 2;
+const hardLimitFactor = 2;
 const retryMs = 100;
 const failingMs = 1000;
 const hangingMs = 10_000;

@@ -22,7 +22,7 @@ export class WritePlan {
    * Deferred work that adds the writes of large slots: generators that yield when the event loop should get a turn.
    * They MUST run in order, and before the first write.
    */
-  readonly rest: Sliced<void>[] = [];
+  readonly deferredWork: Sliced<void>[] = [];
   /** The number of changes added so far. */
   count = 0;
   #bytes = 0;
@@ -79,14 +79,16 @@ export class SlotTables {
    * are added to the plan.
    */
   load(context: RoleContext, plan: WritePlan): number {
-    const filled = new Set(this.#state.tables());
-    let corrupt = 0;
+    const nonEmptyTables = new Set(this.#state.tables());
+    let corruptCount = 0;
     // Check all of the role's tables, because a corrupt store may have records without any head.
-    const isNew = ![...filled].some((name) => this.#format.isOwnTable(name));
-    if (!isNew) for (const slot of context.slots) if (!this.#loadSlot(slot, context, filled, plan)) corrupt += 1;
+    const isNew = ![...nonEmptyTables].some((name) => this.#format.isOwnTable(name));
+    if (!isNew) {
+      for (const slot of context.slots) if (!this.#loadSlot(slot, context, nonEmptyTables, plan)) corruptCount += 1;
+    }
     const table = this.#format.sharedTable;
     for (const [key] of this.#state.table(table).entries()) if (!this.#references.has(key)) plan.add([{ table, key }]);
-    return corrupt;
+    return corruptCount;
   }
 
   /** Plans the writes for a slot as it is now. All earlier plans MUST have been written. */
@@ -97,42 +99,49 @@ export class SlotTables {
     let bytes = 0;
     for (const key of keys) if ((bytes += changeBytes(key, records.get(key)?.length)) > atomicBytesMax) break;
     if (bytes > atomicBytesMax && keys.size > 1) {
-      const head = this.#head(slot, 1 - side, contents);
+      const head = this.#headChanges(slot, 1 - side, contents);
       const other = this.#format.recordTable(slot, 1 - side);
-      plan.rest.push(this.#move({ from: table, to: other }, freezeAll(records), head, plan));
+      plan.deferredWork.push(
+        this.#rewriteToOtherSide({ from: table, to: other }, snapshotAllRecords(records), head, plan),
+      );
       this.#sides.set(slot, 1 - side);
       return;
     }
-    const changes = hasNewHistory ? this.#head(slot, side, contents) : [this.#number(slot, contents)];
+    const changes = hasNewHistory ? this.#headChanges(slot, side, contents) : [this.#numberChange(slot, contents)];
     if (plan.count + keys.size > sameTurnKeysMax) {
-      plan.rest.push(this.#saveAtomically(table, freeze(keys, records), changes, plan));
+      plan.deferredWork.push(this.#saveAtomically(table, snapshotRecords(keys, records), changes, plan));
       return;
     }
-    for (const key of keys) this.#change(table, key, records.get(key), changes);
+    for (const key of keys) this.#addRecordChange(table, key, records.get(key), changes);
     plan.add(changes);
   }
 
-  *#saveAtomically(table: string, records: readonly Frozen[], changes: StateChange[], plan: WritePlan): Sliced<void> {
+  *#saveAtomically(
+    table: string,
+    records: readonly RecordSnapshot[],
+    changes: StateChange[],
+    plan: WritePlan,
+  ): Sliced<void> {
     for (const { key, record } of records) {
-      this.#change(table, key, record, changes);
-      if (this.#shouldYield(stepsOf(record))) yield;
+      this.#addRecordChange(table, key, record, changes);
+      if (this.#shouldYield(workUnitsOf(record))) yield;
     }
     plan.add(changes);
   }
 
-  *#move(
+  *#rewriteToOtherSide(
     { from, to }: { readonly from: string; readonly to: string },
-    records: readonly Frozen[],
+    records: readonly RecordSnapshot[],
     head: readonly StateChange[],
     plan: WritePlan,
   ): Sliced<void> {
     for (const { key, record } of records) {
-      plan.add(this.#change(to, key, record, []));
-      if (this.#shouldYield(stepsOf(record))) yield;
+      plan.add(this.#addRecordChange(to, key, record, []));
+      if (this.#shouldYield(workUnitsOf(record))) yield;
     }
     plan.add(head);
     for (const [key] of this.#state.table(from).entries()) {
-      plan.add(this.#change(from, key, undefined, []));
+      plan.add(this.#addRecordChange(from, key, undefined, []));
       if (this.#shouldYield()) yield;
     }
   }
@@ -144,7 +153,7 @@ export class SlotTables {
   #loadSlot(
     slot: SlotState,
     { memory, view, ledger }: RoleContext,
-    filled: ReadonlySet<string>,
+    nonEmptyTables: ReadonlySet<string>,
     plan: WritePlan,
   ): boolean {
     const { index } = slot;
@@ -153,7 +162,7 @@ export class SlotTables {
     const head = bytes === undefined ? undefined : this.#format.readHead(bytes, heads.get(`n${index}`));
     const read = (side: number): Map<string, PackedRecord> => {
       const table = this.#format.recordTable(index, side);
-      return filled.has(table) ? this.#read(table, memory, plan) : new Map();
+      return nonEmptyTables.has(table) ? this.#read(table, memory, plan) : new Map();
     };
     let side = head?.side ?? 0;
     slot.contents = new SlotContents(read(side), head?.history);
@@ -168,14 +177,16 @@ export class SlotTables {
         records = read(side);
       }
       slot.contents = new SlotContents(records, corruptHistory(view.self));
-      plan.add(this.#head(index, side, slot.contents));
+      plan.add(this.#headChanges(index, side, slot.contents));
     }
     if (slot.contents.history.isDamaged) {
       for (const { term } of slot.contents.records.values()) slot.promised = laterTerm(slot.promised, term);
     }
     if (side !== 0) this.#sides.set(index, side);
     const unused = this.#format.recordTable(index, 1 - side);
-    if (filled.has(unused)) for (const [key] of this.#state.table(unused).entries()) plan.add([{ table: unused, key }]);
+    if (nonEmptyTables.has(unused)) {
+      for (const [key] of this.#state.table(unused).entries()) plan.add([{ table: unused, key }]);
+    }
     return isIntact;
   }
 
@@ -205,7 +216,7 @@ export class SlotTables {
         plan.add([{ table, key }]);
         continue;
       }
-      if (isShared) this.#refer(key, 1);
+      if (isShared) this.#adjustReferenceCount(key, 1);
       const { term, number, value } = this.#format.readRecord(bytes, isShared ? shared.get(key) : undefined);
       const name = `${term.counter} ${term.epoch} ${term.node}`;
       if (!terms.has(name)) terms.set(name, term);
@@ -214,12 +225,12 @@ export class SlotTables {
     return records;
   }
 
-  #head(slot: number, side: number, contents: SlotContents): StateChange[] {
+  #headChanges(slot: number, side: number, contents: SlotContents): StateChange[] {
     const value = this.#format.writeHead({ side, history: contents.history });
-    return [{ table: this.#format.headTable, key: `h${slot}`, value }, this.#number(slot, contents)];
+    return [{ table: this.#format.headTable, key: `h${slot}`, value }, this.#numberChange(slot, contents)];
   }
 
-  #number(slot: number, { number, checksum }: SlotContents): StateChange {
+  #numberChange(slot: number, { number, checksum }: SlotContents): StateChange {
     return { table: this.#format.headTable, key: `n${slot}`, value: this.#format.writeNumber(number, checksum) };
   }
 
@@ -227,27 +238,34 @@ export class SlotTables {
    * Appends the write or deletion of one record to `changes`, and returns that list. A shared value is written with its
    * first reference, and deleted with its last.
    */
-  #change(table: string, key: string, record: StoredRecord | undefined, changes: StateChange[]): StateChange[] {
+  #addRecordChange(
+    table: string,
+    key: string,
+    record: StoredRecord | undefined,
+    changes: StateChange[],
+  ): StateChange[] {
     const { sharedTable } = this.#format;
     const isShared = record !== undefined && this.#isShared(key);
     const wasShared = this.#references.has(key) && this.#format.isShared(this.#state.table(table).get(key));
     changes.push(
       record === undefined ? { table, key } : { table, key, value: this.#format.writeRecord(record, isShared) },
     );
-    if (isShared && this.#refer(key, 1) === 1) changes.push({ table: sharedTable, key, value: record.value });
-    if (wasShared && this.#refer(key, -1) === 0) changes.push({ table: sharedTable, key });
+    if (isShared && this.#adjustReferenceCount(key, 1) === 1) {
+      changes.push({ table: sharedTable, key, value: record.value });
+    }
+    if (wasShared && this.#adjustReferenceCount(key, -1) === 0) changes.push({ table: sharedTable, key });
     return changes;
   }
 
-  #refer(key: string, step: number): number {
-    const count = (this.#references.get(key) ?? 0) + step;
+  #adjustReferenceCount(key: string, delta: number): number {
+    const count = (this.#references.get(key) ?? 0) + delta;
     if (count === 0) this.#references.delete(key);
     else this.#references.set(key, count);
     return count;
   }
 }
 
-interface Frozen {
+interface RecordSnapshot {
   readonly key: string;
   readonly record: PackedRecord | undefined;
 }
@@ -256,20 +274,20 @@ interface Frozen {
  * Snapshots records for work that spans several turns, because a change reuses the object of its record. The snapshots
  * share the bytes, which never change.
  */
-function freeze(keys: Iterable<string>, records: ReadonlyMap<string, PackedRecord>): Frozen[] {
-  const frozen: Frozen[] = [];
+function snapshotRecords(keys: Iterable<string>, records: ReadonlyMap<string, PackedRecord>): RecordSnapshot[] {
+  const frozen: RecordSnapshot[] = [];
   for (const key of keys) frozen.push({ key, record: records.get(key)?.copy() });
   return frozen;
 }
 
-function freezeAll(records: ReadonlyMap<string, PackedRecord>): Frozen[] {
-  const frozen: Frozen[] = [];
+function snapshotAllRecords(records: ReadonlyMap<string, PackedRecord>): RecordSnapshot[] {
+  const frozen: RecordSnapshot[] = [];
   records.forEach((record, key) => frozen.push({ key, record: record.copy() }));
   return frozen;
 }
 
 /** The cost of preparing a record, for `#shouldYield`: one unit, plus one for each 4 KiB. */
-function stepsOf(record: PackedRecord | undefined): number {
+function workUnitsOf(record: PackedRecord | undefined): number {
   return 1 + (record?.length ?? 0) / 4096;
 }
 

@@ -112,12 +112,12 @@ export class StoredFormat {
   /** Encodes a record. The value of a shared record is omitted, because it is stored in `sharedTable`. */
   writeRecord(record: StoredRecord, isShared: boolean): Uint8Array {
     const value = isShared ? emptyBytes : record.value;
-    const writer = records.begin(recordHeadBytesMax + value.length);
+    const writer = recordPool.begin(recordHeadBytesMax + value.length);
     writer.u8(isShared ? 1 : 0);
     writeTerm(writer, record.term);
     writer.varint(record.number);
     writer.bytes(value);
-    return records.end();
+    return recordPool.end();
   }
 
   isShared(record: Uint8Array | undefined): boolean {
@@ -152,5 +152,5 @@ const storedVersion = 1;
  * Pooled buffers for encoded records, which the state store copies anyway. While V8 is collecting garbage, each new
  * buffer would cost milliseconds.
  */
-const records = new BytePool();
+const recordPool = new BytePool();
 const recordHeadBytesMax = 3 * nodeNameBytesMax + 64;

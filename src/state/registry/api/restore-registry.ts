@@ -59,17 +59,17 @@ export async function readSavedRegistry(directories: DataDirectories): Promise<S
  */
 export async function restoreRegistry(
   directories: DataDirectories,
-  { newest, voters: named }: SavedRegistry,
+  { newest, voters: savedVoters }: SavedRegistry,
   createId: () => string,
 ): Promise<void> {
-  const voters = named.map(({ node, address }) => ({ node, address, id: createId() }));
+  const voters = savedVoters.map(({ node, address }) => ({ node, address, id: createId() }));
   // The new registry starts from a snapshot of all entries of the newest log, at the next index and in the next term.
   const [index, term] = [logOf(newest).last + 1, newest.vote.term + 1];
   const snapshot = { index, term, voters, data: applyAll(newest).toSnapshot() };
-  const shared = { group: createId(), vote: { term, vote: '' }, snapshot, entries: [], commit: index };
+  const commonData = { group: createId(), vote: { term, vote: '' }, snapshot, entries: [], commit: index };
   for (const [name, storage] of directories) {
-    const own = voters.find(({ node }) => node === name);
+    const voter = voters.find(({ node }) => node === name);
     // A directory that belongs to no voter gets `undefined`, which removes any registry data that it has.
-    await replaceVoter(storage, own && { ...shared, id: own.id });
+    await replaceVoter(storage, voter && { ...commonData, id: voter.id });
   }
 }

@@ -22,7 +22,7 @@ export interface CopySource {
 
 /** Max writes in one commit. Every store accepts a commit of this size with its default settings. */
 const writesMax = 100;
-const charactersMax = 50_000;
+const commitCharactersMax = 50_000;
 const followPauseMs = 1000;
 /**
  * The key that `raiseRevision` writes. It normally does not exist, so listing it is a cheap way to read the current
@@ -48,9 +48,9 @@ export async function copyRegistry(source: CopySource, target: Registry, options
     if ((await revisionOf(source)) !== revision) {
       const listing = await source.list('/');
       const values = persistentValues(listing);
-      const writes = difference(copied, values);
+      const writes = computeWrites(copied, values);
       if (!options.resetTokens) await raiseRevision(target, listing.revision, report);
-      for (const part of split(writes)) await target.commit({ writes: part });
+      for (const part of splitIntoCommits(writes)) await target.commit({ writes: part });
       if (revision < 0 || writes.length > 0) {
         report(`${values.size} keys are equal, up to revision ${listing.revision}`);
       }
@@ -68,21 +68,21 @@ function persistentValues({ entries }: RegistryListing): Map<string, string> {
   return new Map(entries.filter(({ session }) => session === undefined).map(({ path, value }) => [path, value]));
 }
 
-function difference(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): RegistryWrite[] {
+function computeWrites(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): RegistryWrite[] {
   const writes: RegistryWrite[] = [];
   for (const path of before.keys()) if (!after.has(path)) writes.push({ type: 'delete', path });
   for (const [path, value] of after) if (before.get(path) !== value) writes.push({ type: 'put', path, value });
   return writes;
 }
 
-function split(writes: readonly RegistryWrite[]): RegistryWrite[][] {
+function splitIntoCommits(writes: readonly RegistryWrite[]): RegistryWrite[][] {
   const parts: RegistryWrite[][] = [];
   // Starts at infinity so that the first write opens a commit.
   let characters = Infinity;
   for (const write of writes) {
     const size = write.path.length + (write.type === 'put' ? write.value.length : 0);
     characters += size;
-    if (characters > charactersMax || parts.at(-1)?.length === writesMax) {
+    if (characters > commitCharactersMax || parts.at(-1)?.length === writesMax) {
       parts.push([]);
       characters = size;
     }

@@ -28,7 +28,7 @@ export class HeldLock implements RegistryLock {
   readonly #listeners = new Subscription();
   /** The controller of `lost`. Created on first use, because many holders never read it. */
   #lost: AbortController | undefined;
-  #reason: unknown;
+  #endReason: unknown;
   #releasing: Promise<void> | undefined;
 
   constructor(context: ClientContext, place: QueuePlace, name: string, token: number) {
@@ -47,13 +47,13 @@ export class HeldLock implements RegistryLock {
 
   get lost(): AbortSignal {
     this.#lost ??= new AbortController();
-    if (this.#listeners.closed) this.#lost.abort(this.#reason);
+    if (this.#listeners.closed) this.#lost.abort(this.#endReason);
     return this.#lost.signal;
   }
 
   release(): Promise<void> {
     this.#releasing ??= this.#place.leave();
-    this.#end(released);
+    this.#end(releasedError);
     return this.#releasing;
   }
 
@@ -76,9 +76,9 @@ export class HeldLock implements RegistryLock {
 
   #end(reason: unknown): void {
     this.#listeners.unsubscribe();
-    this.#reason ??= reason;
+    this.#endReason ??= reason;
     this.#lost?.abort(reason);
   }
 }
 
-const released = new ClusterError('cancelled', 'the lock was released');
+const releasedError = new ClusterError('cancelled', 'the lock was released');

@@ -58,9 +58,9 @@ export class Locks {
       throw optionError('option signal', 'give an AbortSignal', signal);
     }
     if (waitMs !== Infinity) checkNumber('option waitMs', waitMs, 0, 0x7fff_ffff);
-    const ended = new AbortController();
-    const request = { name, queue: nameToPath(root, name), value, mayWait: waitMs > 0, signal: ended.signal };
-    const end = (reason: ClusterError): void => ended.abort(reason);
+    const waitController = new AbortController();
+    const request = { name, queue: nameToPath(root, name), value, mayWait: waitMs > 0, signal: waitController.signal };
+    const end = (reason: ClusterError): void => waitController.abort(reason);
     const cancel = (cause: unknown): void =>
       end(new ClusterError('cancelled', `the wait for lock ${name} was cancelled`, { cause, ran: false }));
     // Refuse the lock on a draining node. Its session is about to end, so the next holder would start while this one is
@@ -72,17 +72,19 @@ export class Locks {
       onAbort(stopped, end),
       this.#drained && onAbort(this.#drained, refuse),
     ];
-    let outage: unknown;
+    let lastRegistryError: unknown;
     if (waitMs > 0 && waitMs < Infinity) {
-      listeners.push(clock.setTimer(after(clock.now(), waitMs), () => end(notGranted(name, waitMs, outage))));
+      listeners.push(
+        clock.setTimer(after(clock.now(), waitMs), () => end(notGranted(name, waitMs, lastRegistryError))),
+      );
     }
     try {
       const attempt = (): Promise<RegistryLock> =>
-        this.#attempt(request, () => (outage = undefined)).catch((error: unknown) => {
-          outage = error;
+        this.#attempt(request, () => (lastRegistryError = undefined)).catch((error: unknown) => {
+          lastRegistryError = error;
           throw error;
         });
-      return await (request.mayWait ? retryUntilAborted(clock, ended.signal, attempt) : attempt());
+      return await (request.mayWait ? retryUntilAborted(clock, waitController.signal, attempt) : attempt());
     } finally {
       for (const unlisten of listeners) unlisten?.();
     }

@@ -52,9 +52,9 @@ export interface RegistryClientOptions extends RegistryContext {
 }
 
 // Option names are validated, because a misspelt condition would make a write unconditional.
-const deleteNames = new Set(['ifRevision', 'lock']);
-const putNames = new Set([...deleteNames, 'ephemeral']);
-const watchNames = new Set(['afterRevision']);
+const deleteOptionNames = new Set(['ifRevision', 'lock']);
+const putOptionNames = new Set([...deleteOptionNames, 'ephemeral']);
+const watchOptionNames = new Set(['afterRevision']);
 
 /**
  * Implements `Registry` for one process, on top of any backend: the embedded registry or an external store. A backend
@@ -116,7 +116,7 @@ export class RegistryClient implements Registry {
   }
 
   async put(path: string, value: string, options: RegistryPutOptions = {}): Promise<number> {
-    checkOptionNames(options, putNames, 'put');
+    checkOptionNames(options, putOptionNames, 'put');
     if (options.ephemeral !== true) return this.#write({ type: 'put', path, value }, options);
     const write = async (): Promise<number> =>
       this.#write({ type: 'put', path, value, session: (await this.session()).id }, options);
@@ -125,7 +125,7 @@ export class RegistryClient implements Registry {
   }
 
   async delete(path: string, options: RegistryWriteOptions = {}): Promise<void> {
-    checkOptionNames(options, deleteNames, 'delete');
+    checkOptionNames(options, deleteOptionNames, 'delete');
     await this.#write({ type: 'delete', path }, options);
   }
 
@@ -140,7 +140,7 @@ export class RegistryClient implements Registry {
 
   watch(path: string, options: RegistryWatchOptions = {}): Observable<RegistryEvent> {
     return defer(() => {
-      checkOptionNames(options, watchNames, 'watch');
+      checkOptionNames(options, watchOptionNames, 'watch');
       checkInteger('option afterRevision', options.afterRevision ?? 0, 0, Number.MAX_SAFE_INTEGER);
       return watchPath(this.#context, path, options.afterRevision);
     });

@@ -29,22 +29,22 @@ export class ServiceDirectory {
   }
 
   async register(service: string, initialMetadata: DirectoryFacts): Promise<DirectoryHandle> {
-    const own = this.#describe();
+    const nodeMetadata = this.#describe();
     const count = (this.#counts.get(service) ?? 0) + 1;
     // The id is derived from the node name, so a restarted node overwrites its old entry.
-    const id = count === 1 ? own.node : `${own.node}~${count}`;
+    const id = count === 1 ? nodeMetadata.node : `${nodeMetadata.node}~${count}`;
     const path = `${nameToPath(root, service)}/${id}`;
     this.#counts.set(service, count);
     let hasLeft = false;
-    let last: Promise<unknown> = Promise.resolve();
+    let lastWrite: Promise<unknown> = Promise.resolve();
     const inOrder = async (write: () => Promise<unknown>): Promise<void> => {
-      last = last.then(write, write);
-      await last;
+      lastWrite = lastWrite.then(write, write);
+      await lastWrite;
     };
     const update = async (metadata: DirectoryFacts): Promise<void> => {
       if (hasLeft) throw new ClusterError('not-found', `${id} has left service ${service}; register again`);
       checkObject('facts', "give an object, such as { queue: 'mail' }", metadata);
-      const value = JSON.stringify({ service, id, ...own, facts: metadata });
+      const value = JSON.stringify({ service, id, ...nodeMetadata, facts: metadata });
       await inOrder(() => this.#keys.put(path, value, { ephemeral: true }));
     };
     const leave = (): Promise<void> => {

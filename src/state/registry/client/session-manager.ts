@@ -1,6 +1,6 @@
 import { unlessAborted } from '../../../base/abort-listener.js';
 import { after } from '../../../base/clock.js';
-import { ClusterError, notRun } from '../../../base/errors.js';
+import { ClusterError, markAsNotRun } from '../../../base/errors.js';
 import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
 import { sleep } from '../../../base/time/waiting.js';
 import type { RegistrySession, RegistryState } from '../api.js';
@@ -95,7 +95,7 @@ export class SessionManager {
       this.#session?.end();
       const failure = ClusterError.from(error, 'unavailable');
       if (!stopped.aborted) this.#options.onNoSession?.(failure);
-      throw notRun(failure);
+      throw markAsNotRun(failure);
     }
   }
 
@@ -120,10 +120,10 @@ export class SessionManager {
   async #keepAlive(session: TimedSession, requestedAt: number): Promise<void> {
     const { backend, clock, logger } = this.#context;
     const heartbeatMs = Math.min(this.#options.heartbeatMs, session.sessionMs / 3);
-    const change = (from: readonly RegistryState[], to: RegistryState): void => {
+    const transitionIfValid = (from: readonly RegistryState[], to: RegistryState): void => {
       if (session.isValid) this.#transition(from, to);
     };
-    const suspend = (): void => change(['connected', 'reconnected'], 'suspended');
+    const suspend = (): void => transitionIfValid(['connected', 'reconnected'], 'suspended');
     // The session timeout counts from the open request, which may have waited for a leader.
     await sleep(clock, Math.max(0, requestedAt + heartbeatMs - clock.now()));
     while (session.isValid) {
@@ -135,10 +135,10 @@ export class SessionManager {
       try {
         if (await backend.renewSession(session.id).finally(cancel)) session.renewed(sentAt);
         else session.end();
-        change(['suspended'], 'reconnected');
+        transitionIfValid(['suspended'], 'reconnected');
         // If the renewal took so long that the next one is already due, send that one immediately.
         await (clock.now() < nextAt
-          ? new Promise<void>((due) => void atGrid(clock, heartbeatMs, due))
+          ? new Promise<void>((resolve) => void atGrid(clock, heartbeatMs, resolve))
           : sleep(clock, 0));
       } catch (error) {
         logger.debug('the session with the registry was not renewed', { error });

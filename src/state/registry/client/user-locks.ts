@@ -39,12 +39,12 @@ export class UserLocks {
   /** Renews the session. Throws `not-found` if the place is lost. */
   async renew(user: string, handle: LockHandle): Promise<LockState> {
     const { entries } = await this.#backend.list(toQueue(handle.name), false);
-    const own = entries.find((entry) => isOwn(entry, user, handle));
-    if (own === undefined || !(await this.#backend.renewSession(handle.session))) {
+    const userEntry = entries.find((entry) => isOwn(entry, user, handle));
+    if (userEntry === undefined || !(await this.#backend.renewSession(handle.session))) {
       throw new ClusterError('not-found', `the place in the queue of lock ${handle.name} was lost`);
     }
-    const isFirst = entries.every(({ session, created }) => session === undefined || created >= own.created);
-    return isFirst ? { token: own.created } : {};
+    const isFirst = entries.every(({ session, created }) => session === undefined || created >= userEntry.created);
+    return isFirst ? { token: userEntry.created } : {};
   }
 
   /** Leaves the queue, which releases the lock. A place that is already lost is not an error. */

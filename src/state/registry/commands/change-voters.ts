@@ -35,24 +35,24 @@ export async function showVoters({ print }: CommandRuntime, voters: VoterAdmin):
 
 /** `scalebus registry voters add` and `remove`. */
 export async function changeVoters(
-  work: CommandRuntime,
+  runtime: CommandRuntime,
   voters: VoterAdmin,
   change: 'add' | 'remove',
   addressArgument: string,
 ): Promise<void> {
-  const found = findAddress(addressArgument);
-  if (found === undefined) {
+  const parsedAddress = findAddress(addressArgument);
+  if (parsedAddress === undefined) {
     throw new ClusterError('invalid-options', `the voter is ${JSON.stringify(addressArgument)}; expected HOST:PORT`);
   }
-  const address = addressToText(found);
-  const before = [...(await voters.voters()).keys()];
-  if (change === 'remove' && !before.includes(address)) {
-    throw new ClusterError('not-found', `${address} is not a voter; the voters are ${before.join(', ')}`);
+  const address = addressToText(parsedAddress);
+  const previousVoters = [...(await voters.voters()).keys()];
+  if (change === 'remove' && !previousVoters.includes(address)) {
+    throw new ClusterError('not-found', `${address} is not a voter; the voters are ${previousVoters.join(', ')}`);
   }
   await voters.changeVoters(change, address);
-  await showVoters(work, voters);
-  const count = change === 'add' ? new Set([...before, address]).size : before.length - 1;
+  await showVoters(runtime, voters);
+  const count = change === 'add' ? new Set([...previousVoters, address]).size : previousVoters.length - 1;
   if (count % 2 === 0) {
-    work.terminal.note(`${count} voters survive no more failures than ${count - 1}: add or remove one more`);
+    runtime.terminal.note(`${count} voters survive no more failures than ${count - 1}: add or remove one more`);
   }
 }

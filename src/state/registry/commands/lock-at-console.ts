@@ -2,7 +2,7 @@ import { unlessAborted } from '../../../base/abort-listener.js';
 import { ClusterError, errorText, readField } from '../../../base/errors.js';
 import { sleep } from '../../../base/time/waiting.js';
 import type { NodeCommandRuntime } from '../../../host/commands/command.js';
-import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
+import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { LockState, LockHandle } from '../client/user-locks.js';
 import { TimedSession } from '../client/timed-session.js';
 import type { CommandLock, LockSource } from './run-locked.js';
@@ -17,31 +17,31 @@ const clock = new NodeClock();
  * Acquires locks through the console's HTTP API, for a command that uses a login. The command tracks the session
  * timeout itself, so the lock stays safe if the console becomes unreachable.
  */
-export function lockAtConsole(work: NodeCommandRuntime, sessionMs: number): LockSource {
-  return { lock: (name, { waitMs }) => acquire(work, name, sessionMs, waitMs) };
+export function lockAtConsole(runtime: NodeCommandRuntime, sessionMs: number): LockSource {
+  return { lock: (name, { waitMs }) => acquire(runtime, name, sessionMs, waitMs) };
 }
 
 async function acquire(
-  work: NodeCommandRuntime,
+  runtime: NodeCommandRuntime,
   name: string,
   requestedSessionMs: number,
   waitMs: number,
 ): Promise<CommandLock> {
-  const { signal } = work.terminal;
+  const { signal } = runtime.terminal;
   const sentAt = clock.now();
-  const { session: id, sessionMs } = await work.requestConsole<LockHandle & { readonly sessionMs: number }>(
+  const { session: id, sessionMs } = await runtime.requestConsole<LockHandle & { readonly sessionMs: number }>(
     'registry/lock',
     { name, sessionMs: requestedSessionMs },
   );
   const lockRef = { name, session: id };
   const session = new TimedSession(clock, { id, sessionMs }, sentAt);
-  const release = (): Promise<void> => leave(work, lockRef, session);
+  const release = (): Promise<void> => leave(runtime, lockRef, session);
   try {
     for (;;) {
       // Each renewal also reports whether the lock is granted, which `token` shows.
-      const { token } = await renew(work, lockRef, session);
+      const { token } = await renew(runtime, lockRef, session);
       if (token !== undefined && session.isValid) {
-        void keepRenewing(work, lockRef, session);
+        void keepRenewing(runtime, lockRef, session);
         return {
           token,
           lost: session.lost,
@@ -55,8 +55,8 @@ async function acquire(
       if (clock.now() - sentAt >= waitMs) {
         throw new ClusterError('deadline-exceeded', `lock ${name} was not free within ${waitMs} ms`, { ran: false });
       }
-      // `holdProcess` makes the timer keep the process alive during the wait.
-      await unlessAborted(sleep(holdProcess(clock), Math.min(pollIntervalMs, sessionMs / 5)), signal);
+      // `withProcessKeptAlive` makes the timer keep the process alive during the wait.
+      await unlessAborted(sleep(withProcessKeptAlive(clock), Math.min(pollIntervalMs, sessionMs / 5)), signal);
     }
   } catch (error) {
     await release();
@@ -64,11 +64,11 @@ async function acquire(
   }
 }
 
-async function keepRenewing(work: NodeCommandRuntime, lockRef: LockHandle, session: TimedSession): Promise<void> {
+async function keepRenewing(runtime: NodeCommandRuntime, lockRef: LockHandle, session: TimedSession): Promise<void> {
   for (;;) {
     await sleep(clock, session.sessionMs / 5);
     if (!session.isValid) return;
-    await renew(work, lockRef, session);
+    await renew(runtime, lockRef, session);
   }
 }
 
@@ -76,23 +76,25 @@ async function keepRenewing(work: NodeCommandRuntime, lockRef: LockHandle, sessi
  * Renews the session, and never rejects. If the console refuses the renewal, the session ends immediately. After any
  * other error it is left to time out.
  */
-async function renew(work: NodeCommandRuntime, lockRef: LockHandle, session: TimedSession): Promise<LockState> {
+async function renew(runtime: NodeCommandRuntime, lockRef: LockHandle, session: TimedSession): Promise<LockState> {
   const sentAt = clock.now();
   try {
-    const state = await work.requestConsole<LockState>('registry/lock/renew', lockRef, { outlastsInterrupt: true });
+    const state = await runtime.requestConsole<LockState>('registry/lock/renew', lockRef, { outlastsInterrupt: true });
     session.renewed(sentAt);
     return state;
   } catch (error) {
     const code = readField(error, 'code');
     if (code === 'not-found' || code === 'unauthorized') session.end(error);
-    else if (session.isValid) work.terminal.note(`lock ${lockRef.name} was not renewed: ${errorText(error)}`);
+    else if (session.isValid) runtime.terminal.note(`lock ${lockRef.name} was not renewed: ${errorText(error)}`);
     return {};
   }
 }
 
-async function leave(work: NodeCommandRuntime, lockRef: LockHandle, session: TimedSession): Promise<void> {
+async function leave(runtime: NodeCommandRuntime, lockRef: LockHandle, session: TimedSession): Promise<void> {
   session.end();
-  await work
+  await runtime
     .requestConsole('registry/unlock', lockRef, { outlastsInterrupt: true })
-    .catch((error: unknown) => work.terminal.note(`lock ${lockRef.name} ends with its session: ${errorText(error)}`));
+    .catch((error: unknown) =>
+      runtime.terminal.note(`lock ${lockRef.name} ends with its session: ${errorText(error)}`),
+    );
 }

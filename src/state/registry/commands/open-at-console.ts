@@ -21,19 +21,21 @@ type VoterRow = { readonly address: string } & (VoterStatus | { readonly role: '
  * snapshot.
  */
 export async function* watchAtConsole(
-  work: NodeCommandRuntime,
+  runtime: NodeCommandRuntime,
   path: string,
   afterRevision?: number,
 ): AsyncIterable<RegistryEvent> {
   let revision = afterRevision;
   if (revision === undefined) {
     // Read the revision before the keys, so that a concurrent change may be repeated but is never missed.
-    const first = new URLSearchParams({ path, limit: '1' });
-    ({ revision } = await work.requestConsole<{ readonly revision: number }>(`registry?${first.toString()}`));
-    yield { type: 'snapshot', revision, ...(await openAtConsole(work).registry.list(path, {})) };
+    const revisionQuery = new URLSearchParams({ path, limit: '1' });
+    ({ revision } = await runtime.requestConsole<{ readonly revision: number }>(
+      `registry?${revisionQuery.toString()}`,
+    ));
+    yield { type: 'snapshot', revision, ...(await openAtConsole(runtime).registry.list(path, {})) };
   }
   const query = new URLSearchParams({ path, afterRevision: String(revision) });
-  yield* work.followConsole<RegistryEvent>(`registry/live?${query.toString()}`);
+  yield* runtime.followConsole<RegistryEvent>(`registry/live?${query.toString()}`);
 }
 
 /**

@@ -42,11 +42,11 @@ export type WithRegistry = (
 
 type Flags = { readonly file?: string; readonly sessionMs?: number };
 /** An operation as it is recorded in the audit log. */
-type Change = readonly [action: string, subject: string];
+type AuditedChange = readonly [action: string, subject: string];
 
 const file = flag('--registry-config <FILE>', 'use the ZooKeeper, etcd or database of this YAML file');
 const stale = flag('--stale', 'accept a stale response, which needs no majority', toggle);
-const aboutRevision = 'only if the key has this revision';
+const ifRevisionHelp = 'only if the key has this revision';
 const valueCharactersMax = 100;
 
 /**
@@ -58,7 +58,7 @@ const valueCharactersMax = 100;
  */
 export function createRegistryCommands(withRegistry: WithRegistry): readonly Entry[] {
   /** Changes are reported to the node's audit log, unless a config file names the registry and no node is involved. */
-  const use: Use = (work, flags, run, change) => {
+  const useRegistry: UseRegistry = (work, flags, run, change) => {
     const { file: path = work.variable('SCALEBUS_REGISTRY_CONFIG'), sessionMs = 10_000 } = flags;
     const runAt = (location: RegistryLocation): Promise<void> =>
       withRegistry(work, { ...location, key: work.key, timeoutMs: work.timeoutMs, sessionMs }, run);
@@ -70,34 +70,34 @@ export function createRegistryCommands(withRegistry: WithRegistry): readonly Ent
       return change === undefined ? runAt(location) : reportChange(connected, change, () => runAt(location));
     });
   };
-  // For the operations that the console also offers: uses the console if the user has a login, and otherwise `use`.
-  const useBasics: Use<RegistryBasics> = async (work, flags, run, change) => {
-    await (isAtConsole(work, flags) ? run(openAtConsole(work)) : use(work, flags, run, change));
+  // For the operations that the console also offers: uses the console if the user has a login, and otherwise `useRegistry`.
+  const useBasics: UseRegistry<RegistryBasics> = async (work, flags, run, change) => {
+    await (usesConsole(work, flags) ? run(openAtConsole(work)) : useRegistry(work, flags, run, change));
   };
   return [
     defineGroup('registry', 'use the registry: keys that all nodes agree on, and locks'),
-    ...keyCommands(useBasics, use),
-    ...lockAndCopyCommands(use, withRegistry),
+    ...keyCommands(useBasics, useRegistry),
+    ...lockAndCopyCommands(useRegistry, withRegistry),
     ...voterCommands(useBasics),
   ];
 }
 
-function isAtConsole(work: NodeCommandRuntime, flags: Flags): boolean {
-  return (flags.file ?? work.variable('SCALEBUS_REGISTRY_CONFIG')) === undefined && work.usesLogin();
+function usesConsole(runtime: NodeCommandRuntime, flags: Flags): boolean {
+  return (flags.file ?? runtime.variable('SCALEBUS_REGISTRY_CONFIG')) === undefined && runtime.usesLogin();
 }
 
 /**
  * Connects to the registry that the flags select, and calls `run` with it. `change` is given for a write, to be
  * audited.
  */
-type Use<Open = OpenRegistry> = (
+type UseRegistry<Open = OpenRegistry> = (
   work: NodeCommandRuntime,
   flags: Flags,
   run: (open: Open) => Promise<unknown>,
-  change?: Change,
+  change?: AuditedChange,
 ) => Promise<void>;
 
-function keyCommands(use: Use<RegistryBasics>, useFullRegistry: Use): readonly Entry[] {
+function keyCommands(use: UseRegistry<RegistryBasics>, useFullRegistry: UseRegistry): readonly Entry[] {
   return [
     defineNodeCommand({
       usage: 'registry ls [path]',
@@ -126,11 +126,11 @@ function keyCommands(use: Use<RegistryBasics>, useFullRegistry: Use): readonly E
       summary: 'write a key',
       flags: fields({
         file,
-        ifRevision: flag('--if-revision <N>', `${aboutRevision}; 0: only if it does not exist`, nonNegativeInteger),
+        ifRevision: flag('--if-revision <N>', `${ifRevisionHelp}; 0: only if it does not exist`, nonNegativeInteger),
       }),
       run: (work, { path, value, ...flags }) => {
         const put = async ({ registry }: RegistryBasics): Promise<void> => {
-          const revision = await registry.put(path, value, toOptions(flags));
+          const revision = await registry.put(path, value, omitFileFlag(flags));
           work.print({ path, revision }, `revision ${revision}`);
         };
         return use(work, flags, put, ['registry/put', path]);
@@ -139,9 +139,9 @@ function keyCommands(use: Use<RegistryBasics>, useFullRegistry: Use): readonly E
     defineNodeCommand({
       usage: 'registry delete <path>',
       summary: 'delete one key',
-      flags: fields({ file, ifRevision: flag('--if-revision <N>', aboutRevision, nonNegativeInteger) }),
+      flags: fields({ file, ifRevision: flag('--if-revision <N>', ifRevisionHelp, nonNegativeInteger) }),
       run: (work, { path, ...flags }) =>
-        use(work, flags, ({ registry }) => registry.delete(path, toOptions(flags)), ['registry/delete', path]),
+        use(work, flags, ({ registry }) => registry.delete(path, omitFileFlag(flags)), ['registry/delete', path]),
     }),
     defineNodeCommand({
       usage: 'registry watch [path]',
@@ -151,17 +151,19 @@ function keyCommands(use: Use<RegistryBasics>, useFullRegistry: Use): readonly E
         afterRevision: flag('--after <REVISION>', 'print only the changes after this revision', nonNegativeInteger),
       }),
       run: async (work, { path = '/', ...flags }) => {
-        if (isAtConsole(work, flags)) {
+        if (usesConsole(work, flags)) {
           const events = watchAtConsole(work, withoutLastSlash(path), flags.afterRevision);
           for await (const event of events) work.print(event, eventToLines(event));
-        } else await useFullRegistry(work, flags, ({ registry }) => watchKeys(work, registry, path, toOptions(flags)));
+        } else {
+          await useFullRegistry(work, flags, ({ registry }) => watchKeys(work, registry, path, omitFileFlag(flags)));
+        }
       },
     }),
   ];
 }
 
-function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Entry[] {
-  const location = having(anyText, { required: true });
+function lockAndCopyCommands(use: UseRegistry, withRegistry: WithRegistry): readonly Entry[] {
+  const requiredText = having(anyText, { required: true });
   return [
     defineNodeCommand({
       usage: 'registry lock <name> <command...>',
@@ -176,7 +178,7 @@ function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Ent
         ),
       }),
       run: (work, input) =>
-        isAtConsole(work, input)
+        usesConsole(work, input)
           ? runLocked(work.terminal, lockAtConsole(work, input.sessionMs), input)
           : use(work, input, ({ registry }) => runLocked(work.terminal, registry, input)),
     }),
@@ -188,36 +190,41 @@ function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Ent
           '--from <PLACE>',
           'a YAML file with a registry block, or HOST:PORT of a voter; the registry of the cluster by default',
         ),
-        to: flag('--to <PLACE>', 'a YAML file with a registry block, or HOST:PORT of a voter', location),
+        to: flag('--to <PLACE>', 'a YAML file with a registry block, or HOST:PORT of a voter', requiredText),
         follow: flag('--follow', 'copy later changes too, until Ctrl-C', toggle),
         overwrite: flag('--overwrite', 'replace all keys of a target that is not empty', toggle),
         resetTokens: flag('--reset-tokens', 'do not keep fencing tokens growing', toggle),
       }),
-      run: (work, { from, to, follow, ...rest }) => {
+      run: (work, { from, to, follow, ...copyFlags }) => {
         if (from === to) throw new ClusterError('invalid-options', '--from and --to must be different registries');
         const { terminal } = work;
         const until = follow ? { until: terminal.signal } : {};
-        const options = { ...rest, ...until, clock: new NodeClock(), report: (line: string) => terminal.line(line) };
+        const options = {
+          ...copyFlags,
+          ...until,
+          clock: new NodeClock(),
+          report: (line: string) => terminal.line(line),
+        };
         const { key } = work;
         const copy = (source: CopySource): Promise<void> =>
           withRegistry(work, { ...toLocation(to), key }, (target) => copyRegistry(source, target.registry, options));
         if (from !== undefined) {
           return withRegistry(work, { ...toLocation(from), key }, ({ registry }) => copy(registry));
         }
-        return isAtConsole(work, {}) ? copy(exportAtConsole(work)) : use(work, {}, ({ registry }) => copy(registry));
+        return usesConsole(work, {}) ? copy(exportAtConsole(work)) : use(work, {}, ({ registry }) => copy(registry));
       },
     }),
   ];
 }
 
-function voterCommands(use: Use<RegistryBasics>): readonly Entry[] {
-  const change = (what: 'add' | 'remove', summary: string): Entry =>
+function voterCommands(use: UseRegistry<RegistryBasics>): readonly Entry[] {
+  const defineChangeCommand = (action: 'add' | 'remove', summary: string): Entry =>
     defineNodeCommand({
-      usage: `registry voters ${what} <address>`,
+      usage: `registry voters ${action} <address>`,
       summary,
       flags: fields({ file }),
       run: (work, { address, ...flags }) =>
-        use(work, flags, (open) => changeVoters(work, open, what, address), [`registry/voters/${what}`, address]),
+        use(work, flags, (open) => changeVoters(work, open, action, address), [`registry/voters/${action}`, address]),
     });
   return [
     defineGroup('registry voters', 'show and change the voters'),
@@ -227,8 +234,8 @@ function voterCommands(use: Use<RegistryBasics>): readonly Entry[] {
       flags: fields({ file }),
       run: (work, flags) => use(work, flags, (open) => showVoters(work, open)),
     }),
-    change('add', 'make a running node with --data a voter'),
-    change('remove', 'remove a voter; its node keeps running'),
+    defineChangeCommand('add', 'make a running node with --data a voter'),
+    defineChangeCommand('remove', 'remove a voter; its node keeps running'),
   ];
 }
 
@@ -238,7 +245,7 @@ function voterCommands(use: Use<RegistryBasics>): readonly Entry[] {
  */
 async function reportChange(
   { guest, terminal, timeoutMs }: GuestCommandRuntime,
-  [action, subject]: Change,
+  [action, subject]: AuditedChange,
   run: () => Promise<void>,
 ): Promise<void> {
   const options = { node: guest.host.name, timeoutMs: Math.max(timeoutMs, 3000) };
@@ -273,7 +280,7 @@ function watchKeys(
   });
 }
 
-function toOptions<Given extends Flags>({ file: _file, ...options }: Given): Omit<Given, 'file'> {
+function omitFileFlag<AllFlags extends Flags>({ file: _file, ...options }: AllFlags): Omit<AllFlags, 'file'> {
   return options;
 }
 

@@ -48,12 +48,14 @@ async function runCommand(terminal: Terminal, lock: CommandLock, input: LockInpu
   const watchdog = startWatchdog(child, (error) =>
     terminal.note(`the command outlives a kill of this process: ${error.message}`),
   );
-  const listeners = [onAbort(terminal.signal, () => signalAll(child, 'SIGTERM'))];
+  const listeners = [onAbort(terminal.signal, () => signalProcessGroup(child, 'SIGTERM'))];
   const terminate = (): void => {
-    signalAll(child, 'SIGTERM');
+    signalProcessGroup(child, 'SIGTERM');
     // `lost` fires a fifth of the session timeout before another process can get the lock. The command has half of that
     // time to exit, and is then killed.
-    listeners.push(clock.setTimer(after(clock.now(), input.sessionMs / 10), () => signalAll(child, 'SIGKILL')));
+    listeners.push(
+      clock.setTimer(after(clock.now(), input.sessionMs / 10), () => signalProcessGroup(child, 'SIGKILL')),
+    );
   };
   listeners.push(onAbort(lock.lost, terminate));
   try {
@@ -66,7 +68,7 @@ async function runCommand(terminal: Terminal, lock: CommandLock, input: LockInpu
     });
   } finally {
     for (const unlisten of listeners) unlisten();
-    if (!lock.isHeld || terminal.signal.aborted) signalAll(child, 'SIGKILL');
+    if (!lock.isHeld || terminal.signal.aborted) signalProcessGroup(child, 'SIGKILL');
     watchdog?.kill();
   }
 }
@@ -84,7 +86,7 @@ function startWatchdog({ pid }: ChildProcess, onError: (error: Error) => void): 
   );
 }
 
-function signalAll({ pid }: ChildProcess, signal: NodeJS.Signals): void {
+function signalProcessGroup({ pid }: ChildProcess, signal: NodeJS.Signals): void {
   if (pid === undefined) return;
   try {
     process.kill(hasProcessGroups ? -pid : pid, signal);

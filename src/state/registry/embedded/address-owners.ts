@@ -26,7 +26,7 @@ export class AddressOwners {
   readonly #startedAt: number;
   /** Node name for each address of the last `check`. It is `undefined` until another node has responded there. */
   readonly #nodes = new Map<string, string | undefined>();
-  readonly #awaited = new Set<string>();
+  readonly #firstDialPending = new Set<string>();
   readonly #redials = new Map<string, CancelTimer>();
   #isStopped = false;
 
@@ -38,7 +38,7 @@ export class AddressOwners {
 
   /** Whether the first dial of `address` is still pending, so that it may yet turn out to be this node's own. */
   isAwaited(address: string): boolean {
-    return this.#awaited.has(address);
+    return this.#firstDialPending.has(address);
   }
 
   findNode(address: string): string | undefined {
@@ -48,13 +48,13 @@ export class AddressOwners {
   /** Dials each new address that no member announces, and forgets the addresses that are no longer listed. */
   check(addresses: readonly string[], members: readonly { readonly name: string; readonly address: string }[]): void {
     if (this.#isStopped) return;
-    for (const known of this.#nodes.keys()) if (!addresses.includes(known)) this.#nodes.delete(known);
+    for (const address of this.#nodes.keys()) if (!addresses.includes(address)) this.#nodes.delete(address);
     for (const address of addresses) {
       if (this.#nodes.has(address)) continue;
       const member = members.find((one) => one.address === address);
       this.#nodes.set(address, member?.name);
       if (member !== undefined) continue;
-      if (this.#deps.clock.now() - this.#startedAt < startupWindowMs) this.#awaited.add(address);
+      if (this.#deps.clock.now() - this.#startedAt < startupWindowMs) this.#firstDialPending.add(address);
       void this.#resolve(address);
     }
   }
@@ -67,7 +67,7 @@ export class AddressOwners {
   async #resolve(address: string): Promise<void> {
     const { clock } = this.#deps;
     const status = await fetchStatus(this.#deps, address);
-    this.#awaited.delete(address);
+    this.#firstDialPending.delete(address);
     this.#redials.get(address)?.();
     this.#redials.delete(address);
     if (this.#isStopped || !this.#nodes.has(address)) return;

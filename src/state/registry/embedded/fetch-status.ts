@@ -56,16 +56,16 @@ export async function awaitStatus(
   const { clock } = links;
   const endAt = after(clock.now(), timeoutMs);
   for (;;) {
-    const silentAt = after(clock.now(), responseTimeoutMs);
+    const attemptTimeoutAt = after(clock.now(), responseTimeoutMs);
     const status = await fetchStatus(links, address);
-    if (!(status instanceof ClusterError) || clock.now() < silentAt || clock.now() >= endAt) return status;
+    if (!(status instanceof ClusterError) || clock.now() < attemptTimeoutAt || clock.now() >= endAt) return status;
   }
 }
 
-/** Fetches the status of all voters. The voter list is taken from the `known` node with the highest commit index. */
+/** Fetches the status of all voters. The voter list is taken from the `seedAddresses` node with the highest commit index. */
 export async function fetchVoterStatuses(
   links: Parameters<typeof fetchStatus>[0],
-  known: readonly string[],
+  seedAddresses: readonly string[],
 ): Promise<ReadonlyMap<string, VoterStatus | ClusterError>> {
   const responses = new Map<string, VoterStatus | ClusterError>();
   const fetchOne = async (address: string): Promise<readonly [string, VoterStatus | ClusterError]> => {
@@ -73,9 +73,9 @@ export async function fetchVoterStatuses(
     responses.set(address, response);
     return [address, response];
   };
-  const statuses = (await Promise.all(known.map(fetchOne))).flatMap(([, one]) =>
+  const statuses = (await Promise.all(seedAddresses.map(fetchOne))).flatMap(([, one]) =>
     one instanceof ClusterError ? [] : one,
   );
   const [newest] = statuses.toSorted((left, right) => right.index - left.index);
-  return new Map(await Promise.all((newest?.voters ?? known).toSorted().map(fetchOne)));
+  return new Map(await Promise.all((newest?.voters ?? seedAddresses).toSorted().map(fetchOne)));
 }

@@ -65,7 +65,7 @@ export class LeaderFinder {
   readonly #contacts = new Map<string, Contact>();
   #leader: Contact | undefined;
   /** The status with the newest voter list: that of a leader, or else the one with the highest commit index. */
-  #newest: VoterStatus | undefined;
+  #newestStatus: VoterStatus | undefined;
   /**
    * When the search for a leader began, or `undefined` while the leader responds. For the first search it is set in the
    * future, as a grace period.
@@ -83,11 +83,11 @@ export class LeaderFinder {
 
   /** A log index that is known to be committed. */
   get index(): number {
-    return this.#newest?.index ?? 0;
+    return this.#newestStatus?.index ?? 0;
   }
 
   get addresses(): readonly string[] {
-    return [...new Set([...(this.#newest?.voters ?? []), ...this.#deps.voters()])];
+    return [...new Set([...(this.#newestStatus?.voters ?? []), ...this.#deps.voters()])];
   }
 
   /** The errors reported by voters that are running but cannot vote. */
@@ -122,7 +122,7 @@ export class LeaderFinder {
       if (status === undefined || status.role === 'client' || status.role === 'standby') continue;
       if (this.#silentMs(contact) < electionMsMax) responding.add(status.voter);
     }
-    return responding.size > (this.#newest?.voters.length ?? Infinity) / 2;
+    return responding.size > (this.#newestStatus?.voters.length ?? Infinity) / 2;
   }
 
   /** Returns the channel for stale reads: that of the responsive voter with the highest commit index. */
@@ -209,17 +209,17 @@ export class LeaderFinder {
   }
 
   #onStatus(contact: Contact, status: VoterStatus): void {
-    const old = this.#leader;
+    const oldLeader = this.#leader;
     // Without a leader, -1 lets any term win.
-    const oldTerm = old?.status?.term ?? -1;
-    const leads = status.role === 'leader';
+    const oldTerm = oldLeader?.status?.term ?? -1;
+    const isLeader = status.role === 'leader';
     contact.status = status;
     contact.fault = undefined;
-    if (leads || status.index > this.index) this.#newest = status;
-    if (contact === old) {
-      if (!leads || status.term !== oldTerm) this.#drop(contact, status.isolatedMs);
-    } else if (leads && status.term > oldTerm) {
-      if (old !== undefined) this.#drop(old);
+    if (isLeader || status.index > this.index) this.#newestStatus = status;
+    if (contact === oldLeader) {
+      if (!isLeader || status.term !== oldTerm) this.#drop(contact, status.isolatedMs);
+    } else if (isLeader && status.term > oldTerm) {
+      if (oldLeader !== undefined) this.#drop(oldLeader);
       this.#leader = contact;
       this.#searchingSince = undefined;
       this.#listener.leaderChanged();

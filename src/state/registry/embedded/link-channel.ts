@@ -21,7 +21,7 @@ export function dialOverLinks(clock: Clock, dialLink: (address: string) => Promi
     const channel = new LinkChannel(clock, () => listener);
     dialLink(address).then(
       (link) => channel.open(link),
-      (error: unknown) => channel.fail(ClusterError.from(error, 'unavailable')),
+      (error: unknown) => channel.terminate(ClusterError.from(error, 'unavailable')),
     );
     return channel;
   };
@@ -58,7 +58,7 @@ class LinkChannel implements Channel, StreamSink {
     const request = { kind: 'registry', interaction: 'channel', metadata: emptyBytes, data: emptyBytes } as const;
     const stream = this.#isOpen ? link.open({ ...request, credit: creditWindow }, this) : 'down';
     // A string is the reason why no stream was opened.
-    if (typeof stream === 'string') this.fail();
+    if (typeof stream === 'string') this.terminate();
     else this.#stream = stream;
   }
 
@@ -70,16 +70,16 @@ class LinkChannel implements Channel, StreamSink {
     }
     this.#queuedBytes += message.length;
     this.onCredit();
-    if (this.#queuedBytes > bytesMax) this.fail();
+    if (this.#queuedBytes > bytesMax) this.terminate();
   }
 
   close(): void {
     this.#listener = undefined;
-    this.fail();
+    this.terminate();
   }
 
   /** Ends the channel for any reason. The listener is notified in a later turn, unless `close` has removed it. */
-  fail(error?: ClusterError): void {
+  terminate(error?: ClusterError): void {
     const stream = this.#stream;
     this.#isOpen = false;
     this.#stream = undefined;
@@ -106,7 +106,7 @@ class LinkChannel implements Channel, StreamSink {
     const chunks = this.#chunks ?? new ByteWriter();
     chunks.bytes(payload.data());
     this.#chunks = isLast ? undefined : chunks;
-    if (chunks.length > bytesMax) this.fail();
+    if (chunks.length > bytesMax) this.terminate();
     else if (isLast) this.#listener?.message(chunks.take());
   }
 
@@ -120,14 +120,14 @@ class LinkChannel implements Channel, StreamSink {
   }
 
   onComplete(): void {
-    this.fail();
+    this.terminate();
   }
 
   onFail(): void {
-    this.fail();
+    this.terminate();
   }
 
   onCancel(): void {
-    this.fail();
+    this.terminate();
   }
 }

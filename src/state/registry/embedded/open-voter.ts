@@ -60,7 +60,7 @@ export async function readVoter(storage: NodeStorage): Promise<VoterData | undef
   if (end === 0) return undefined;
   const log = await openLog(storage, generation, 'refuse');
   try {
-    return await replayWhole(log, end);
+    return await replayAndVerify(log, end);
   } finally {
     await log.close();
   }
@@ -82,24 +82,24 @@ export async function replaceVoter(storage: NodeStorage, data: VoterData | undef
   }
 }
 
-async function replayWhole(log: Log, end: number): Promise<VoterData | undefined> {
+async function replayAndVerify(log: Log, end: number): Promise<VoterData | undefined> {
   if (log.next < end) {
     throw new ClusterError('damaged', `log ${log.name}: records ${log.next} to ${end - 1} are missing`);
   }
-  const found = await replay(log, 'refuse');
-  if (found === undefined && end > 0) throw new ClusterError('damaged', `log ${log.name}: its beginning is missing`);
-  if (found !== undefined && found.commit > logOf(found).last) {
+  const data = await replay(log, 'refuse');
+  if (data === undefined && end > 0) throw new ClusterError('damaged', `log ${log.name}: its beginning is missing`);
+  if (data !== undefined && data.commit > logOf(data).last) {
     throw new ClusterError('damaged', `log ${log.name}: committed entries are missing`);
   }
-  return found;
+  return data;
 }
 
 async function reopen(deps: VoterDeps, storage: NodeStorage, { generation, end }: LogMark): Promise<OpenedVoter> {
   const log = await openLog(storage, generation, 'refuse');
   try {
-    const found = await replayWhole(log, end);
-    if (found !== undefined) rejectCopiedDirectory(deps, found);
-    const data = found === undefined ? newVoter(deps) : withOwnAddress(deps, found);
+    const storedData = await replayAndVerify(log, end);
+    if (storedData !== undefined) rejectCopiedDirectory(deps, storedData);
+    const data = storedData === undefined ? newVoter(deps) : withUpdatedAddress(deps, storedData);
     return await persistOnStart(data, new LogDisk(log, storage.state, generation), end > 0);
   } catch (error) {
     await Promise.allSettled([log.close()]);
@@ -164,7 +164,7 @@ function openLog({ logs }: NodeStorage, generation: number, corruption: 'refuse'
 }
 
 async function replay(log: Log, corruption: 'refuse' | 'skip'): Promise<VoterData | undefined> {
-  const records = new VoterReplay();
+  const voterReplay = new VoterReplay();
   const cursor = new RecordCursor();
   const reader = log.read(log.first);
   // Records written by a killed process become readable only once they are synced.
@@ -173,8 +173,8 @@ async function replay(log: Log, corruption: 'refuse' | 'skip'): Promise<VoterDat
     for (const batch of await reader.next(0x40_0000)) {
       if (batch.kind === 'records') {
         cursor.open(batch);
-        while (cursor.move()) records.take(cursor);
-      } else if (corruption === 'skip') records.gap();
+        while (cursor.move()) voterReplay.apply(cursor);
+      } else if (corruption === 'skip') voterReplay.noteGap();
       else {
         throw new ClusterError(
           'damaged',
@@ -184,7 +184,7 @@ async function replay(log: Log, corruption: 'refuse' | 'skip'): Promise<VoterDat
     }
   }
   reader.close();
-  return records.data;
+  return voterReplay.data;
 }
 
 /** An empty voter with a new id. Its `group`, the id of its registry, is empty until it founds or joins one. */
@@ -218,12 +218,13 @@ function rejectCopiedDirectory({ firstVoters, address }: VoterDeps, data: VoterD
  * Updates the stored address of a sole voter that has moved. With `registry: true` it may get a new port at each start,
  * and it leaves loopback when it grows into a cluster.
  */
-function withOwnAddress(deps: VoterDeps, data: VoterData): VoterData {
+function withUpdatedAddress(deps: VoterDeps, data: VoterData): VoterData {
   const { firstVoters, address } = deps;
-  const [only, ...others] = logOf(data).voters;
-  if (others.length > 0 || only?.id !== data.id || only.address === address) return data;
-  const hasMoved = firstVoters === 'self' || (firstVoters.includes(address) && !firstVoters.includes(only.address));
-  return hasMoved ? restartAlone(deps, data, applyAll(data)) : data;
+  const [soleVoter, ...others] = logOf(data).voters;
+  if (others.length > 0 || soleVoter?.id !== data.id || soleVoter.address === address) return data;
+  const hasMoved =
+    firstVoters === 'self' || (firstVoters.includes(address) && !firstVoters.includes(soleVoter.address));
+  return hasMoved ? restartAsSoleVoter(deps, data, applyAll(data)) : data;
 }
 
 /**
@@ -239,7 +240,7 @@ function continueAfterLoss(deps: VoterDeps, data: VoterData): VoterData {
     sessions: [],
   });
   const fresh = newVoter(deps);
-  return restartAlone(deps, { ...fresh, group: fresh.id }, new ReplicatedState(store));
+  return restartAsSoleVoter(deps, { ...fresh, group: fresh.id }, new ReplicatedState(store));
 }
 
 /** Returns the state after applying the whole log, all of which the voter would commit on becoming leader. */
@@ -253,7 +254,7 @@ export function applyAll({ snapshot, entries }: VoterData): ReplicatedState {
 }
 
 /** Replaces the log with a snapshot of `state` in a new term, in which this node is the only voter. */
-function restartAlone({ address }: VoterDeps, data: VoterData, state: ReplicatedState): VoterData {
+function restartAsSoleVoter({ address }: VoterDeps, data: VoterData, state: ReplicatedState): VoterData {
   const index = logOf(data).last + 1;
   const term = data.vote.term + 1;
   const snapshot = { index, term, voters: [{ id: data.id, address }], data: state.toSnapshot() };

@@ -71,7 +71,7 @@ export class RegistryServer {
    * Time until which this node may be waiting for readmission. When a voter in a full list is replaced, its address is
    * removed before its new id is added.
    */
-  #replacedUntil = -Infinity;
+  #readmissionDeadline = -Infinity;
 
   readonly dial: VoterDeps['dial'];
   /** Resolves which node is behind each voter address. */
@@ -115,12 +115,12 @@ export class RegistryServer {
     };
     if (status.role === 'leader' || status.role === 'follower') return status;
     // This node is in no contact with a leader, so add the voter addresses that other members announce.
-    const known = [...status.voters, ...announced()];
-    return { ...status, voters: known.length > 0 ? [...new Set(known)] : this.#initialVoters };
+    const knownVoters = [...status.voters, ...announced()];
+    return { ...status, voters: knownVoters.length > 0 ? [...new Set(knownVoters)] : this.#initialVoters };
   }
 
   /** Whether this node has a data directory, and has not been a voter since its start. */
-  get mayAwaitVote(): boolean {
+  get mayAwaitReadmission(): boolean {
     return !this.#hasVoted && this.#deps.storage !== undefined;
   }
 
@@ -129,9 +129,9 @@ export class RegistryServer {
    * is, the registry cannot afford to lose another voter. `lists` holds the voter list of each other voter. All must
    * agree, because one may be out of date.
    */
-  awaitsVote(lists: readonly (readonly string[])[]): boolean {
-    if (!this.mayAwaitVote || this.#failure !== undefined) return false;
-    if (this.#deps.clock.now() < this.#replacedUntil) return true;
+  awaitsReadmission(lists: readonly (readonly string[])[]): boolean {
+    if (!this.mayAwaitReadmission || this.#failure !== undefined) return false;
+    if (this.#deps.clock.now() < this.#readmissionDeadline) return true;
     return lists.length > 0 && lists.every((list) => list.some((address) => this.#mayBeOwn(address)));
   }
 
@@ -317,12 +317,12 @@ export class RegistryServer {
       await Promise.allSettled([this.#voter?.stop()]);
       return this.#openVoter();
     })();
-    const stopped = this.#opening;
+    const previousOpening = this.#opening;
     this.#opening = opening;
     try {
       await opening;
     } catch (error) {
-      this.#opening = stopped;
+      this.#opening = previousOpening;
       this.#onFailure(ClusterError.from(error, 'disk-failed'));
       return;
     }
@@ -333,12 +333,12 @@ export class RegistryServer {
   #changed(): void {
     const { status } = this;
     const { log, self } = this.#voter?.machine ?? {};
-    const own = log?.voters.find(({ id }) => id === self);
+    const ownEntry = log?.voters.find(({ id }) => id === self);
     // While the list has this node's address twice, the old id of its lost data still counts towards the majority, so
     // the readmission is not complete.
-    this.#hasVoted ||= log?.voters.filter(({ address }) => address === own?.address).length === 1;
+    this.#hasVoted ||= log?.voters.filter(({ address }) => address === ownEntry?.address).length === 1;
     if (log?.voters.length === votersMax && log.voters.some(({ address }) => this.#ownAddresses.has(address))) {
-      this.#replacedUntil = this.#deps.clock.now() + changeMsMax;
+      this.#readmissionDeadline = this.#deps.clock.now() + changeMsMax;
     }
     for (const [caller, isClient] of this.#callers) {
       if (status.role !== 'leader') caller.unfollowAll();

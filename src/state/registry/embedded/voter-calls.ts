@@ -63,7 +63,7 @@ export class VoterCalls {
       responded: (response) => this.#onResponse(response),
       leaderChanged: () => this.#onLeaderChanged(),
     });
-    this.#tickIn(0);
+    this.#scheduleTick(0);
   }
 
   /** Each request MUST have a higher id than the previous one. */
@@ -133,7 +133,7 @@ export class VoterCalls {
   #handleWithoutLeader(calls: Iterable<Call>): void {
     const { addresses, isOutage, isOverdue } = this.#finder;
     // Fail just before the deadline, because `deadline-exceeded` would not say that the call had no effect.
-    const dueAt = isOverdue ? this.#deps.clock.now() + 2 * searchTickMs : -Infinity;
+    const expiringBy = isOverdue ? this.#deps.clock.now() + 2 * searchTickMs : -Infinity;
     const readable = this.#finder.findReadable();
     for (const call of calls) {
       const { request } = call;
@@ -142,7 +142,7 @@ export class VoterCalls {
         if (call.readAt !== readable) readable.send(encodeQueries([request]));
         call.readAt = readable;
       } else if (addresses.length === 0) this.#fail(call, noRegistryError());
-      else if (isOutage || call.deadline <= dueAt) {
+      else if (isOutage || call.deadline <= expiringBy) {
         this.#fail(call, outageError(this.#finder, isWrite(request) && call.sent > 0));
       }
     }
@@ -158,7 +158,7 @@ export class VoterCalls {
     }
     this.#unsent = [...this.#calls.values()];
     this.#flush();
-    this.#tickIn(searchTickMs);
+    this.#scheduleTick(searchTickMs);
   }
 
   #onResponse(response: Exclude<VoterResponse, { type: 'status' }>): void {
@@ -176,7 +176,7 @@ export class VoterCalls {
     } else call.reject(new ClusterError(response.code, response.message));
   }
 
-  #tickIn(delayMs: number): void {
+  #scheduleTick(delayMs: number): void {
     const { clock, timeoutMs } = this.#deps;
     const isIdle = delayMs === idleTickMs;
     // Idle ticks run at multiples of their interval on the wall clock (the grid), so that they share one timer with
@@ -193,7 +193,7 @@ export class VoterCalls {
         if (call.deadline > now) break;
         this.#fail(call, new ClusterError('deadline-exceeded', `the registry did not answer within ${timeoutMs} ms`));
       }
-      this.#tickIn(finder.isSearching && !finder.isOutage ? searchTickMs : idleTickMs);
+      this.#scheduleTick(finder.isSearching && !finder.isOutage ? searchTickMs : idleTickMs);
     };
     this.#cancelTick = isIdle ? atGrid(clock, delayMs, tick) : clock.setTimer(at, tick);
   }

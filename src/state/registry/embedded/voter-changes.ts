@@ -58,14 +58,14 @@ export class VoterChanges {
    * A voter that the previous leader may have removed only to make room for its new id. It is queried until it
    * responds, or until `untilMs`.
    */
-  #dropped: { readonly voter: Voter; readonly untilMs: number } | undefined;
+  #interruptedReplacement: { readonly voter: Voter; readonly untilMs: number } | undefined;
 
   constructor(deps: VoterDeps, machine: RaftMachine, group: string) {
     this.#deps = deps;
     this.#machine = machine;
     this.#group = group;
-    const voter = findDropped(machine);
-    this.#dropped = voter && { voter, untilMs: deps.clock.now() + changeMsMax };
+    const voter = findLastRemovedVoter(machine);
+    this.#interruptedReplacement = voter && { voter, untilMs: deps.clock.now() + changeMsMax };
   }
 
   request(caller: Caller, { type, id, subject: address }: Query): void {
@@ -81,15 +81,15 @@ export class VoterChanges {
   tick(): void {
     for (const step of this.#steps) step();
     for (const voter of this.#machine.log.voters) {
-      if (this.#isDue(voter) && !this.#isAlive(voter)) void this.#replace(voter);
+      if (this.#isQueryDue(voter) && !this.#isAlive(voter)) void this.#replace(voter);
     }
-    const dropped = this.#dropped;
-    if (dropped !== undefined && this.#deps.clock.now() < dropped.untilMs && this.#isDue(dropped.voter)) {
+    const dropped = this.#interruptedReplacement;
+    if (dropped !== undefined && this.#deps.clock.now() < dropped.untilMs && this.#isQueryDue(dropped.voter)) {
       void this.#finishReplacing(dropped.voter);
     }
   }
 
-  #isDue({ address }: Voter): boolean {
+  #isQueryDue({ address }: Voter): boolean {
     return this.#deps.clock.now() - (this.#queriedAt.get(address) ?? -Infinity) >= silentMs;
   }
 
@@ -109,7 +109,7 @@ export class VoterChanges {
       await this.#runUntilDone(() => !isListed() || this.#admit({ id, address }) || this.#waitsForSpace(id));
       const needsSpace = isListed() && this.#waitsForSpace(id);
       await this.#runUntilDone(() => this.#remove(address, { id: oldId }));
-      if (needsSpace) await this.#admitDropped({ id, address });
+      if (needsSpace) await this.#admitAfterRemoval({ id, address });
       logger.warn(replacedMessage, { address });
     } catch (error) {
       logger.debug('a voter does not answer', { address, error });
@@ -128,9 +128,9 @@ export class VoterChanges {
     try {
       const status = await fetchStatus(this.#deps, address);
       if (status instanceof ClusterError) throw status;
-      this.#dropped = undefined;
+      this.#interruptedReplacement = undefined;
       if (status.group !== this.#group || status.voter === oldId) return;
-      await this.#admitDropped({ id: status.voter, address });
+      await this.#admitAfterRemoval({ id: status.voter, address });
       logger.warn(replacedMessage, { address });
     } catch (error) {
       logger.debug('a removed voter does not answer', { address, error });
@@ -143,7 +143,7 @@ export class VoterChanges {
    * Adds a voter whose old id was already removed. A failure is logged for the operator, because the address is no
    * longer in the list and nothing will retry.
    */
-  async #admitDropped(voter: Voter): Promise<void> {
+  async #admitAfterRemoval(voter: Voter): Promise<void> {
     try {
       await this.#runUntilDone(() => !this.#hasAddressTwice() && this.#admit(voter));
     } catch (error) {
@@ -187,10 +187,10 @@ export class VoterChanges {
   /** The `Step` that adds a voter to the list. */
   #admit(voter: Voter): boolean {
     const machine = this.#machine;
-    const known = machine.log.voters.find(({ id }) => id === voter.id);
+    const listed = machine.log.voters.find(({ id }) => id === voter.id);
     // The voter is listed. The step is done once the entry that changed the list (`votersIndex`) is committed.
-    if (known?.address === voter.address) return machine.log.votersIndex <= machine.commit;
-    if (known !== undefined) throw refusal(`the node at ${voter.address} is already the voter ${known.address}`);
+    if (listed?.address === voter.address) return machine.log.votersIndex <= machine.commit;
+    if (listed !== undefined) throw refusal(`the node at ${voter.address} is already the voter ${listed.address}`);
     this.newcomers.set(voter.id, voter.address);
     if (machine.addVoter(voter, this.#deps.clock.now()) === 'full') {
       throw refusal(`there are ${votersMax} voters already`);
@@ -248,7 +248,7 @@ export class VoterChanges {
 }
 
 /** Returns the voter that the last change removed from a full list, unless another voter has its address. */
-function findDropped({ log }: RaftMachine): Voter | undefined {
+function findLastRemovedVoter({ log }: RaftMachine): Voter | undefined {
   const before = log.votersIndex > log.start ? log.votersAt(log.votersIndex - 1) : [];
   if (before.length < votersMax) return undefined;
   return before.find(({ address }) => !log.voters.some((voter) => voter.address === address));

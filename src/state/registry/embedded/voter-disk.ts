@@ -116,8 +116,8 @@ export class LogDisk implements VoterDisk {
    * Appends and syncs records, and resolves with the sequence number of the first. Later records are appended while
    * these are being synced.
    */
-  #store(records: readonly LogRecord[], beginsFile = false): Promise<[number, ...unknown[]]> {
-    const appended = this.#appended.then(() => this.#appendAll(records, beginsFile));
+  #store(records: readonly LogRecord[], startsNewFile = false): Promise<[number, ...unknown[]]> {
+    const appended = this.#appended.then(() => this.#appendAll(records, startsNewFile));
     const stored = Promise.all([appended, appended.then(() => this.#log.stored()), this.#stored]);
     this.#appended = appended;
     // Drop the results, so that the promise chain retains no memory.

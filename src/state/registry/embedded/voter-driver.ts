@@ -51,7 +51,7 @@ export interface VoterListener {
  *
  * Clients are served only while `#service` exists. It is created when this voter leads and has committed its whole log,
  * and discarded when leadership ends or a transfer begins. Messages, ticks and completed writes reach the machine
- * through `#guard`, and are followed by a flush, in which the machine writes and sends what it has collected. A leader
+ * through `#runStep`, and are followed by a flush, in which the machine writes and sends what it has collected. A leader
  * defers the flush to the end of the event-loop turn, to batch its work.
  *
  * Any failed write or exception stops the driver for good. It can no longer know what is on its disk, so it must send
@@ -62,24 +62,24 @@ export class VoterDriver {
   state: ReplicatedState;
   readonly #deps: VoterDeps;
   readonly #disk: VoterDisk;
-  readonly #check: LogScrubber | undefined;
+  readonly #scrubber: LogScrubber | undefined;
   readonly #peers: VoterPeers;
   readonly #listener: VoterListener;
   /** This voter's id, the id of the registry that it belongs to (`group`), and its current term and vote. */
-  readonly #own: Pick<VoterData, 'id' | 'group' | 'vote'>;
+  readonly #identityAndVote: Pick<VoterData, 'id' | 'group' | 'vote'>;
   #service: LeaderService | undefined;
   #readId = 0;
   /** When this voter, as leader, was last in contact with a majority. */
   #majorityAt = 0;
   /** Estimated memory of the entries applied since the last checkpoint. It triggers the next snapshot. */
-  #grownBytes = 0;
+  #bytesSinceCheckpoint = 0;
   /**
    * Number of checkpoints that are not yet synced. A checkpoint is the voter's whole state on disk, and replaces the
    * records before it.
    */
   #pendingCheckpoints = 0;
-  /** The commit index and number of voters at the last `#mark`, and its time. */
-  #marked = { commit: 0, voters: 0, at: -Infinity };
+  /** The commit index and number of voters at the last `#storeMark`, and its time. */
+  #lastMark = { commit: 0, voters: 0, at: -Infinity };
   /**
    * Detects a hung disk. As of the last tick (`at`): the last synced index, and how long a later, committed entry has
    * waited to be synced.
@@ -97,7 +97,7 @@ export class VoterDriver {
     this.#deps = deps;
     this.#disk = disk;
     this.#listener = listener;
-    this.#own = { id, group, vote };
+    this.#identityAndVote = { id, group, vote };
     this.#peers = new VoterPeers(deps, (bytes, channel) => void this.receive(bytes, channel));
     this.state = snapshot === undefined ? new ReplicatedState() : ReplicatedState.fromSnapshot(snapshot.data);
     this.machine = new RaftMachine(
@@ -108,7 +108,7 @@ export class VoterDriver {
     this.machine.resume(data.commit, clock.now());
     this.#setTimer();
     // A corrupt log is rewritten from memory, which has all data. If that fails, this voter stops and reports it.
-    this.#check = disk.startCheck?.({ clock, logger, rewrite: () => this.eraseHistory() });
+    this.#scrubber = disk.startCheck?.({ clock, logger, rewrite: () => this.eraseHistory() });
   }
 
   get isStopped(): boolean {
@@ -117,7 +117,7 @@ export class VoterDriver {
 
   get status(): VoterStatus {
     const { term, commit: index, log } = this.machine;
-    const { id: voter, group } = this.#own;
+    const { id: voter, group } = this.#identityAndVote;
     const voters = [...new Set(log.voters.map(({ address }) => address))];
     const isolatedMs = Math.max(0, Math.round(this.#deps.clock.now() - this.#majorityAt - heartbeatMs));
     return { role: this.#role(), node: this.#deps.nodeName, voter, group, term, index, isolatedMs, voters };
@@ -136,7 +136,7 @@ export class VoterDriver {
   /** Bootstraps a new registry. All voters MUST be empty. */
   bootstrap(voters: readonly Voter[]): void {
     if (this.#isStopped || this.machine.log.last > 0) return;
-    this.#own.group = this.#own.id;
+    this.#identityAndVote.group = this.#identityAndVote.id;
     this.machine.bootstrap(votersToBytes(voters), this.#deps.clock.now());
     this.#flushLater();
   }
@@ -146,14 +146,18 @@ export class VoterDriver {
     const decoded = decodePeerMessage(bytes);
     if (decoded === undefined) return false;
     const { group, envelope } = decoded;
-    if (this.#isStopped || envelope.to !== this.#own.id || this.#pendingCheckpoints >= pendingCheckpointsMax) {
+    if (
+      this.#isStopped ||
+      envelope.to !== this.#identityAndVote.id ||
+      this.#pendingCheckpoints >= pendingCheckpointsMax
+    ) {
       return true;
     }
     // A voter with an empty log joins the registry of the first voter that contacts it with a higher term.
-    if (this.machine.log.last === 0 && envelope.message.term > this.machine.term) this.#own.group = group;
-    if (group !== this.#own.group) return true;
+    if (this.machine.log.last === 0 && envelope.message.term > this.machine.term) this.#identityAndVote.group = group;
+    if (group !== this.#identityAndVote.group) return true;
     this.#peers.received(envelope, channel);
-    this.#guard(() => this.machine.receive(envelope.from, envelope.message, this.#deps.clock.now()));
+    this.#runStep(() => this.machine.receive(envelope.from, envelope.message, this.#deps.clock.now()));
     return true;
   }
 
@@ -198,7 +202,7 @@ export class VoterDriver {
 
   async stop(): Promise<void> {
     await this.handOver();
-    const marking = this.#isStopped ? undefined : this.#mark();
+    const marking = this.#isStopped ? undefined : this.#storeMark();
     this.#halt();
     await marking;
     await this.#disk.close();
@@ -225,8 +229,10 @@ export class VoterDriver {
     const written = (): void => this.machine.written(clock.now());
     return {
       saveVote: (vote) => {
-        this.#own.vote = vote;
-        this.#whenStored(this.#disk.append([voteRecord(this.#own)]), () => this.machine.voteSaved(clock.now()));
+        this.#identityAndVote.vote = vote;
+        this.#whenStored(this.#disk.append([voteRecord(this.#identityAndVote)]), () =>
+          this.machine.voteSaved(clock.now()),
+        );
       },
       write: (from, entries) => {
         this.#whenStored(this.#disk.append(entries.map((entry, offset) => entryRecord(from + offset, entry))), written);
@@ -238,10 +244,13 @@ export class VoterDriver {
       send: (to, message) => {
         const voter = this.machine.log.voters.find(({ id }) => id === to);
         const address = voter?.address ?? this.#service?.changes.newcomers.get(to);
-        this.#peers.send(address, { group: this.#own.group, envelope: { from: this.#own.id, to, message } });
+        this.#peers.send(address, {
+          group: this.#identityAndVote.group,
+          envelope: { from: this.#identityAndVote.id, to, message },
+        });
       },
       apply: (index, { kind, data }) => {
-        this.#grownBytes += data.length + entryOverheadBytes;
+        this.#bytesSinceCheckpoint += data.length + entryOverheadBytes;
         if (kind !== 'command' || this.#service?.apply(index) === true) return;
         const batch = decodeCommands(data);
         if (batch === undefined) throw new ClusterError('damaged', `entry ${index} of the registry cannot be read`);
@@ -254,13 +263,13 @@ export class VoterDriver {
 
   #whenStored(storing: Promise<void>, step?: () => void): void {
     storing.then(
-      () => this.#guard(step),
+      () => this.#runStep(step),
       (error: unknown) => this.#fail(error),
     );
   }
 
   /** Runs a step and flushes. If it throws, the voter stops, because its state may be inconsistent. */
-  #guard(step: (() => void) | undefined): void {
+  #runStep(step: (() => void) | undefined): void {
     if (this.#isStopped) return;
     try {
       step?.();
@@ -276,7 +285,7 @@ export class VoterDriver {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
     this.#deps.clock.afterTurn(() => {
-      this.#guard(() => this.#flush());
+      this.#runStep(() => this.#flush());
       this.#isFlushDue = false;
     });
   }
@@ -289,7 +298,7 @@ export class VoterDriver {
     else if (this.#service === undefined && machine.commit === machine.log.last) {
       // Serve only when the whole log is committed. After a failed transfer, an uncommitted entry may close a session,
       // and renewing that session meanwhile would give its client a false guarantee.
-      this.#service = new LeaderService(this.#deps, machine, state, this.#own.group);
+      this.#service = new LeaderService(this.#deps, machine, state, this.#identityAndVote.group);
       this.#majorityAt = clock.now();
       logger.info('this node leads the registry', { term: machine.term });
       this.#listener.changed();
@@ -299,7 +308,7 @@ export class VoterDriver {
       this.#listener.changed();
     }
     // A larger state is snapshotted less often, so the amortized cost per write stays constant.
-    if (this.#grownBytes > Math.max(snapshotBytes, state.store.bytes)) void this.#compact();
+    if (this.#bytesSinceCheckpoint > Math.max(snapshotBytes, state.store.bytes)) void this.#compact();
   }
 
   /**
@@ -309,7 +318,7 @@ export class VoterDriver {
   #setTimer(): void {
     const { clock } = this.#deps;
     const { role, wakeAt } = this.machine;
-    const tick = (): void => this.#guard(() => this.#tick());
+    const tick = (): void => this.#runStep(() => this.#tick());
     this.#cancelTimer =
       role === 'leader' || wakeAt > nextOnGrid(clock, heartbeatMs)
         ? atGrid(clock, heartbeatMs, tick)
@@ -327,9 +336,9 @@ export class VoterDriver {
     // it had the whole log, so it passes the leadership on.
     if (this.#service !== undefined && this.#peers.isUndialed) machine.transfer(now);
     if (machine.isTransferring) this.#endService();
-    const { commit, voters, at } = this.#marked;
+    const { commit, voters, at } = this.#lastMark;
     if (voters !== machine.log.voters.length || (commit < machine.commit && now - at >= markIntervalMs)) {
-      void this.#mark();
+      void this.#storeMark();
     }
     this.#setTimer();
   }
@@ -353,11 +362,11 @@ export class VoterDriver {
    * Stores the commit index, and then the length of the log (the `LogMark`), by which a restart detects a truncated
    * log.
    */
-  async #mark(): Promise<void> {
+  async #storeMark(): Promise<void> {
     const { commit, log } = this.machine;
     const { clock, logger } = this.#deps;
     const voters = log.voters.length;
-    this.#marked = { commit, voters, at: clock.now() };
+    this.#lastMark = { commit, voters, at: clock.now() };
     const appending = this.#disk.append([commitRecord(commit)]);
     this.#whenStored(appending);
     // A failure is harmless: the previous mark is still valid, and the next one follows soon.
@@ -384,12 +393,15 @@ export class VoterDriver {
     erases: boolean,
     step?: () => void,
   ): Promise<void> {
-    this.#grownBytes = 0;
+    this.#bytesSinceCheckpoint = 0;
     this.#pendingCheckpoints += 1;
     if (this.#pendingCheckpoints === pendingCheckpointsMax) {
       this.#deps.logger.warn('this node does not vote in the registry until its disk has caught up: check the disk');
     }
-    const storing = this.#disk.checkpoint({ ...this.#own, snapshot, entries, commit: snapshot?.index ?? 0 }, erases);
+    const storing = this.#disk.checkpoint(
+      { ...this.#identityAndVote, snapshot, entries, commit: snapshot?.index ?? 0 },
+      erases,
+    );
     this.#whenStored(storing, () => {
       this.#pendingCheckpoints -= 1;
       step?.();
@@ -412,7 +424,7 @@ export class VoterDriver {
   #halt(): void {
     this.#isStopped = true;
     this.#cancelTimer?.();
-    this.#check?.stop();
+    this.#scrubber?.stop();
     this.#peers.close();
     this.#endService();
   }

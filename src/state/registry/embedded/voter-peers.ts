@@ -53,7 +53,7 @@ export class VoterPeers {
   /** Outgoing channels, by address. */
   readonly #dialed = new Map<string, Channel>();
   /** The outgoing channels that have delivered a message. */
-  readonly #working = new WeakSet<Channel>();
+  readonly #provenChannels = new WeakSet<Channel>();
   readonly #closedAt = new Map<string, number>();
   /** The channel on which each voter's last request arrived, by voter id. Responses are sent on it. */
   readonly #requestChannels = new Map<string, Channel>();
@@ -64,7 +64,7 @@ export class VoterPeers {
   readonly #writer = new ByteWriter();
   /** When a request last arrived on an incoming channel. */
   #incomingRequestAt = -Infinity;
-  #isUndialed = false;
+  #isUndialable = false;
 
   constructor(deps: VoterDeps, receive: (bytes: Uint8Array, channel: Channel) => void) {
     this.#deps = deps;
@@ -73,14 +73,14 @@ export class VoterPeers {
 
   /** Whether the last leader could not dial this voter, in which case clients cannot either. */
   get isUndialed(): boolean {
-    return this.#isUndialed;
+    return this.#isUndialable;
   }
 
   /** Notes a message from another voter, to track who responds and on which channel. */
   received(envelope: RaftEnvelope, channel: Channel): void {
     const { from, message } = envelope;
     const isOutgoing = this.#isOutgoing(channel);
-    if (isOutgoing) this.#working.add(channel);
+    if (isOutgoing) this.#provenChannels.add(channel);
     if (isResponse(envelope)) {
       this.#pendingSince.delete(from);
       if (isOutgoing) this.#outgoingPendingSince.delete(from);
@@ -91,7 +91,7 @@ export class VoterPeers {
     if (!isOutgoing) this.#incomingRequestAt = now;
     // A request on an incoming channel shows that this voter can be dialed. If a leader's `append` arrives on a channel
     // that this voter dialed, and none has come in for `silentMs`, it cannot.
-    if (!isOutgoing || message.kind === 'append') this.#isUndialed = now - this.#incomingRequestAt >= silentMs;
+    if (!isOutgoing || message.kind === 'append') this.#isUndialable = now - this.#incomingRequestAt >= silentMs;
   }
 
   /**
@@ -116,9 +116,9 @@ export class VoterPeers {
     const now = this.#deps.clock.now();
     if (!this.#pendingSince.has(to)) this.#pendingSince.set(to, now);
     if (!this.#outgoingPendingSince.has(to)) this.#outgoingPendingSince.set(to, now);
-    const dialed = this.#findChannel(address);
+    const dialed = this.#findOrDialChannel(address);
     dialed?.send(this.#encode(group, envelope));
-    if (address === undefined || (dialed !== undefined && this.#working.has(dialed))) return;
+    if (address === undefined || (dialed !== undefined && this.#provenChannels.has(dialed))) return;
     if (this.#ageMs(this.#outgoingPendingSince, to) >= connectMs) requestChannel?.send(this.#encode(group, envelope));
   }
 
@@ -145,11 +145,11 @@ export class VoterPeers {
     return false;
   }
 
-  #findChannel(address: string | undefined): Channel | undefined {
+  #findOrDialChannel(address: string | undefined): Channel | undefined {
     if (address === undefined) return undefined;
     const { clock, dial } = this.#deps;
-    const known = this.#dialed.get(address);
-    if (known !== undefined || clock.now() - (this.#closedAt.get(address) ?? -Infinity) < redialMs) return known;
+    const existing = this.#dialed.get(address);
+    if (existing !== undefined || clock.now() - (this.#closedAt.get(address) ?? -Infinity) < redialMs) return existing;
     const channel = dial(address, {
       message: (bytes) => this.#receive(bytes, channel),
       closed: () => {

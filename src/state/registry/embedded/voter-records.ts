@@ -74,13 +74,13 @@ export class VoterReplay {
   #hasGap = false;
 
   /** Notes that records are missing. Later records depend on them, so they are ignored until the next checkpoint. */
-  gap(): void {
+  noteGap(): void {
     this.#hasGap = true;
     this.#checkpoint = undefined;
   }
 
   /** Applies the next record. Throws `damaged` or `incompatible`. */
-  take({ topic, value }: LogRecord): void {
+  apply({ topic, value }: LogRecord): void {
     if (topic === 'begin') {
       if (value[0] !== formatVersion) {
         throw new ClusterError('incompatible', `the data of the registry has format ${value[0]}; use a newer release`);

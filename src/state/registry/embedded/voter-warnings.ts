@@ -37,29 +37,32 @@ export function findVoterWarnings(voters: readonly Voter[], reachOf: (id: string
 }
 
 /**
- * Reports a difference between the voters in the options (`named`, where `self` means this node alone) and the actual
+ * Reports a difference between the voters in the options (`configuredVoters`, where `self` means this node alone) and the actual
  * ones. Only too few voters is a risk. After a voter was replaced or removed, running nodes have the old option until
  * they restart, which is harmless.
  */
-export function compareVoters(named: readonly string[] | 'self', voters: readonly string[]): readonly HealthFinding[] {
-  if (named === 'self' || named.length === 0) return [];
-  const [configured, actual] = [named, voters].map((list) => list.toSorted().join(', '));
+export function compareVoters(
+  configuredVoters: readonly string[] | 'self',
+  voters: readonly string[],
+): readonly HealthFinding[] {
+  if (configuredVoters === 'self' || configuredVoters.length === 0) return [];
+  const [configured, actual] = [configuredVoters, voters].map((list) => list.toSorted().join(', '));
   if (configured === actual) return [];
-  const about = {
+  const finding = {
     subject: 'option registry',
     message: `It names the voters ${configured}, but the registry has ${actual}.`,
-    remedy: voters.some((one) => named.includes(one))
+    remedy: voters.some((one) => configuredVoters.includes(one))
       ? 'The option only begins a registry. Add each missing voter with `scalebus registry voters add ADDRESS`, or correct the option and restart the node.'
       : 'The option only begins a registry. Correct it, or restore a backup with new voters if the cluster has moved.',
   };
-  return [{ ...about, kind: voters.length < Math.min(named.length, 3) ? 'at-risk' : 'notice' }];
+  return [{ ...finding, kind: voters.length < Math.min(configuredVoters.length, 3) ? 'at-risk' : 'notice' }];
 }
 
 /** Reports when the total size of all keys and values nears or reaches its limit. */
 export function checkRegistrySize(bytes: number): readonly HealthFinding[] {
   const percent = Math.floor((100 * bytes) / stateLimits.bytesMax);
   if (percent < 80) return [];
-  const about = { subject: 'size of the registry', remedy: 'Delete keys, resources or runs of jobs.' };
-  if (percent < 100) return [{ ...about, kind: 'notice', message: `It is at ${percent} % of its limit.` }];
-  return [{ ...about, kind: 'stopped', message: 'It has reached its limit, so the registry refuses writes.' }];
+  const finding = { subject: 'size of the registry', remedy: 'Delete keys, resources or runs of jobs.' };
+  if (percent < 100) return [{ ...finding, kind: 'notice', message: `It is at ${percent} % of its limit.` }];
+  return [{ ...finding, kind: 'stopped', message: 'It has reached its limit, so the registry refuses writes.' }];
 }

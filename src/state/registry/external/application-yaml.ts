@@ -30,9 +30,9 @@ const springNames: ReadonlyMap<string, string> = new Map(
   }),
 );
 /** Settings that only tune a Java client, and are ignored. */
-const javaNames = new Set(['driverclassname', 'retrypolicy', 'blockuntilconnected']);
+const javaOnlyNames = new Set(['driverclassname', 'retrypolicy', 'blockuntilconnected']);
 /** Durations that Spring sets in the block of a store, but that are top-level options here. */
-const sharedTimes = ['sessionMs', 'heartbeatMs', 'timeoutMs'];
+const topLevelDurations = ['sessionMs', 'heartbeatMs', 'timeoutMs'];
 const secretNames = new Set(['password', 'url', 'key', 'passphrase']);
 const placeholder = /\$\{([\w.-]+)(?::([^}]*))?\}/g;
 const knownNames = [...Object.keys(registryFields.shape), 'pollMs'];
@@ -46,12 +46,13 @@ export function readApplicationYaml(
   variables: Variables,
   readFile: (path: string) => string,
 ): RegistryOptions {
-  const given = toFields(findBlock(text, readFile));
-  const type = given['type'] === undefined ? {} : { type: toName(String(toValue('type', given['type'], variables))) };
+  const fields = toFields(findBlock(text, readFile));
+  const type =
+    fields['type'] === undefined ? {} : { type: toOptionName(String(resolveValue('type', fields['type'], variables))) };
   // Drop the blocks of other stores first, because they may use variables that are not set here.
-  const options = toValues(withoutOtherStores({ ...given, ...type }), variables);
+  const options = resolveValues(withoutOtherStores({ ...fields, ...type }), variables);
   for (const store of Object.values(options).filter(isRecord)) {
-    for (const name of sharedTimes.filter((time) => time in store)) {
+    for (const name of topLevelDurations.filter((time) => time in store)) {
       options[name] = store[name];
       Reflect.deleteProperty(store, name);
     }
@@ -67,9 +68,9 @@ export function readApplicationYaml(
   });
 }
 
-function findBlock(typed: string, readFile: (path: string) => string): unknown {
+function findBlock(source: string, readFile: (path: string) => string): unknown {
   // Quote Maven's @name@ placeholders, which are not valid YAML until the build replaces them.
-  const text = typed.replaceAll(/(?<=: )@[\w.-]+@(?=\s|$)/g, '"$&"');
+  const text = source.replaceAll(/(?<=: )@[\w.-]+@(?=\s|$)/g, '"$&"');
   const blocks = [...parseYaml(text, { schema: 'failsafe', merge: true })].map((document) => {
     const error = document.findError({ allowsTags: true });
     if (error !== undefined) throw invalidOptions(`line ${error.line} is not valid YAML: ${error.message}`);
@@ -82,26 +83,30 @@ function findBlock(typed: string, readFile: (path: string) => string): unknown {
   return block;
 }
 
-function toFields(given: unknown): Fields {
-  const fields = Object.entries(isRecord(given) ? given : {}).map(([name, value]) => [toName(name), value] as const);
+function toFields(block: unknown): Fields {
+  const fields = Object.entries(isRecord(block) ? block : {}).map(
+    ([name, value]) => [toOptionName(name), value] as const,
+  );
   return Object.fromEntries(
-    fields.filter(([name, value]) => !javaNames.has(simplify(name)) && value !== '' && value !== '~' && value !== null),
+    fields.filter(
+      ([name, value]) => !javaOnlyNames.has(simplify(name)) && value !== '' && value !== '~' && value !== null,
+    ),
   );
 }
 
-function toName(typed: string): string {
-  return springNames.get(simplify(typed)) ?? findSpelling(typed, knownNames) ?? typed;
+function toOptionName(propertyName: string): string {
+  return springNames.get(simplify(propertyName)) ?? findSpelling(propertyName, knownNames) ?? propertyName;
 }
 
-function toValues(given: unknown, variables: Variables): Fields {
+function resolveValues(block: unknown, variables: Variables): Fields {
   return Object.fromEntries(
-    Object.entries(toFields(given)).map(([name, value]) => [name, toValue(name, value, variables)]),
+    Object.entries(toFields(block)).map(([name, value]) => [name, resolveValue(name, value, variables)]),
   );
 }
 
-function toValue(name: string, value: unknown, variables: Variables): unknown {
-  if (Array.isArray(value)) return value.map((item) => toValue(name, item, variables));
-  if (isRecord(value)) return toValues(value, variables);
+function resolveValue(name: string, value: unknown, variables: Variables): unknown {
+  if (Array.isArray(value)) return value.map((item) => resolveValue(name, item, variables));
+  if (isRecord(value)) return resolveValues(value, variables);
   // A function is a reference to a file, whose contents are read only now.
   if (typeof value === 'function') return String(value()).trimEnd();
   const text = String(value).replaceAll(placeholder, (_all, variable: string, fallback?: string) => {
@@ -117,7 +122,7 @@ function toValue(name: string, value: unknown, variables: Variables): unknown {
     return found;
   });
   // For Spring, `5M` is five minutes.
-  return [...sharedTimes, 'pollMs'].includes(name) ? text.toLowerCase() : text;
+  return [...topLevelDurations, 'pollMs'].includes(name) ? text.toLowerCase() : text;
 }
 
 function invalidOptions(message: string): ClusterError {

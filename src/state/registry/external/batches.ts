@@ -47,7 +47,7 @@ export class Batches<Item, Result> {
   }
 
   async #runNext(): Promise<void> {
-    const batch = this.#take();
+    const batch = this.#takeBatch();
     try {
       const results = batch.length === 0 ? [] : await this.#run(batch.map(({ item }) => item));
       for (const [index, result] of results.entries()) batch[index]?.resolve(result);
@@ -57,7 +57,7 @@ export class Batches<Item, Result> {
     this.#schedule();
   }
 
-  #take(): QueuedItem<Item, Result>[] {
+  #takeBatch(): QueuedItem<Item, Result>[] {
     const now = this.#context.clock.now();
     const expired = this.#waiting.splice(0, this.#waiting.findLastIndex(({ deadline }) => deadline <= now) + 1);
     for (const { reject } of expired) {

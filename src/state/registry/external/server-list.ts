@@ -42,7 +42,7 @@ export class ServerList {
   }
 
   /** Switches to the next server, unless another call has already done so. Returns the failed address as a string. */
-  failed(address: Address): string {
+  markFailed(address: Address): string {
     if (address === this.current) this.#index = (this.#index + 1) % this.count;
     return addressToText(address);
   }

@@ -26,15 +26,15 @@ export class ChangeFeed {
   /** Total length of the paths and values in `#newer`. */
   #characters = 0;
   /** All changes after this revision are retained. */
-  #start: number;
+  #retainedAfter: number;
 
   constructor(revision: number) {
-    this.#start = revision;
+    this.#retainedAfter = revision;
   }
 
   add(revision: number, changes: readonly RegistryChange[]): void {
     if (this.#newer.length >= halfRevisionsMax || this.#characters >= halfCharactersMax) {
-      this.#start = this.#older.at(-1)?.revision ?? this.#start;
+      this.#retainedAfter = this.#older.at(-1)?.revision ?? this.#retainedAfter;
       this.#older = this.#newer;
       this.#newer = [];
       this.#characters = 0;
@@ -51,7 +51,7 @@ export class ChangeFeed {
    * are no longer retained.
    */
   follow(root: string, afterRevision: number, listener: ChangeListener): Unlisten | undefined {
-    if (afterRevision < this.#start) return undefined;
+    if (afterRevision < this.#retainedAfter) return undefined;
     for (const half of [this.#older, this.#newer]) {
       const first = half.findLastIndex(({ revision }) => revision <= afterRevision) + 1;
       for (const { revision, changes } of half.slice(first)) {
@@ -59,13 +59,13 @@ export class ChangeFeed {
         if (matching.length > 0) listener(revision, matching);
       }
     }
-    const own: ChangeListener = (revision, changes) => {
+    const filteredListener: ChangeListener = (revision, changes) => {
       if (revision > afterRevision) listener(revision, changes);
     };
     const listeners = this.#listeners.get(root) ?? new Set();
-    this.#listeners.set(root, listeners.add(own));
+    this.#listeners.set(root, listeners.add(filteredListener));
     return () => {
-      if (listeners.delete(own) && listeners.size === 0) this.#listeners.delete(root);
+      if (listeners.delete(filteredListener) && listeners.size === 0) this.#listeners.delete(root);
     };
   }
 

@@ -34,8 +34,10 @@ export function planCommits(view: StoreView, commits: readonly RegistryCommit[])
   const get = (path: string): RegistryEntry | undefined => (keys.has(path) ? keys.get(path) : view.get(path));
   const history: Revision[] = [];
   const results = commits.map((commit): CommitResult => {
-    const holds = (commit.conditions ?? []).every(({ path, revision }) => (get(path)?.revision ?? 0) === revision);
-    if (!holds || !sessionsOf([commit]).every((id) => view.hasSession(id))) return { committed: false };
+    const conditionsHold = (commit.conditions ?? []).every(
+      ({ path, revision }) => (get(path)?.revision ?? 0) === revision,
+    );
+    if (!conditionsHold || !sessionsOf([commit]).every((id) => view.hasSession(id))) return { committed: false };
     const revision = view.revision + history.length + 1;
     const changes: RegistryChange[] = [];
     for (const write of commit.writes) {

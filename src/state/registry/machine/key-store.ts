@@ -68,7 +68,7 @@ export class KeyStore {
     for (const write of commit.writes) {
       const { path } = write;
       const old = this.#tree.get(path);
-      if (old !== undefined) this.#forget(old);
+      if (old !== undefined) this.#untrack(old);
       if (write.type === 'put') {
         const { value, session } = write;
         const persistent = { path, value, revision, created: old?.created ?? revision };
@@ -111,7 +111,7 @@ export class KeyStore {
   }
 
   /** Removes an entry from the size total and from its session. The caller replaces or deletes it in the tree. */
-  #forget(entry: RegistryEntry): void {
+  #untrack(entry: RegistryEntry): void {
     this.#bytes -= entryBytes(entry);
     if (entry.session !== undefined) this.#sessions.get(entry.session)?.paths.delete(entry.path);
   }

@@ -41,7 +41,7 @@ export class ReplicatedState {
   /** Result caches by client id, least recently active first. */
   readonly #clients = new Map<string, ClientResults>();
   /** The highest `lastIndex` of any evicted client. */
-  #forgottenIndex = 0;
+  #evictedIndex = 0;
 
   constructor(store: KeyStore = new KeyStore()) {
     this.store = store;
@@ -53,7 +53,7 @@ export class ReplicatedState {
     const revision = reader.varint();
     const sessions = readList(reader, () => [reader.text(nameBytesMax), reader.varint()] as const);
     const state = new ReplicatedState(new KeyStore({ revision, sessions, entries: readList(reader, readKey) }));
-    state.#forgottenIndex = reader.varint();
+    state.#evictedIndex = reader.varint();
     readList(reader, () => state.#clients.set(reader.text(nameBytesMax), readClientResults(reader)));
     if (reader.ok && reader.remaining === 0) return state;
     throw new ClusterError('damaged', 'a snapshot of the registry cannot be read');
@@ -68,7 +68,7 @@ export class ReplicatedState {
       writer.varint(sessionMs);
     });
     writeList(writer, entries, (entry) => writeKey(writer, entry));
-    writer.varint(this.#forgottenIndex);
+    writer.varint(this.#evictedIndex);
     writeList(writer, [...this.#clients], ([client, cache]) => {
       writer.text(client);
       writeClientResults(writer, cache);
@@ -86,7 +86,7 @@ export class ReplicatedState {
       for (const command of commands) this.#run(client, command);
       return;
     }
-    const { results, lowestId, sinceIndex } = this.#remember(index, batch);
+    const { results, lowestId, sinceIndex } = this.#updateClientCache(index, batch);
     for (const command of commands) {
       // The result may have been evicted if the client has declared the command finished, or if the command was first
       // sent before a client was evicted, which may have been this one.
@@ -101,12 +101,12 @@ export class ReplicatedState {
    * Returns the client's cache, marks it as the most recently active, and evicts obsolete results and the least
    * recently active clients.
    */
-  #remember(index: number, { client, lowestId }: CommandBatch): ClientResults {
+  #updateClientCache(index: number, { client, lowestId }: CommandBatch): ClientResults {
     const clients = this.#clients;
     const cache: ClientResults = clients.get(client) ?? {
       lowestId,
       lastIndex: index,
-      sinceIndex: this.#forgottenIndex,
+      sinceIndex: this.#evictedIndex,
       results: new Map(),
     };
     clients.delete(client);
@@ -120,7 +120,7 @@ export class ReplicatedState {
     for (const [oldest, { lastIndex }] of clients) {
       if (clients.size <= stateLimits.clientsMax) break;
       clients.delete(oldest);
-      this.#forgottenIndex = lastIndex;
+      this.#evictedIndex = lastIndex;
     }
     return cache;
   }

@@ -41,8 +41,8 @@ export function* hideSecrets(source: string, fields: Field | undefined, namesVar
   for (const [path, value] of scalarsOf(document)) {
     if (isSliceDone(1 + path.length)) yield;
     const text = value.source ?? '';
-    const isOnlyName = value.tag === '!file' || (namesVariables && onlyVariable.test(text));
-    if (isOnlyName || text === '' || typeof value.value === 'boolean') continue;
+    const isReference = value.tag === '!file' || (namesVariables && onlyVariable.test(text));
+    if (isReference || text === '' || typeof value.value === 'boolean') continue;
     if (isSecret(fields, path, text)) secrets.add(value);
   }
   return yield* hideComments(
@@ -56,13 +56,17 @@ export function* hideSecrets(source: string, fields: Field | undefined, namesVar
 function isSecret(fields: Field | undefined, path: FieldPath, text: string): boolean {
   const names = path.flatMap((step) => (typeof step === 'string' ? simplify(step) : []));
   const secrecy = fields === undefined ? 'undeclared' : secrecyAt(fields, path);
-  if (secrecy === 'secret') return !isOpenAddress(names.at(-1) ?? '', text);
+  if (secrecy === 'secret') return !isHarmlessAddress(names.at(-1) ?? '', text);
   if (urlWithPassword.test(text) || urlWithToken.test(text)) return true;
-  return secrecy === 'undeclared' && names.some((name) => secretName.test(name)) && !placeName.test(names.at(-1) ?? '');
+  return (
+    secrecy === 'undeclared' &&
+    names.some((name) => secretName.test(name)) &&
+    !secretLocationName.test(names.at(-1) ?? '')
+  );
 }
 
 /** Whether an address that is declared as a secret can be shown, because it has no login, query or webhook path. */
-function isOpenAddress(name: string, text: string): boolean {
+function isHarmlessAddress(name: string, text: string): boolean {
   if (!/(?:servers?|url|webhook|database)$/.test(name)) return false;
   return /^https?:/i.test(text) ? /^\w+:\/\/[\w.:[\]-]+\/?$/.test(text) : /^(?:[\w:+-]+\/\/)?[\w.:,/[\]-]+$/.test(text);
 }
@@ -71,7 +75,7 @@ function isOpenAddress(name: string, text: string): boolean {
 const onlyVariable = /^(?:Bearer |Basic )?\$\{\w+\}$/;
 const secretName = /(?:key|password|passwordhash|passphrase|pwd|secret|token|auth|authorization|cookie|credential)s?$/;
 /** Matches the fields that only say where a secret is, and so need not be hidden. */
-const placeName = /^(?:env|file)$/;
+const secretLocationName = /^(?:env|file)$/;
 const urlWithToken = /^nats:\/\/[^/]*@|^https?:\/\/[^?]*[?&](?:sig|code)=/i;
 const urlWithPassword = /^[\w:+-]{1,30}\/\/(?:[^/:]*:[^@]*@|.*[?&](?:p|[\w-]{0,30}(?:key|password|secret|token))=)/i;
 const assignsSecret =
@@ -86,14 +90,14 @@ function* hideComments(source: string): Sliced<string> {
   for (const token of new Lexer().lex(source)) {
     // The lexer inserts control tokens. U+001F announces a scalar, which may begin with `#`.
     const isSecretComment = !isScalarNext && token.startsWith('#') && assignsSecret.test(token);
-    if (!lexerMarks.has(token)) result += isSecretComment ? '# hidden' : token;
+    if (!lexerControlTokens.has(token)) result += isSecretComment ? '# hidden' : token;
     isScalarNext = token === '\u001F';
     if (isSliceDone()) yield;
   }
   return result;
 }
 
-const lexerMarks: ReadonlySet<string> = new Set(['\u0002', '\u0018', '\u001F']);
+const lexerControlTokens: ReadonlySet<string> = new Set(['\u0002', '\u0018', '\u001F']);
 
 /** Yields each scalar with its path. An anchored value is yielded again for each alias. */
 export function* scalarsOf(
@@ -121,10 +125,10 @@ export function rangeOf({ range }: Pick<Scalar, 'range'>, text: string): Range {
 /** Replaces ranges of a string. They must not overlap. */
 export function replaceRanges(text: string, parts: readonly (readonly [Range, string])[]): string {
   let result = '';
-  let done = 0;
+  let offset = 0;
   for (const [[start, end], part] of parts.toSorted(([left], [right]) => left[0] - right[0])) {
-    result += text.slice(done, start) + part;
-    done = end;
+    result += text.slice(offset, start) + part;
+    offset = end;
   }
-  return result + text.slice(done);
+  return result + text.slice(offset);
 }

@@ -27,8 +27,10 @@ export type Instances = () => Promise<readonly ServiceInstance[]>;
  * Returns the nodes of these instances. Throws `incompatible` unless all support grace periods, in which data that a
  * commit discards stays on disk for a rollback.
  */
-export function requireGraces(all: readonly ServiceInstance[]): readonly string[] {
-  if (all.length > 0 && findMissingCapability(all, byTag(gracesTag)).length === 0) return all.map(({ node }) => node);
+export function requireGracePeriodSupport(instances: readonly ServiceInstance[]): readonly string[] {
+  if (instances.length > 0 && findMissingCapability(instances, byTag(gracesTag)).length === 0) {
+    return instances.map(({ node }) => node);
+  }
   throw new ClusterError('incompatible', 'a dry run or a purge needs this release on all nodes: upgrade them first', {
     ran: false,
   });

@@ -27,9 +27,9 @@ const olderSecrets: ReadonlyMap<string, RegExp> = new Map([
  */
 export async function findVariableSecret(sources: readonly ResourceSource[]): Promise<string | undefined> {
   // Errors in the files are left for the node to report. This also runs in a console, whose heap size is unknown here.
-  const reading = { limits: findYamlLimits(0) };
+  const readContext = { limits: findYamlLimits(0) };
   // No digest is needed, so the hash function is a stub.
-  const { drafts } = await readSources(sources, () => '', reading);
+  const { drafts } = await readSources(sources, () => '', readContext);
   for (const { resource, file, line } of drafts.values()) {
     const kind = kindOf(resource.id);
     const secrets = olderSecrets.get(kind);
@@ -38,8 +38,8 @@ export async function findVariableSecret(sources: readonly ResourceSource[]): Pr
       const names = path.map(simplify).join('.');
       const isVariable = secrets.test(names) && !isPlainSecret(text);
       // Older nodes also do not know `${RULE_...}` variables in rules, or an `env` field in a login header.
-      const isNewForm = kind === 'rule' ? text.includes('${RULE_') : /^logins\.headers\..*\.env$/.test(names);
-      if (isVariable || isNewForm) return `${file}:${line}: ${path.join('.')} of ${resource.id}`;
+      const usesNewSyntax = kind === 'rule' ? text.includes('${RULE_') : /^logins\.headers\..*\.env$/.test(names);
+      if (isVariable || usesNewSyntax) return `${file}:${line}: ${path.join('.')} of ${resource.id}`;
     }
   }
   return undefined;

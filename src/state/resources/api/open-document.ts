@@ -41,11 +41,11 @@ export function* openInSlices(resource: StoredResource, warn?: (message: string)
   // variables were supported, so its `${...}` stay literal.
   const keepsPlaceholders = revision > 0 && sourceWithVariables === undefined && source.includes('${');
   const tenant = tenantOf(id);
-  const read = (given: unknown): ResourceDocument['fields'] => {
-    const { tenant: _named, ...rest } = ownFields(given);
-    return tenant === undefined ? ownFields(given) : rest;
+  const pickKindFields = (parsedFields: unknown): ResourceDocument['fields'] => {
+    const { tenant: _named, ...fieldsWithoutTenant } = kindFields(parsedFields);
+    return tenant === undefined ? kindFields(parsedFields) : fieldsWithoutTenant;
   };
-  const fields = read(value);
+  const fields = pickKindFields(value);
   yield;
   return {
     name: id.slice(id.indexOf('/') + 1),
@@ -53,7 +53,7 @@ export function* openInSlices(resource: StoredResource, warn?: (message: string)
     ...(phase !== undefined && { phase }),
     ...(revision === 0 ? { isDraft: true } : { revision }),
     fields,
-    texts: read(typed),
+    texts: pickKindFields(typed),
     files,
     source,
     ...(keepsPlaceholders ? { keepsPlaceholders, warn } : {}),
@@ -76,7 +76,7 @@ export function namesTenant(source: string): boolean {
 }
 
 /** The fields that belong to the kind, sorted by name. */
-export function ownFields(fields: unknown): ResourceDocument['fields'] {
+export function kindFields(fields: unknown): ResourceDocument['fields'] {
   const names = Object.keys(fields ?? {}).filter((name) => !commonFields.has(name));
   return Object.fromEntries(names.toSorted().map((name) => [name, readField(fields, name)]));
 }
@@ -143,8 +143,8 @@ function findMention(node: unknown, message: string, isRoot = false): Mention | 
   if (!isCollection(node)) return undefined;
   // Many messages contain words such as "name" by chance. So a field that all kinds share counts as mentioned only if
   // the message begins with it.
-  const isMeant = (key: string): boolean => !commonFields.has(key) || message.startsWith(key);
-  const items = node.items.filter((item) => !isRoot || !isPair(item) || isMeant(String(item.key)));
+  const mayBeMentioned = (key: string): boolean => !commonFields.has(key) || message.startsWith(key);
+  const items = node.items.filter((item) => !isRoot || !isPair(item) || mayBeMentioned(String(item.key)));
   return items
     .flatMap((item) => findMention(item, message) ?? [])
     .toSorted((left, right) => left.index - right.index)[0];

@@ -14,7 +14,13 @@ import { defineWire, idempotent, type Wire, type WireInput, type WireOutput } fr
 import type { ConnectionTest } from '../../../host/resource-kind.js';
 import type { CommitOptions, ResourceCommit, ResourceDifference, ResourceInfo, ResourceSource } from '../api.js';
 import { noRegistryMessage } from '../node-resources.js';
-import { findAbleToCompare, findAbleToRead, findAbleToTest, type Instances, requireGraces } from './legacy-routing.js';
+import {
+  findAbleToCompare,
+  findAbleToRead,
+  findAbleToTest,
+  type Instances,
+  requireGracePeriodSupport,
+} from './legacy-routing.js';
 
 /**
  * The service on each node that runs resources. Callers wait briefly for it, because a node that has just started is
@@ -52,7 +58,7 @@ export function readCommitOptions(input: unknown): CommitOptions {
  * console only relays the request.
  */
 export async function findAbleToCommit(input: unknown, instances: Instances): Promise<readonly string[] | undefined> {
-  return Object.keys(readCommitOptions(input)).length === 0 ? undefined : requireGraces(await instances());
+  return Object.keys(readCommitOptions(input)).length === 0 ? undefined : requireGracePeriodSupport(await instances());
 }
 
 /** The resources to delete, each as `kind/name`. */

@@ -28,8 +28,8 @@ export async function importCode(
   const file = files.get(name);
   if (file === undefined) throw new ClusterError('invalid-options', `${field}: give a module, such as !file meter.js`);
   if (codeKey === undefined) throw refuse('the node runs no code of documents: start it with SCALEBUS_CODE_KEY');
-  const [given, expected] = [textToBytes(file.signature ?? ''), textToBytes(signCode(file.base64, codeKey))];
-  if (given.length !== expected.length || !timingSafeEqual(given, expected)) {
+  const [actual, expected] = [textToBytes(file.signature ?? ''), textToBytes(signCode(file.base64, codeKey))];
+  if (actual.length !== expected.length || !timingSafeEqual(actual, expected)) {
     throw refuse(`${name} must be a .js or .mjs file that is applied with the SCALEBUS_CODE_KEY of the node`);
   }
   const url = `data:text/javascript;base64,${file.base64}`;

@@ -17,13 +17,13 @@ const fileBytesMax = 16_777_216;
  * them.
  */
 export async function readResourceFiles(
-  given: readonly (string | ResourceSource)[],
+  inputs: readonly (string | ResourceSource)[],
   codeKey: string | undefined,
 ): Promise<readonly ResourceSource[]> {
-  const list: unknown = given;
+  const list: unknown = inputs;
   if (!Array.isArray(list)) throw optionError('the sources', "give a list, such as ['plant.yaml']", list);
   const sources: ResourceSource[] = [];
-  for (const source of given) {
+  for (const source of inputs) {
     if (typeof source !== 'string') {
       sources.push(source);
       continue;

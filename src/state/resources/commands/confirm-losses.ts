@@ -28,9 +28,9 @@ export async function confirmLosses<Input>(
     terminal.note('warning: nodes of an earlier release cannot say whether this deletes stored data');
     return { changes: [] };
   });
-  const losing = changes.filter(({ deletes }) => deletes !== undefined);
-  for (const line of losing.flatMap((change) => changeToLines(change))) terminal.note(line);
-  if (losing.length === 0) return toInput(options);
+  const changesWithLosses = changes.filter(({ deletes }) => deletes !== undefined);
+  for (const line of changesWithLosses.flatMap((change) => changeToLines(change))) terminal.note(line);
+  if (changesWithLosses.length === 0) return toInput(options);
   const continuesOnTimeout = options.purge !== true;
   const prompt = `Delete this data? Without an answer in ${promptTimeoutMs / 1000} s, the command ${continuesOnTimeout ? 'continues' : 'ends'}.`;
   const reply = await terminal.confirm(prompt, promptTimeoutMs);

@@ -5,15 +5,15 @@ import { warningsToLines } from './resource-lines.js';
 
 /**
  * For `scalebus status`: prints the warnings of the connected node if the cluster has no registry, because then no node
- * sends a status report. This needs a direct link to the node (`work.guest`), so a command that logs in at a console
+ * sends a status report. This needs a direct link to the node (`runtime.guest`), so a command that logs in at a console
  * skips it.
  */
-export async function printNodeWarnings(work: GuestCommandRuntime): Promise<void> {
-  if (work.usesLogin() || (await work.nodesOf(resourceService)).length > 0) return;
-  const { name } = work.guest.host;
-  const instances = await work.guest.instances(warningsWire.service.name);
+export async function printNodeWarnings(runtime: GuestCommandRuntime): Promise<void> {
+  if (runtime.usesLogin() || (await runtime.nodesOf(resourceService)).length > 0) return;
+  const { name } = runtime.guest.host;
+  const instances = await runtime.guest.instances(warningsWire.service.name);
   if (!instances.some(({ node, service }) => node === name && warningsWire.name in service.methods)) return;
-  const warnings = await work.call(warningsWire, undefined);
+  const warnings = await runtime.call(warningsWire, undefined);
   if (warnings.length === 0) return;
-  for (const line of [`${name}:`, ...warningsToLines(warnings)]) work.hint(line);
+  for (const line of [`${name}:`, ...warningsToLines(warnings)]) runtime.hint(line);
 }

@@ -30,13 +30,13 @@ export function commitToLines({ revision, changes, warnings = [], dryRun }: Reso
 
 /** Formats one row of `get`. */
 export function resourceToLine({ id, revision, nodes }: ResourceInfo, width: number): string {
-  const where =
+  const selection =
     'names' in nodes
       ? nodes.names.join(', ') || 'no node'
       : Object.entries(nodes.tags)
           .map((tag) => tag.join('='))
           .join(' ') || 'all nodes';
-  return `${pc.cyan(id.padEnd(width))}  revision ${revision}  on ${where}`;
+  return `${pc.cyan(id.padEnd(width))}  revision ${revision}  on ${selection}`;
 }
 
 /** Formats one row of `history`. */
@@ -66,9 +66,12 @@ export function reportToLines(report: NodeReport): readonly string[] {
     )
     .map((one) => {
       // `running` marks a resource that has started, but is kept from working by an external problem.
-      const word = 'running' in one ? pc.red('not ready') : one.state;
+      const stateLabel = 'running' in one ? pc.red('not ready') : one.state;
       const reason = 'running' in one ? escapeControls(one.reason ?? '') : one.reason;
-      return { name: 'id' in one ? one.id : one.name, lines: [` ${word}${reason === undefined ? '' : `: ${reason}`}`] };
+      return {
+        name: 'id' in one ? one.id : one.name,
+        lines: [` ${stateLabel}${reason === undefined ? '' : `: ${reason}`}`],
+      };
     });
   return [`${node}: ${head}`, ...findingsToLines(details), ...warningsToLines(concerns)];
 }
@@ -155,9 +158,9 @@ export function differenceToLines(difference: ResourceDifference): readonly stri
     next = end + 1;
   };
   for (const line of before) {
-    const stays = (lastIndex.get(line) ?? -1) >= next;
-    if (stays) addUpTo(after.indexOf(line, next));
-    lines.push(stays ? `  ${line}` : pc.red(`- ${line}`));
+    const isUnchanged = (lastIndex.get(line) ?? -1) >= next;
+    if (isUnchanged) addUpTo(after.indexOf(line, next));
+    lines.push(isUnchanged ? `  ${line}` : pc.red(`- ${line}`));
   }
   addUpTo(after.length);
   return lines;

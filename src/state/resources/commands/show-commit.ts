@@ -33,26 +33,26 @@ export const waitFlag = flag('--wait', 'wait until each node has applied the cha
 
 /** Prints a commit, and with `wait` the reports of the nodes. */
 export async function showCommit(
-  work: GuestCommandRuntime,
-  done: ResourceCommit,
+  runtime: GuestCommandRuntime,
+  commit: ResourceCommit,
   input: { readonly wait: boolean },
 ): Promise<void> {
-  work.print(done, commitToLines(done));
+  runtime.print(commit, commitToLines(commit));
   if (!input.wait) return;
-  const [{ revision }, { timeoutMs }] = [done, work];
+  const [{ revision }, { timeoutMs }] = [commit, runtime];
   // Allow extra time, because the reports arrive only after the wait has ended.
-  const reports = await work.call(status, { revision, waitMs: timeoutMs }, { timeoutMs: timeoutMs + 5000 });
+  const reports = await runtime.call(status, { revision, waitMs: timeoutMs }, { timeoutMs: timeoutMs + 5000 });
   // Revision numbers are hidden from tenants, who always get 0.
-  const what = revision === 0 ? 'the change' : `revision ${revision}`;
-  showReports(work, reports, `${what} is committed, but not all nodes are ready`);
+  const subject = revision === 0 ? 'the change' : `revision ${revision}`;
+  showReports(runtime, reports, `${subject} is committed, but not all nodes are ready`);
 }
 
 /** Prints reports. Throws unless all nodes are ready. */
 export function showReports({ print, hint }: CommandRuntime, reports: readonly NodeReport[], message: string): void {
   for (const report of reports) print(report, reportToLines(report));
   for (const line of [...noticesToLines(reports), ...lagsToLines(reports), ...weakPointsToLines(reports)]) hint(line);
-  const others = reports.filter(({ state }) => state !== 'ready' && state !== 'unused');
-  if (others.length === 0) return;
-  const code = others.some(({ state }) => state === 'failed') ? 'remote' : 'deadline-exceeded';
-  throw new ClusterError(code, `${message}: ${others.map(({ node }) => node).join(', ')}`);
+  const notReady = reports.filter(({ state }) => state !== 'ready' && state !== 'unused');
+  if (notReady.length === 0) return;
+  const code = notReady.some(({ state }) => state === 'failed') ? 'remote' : 'deadline-exceeded';
+  throw new ClusterError(code, `${message}: ${notReady.map(({ node }) => node).join(', ')}`);
 }

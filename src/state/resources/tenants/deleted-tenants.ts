@@ -40,8 +40,8 @@ export function changesToMarkers(changes: readonly ResourceChange[], isErased?: 
 }
 
 /** Returns the names of the tenants that these documents add. */
-export function findNewTenants(given: readonly StoredResource[], known: ResourceSet): readonly string[] {
-  return given.flatMap(({ id }) => (kindOf(id) === 'tenant' && !known.has(id) ? (ownerOf(id) ?? []) : []));
+export function findNewTenants(applied: readonly StoredResource[], stored: ResourceSet): readonly string[] {
+  return applied.flatMap(({ id }) => (kindOf(id) === 'tenant' && !stored.has(id) ? (ownerOf(id) ?? []) : []));
 }
 
 /**
@@ -57,8 +57,9 @@ export async function refuseDeleted(host: FeatureHost, added: readonly string[])
   const { counts, obstacles } = await searchCluster(host, { tenants }, refusalMs);
   const [name, ...others] = obstacles.length > 0 ? tenants : tenants.filter((one) => counts.has(one));
   if (name === undefined) return;
-  const has = counts.get(name);
-  const reason = has === undefined ? `may have data (${obstacles[0]})` : `has data (${listNames(Object.keys(has))})`;
+  const itemCounts = counts.get(name);
+  const reason =
+    itemCounts === undefined ? `may have data (${obstacles[0]})` : `has data (${listNames(Object.keys(itemCounts))})`;
   const remedy = `run scalebus tenant restore ${name} if it is the same customer, or else delete the data with scalebus tenant remove ${name}`;
   const more = others.length === 0 ? '' : `; do the same for ${listNames(others)}`;
   throw new ClusterError('conflict', `the deleted tenant ${name} ${reason}: ${remedy}${more}`, { ran: false });
@@ -70,9 +71,9 @@ export async function refuseDeleted(host: FeatureHost, added: readonly string[])
  */
 export async function warnOfData(host: FeatureHost, tenants: readonly string[]): Promise<void> {
   if (tenants.length === 0) return;
-  for (const [tenant, has] of (await searchCluster(host, { tenants }, warningMs)).counts) {
+  for (const [tenant, itemCounts] of (await searchCluster(host, { tenants }, warningMs)).counts) {
     const message =
       'the name of a new tenant has data, which the tenant now gets; that is right after scalebus tenant restore; if it is of another customer, run scalebus tenant remove and apply it again';
-    host.parts.logger.warn(message, { tenant, has: listNames(Object.keys(has)) });
+    host.parts.logger.warn(message, { tenant, has: listNames(Object.keys(itemCounts)) });
   }
 }

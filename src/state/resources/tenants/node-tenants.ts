@@ -73,15 +73,15 @@ export class NodeTenants {
     const resource = resources.get(`tenant/${name}`);
     const revision = resource?.phase === 'removing' ? resource.revision : undefined;
     const { counts, obstacles } = await searchCluster(host, { tenants: [name], revision }, searchTimeoutMs);
-    const has = { ...counts.get(name) };
+    const itemCounts = { ...counts.get(name) };
     const marker = await host.api(registry).get(tenantToMarker(name));
-    const withoutDocument = counts.has(name) || marker !== undefined ? 'deleted' : 'absent';
+    const stateWithoutDocument = counts.has(name) || marker !== undefined ? 'deleted' : 'absent';
     for (const id of resources.keys()) {
-      const what = `resources of the kind ${kindOf(id)}`;
-      if (tenantOf(id) === name) has[what] = (has[what] ?? 0) + 1;
+      const itemType = `resources of the kind ${kindOf(id)}`;
+      if (tenantOf(id) === name) itemCounts[itemType] = (itemCounts[itemType] ?? 0) + 1;
     }
-    const sorted = Object.entries(has).toSorted(([left], [right]) => left.localeCompare(right, 'en'));
-    const state = resource === undefined ? withoutDocument : (resource.phase ?? 'active');
+    const sorted = Object.entries(itemCounts).toSorted(([left], [right]) => left.localeCompare(right, 'en'));
+    const state = resource === undefined ? stateWithoutDocument : (resource.phase ?? 'active');
     return { name, state, has: Object.fromEntries(sorted), obstacles };
   }
 
@@ -91,9 +91,9 @@ export class NodeTenants {
     const id = `tenant/${name}`;
     return this.#deps.editor.change(`${isSuspended ? 'suspend' : 'resume'} ${id}`, (resources) => {
       refuseRemoving([{ id }], resources);
-      const known = resources.get(id);
-      if (known === undefined) throw createUnknownTenantError(name);
-      return new Map(resources).set(id, { ...known, phase: isSuspended ? 'suspended' : undefined });
+      const stored = resources.get(id);
+      if (stored === undefined) throw createUnknownTenantError(name);
+      return new Map(resources).set(id, { ...stored, phase: isSuspended ? 'suspended' : undefined });
     });
   }
 
@@ -122,14 +122,14 @@ export class NodeTenants {
     const id = `tenant/${name}`;
     const { drafts } = await readSources([{ file: id, text: `kind: tenant\nname: '${name}'\n` }], this.#digest);
     // A deleted tenant has no resource, so create a minimal one, which reserves the name while its data is removed.
-    const bare = must(drafts.get(id), 'the document of a tenant').resource;
+    const minimalResource = must(drafts.get(id), 'the document of a tenant').resource;
     await this.#deps.editor.change(`remove ${id}`, (resources) => {
-      const rest = withoutTenant(resources, name);
-      const user = [...rest.values()].find(({ needs }) => needs.some((need) => ownerOf(need) === name));
-      if (user !== undefined) {
-        throw new ClusterError('conflict', `${user.id} needs tenant ${name}: change or delete it first`);
+      const remaining = withoutTenant(resources, name);
+      const dependent = [...remaining.values()].find(({ needs }) => needs.some((need) => ownerOf(need) === name));
+      if (dependent !== undefined) {
+        throw new ClusterError('conflict', `${dependent.id} needs tenant ${name}: change or delete it first`);
       }
-      return rest.set(id, { ...(resources.get(id) ?? bare), phase: 'removing' });
+      return remaining.set(id, { ...(resources.get(id) ?? minimalResource), phase: 'removing' });
     });
     return { ...report, state: 'removing' };
   }
@@ -142,8 +142,8 @@ export class NodeTenants {
   }
 
   #findThrottlingWarnings(): readonly Concern[] {
-    const heldBack = tenantTurnsOf(this.#deps.host.environment.clock).findHeldBack(throttledMinMs);
-    return heldBack.map(({ tenant, cause }) => ({
+    const throttled = tenantTurnsOf(this.#deps.host.environment.clock).findHeldBack(throttledMinMs);
+    return throttled.map(({ tenant, cause }) => ({
       kind: 'at-risk',
       tenant,
       subject: `clients of tenant ${tenant}`,

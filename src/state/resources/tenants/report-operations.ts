@@ -56,9 +56,9 @@ export const reportOperations = [
     http: 'GET /api/tenants/quotas',
     cli: {
       usage: 'tenant quotas [name]',
-      show: (work, report) => {
-        work.print(report, report.rows.map(quotaToLine));
-        if (report.missing.length > 0) work.hint(missingToText(report.missing));
+      show: (runtime, report) => {
+        runtime.print(report, report.rows.map(quotaToLine));
+        if (report.missing.length > 0) runtime.hint(missingToText(report.missing));
       },
     },
   }),
@@ -71,13 +71,13 @@ export const reportOperations = [
     http: 'GET /api/tenants/audit',
     cli: {
       usage: 'tenant audit [name]',
-      show: (work, report) => {
+      show: (runtime, report) => {
         const lines = report.rows.map((one) =>
           [timeToText(one.atMs), one.user, one.from, one.action, one.result, one.subject].join('  '),
         );
-        work.print(report, lines.map(escapeControls));
-        if (report.hasMore) work.hint('there are older entries: use --search or --limit');
-        if (report.missing.length > 0) work.hint(missingToText(report.missing));
+        runtime.print(report, lines.map(escapeControls));
+        if (report.hasMore) runtime.hint('there are older entries: use --search or --limit');
+        if (report.missing.length > 0) runtime.hint(missingToText(report.missing));
       },
     },
   }),
@@ -98,21 +98,21 @@ export const reportOperations = [
   }),
 ];
 
-function restrictToTenant<Input extends TenantRequest>(given: Input, tenant: string): Input {
-  if (given.name !== undefined && given.name !== tenant) throw notForTenants();
-  return { ...given, name: tenant };
+function restrictToTenant<Input extends TenantRequest>(input: Input, tenant: string): Input {
+  if (input.name !== undefined && input.name !== tenant) throw notForTenants();
+  return { ...input, name: tenant };
 }
 
 /**
  * Prints the usage. If a node did not respond, throws after printing, so that a script does not bill from incomplete
  * rows.
  */
-function showUsage(work: GuestCommandRuntime, report: UsageReport, { csv }: { readonly csv: boolean }): void {
+function showUsage(runtime: GuestCommandRuntime, report: UsageReport, { csv }: { readonly csv: boolean }): void {
   const cells = usageToCells(report.rows);
-  work.print(report, csv ? cells.map((row) => row.join(',')) : alignCells(cells));
+  runtime.print(report, csv ? cells.map((row) => row.join(',')) : alignCells(cells));
   // `lost` nodes were declared permanently gone by an operator, whereas `missing` ones only failed to respond.
   if (report.lost.length > 0) {
-    work.terminal.note(`the usage that lost nodes had counted is gone: ${report.lost.join(', ')}`);
+    runtime.terminal.note(`the usage that lost nodes had counted is gone: ${report.lost.join(', ')}`);
   }
   if (report.missing.length > 0) throw new ClusterError('unavailable', missingToText(report.missing));
 }

@@ -46,14 +46,17 @@ export async function callTenantNodes<W extends Wire>(
   input: WireInput<W>,
   timeoutMs: number,
 ): Promise<TenantResponses<WireOutput<W>>> {
-  const keys = host.api(registry);
-  const [listed, lost] = await Promise.all([keys.children(tenantNodesPath), keys.children(lostNodesPath)]);
+  const registryApi = host.api(registry);
+  const [registeredNodes, lost] = await Promise.all([
+    registryApi.children(tenantNodesPath),
+    registryApi.children(lostNodesPath),
+  ]);
   const older = findOlderNodes(host.rpc.instances(resourceService.name));
   const { answers, missing } = await callEachNode(host.rpc, wire, input, { timeoutMs });
-  const known = new Set([...older, ...[...answers, ...missing].map(({ node }) => node)]);
-  const gone = listed.filter((node) => !known.has(node));
-  const away = gone.filter((node) => !lost.includes(node));
-  return { answers, missing, older, away, lost: gone.filter((node) => lost.includes(node)) };
+  const onlineNodes = new Set([...older, ...[...answers, ...missing].map(({ node }) => node)]);
+  const offlineNodes = registeredNodes.filter((node) => !onlineNodes.has(node));
+  const away = offlineNodes.filter((node) => !lost.includes(node));
+  return { answers, missing, older, away, lost: offlineNodes.filter((node) => lost.includes(node)) };
 }
 
 /** Searches every node for the data of the given tenants, without changing anything. */
@@ -66,10 +69,10 @@ export async function searchCluster(
   const counts = new Map<string, Record<string, number>>();
   const sizes = new Map<string, number>();
   for (const { tenant, what, count, bytes, isShared } of answers.flatMap(({ answer }) => answer.counts)) {
-    const has = counts.get(tenant) ?? {};
+    const countsByType = counts.get(tenant) ?? {};
     // `what` is the item type. Several nodes count the same shared items, so their counts must not be summed.
-    has[what] = isShared ? Math.max(has[what] ?? 0, count) : (has[what] ?? 0) + count;
-    counts.set(tenant, has);
+    countsByType[what] = isShared ? Math.max(countsByType[what] ?? 0, count) : (countsByType[what] ?? 0) + count;
+    counts.set(tenant, countsByType);
     sizes.set(tenant, (sizes.get(tenant) ?? 0) + bytes);
   }
   const doubts = answers.flatMap(({ node, answer }) => answer.doubts.map((why) => `node ${node}: ${why}`));

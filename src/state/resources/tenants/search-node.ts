@@ -40,7 +40,7 @@ export async function searchNode(
 ): Promise<NodeSearchResult & { readonly things: readonly FoundItem[] }> {
   const tenants = new Set(names);
   const counts = new Map<string, FoundCount>();
-  const things: FoundItem[] = [];
+  const items: FoundItem[] = [];
   const doubts: string[] = [];
   const createCollector =
     (isShared: boolean): TenantSearch['own'] =>
@@ -49,7 +49,7 @@ export async function searchNode(
       const key = `${tenant} ${what}`;
       const { count = 0, bytes = 0 } = counts.get(key) ?? {};
       counts.set(key, { tenant, what, isShared, count: count + 1, bytes: bytes + size });
-      if (things.length < itemsMax) things.push({ what, remove });
+      if (items.length < itemsMax) items.push({ what, remove });
     };
   const search: TenantSearch = {
     tenants,
@@ -60,9 +60,11 @@ export async function searchNode(
     markIncomplete: (why) => void doubts.push(why),
   };
   // Each feature that stores tenant data contributes one search function.
-  const parts = await host.loadExtensions(tenantParts);
+  const featureSearches = await host.loadExtensions(tenantParts);
   await Promise.all(
-    parts.map((part) => part(search).catch((error: unknown) => search.markIncomplete(withoutCode(errorText(error))))),
+    featureSearches.map((searchFeature) =>
+      searchFeature(search).catch((error: unknown) => search.markIncomplete(withoutCode(errorText(error)))),
+    ),
   );
-  return { counts: [...counts.values()], doubts, things };
+  return { counts: [...counts.values()], doubts, things: items };
 }

@@ -69,9 +69,9 @@ export const tenantOperations = [
     http: 'POST /api/tenants/restore',
     cli: {
       usage: 'tenant restore <name>',
-      show: (work, report) => {
-        work.print(report, reportToLines(report));
-        if (report.state === 'deleted') work.hint('apply its documents now, and it gets this data');
+      show: (runtime, report) => {
+        runtime.print(report, reportToLines(report));
+        if (report.state === 'deleted') runtime.hint('apply its documents now, and it gets this data');
       },
     },
   }),
@@ -105,23 +105,25 @@ function reportToLines({ name: tenant, state, has, obstacles }: TenantReport): r
 }
 
 async function showRemoval(
-  work: GuestCommandRuntime,
-  first: TenantReport,
+  runtime: GuestCommandRuntime,
+  firstReport: TenantReport,
   input: { readonly yes: boolean; readonly wait: boolean },
 ): Promise<void> {
-  work.print(first, reportToLines(first));
+  runtime.print(firstReport, reportToLines(firstReport));
   if (!input.yes) {
-    work.hint(`the removal deletes its usage too, so fetch that first: scalebus tenant usage ${first.name} --csv`);
-    return work.hint('nothing was changed; add --yes to delete all this for good');
+    runtime.hint(
+      `the removal deletes its usage too, so fetch that first: scalebus tenant usage ${firstReport.name} --csv`,
+    );
+    return runtime.hint('nothing was changed; add --yes to delete all this for good');
   }
-  if (!input.wait) return work.hint(`the nodes remove it now; see scalebus tenant info ${first.name}`);
-  const shown = new Set(first.obstacles);
-  let report = first;
+  if (!input.wait) return runtime.hint(`the nodes remove it now; see scalebus tenant info ${firstReport.name}`);
+  const shown = new Set(firstReport.obstacles);
+  let report = firstReport;
   while (report.state === 'removing') {
-    for (const obstacle of report.obstacles) if (!shown.has(obstacle)) work.hint(obstacle);
+    for (const obstacle of report.obstacles) if (!shown.has(obstacle)) runtime.hint(obstacle);
     for (const obstacle of report.obstacles) shown.add(obstacle);
-    await work.pause(pollIntervalMs);
-    report = await work.call(wires.info, { name: first.name });
+    await runtime.pause(pollIntervalMs);
+    report = await runtime.call(wires.info, { name: firstReport.name });
   }
-  work.print(report, reportToLines(report));
+  runtime.print(report, reportToLines(report));
 }

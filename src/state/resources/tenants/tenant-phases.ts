@@ -19,22 +19,22 @@ export function withoutTenant(resources: ResourceSet, tenant: string): Map<strin
 }
 
 /**
- * Returns those of the `given` resources that are suspended tenants, with their stored phase, so that an `apply` does
- * not resume them. Throws `conflict` if one of the `given` is, or belongs to, a tenant that is being removed.
+ * Returns those of the `applied` resources that are suspended tenants, with their stored phase, so that an `apply` does
+ * not resume them. Throws `conflict` if one of the `applied` is, or belongs to, a tenant that is being removed.
  */
-export function preservePhases(given: readonly StoredResource[], known: ResourceSet): readonly StoredResource[] {
-  refuseRemoving(given, known);
-  return given.flatMap((resource) => {
-    const phase = known.get(resource.id)?.phase;
+export function preservePhases(applied: readonly StoredResource[], stored: ResourceSet): readonly StoredResource[] {
+  refuseRemoving(applied, stored);
+  return applied.flatMap((resource) => {
+    const phase = stored.get(resource.id)?.phase;
     return phase === undefined ? [] : { ...resource, phase };
   });
 }
 
 /** Throws `conflict` if one of these resources is, or belongs to, a tenant that is being removed. */
-export function refuseRemoving(changed: readonly Pick<ResourceChange, 'id'>[], known: ResourceSet): void {
+export function refuseRemoving(changed: readonly Pick<ResourceChange, 'id'>[], stored: ResourceSet): void {
   for (const { id } of changed) {
     const tenant = ownerOf(id);
-    if (tenant === undefined || known.get(`tenant/${tenant}`)?.phase !== 'removing') continue;
+    if (tenant === undefined || stored.get(`tenant/${tenant}`)?.phase !== 'removing') continue;
     const text = `the data of tenant ${tenant} is being removed: wait until scalebus tenant info ${tenant} finds none`;
     throw new ClusterError('conflict', text, { ran: false });
   }

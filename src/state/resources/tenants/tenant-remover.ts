@@ -80,11 +80,11 @@ export class TenantRemover {
 
   /** Handles a search request from another node. `doubts` lists the reasons why the counts may be incomplete. */
   async search({ tenants, revision }: TenantQuery): Promise<NodeSearchResult> {
-    const early = tenants.flatMap((tenant) =>
+    const pendingWork = tenants.flatMap((tenant) =>
       revision === undefined ? [] : (this.#findPendingWork(tenant, revision) ?? []),
     );
     const { counts, doubts } = await searchNode(this.#deps.host, tenants);
-    return { counts, doubts: [...early, ...doubts] };
+    return { counts, doubts: [...pendingWork, ...doubts] };
   }
 
   /**
@@ -118,37 +118,41 @@ export class TenantRemover {
     this.#isRegistered = true;
     const { clock, logger } = host.parts;
     // Retry until the node stops. `wake` ends a backoff delay early.
-    const plan = {
+    const retryPolicy = {
       budget: 'registry',
       pause: backoff,
       isWanted: () => !host.stopRequested.cancelled,
       wake: (done: () => void) => host.stopRequested.listen(done),
       onRetry: (error: unknown) => logger.debug('this node is not listed for the removal of tenants yet', { error }),
     };
-    await retryWhile(clock, plan, () => host.api(registry).put(`${tenantNodesPath}/${host.name}`, ''));
+    await retryWhile(clock, retryPolicy, () => host.api(registry).put(`${tenantNodesPath}/${host.name}`, ''));
   }
 
   async #run(removal: Removal): Promise<void> {
     const { host, mirror } = this.#deps;
     this.#removals.set(removal.tenant, removal);
     // The backoff grows only while the number of remaining items stays the same.
-    for (let idle = 0, lastCount = 0; this.#isActive(removal, mirror.log); idle += 1) {
+    for (
+      let roundsWithoutProgress = 0, lastCount = 0;
+      this.#isActive(removal, mirror.log);
+      roundsWithoutProgress += 1
+    ) {
       try {
-        const count = await this.#removeHere(removal);
-        if (count !== lastCount) idle = 0;
+        const count = await this.#removeLocalData(removal);
+        if (count !== lastCount) roundsWithoutProgress = 0;
         lastCount = count;
         if (count === 0) await this.#completeIfDone(removal);
       } catch (error) {
         removal.trouble = withoutCode(errorText(error));
         host.parts.logger.debug('a round of the removal of a tenant has failed', { tenant: removal.tenant, error });
       }
-      await this.#pause(idle);
+      await this.#pause(roundsWithoutProgress);
     }
     if (this.#removals.get(removal.tenant) === removal) this.#removals.delete(removal.tenant);
   }
 
   /** Runs one round of deletions on this node. Resolves with the number of items found. */
-  async #removeHere(removal: Removal): Promise<number> {
+  async #removeLocalData(removal: Removal): Promise<number> {
     const { host, mirror } = this.#deps;
     if (!this.#hasStopped(removal.tenant, removal.revision)) return 0;
     const { things, counts } = await searchNode(host, [removal.tenant]);
@@ -170,18 +174,18 @@ export class TenantRemover {
   }
 
   /** Removes the items in batches. Resolves with the message of the first failure, if any. */
-  async #removeAll(removal: Removal, things: readonly FoundItem[]): Promise<string | undefined> {
+  async #removeAll(removal: Removal, items: readonly FoundItem[]): Promise<string | undefined> {
     const { host, mirror } = this.#deps;
     let firstError: string | undefined;
-    const tryTo = async ({ what, remove }: FoundItem): Promise<void> => {
+    const tryRemove = async ({ what, remove }: FoundItem): Promise<void> => {
       try {
         await remove();
       } catch (error) {
         firstError ??= `it cannot remove ${what}: ${withoutCode(errorText(error))}`;
       }
     };
-    for (let at = 0; at < things.length && this.#isActive(removal, mirror.log); at += removalConcurrency) {
-      await Promise.all(things.slice(at, at + removalConcurrency).map(tryTo));
+    for (let at = 0; at < items.length && this.#isActive(removal, mirror.log); at += removalConcurrency) {
+      await Promise.all(items.slice(at, at + removalConcurrency).map(tryRemove));
       await nextTurn(host.parts.clock);
     }
     return firstError;

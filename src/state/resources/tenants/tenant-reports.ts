@@ -101,15 +101,15 @@ export async function reportAudit(host: FeatureHost, { name, search = '', limit 
   checkName(name);
   if (typeof search !== 'string') throw optionError('search', 'give a string', search);
   if (limit !== undefined) checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
-  const rowsMax = countRows(limit);
+  const rowLimit = countRows(limit);
   const responses = await callTenantNodes(
     host,
     tenantWires.auditHere,
-    { name, search, limit: rowsMax + 1 },
+    { name, search, limit: rowLimit + 1 },
     callTimeoutMs,
   );
   const rows = responses.answers.flatMap(({ answer }) => answer).toSorted((left, right) => right.atMs - left.atMs);
-  return { rows: rows.slice(0, rowsMax), hasMore: rows.length > rowsMax, missing: listMissing(responses) };
+  return { rows: rows.slice(0, rowLimit), hasMore: rows.length > rowLimit, missing: listMissing(responses) };
 }
 
 /**
@@ -126,8 +126,8 @@ function listMissing({ away, missing, older }: TenantResponses<unknown>): readon
 }
 
 /** Parses a day such as `2026-01-31`, and returns the time of its start in UTC. */
-function readDay(option: string, given: unknown): number {
-  const timeMs = typeof given === 'string' ? textToTime(given) : undefined;
-  if (timeMs !== undefined && toDay(timeMs) === given) return timeMs;
-  throw optionError(option, 'give a day such as 2026-01-31', given);
+function readDay(option: string, value: unknown): number {
+  const timeMs = typeof value === 'string' ? textToTime(value) : undefined;
+  if (timeMs !== undefined && toDay(timeMs) === value) return timeMs;
+  throw optionError(option, 'give a day such as 2026-01-31', value);
 }

@@ -56,8 +56,8 @@ export function mergeRows(rows: readonly UsageRow[]): readonly UsageRow[] {
   const merged = new Map<string, UsageRow>();
   for (const row of rows) {
     const key = `${row.tenant} ${row.day}`;
-    const known = merged.get(key);
-    merged.set(key, known === undefined ? row : addFigures(known, row));
+    const existing = merged.get(key);
+    merged.set(key, existing === undefined ? row : addFigures(existing, row));
   }
   return [...merged]
     .toSorted(([left], [right]) => (left < right ? -1 : 1))

@@ -62,9 +62,9 @@ export class UsageLedger {
   save(): void {
     const { storage, parts } = this.#host;
     for (const tenant of this.#meters.keys()) this.#readMeter(tenant);
-    const before = this.#day;
+    const previousDay = this.#day;
     this.#day = toDay(parts.clock.wallMs());
-    if (this.#day !== before) this.#dropOldDays();
+    if (this.#day !== previousDay) this.#dropOldDays();
     if (this.#unwritten.size === 0) return;
     const changes = Array.from(this.#unwritten, ([key, row]) =>
       row === undefined ? { table, key } : { table, key, value: textToBytes(JSON.stringify(row, [...figureNames])) },

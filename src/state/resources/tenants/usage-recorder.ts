@@ -76,15 +76,15 @@ export class UsageRecorder {
    */
   async #measure(): Promise<void> {
     const { host } = this.#deps;
-    const before = this.#listTenants();
-    if (before.size === 0) return;
-    const listed = await host.api(registry).children(tenantNodesPath);
+    const revisionsBefore = this.#listTenants();
+    if (revisionsBefore.size === 0) return;
+    const nodesWithStorage = await host.api(registry).children(tenantNodesPath);
     const nodes = nodesOf(host.rpc, resourceService, tenantWires.search.name);
-    if ((nodes.find((node) => listed.includes(node)) ?? nodes[0]) !== host.name) return;
-    const { counts, sizes } = await searchCluster(host, { tenants: [...before.keys()] }, searchTimeoutMs);
+    if ((nodes.find((node) => nodesWithStorage.includes(node)) ?? nodes[0]) !== host.name) return;
+    const { counts, sizes } = await searchCluster(host, { tenants: [...revisionsBefore.keys()] }, searchTimeoutMs);
     for (const [tenant, revision] of this.#listTenants()) {
       // If the revision has changed, this may be a new tenant with the same name.
-      if (before.get(tenant) !== revision) continue;
+      if (revisionsBefore.get(tenant) !== revision) continue;
       const devices = counts.get(tenant)?.[devicesItemType] ?? 0;
       ledgerOf(host).add(tenant, { devices, storageBytes: sizes.get(tenant) ?? 0 });
     }

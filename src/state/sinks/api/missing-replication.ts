@@ -65,7 +65,7 @@ export function detectMissingReplication(host: FeatureHost): void {
  */
 export function checkMayAcknowledge(node: Pick<HostNode, 'parts'>): void {
   if (replicationOptionOf(node) !== undefined) return;
-  watchLateJoin(node);
+  registerChecksOnce(node);
   if (refusalOf(node).isRefused) throw new ClusterError('invalid-options', refusalText);
 }
 
@@ -78,13 +78,17 @@ export function onClientsRefused(node: Pick<HostNode, 'parts'>, listener: (why: 
  * Registers the health and readiness checks. A node with weaker acknowledgements than its peers fails `status --check`,
  * unless it has no data directory and so cannot have the option.
  */
-const watchLateJoin = perNode('late join', (host) => {
+const registerChecksOnce = perNode('late join', (host) => {
   const refusal = refusalOf(host);
   // The fields that both health warnings share.
-  const about = { subject: `option copies of ${host.name}`, message: `it ${cause}`, remedy };
+  const warning = { subject: `option copies of ${host.name}`, message: `it ${cause}`, remedy };
   healthOf(host).addCheck(() => {
-    if (refusal.isRefused) return [{ ...about, kind: 'stopped', message: `it takes no clients, because it ${cause}` }];
-    return hasPeerWithReplication(host) ? [{ ...about, kind: host.storage === undefined ? 'notice' : 'at-risk' }] : [];
+    if (refusal.isRefused) {
+      return [{ ...warning, kind: 'stopped', message: `it takes no clients, because it ${cause}` }];
+    }
+    return hasPeerWithReplication(host)
+      ? [{ ...warning, kind: host.storage === undefined ? 'notice' : 'at-risk' }]
+      : [];
   }, 'replicas');
   return addReadinessCheck(host.startup, () => (refusal.isRefused ? `option copies: ${remedy}` : undefined));
 });

@@ -3,14 +3,14 @@ import { limitsToLoss } from '../../../host/lowered-limits.js';
 import type { DataLoss, RetentionLimits } from '../../../host/resource-kind.js';
 import type { StreamDefinition } from '../api.js';
 
-type Retained = Pick<StreamDefinition, 'retention' | 'whenFull' | 'partitions'>;
+type RetentionSettings = Pick<StreamDefinition, 'retention' | 'whenFull' | 'partitions'>;
 
 /**
  * Describes the records that a change of a stream's definition would delete, so that the user can be warned. `what` is
  * the noun for them in the descriptions. The returned `limits` are the previous ones, for one partition. They stay in
  * force on disk for a grace period, so that the change can be undone.
  */
-export function findRetentionLoss(before: Retained, after: Retained, what = 'records'): DataLoss {
+export function findRetentionLoss(before: RetentionSettings, after: RetentionSettings, what = 'records'): DataLoss {
   const { texts } = limitsToLoss(toLimits(before, 1), toLimits(after, 1), {
     ageMs: (limit) => `${what} older than ${durationToText(limit)}`,
     bytes: (limit) => `all but the newest ${sizeToText(limit)} of ${what}`,
@@ -24,7 +24,7 @@ export function findRetentionLoss(before: Retained, after: Retained, what = 'rec
 /**
  * Returns the limits of one of `partitions` partitions. `untilAcknowledged` becomes a limit of 0 acknowledged records.
  */
-function toLimits({ retention = {}, whenFull }: Retained, partitions: number): RetentionLimits {
+function toLimits({ retention = {}, whenFull }: RetentionSettings, partitions: number): RetentionLimits {
   const { ageMs, eventsPerTopic, untilAcknowledged } = retention;
   // With `whenFull: refuse`, nothing is deleted at these limits.
   const divide = (limit?: number): number | undefined =>

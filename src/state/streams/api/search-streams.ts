@@ -34,10 +34,10 @@ export async function searchStreams(
     if (!search.includes(tenantOf(name))) continue;
     // This node's directory may still list a stream that was removed while the node was offline.
     await streams.forgetRemoved(name);
-    const isLeft =
+    const stillExists =
       streams.definitionOf(name) !== undefined ||
       (await host.api(registry).get(`${strictStreamsPath}/${name}`)) !== undefined;
-    if (isLeft) search.shared(what, tenantOf(name), () => removeStream(host, name), findLeaderBytes(host, name));
+    if (stillExists) search.shared(what, tenantOf(name), () => removeStream(host, name), findLeaderBytes(host, name));
   }
 }
 
@@ -53,16 +53,17 @@ export function findLeaderBytes(host: FeatureHost, name: string): number {
 export async function removeStream(host: FeatureHost, name: string): Promise<void> {
   const { streams } = await host.use(streamsRef);
   const { directory, sinks } = streams.parts;
-  const keys = host.api(registry);
-  const place = directory.find(name);
+  const registryApi = host.api(registry);
+  const location = directory.find(name);
   // No node is known to have the stream, so only its registry key can be left.
-  if (place === undefined) return keys.delete(`${strictStreamsPath}/${name}`);
+  if (location === undefined) return registryApi.delete(`${strictStreamsPath}/${name}`);
   // A partition is removed through the whole stream (`group`) that it belongs to.
-  const whole = partitionOf(place.definition)?.group ?? name;
+  const streamName = partitionOf(location.definition)?.group ?? name;
   // While the leader (`home`) is online, only it removes the stream.
-  if (place.present) return place.home === host.name ? streams.remove(whole) : undefined;
-  const isLost = streams.local?.holdsReplica(name) !== true && (await keys.get(lostNodePath(place.home))) !== undefined;
-  if (!isLost) return streams.remove(whole);
+  if (location.present) return location.home === host.name ? streams.remove(streamName) : undefined;
+  const isLeaderLost =
+    streams.local?.holdsReplica(name) !== true && (await registryApi.get(lostNodePath(location.home))) !== undefined;
+  if (!isLeaderLost) return streams.remove(streamName);
   directory.forgetLeader(name);
   return sinks?.removeListed('stream', name);
 }

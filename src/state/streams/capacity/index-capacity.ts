@@ -1,6 +1,6 @@
 import { findHeapShares } from '../../../cluster/access/heap-guard.js';
 import { findTenant } from '../../../base/tenant-names.js';
-import { nearShare, shareOfHeap } from '../../../base/heap-table.js';
+import { nearlyFullShare, shareOfHeap } from '../../../base/heap-table.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import { capacityMetrics } from './capacity-metrics.js';
 
@@ -13,12 +13,12 @@ type CapacityParts = Pick<LocalStreamsParts, 'readHeap' | 'concerns' | 'logger' 
 export type IndexKind = 'topics' | 'expect' | 'ids';
 
 /** An index that uses a part of the heap budget. */
-export interface CapacityUser {
+export interface BudgetedIndex {
   readonly stream: string;
   readonly kind: IndexKind;
   readonly bytes: number;
   /** Evicts the oldest entries, until this many bytes are freed or the index is empty. */
-  forget(bytes: number): void;
+  evict(bytes: number): void;
 }
 
 const descriptions: Readonly<Record<IndexKind, { readonly name: string; readonly effect: string }>> = {
@@ -36,9 +36,9 @@ const descriptions: Readonly<Record<IndexKind, { readonly name: string; readonly
 export class IndexCapacity {
   readonly #parts: CapacityParts;
   /** The owner of each index: its tenant, or else its stream. */
-  readonly #owners = new Map<CapacityUser, string>();
+  readonly #owners = new Map<BudgetedIndex, string>();
   /** The functions that clear the warnings of indexes that have evicted entries. */
-  readonly #clearWarnings = new Map<CapacityUser, () => void>();
+  readonly #clearWarnings = new Map<BudgetedIndex, () => void>();
   #bytes = 0;
   /** The total size above which the heap is checked next. */
   #checkAtBytes = 0;
@@ -49,15 +49,15 @@ export class IndexCapacity {
     this.#parts = parts;
   }
 
-  join(user: CapacityUser): void {
-    const tenant = findTenant(user.stream);
-    this.#owners.set(user, tenant === undefined ? user.stream : `tenant ${tenant}`);
+  join(index: BudgetedIndex): void {
+    const tenant = findTenant(index.stream);
+    this.#owners.set(index, tenant === undefined ? index.stream : `tenant ${tenant}`);
   }
 
-  leave(user: CapacityUser): void {
-    if (this.#owners.delete(user)) this.count(-user.bytes);
-    this.#clearWarnings.get(user)?.();
-    this.#clearWarnings.delete(user);
+  unregister(index: BudgetedIndex): void {
+    if (this.#owners.delete(index)) this.count(-index.bytes);
+    this.#clearWarnings.get(index)?.();
+    this.#clearWarnings.delete(index);
   }
 
   /**
@@ -72,18 +72,18 @@ export class IndexCapacity {
   }
 
   /** Counts and warns that an index has evicted entries that were still needed. */
-  report(user: CapacityUser, count: number): void {
+  reportEvictions(index: BudgetedIndex, evictedCount: number): void {
     const { metrics, logger, concerns } = this.#parts;
-    const { stream, kind } = user;
-    capacityMetrics.forgotten.in(metrics, { index: kind }).add(count);
-    if (this.#clearWarnings.has(user)) return;
+    const { stream, kind } = index;
+    capacityMetrics.forgotten.in(metrics, { index: kind }).add(evictedCount);
+    if (this.#clearWarnings.has(index)) return;
     const { name, effect } = descriptions[kind];
     const message = `The heap is too small for all its entries, so it forgets the oldest. ${effect}`;
     const remedy =
       'Look for a publisher of too many topics, move streams to other nodes, or raise --max-old-space-size.';
     logger.warn('the heap is too small for the whole index of a stream', { stream, index: kind, effect, remedy });
     const subject = `the index ${name} of stream ${stream}`;
-    this.#clearWarnings.set(user, concerns.raise({ kind: 'at-risk', subject, message, remedy }));
+    this.#clearWarnings.set(index, concerns.raise({ kind: 'at-risk', subject, message, remedy }));
   }
 
   /** Evicts entries if the indexes exceed their share of the heap, or a smaller share while the heap is nearly full. */
@@ -92,9 +92,11 @@ export class IndexCapacity {
     // Evict only a small part at a time, so that each step is short.
     this.#stepBytes = shareOfHeap('streamIndexStep', heap?.limitBytes ?? Infinity);
     if (heap !== undefined && this.#bytes > shareOfHeap('streamIndexesUnderPressure', heap.limitBytes)) {
-      const isNear = findHeapShares(heap, { all: this.#bytes, stored: 0, left: 0 }).used >= nearShare;
+      const isHeapNearlyFull = findHeapShares(heap, { all: this.#bytes, stored: 0, left: 0 }).used >= nearlyFullShare;
       // Free more than was added, so that the indexes shrink when the rest of the process grows.
-      if (isNear || this.#bytes > shareOfHeap('streamIndexes', heap.limitBytes)) this.#free(2 * this.#stepBytes);
+      if (isHeapNearlyFull || this.#bytes > shareOfHeap('streamIndexes', heap.limitBytes)) {
+        this.#free(2 * this.#stepBytes);
+      }
     }
     this.#checkAtBytes = this.#bytes + this.#stepBytes;
   }
@@ -104,15 +106,15 @@ export class IndexCapacity {
    * streams.
    */
   #free(bytes: number): void {
-    const sums = new Map<string, number>();
-    for (const [user, owner] of this.#owners) sums.set(owner, (sums.get(owner) ?? 0) + user.bytes);
-    const all = Array.from(this.#owners, ([user, owner]) => ({ user, sum: sums.get(owner) ?? 0 }));
+    const bytesByOwner = new Map<string, number>();
+    for (const [index, owner] of this.#owners) bytesByOwner.set(owner, (bytesByOwner.get(owner) ?? 0) + index.bytes);
+    const all = Array.from(this.#owners, ([user, owner]) => ({ user, sum: bytesByOwner.get(owner) ?? 0 }));
     all.sort((left, right) => right.sum - left.sum || right.user.bytes - left.user.bytes);
-    const goal = this.#bytes - bytes;
+    const targetBytes = this.#bytes - bytes;
     for (const { user } of all) {
-      if (this.#bytes <= goal) return;
+      if (this.#bytes <= targetBytes) return;
       // Evict at most half of an index, because its newest entries are the most useful ones.
-      user.forget(Math.min(this.#bytes - goal, user.bytes / 2));
+      user.evict(Math.min(this.#bytes - targetBytes, user.bytes / 2));
     }
   }
 }

@@ -1,5 +1,5 @@
 import { copyText, utf8Length } from '../../../base/text.js';
-import type { IndexKind, IndexCapacity, CapacityUser } from './index-capacity.js';
+import type { IndexKind, IndexCapacity, BudgetedIndex } from './index-capacity.js';
 
 /**
  * The stream that owns an index, and the heap budget that the index counts against. Without `capacity`, its bytes have
@@ -40,7 +40,7 @@ const evictionStepBytes = 1024 * 1024;
  * to read the log, or readers get more records of a topic than `eventsPerTopic` allows. Keys MUST come from
  * `shortenKey`, which bounds their length.
  */
-export class IndexTable<Value> implements CapacityUser {
+export class IndexTable<Value> implements BudgetedIndex {
   readonly stream: string;
   readonly kind: IndexKind;
   readonly #rules: TableRules<Value>;
@@ -97,19 +97,19 @@ export class IndexTable<Value> implements CapacityUser {
   count(bytes: number): void {
     this.#bytes += bytes;
     this.#capacity?.count(bytes);
-    if (bytes > 0 && (this.#bytes > this.#bytesMax || this.#entries.size > entriesMax)) this.forget(evictionStepBytes);
+    if (bytes > 0 && (this.#bytes > this.#bytesMax || this.#entries.size > entriesMax)) this.evict(evictionStepBytes);
   }
 
-  forget(bytes: number): void {
+  evict(bytes: number): void {
     this.#oldest = undefined;
-    let [freed, missed] = [0, 0];
+    let [freedBytes, usefulCount] = [0, 0];
     for (const [key, value] of this.#entries) {
-      if (freed >= bytes) break;
-      freed += this.#delete(key, value);
-      if (this.#rules.onEvicted(key, value)) missed += 1;
+      if (freedBytes >= bytes) break;
+      freedBytes += this.#delete(key, value);
+      if (this.#rules.onEvicted(key, value)) usefulCount += 1;
     }
-    this.count(-freed);
-    if (missed > 0) this.#capacity?.report(this, missed);
+    this.count(-freedBytes);
+    if (usefulCount > 0) this.#capacity?.reportEvictions(this, usefulCount);
   }
 
   clear(): void {
@@ -123,7 +123,7 @@ export class IndexTable<Value> implements CapacityUser {
    * entries, and a scan of the log that is still running can add at most `evictionStepBytes`.
    */
   release(): void {
-    this.#capacity?.leave(this);
+    this.#capacity?.unregister(this);
     this.#capacity = undefined;
     this.#bytesMax = this.#bytes + evictionStepBytes;
   }

@@ -3,7 +3,7 @@ import { countPatterns, weighPatterns } from '../../../cluster/access/pattern-si
 import { tableLimits } from '../../../cluster/table/machine/table-limits.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Unlisten } from '../../../base/listeners.js';
-import { nearShare } from '../../../base/heap-table.js';
+import { nearlyFullShare } from '../../../base/heap-table.js';
 import type { StreamDefinition } from '../api.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import { countPlaceBytes } from '../stream-directory.js';
@@ -30,7 +30,7 @@ export class StreamCapacity {
   readonly #parts: CapacityParts;
   readonly #hasReplica: (name: string) => boolean;
   /** The estimated heap bytes of each stream, by name. `#bytes` is their sum, plus the bytes reserved by `admit`. */
-  readonly #weights = new Map<string, number>();
+  readonly #bytesByStream = new Map<string, number>();
   #bytes = 0;
   /**
    * Unsubscribes from the directory, this node's table of all streams in the cluster. The subscription starts with the
@@ -54,11 +54,11 @@ export class StreamCapacity {
     // The resource check has tested the tenant's limit already. But `apply` checks all its documents before it stores
     // the first one, so together they may still exceed it.
     checkTenantCapacity(this.#parts.directory, { name, topics: definition.topics ?? [] }, heap.limitBytes);
-    this.#unlisten ??= this.#follow();
-    const addedBytes = Math.max(0, weigh(definition, true) - (this.#weights.get(name) ?? 0));
+    this.#unlisten ??= this.#watchDirectory();
+    const addedBytes = Math.max(0, estimateBytes(definition, true) - (this.#bytesByStream.get(name) ?? 0));
     if (
       addedBytes > 0 &&
-      findHeapShares(heap, { all: this.#bytes + addedBytes, stored: 0, left: 0 }).used >= nearShare
+      findHeapShares(heap, { all: this.#bytes + addedBytes, stored: 0, left: 0 }).used >= nearlyFullShare
     ) {
       const remedy = 'remove other streams, define it on another node, or raise --max-old-space-size';
       const message = `the heap of node ${this.#parts.self} is too full for stream ${name}: ${remedy}`;
@@ -90,21 +90,21 @@ export class StreamCapacity {
     throw new ClusterError('too-large', message, { ran: false });
   }
 
-  #follow(): Unlisten {
+  #watchDirectory(): Unlisten {
     const { directory } = this.#parts;
-    for (const name of directory.names()) this.#count(name);
-    return directory.listen((name) => this.#count(name));
+    for (const name of directory.names()) this.#updateEstimate(name);
+    return directory.listen((name) => this.#updateEstimate(name));
   }
 
-  #count(name: string): void {
+  #updateEstimate(name: string): void {
     const { self, directory } = this.#parts;
-    const place = directory.find(name);
-    this.#bytes -= this.#weights.get(name) ?? 0;
-    this.#weights.delete(name);
+    const location = directory.find(name);
+    this.#bytes -= this.#bytesByStream.get(name) ?? 0;
+    this.#bytesByStream.delete(name);
     // `present` means that the stream's leader (`home`) is online.
-    if (place?.present !== true) return;
-    const bytes = weigh(place.definition, place.home === self || this.#hasReplica(name));
-    this.#weights.set(name, bytes);
+    if (location?.present !== true) return;
+    const bytes = estimateBytes(location.definition, location.home === self || this.#hasReplica(name));
+    this.#bytesByStream.set(name, bytes);
     this.#bytes += bytes;
   }
 }
@@ -113,7 +113,7 @@ export class StreamCapacity {
  * Estimates the heap bytes of a stream. `isHere` is true if this node has a replica. A follower counts as much as a
  * leader, because it may become one.
  */
-function weigh({ topics = [], sources = [] }: StreamDefinition, isHere: boolean): number {
+function estimateBytes({ topics = [], sources = [] }: StreamDefinition, isHere: boolean): number {
   let bytes = isHere ? costs.stream + weighPatterns(topics) : costs.known + costs.pattern * countPatterns(topics);
   // Unlike the stream's own patterns, those of a source are not expanded into their alternatives, so each counts once.
   for (const topic of sources.flatMap((source) => source.topics ?? [])) bytes += costs.pattern + topic.length;

@@ -28,11 +28,11 @@ export function checkTenantCapacity(
 ): void {
   const tenant = findTenant(name);
   if (tenant === undefined) return;
-  const own = partitions === undefined ? [name] : listPartitions(name, partitions);
-  let bytes = weighPatterns(topics) * own.length;
-  if (bytes <= own.reduce((sum, one) => sum + weighStream(directory, one), 0)) return;
+  const ownNames = partitions === undefined ? [name] : listPartitions(name, partitions);
+  let bytes = weighPatterns(topics) * ownNames.length;
+  if (bytes <= ownNames.reduce((sum, one) => sum + weighStream(directory, one), 0)) return;
   for (const other of directory.names()) {
-    if (!own.includes(other) && findTenant(other) === tenant) bytes += weighStream(directory, other);
+    if (!ownNames.includes(other) && findTenant(other) === tenant) bytes += weighStream(directory, other);
   }
   const bytesMax = shareOfHeap('tenantPatterns', limitBytes);
   if (bytes <= bytesMax) return;

@@ -37,22 +37,24 @@ export function streamToLine({
   if (!available) return `${pc.cyan(name)} ${pc.yellow(`unavailable: its leader ${leader} is offline`)}`;
   const records =
     first === undefined || next === undefined || first === next ? 'no records' : `records ${first} to ${next - 1}`;
-  const users = consumers === undefined || consumers.length === 0 ? '' : `, ${consumers.length} consumers`;
-  const missing = (definition.copies ?? 1) - 1 - copyNodes.length;
+  const consumerNote = consumers === undefined || consumers.length === 0 ? '' : `, ${consumers.length} consumers`;
+  const missingReplicaCount = (definition.copies ?? 1) - 1 - copyNodes.length;
   const missingNote =
-    missing > 0 ? pc.yellow(copy === undefined ? ' without its second replica' : ' without its third replica') : '';
+    missingReplicaCount > 0
+      ? pc.yellow(copy === undefined ? ' without its second replica' : ' without its third replica')
+      : '';
   const replicas = [leader, ...copyNodes].join(' and ') + missingNote;
-  return `${pc.cyan(name)} at ${replicas}: ${records}, ${bytes ?? 0} bytes${users}`;
+  return `${pc.cyan(name)} at ${replicas}: ${records}, ${bytes ?? 0} bytes${consumerNote}`;
 }
 
 function partitionsToLine(name: string, partitions: readonly StreamInfo[]): string {
-  const served = partitions.filter(({ available }) => available);
-  const leaders = [...new Set(served.map(({ home }) => home))].toSorted().join(', ');
-  const records = served.reduce((sum, { first = 0, next = 0 }) => sum + next - first, 0);
-  const bytes = served.reduce((sum, one) => sum + (one.bytes ?? 0), 0);
+  const availablePartitions = partitions.filter(({ available }) => available);
+  const leaders = [...new Set(availablePartitions.map(({ home }) => home))].toSorted().join(', ');
+  const records = availablePartitions.reduce((sum, { first = 0, next = 0 }) => sum + next - first, 0);
+  const bytes = availablePartitions.reduce((sum, one) => sum + (one.bytes ?? 0), 0);
   const head = `${pc.cyan(name)} in ${partitions.length} partitions`;
-  if (served.length < partitions.length) {
-    return `${head}: ${pc.yellow(`${partitions.length - served.length} unavailable`)}`;
+  if (availablePartitions.length < partitions.length) {
+    return `${head}: ${pc.yellow(`${partitions.length - availablePartitions.length} unavailable`)}`;
   }
   return `${head} at ${leaders}: ${records} records, ${bytes} bytes`;
 }

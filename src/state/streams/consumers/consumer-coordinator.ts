@@ -1,5 +1,5 @@
 import { after, type Clock } from '../../../base/clock.js';
-import { begun, ClusterError, errorText } from '../../../base/errors.js';
+import { markAsMayHaveRun, ClusterError, errorText } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import { Alarm } from '../../../base/time/alarm.js';
 import { retryPauseMs } from '../../../base/time/retry.js';
@@ -73,7 +73,7 @@ export interface ConsumerParts {
  * turn of the event loop.
  *
  * Deliveries are suspended:
- * - while attempts are stored ahead of their delivery (`#isHolding`);
+ * - while attempts are stored ahead of their delivery (`#isStoringAttempts`);
  * - while the state cannot be stored (`#endPause`), which is retried;
  * - from `finishDeliveries` on (`#onFinished`), while members can still settle;
  * - for good after `stop` or `discard` (`#isStopped`).
@@ -91,13 +91,13 @@ export class ConsumerCoordinator {
   readonly #options: MemberOptions;
   readonly #members = new Map<number, Member>();
   readonly #effects: ConsumerEffects = {
-    deliver: (member, sequence, attempt) => this.#deliver(member, sequence, attempt),
+    deliver: (member, sequence, attempt) => this.#bufferDelivery(member, sequence, attempt),
     deadLetter: (sequence, attempt, reason, hasCrashed) => void this.#deadLetter(sequence, attempt, reason, hasCrashed),
     forget: (sequence) => void this.#reader.records.delete(sequence),
   };
   /** Cached append time of the oldest unfinished event. `timeMs` is 0 while it is unknown. */
   #oldest: { readonly sequence: number; readonly timeMs: number } = { sequence: 0, timeMs: 0 };
-  #lastMember = 0;
+  #lastMemberId = 0;
   #isReading = false;
   /** True while a `#run` is scheduled for the end of this turn of the event loop. */
   #isRunScheduled = false;
@@ -109,10 +109,10 @@ export class ConsumerCoordinator {
    */
   #hasNotes: boolean;
   /** True while deliveries wait for their attempts to be stored. */
-  #isHolding = false;
+  #isStoringAttempts = false;
   #isStopped = false;
   /** Number of `#store` calls in progress. */
-  #storing = 0;
+  #storesInProgress = 0;
   /** Ends the wait of `finishDeliveries`. Once it is set, nothing more is delivered. */
   #onFinished: (() => void) | undefined;
   /** A resettable timer that calls `#run` at the next retry or acknowledgement deadline. */
@@ -133,10 +133,10 @@ export class ConsumerCoordinator {
     this.name = parts.name;
     this.#parts = parts;
     this.#alarm = new Alarm(parts.clock, () => this.#run());
-    this.#options = new MemberOptions(parts.clock, parts.settings, (given) => this.#adopt(given));
+    this.#options = new MemberOptions(parts.clock, parts.settings, (given) => this.#changeSettings(given));
     const stored = parts.states.get(parts.name);
-    const known = stored === undefined ? { position: parts.start, open: [] } : bytesToConsumerState(stored);
-    if (known === undefined) {
+    const savedState = stored === undefined ? { position: parts.start, open: [] } : bytesToConsumerState(stored);
+    if (savedState === undefined) {
       throw new ClusterError(
         'damaged',
         `the position of consumer ${parts.name} of stream ${parts.stream} cannot be read`,
@@ -144,16 +144,18 @@ export class ConsumerCoordinator {
     }
     // A power failure can lose records that the consumer has already handled. New records reuse their sequences.
     const end = parts.log.next;
-    const isAhead = known.position > end;
+    const isAhead = savedState.position > end;
     this.wasAhead = isAhead;
-    const state = isAhead ? { position: end, open: known.open.filter(({ sequence }) => sequence < end) } : known;
-    const noted = parts.states.get(notesKey(parts.name));
-    this.#hasNotes = noted !== undefined;
+    const state = isAhead
+      ? { position: end, open: savedState.open.filter(({ sequence }) => sequence < end) }
+      : savedState;
+    const storedNotes = parts.states.get(notesKey(parts.name));
+    this.#hasNotes = storedNotes !== undefined;
     const settings = parts.settings();
     // `earlier` records the progress on topics that the consumer had before, so that their events are not repeated.
     const earlier = settings.earlier && new EarlierTopics(settings.earlier);
     const open = [...(earlier?.open ?? []), ...state.open];
-    const notes = noted === undefined ? [] : bytesToNotes(noted, open, parts.clock.wallMs());
+    const notes = storedNotes === undefined ? [] : bytesToNotes(storedNotes, open, parts.clock.wallMs());
     this.#machine = new ConsumerMachine(toRules(settings), state.position, { now: this.#now(), notes, end });
     this.#reader = new ConsumerReader(
       parts.patientLog ?? parts.log,
@@ -171,7 +173,7 @@ export class ConsumerCoordinator {
 
   /** The state from which the consumer would resume if its leader stopped now. */
   get state(): ConsumerState {
-    return this.#reader.complete(this.#machine.state());
+    return this.#reader.withUnreadEvents(this.#machine.state());
   }
 
   /** The lowest unfinished sequence. All events before it are finished. */
@@ -203,7 +205,7 @@ export class ConsumerCoordinator {
   /**
    * Returns the values for the metrics. If the oldest event is not in memory, its age appears only in the next call.
    */
-  reading(): Reading<'stream' | 'consumer'> {
+  sampleMetrics(): Reading<'stream' | 'consumer'> {
     void this.#findOldest();
     const { delivered, redelivered, deadLettered } = this.#machine;
     return {
@@ -214,13 +216,13 @@ export class ConsumerCoordinator {
   }
 
   /**
-   * Adds a member, whose program has the options `given`. `sink` receives its events. `takesTurns` is true if the
+   * Adds a member, whose program has the options `memberSettings`. `sink` receives its events. `takesTurns` is true if the
    * member supports *exclusive turns*, in which an event that is suspected of causing a crash runs while nothing else
    * runs in its process. Earlier releases do not.
    */
-  join(sink: MemberSink, given: ConsumerSettings, takesTurns: boolean): MemberPort {
-    const removeOptions = this.#options.add(given);
-    const id = (this.#lastMember += 1);
+  join(sink: MemberSink, memberSettings: ConsumerSettings, takesTurns: boolean): MemberPort {
+    const removeOptions = this.#options.add(memberSettings);
+    const id = (this.#lastMemberId += 1);
     this.#members.set(id, { sink, records: [], attempts: [] });
     if (takesTurns) this.#machine.expectTurns(id);
     return {
@@ -320,10 +322,10 @@ export class ConsumerCoordinator {
     }
   }
 
-  #adopt(given: ConsumerSettings): void {
+  #changeSettings(newSettings: ConsumerSettings): void {
     const { changeSettings, settings, logger, stream } = this.#parts;
     try {
-      changeSettings(given);
+      changeSettings(newSettings);
     } catch (error) {
       logger.warn('a consumer cannot store its new options; it is retried', { stream, consumer: this.name, error });
       return;
@@ -357,12 +359,12 @@ export class ConsumerCoordinator {
   }
 
   /**
-   * Writes the state and its notes. `isLast` is true at an orderly stop, when the events in flight need not be counted
+   * Writes the state and its notes. `isOrderlyStop` is true at an orderly stop, when the events in flight need not be counted
    * as possible causes of a crash.
    */
-  #save(isLast = false): void {
+  #save(isOrderlyStop = false): void {
     const { states, clock } = this.#parts;
-    const notes = this.#machine.notes(this.#now(), isLast);
+    const notes = this.#machine.notes(this.#now(), isOrderlyStop);
     if (notes.length > 0) states.put(notesKey(this.name), notesToBytes(notes, clock.wallMs()));
     else if (this.#hasNotes) states.delete(notesKey(this.name));
     this.#hasNotes = notes.length > 0;
@@ -371,11 +373,11 @@ export class ConsumerCoordinator {
   }
 
   #isFinished(): boolean {
-    return this.#machine.inFlight === 0 && this.#storing === 0;
+    return this.#machine.inFlight === 0 && this.#storesInProgress === 0;
   }
 
   async #store(): Promise<void> {
-    this.#storing += 1;
+    this.#storesInProgress += 1;
     try {
       this.#save();
       await this.#parts.store.stored();
@@ -384,9 +386,9 @@ export class ConsumerCoordinator {
       this.#isDirty = true;
       this.#pause(error);
       // The events stay finished in memory, and a retry stores that.
-      throw begun(error);
+      throw markAsMayHaveRun(error);
     } finally {
-      this.#storing -= 1;
+      this.#storesInProgress -= 1;
       // Finish in the next turn, so that the member gets its response before the consumer stops.
       if (this.#onFinished !== undefined) this.#scheduleRun();
     }
@@ -444,39 +446,39 @@ export class ConsumerCoordinator {
       if (this.#isFinished()) this.#onFinished();
       return;
     }
-    if (this.#isStopped || this.#isHolding || this.#endPause !== undefined) return;
+    if (this.#isStopped || this.#isStoringAttempts || this.#endPause !== undefined) return;
     const now = this.#now();
     this.#machine.tick(now, this.#effects);
-    if (this.#reader.offer(this.#machine)) void this.#load();
+    if (this.#reader.offer(this.#machine)) void this.#readMore();
     // `deliver` returns true if the attempts must be stored before the events are sent.
     if (this.#machine.deliver(now, this.#effects)) void this.#storeAndSend();
-    else this.#send();
+    else this.#flushDeliveries();
   }
 
-  #send(): void {
+  #flushDeliveries(): void {
     for (const member of this.#members.values()) flush(member, this.#machine);
     this.#alarm.set(this.#machine.nextMs);
   }
 
   /** Stores the attempt before the delivery, so that it counts even if the handler crashes this process. */
   async #storeAndSend(): Promise<void> {
-    this.#isHolding = true;
+    this.#isStoringAttempts = true;
     try {
       await this.#store();
     } catch {
       // The warning that `#pause` raised reports the cause. The attempts are already counted in memory, so deliver
       // anyway.
     }
-    this.#isHolding = false;
+    this.#isStoringAttempts = false;
     // The write has used up part of the deadlines of the buffered events, so restart them.
     for (const { records } of this.#members.values()) {
       for (const { sequence } of records) this.#machine.stillWorking(this.#now(), sequence);
     }
-    this.#send();
+    this.#flushDeliveries();
     this.#scheduleRun();
   }
 
-  async #load(): Promise<void> {
+  async #readMore(): Promise<void> {
     if (this.#isReading) return;
     if (this.#now() < this.#nextReadAtMs) {
       this.#alarm.set(this.#nextReadAtMs);
@@ -497,7 +499,7 @@ export class ConsumerCoordinator {
     this.#scheduleRun();
   }
 
-  #deliver(id: number, sequence: number, attempt: number): void {
+  #bufferDelivery(id: number, sequence: number, attempt: number): void {
     const record = this.#reader.records.get(sequence);
     const member = this.#members.get(id);
     if (record === undefined || member === undefined) return;

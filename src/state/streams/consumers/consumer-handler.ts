@@ -16,7 +16,7 @@ import type { NodeStreamParts } from '../stream-context.js';
 import type { ConsumerRequest, Settlement } from '../stream-host.js';
 
 /** Events whose settlements are sent to the leader in one batch. */
-interface SettledGroup {
+interface SettlementBatch {
   readonly stored: Promise<void>;
   count: number;
 }
@@ -35,7 +35,7 @@ interface HandlerOptions {
  * Wraps a handler, so that it runs in the context that the event's headers carry, if the node propagates contexts. An
  * event that was recorded at another edge (a remote site) is marked as foreign.
  */
-function inContext(
+function withEventContext(
   handle: (event: HandledEvent) => unknown,
   { stream: name, consumer: method }: ConsumerRequest,
   { contexts, edge }: NodeStreamParts,
@@ -49,7 +49,7 @@ function inContext(
 }
 
 /** Minimum stored size of a value whose heap usage is measured. Traversing a smaller value is not worth the cost. */
-const weighedBytesMin = 1024;
+const measuredBytesMin = 1024;
 
 /**
  * Awaits the promise of one handler call at a time, and settles its event.
@@ -79,21 +79,21 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   readonly #logger: Logger;
   readonly #clock: NodeStreamParts['clock'];
   readonly #latency: Latency | undefined;
-  readonly #fields: { readonly stream: string; readonly consumer: string };
+  readonly #labels: { readonly stream: string; readonly consumer: string };
   /** The node's set of running consumers, which a stopping node drains. */
-  readonly #running: RunningConsumers | undefined;
+  readonly #runningConsumers: RunningConsumers | undefined;
   readonly #heapBytesMax: number;
   /** Heap bytes of the values that running handlers hold. */
   #heapBytes = 0;
   /** Number of received events whose settlement the leader has not responded to yet. */
-  #open = 0;
+  #unsettledCount = 0;
   /** Function names of all waiters. Waiters are reused, so their number is at most the peak concurrency. */
   readonly #waiterNames = new Set<string>();
   readonly #idleWaiters: Waiter[] = [];
   /** The names of the waiters whose running handler awaits the stop of the node. */
   readonly #awaitingStop = new Set<string>();
   /** The latest batch of settlements. Those that share a promise of the session are in the same batch. */
-  #group: SettledGroup | undefined;
+  #currentBatch: SettlementBatch | undefined;
   #stopped: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
 
@@ -103,23 +103,23 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
     handle: (event: HandledEvent) => unknown,
     { concurrencyMax, onError, isBuiltIn = false }: HandlerOptions,
   ) {
-    this.#handle = isBuiltIn ? handle : inContext(handle, request, parts);
+    this.#handle = isBuiltIn ? handle : withEventContext(handle, request, parts);
     this.#onError = onError;
     this.#heapBytesMax = shareOfHeap('consumerHandlers', parts.heapLimitBytes ?? 0);
     this.#bus = parts.bus;
     this.#logger = parts.logger;
-    this.#fields = { stream: request.stream, consumer: request.consumer };
+    this.#labels = { stream: request.stream, consumer: request.consumer };
     this.#clock = parts.clock;
-    this.#latency = consumerMetrics.handlerDuration.in(parts.metrics, this.#fields);
-    this.#running = isBuiltIn ? undefined : parts.bus && consumersOf(parts.bus);
-    this.#running?.all.add(this);
+    this.#latency = consumerMetrics.handlerDuration.in(parts.metrics, this.#labels);
+    this.#runningConsumers = isBuiltIn ? undefined : parts.bus && consumersOf(parts.bus);
+    this.#runningConsumers?.all.add(this);
     this.#session = new MemberSession(request, parts, this);
     this.#session.request(concurrencyMax);
   }
 
   /** The number of events that a stop must wait for. */
   get openCount(): number {
-    return this.#open - this.#awaitingStop.size;
+    return this.#unsettledCount - this.#awaitingStop.size;
   }
 
   get isFull(): boolean {
@@ -128,7 +128,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
 
   event(event: StreamEvent, attempt: number, valueBytes: number): void {
     const { sequence } = event;
-    this.#open += 1;
+    this.#unsettledCount += 1;
     if (this.#stopped !== undefined) {
       // Hand the event back, for another member or for the next start.
       this.#settle({ kind: 'later', sequence, delayMs: 0, isStopping: true });
@@ -137,7 +137,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
     const timing = this.#latency?.begin(this.#clock);
     try {
       // Measure the value before the handler can mutate it. A `Uint8Array` is stored outside the heap.
-      const isLight = valueBytes < weighedBytesMin || event.value instanceof Uint8Array;
+      const isLight = valueBytes < measuredBytesMin || event.value instanceof Uint8Array;
       const heapBytes = isLight ? 0 : toHeapBytes(event.value);
       const consumed = new ConsumedEvent(event, attempt, this.#session);
       // Leave the current async context. It may be that of a writer, a connection, or the handler that freed the
@@ -159,9 +159,9 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   }
 
   ended(error: ClusterError): void {
-    this.#logger.error('a consumer of a stream ended', { ...this.#fields, error });
+    this.#logger.error('a consumer of a stream ended', { ...this.#labels, error });
     void this.#callOnError(error);
-    if (this.#open === 0) this.#running?.all.delete(this);
+    if (this.#unsettledCount === 0) this.#runningConsumers?.all.delete(this);
   }
 
   drain(): void {
@@ -173,10 +173,10 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
    * among them, because that would deadlock.
    */
   awaitedBy(names: readonly string[]): void {
-    const own = names.find((name) => this.#waiterNames.has(name));
-    if (own === undefined) return;
-    this.#awaitingStop.add(own);
-    this.#running?.onProgress?.();
+    const waiterName = names.find((name) => this.#waiterNames.has(name));
+    if (waiterName === undefined) return;
+    this.#awaitingStop.add(waiterName);
+    this.#runningConsumers?.onProgress?.();
     if (this.openCount === 0) this.#onIdle?.();
   }
 
@@ -186,8 +186,8 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
       if (this.openCount === 0) resolve();
       else this.#onIdle = resolve;
     }).then(() => {
-      this.#running?.all.delete(this);
-      return this.#session.stop(this.#open === 0);
+      this.#runningConsumers?.all.delete(this);
+      return this.#session.stop(this.#unsettledCount === 0);
     });
     return this.#stopped;
   }
@@ -196,12 +196,12 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
     try {
       await this.#onError?.(error);
     } catch (thrown) {
-      this.#logger.error('onError of a consumer failed', { ...this.#fields, ...thrownToFields(thrown) });
+      this.#logger.error('onError of a consumer failed', { ...this.#labels, ...thrownToFields(thrown) });
     }
   }
 
   #handleTraced(event: HandledEvent): unknown {
-    const { stream, consumer } = this.#fields;
+    const { stream, consumer } = this.#labels;
     const { topic, headers, sequence } = event;
     const attributes = {
       ...messagingAttributes('process', 'process', stream),
@@ -234,7 +234,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   #fail(sequence: number, attempt: number, error: unknown): void {
     // The message is conditional because only the leader knows whether this attempt was the last.
     this.#logger.warn('a handler of a stream failed; the event is repeated if it has attempts left', {
-      ...this.#fields,
+      ...this.#labels,
       sequence,
       attempt,
       ...thrownToFields(error),
@@ -244,21 +244,21 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
 
   #settle(settlement: Settlement): void {
     const stored = this.#session.settle(settlement);
-    if (this.#group?.stored !== stored) {
-      this.#group = { stored, count: 0 };
-      void this.#finish(this.#group);
+    if (this.#currentBatch?.stored !== stored) {
+      this.#currentBatch = { stored, count: 0 };
+      void this.#awaitBatch(this.#currentBatch);
     }
-    this.#group.count += 1;
+    this.#currentBatch.count += 1;
   }
 
-  async #finish(group: SettledGroup): Promise<void> {
+  async #awaitBatch(group: SettlementBatch): Promise<void> {
     try {
       await group.stored;
     } catch (error) {
-      this.#logger.info('events were not acknowledged and come again', { ...this.#fields, count: group.count, error });
+      this.#logger.info('events were not acknowledged and come again', { ...this.#labels, count: group.count, error });
     }
-    this.#open -= group.count;
-    this.#running?.onProgress?.();
+    this.#unsettledCount -= group.count;
+    this.#runningConsumers?.onProgress?.();
     if (this.#stopped === undefined) this.#session.request(group.count);
     else if (this.openCount === 0) this.#onIdle?.();
   }

@@ -8,7 +8,7 @@ import { withoutUndefined } from '../../../base/option-checks.js';
 import { read } from '../../../config/read.js';
 import type { ConsumerRules, ConsumerState } from '../machine/consumer-machine.js';
 import { consumerFields, type ConsumerOptions } from '../options.js';
-import { textOf } from '../definition.js';
+import { formatValue } from '../definition.js';
 import { type StartPoint, toStartPoint } from '../reading/start-point.js';
 import type { Retry } from '../../../base/time/backoff.js';
 
@@ -44,12 +44,18 @@ export interface StoredSettings extends ConsumerSettings {
 
 /** Validates the options of a program without adding defaults. Throws `invalid-options` or `invalid-topic`. */
 export function toSettings(options: ConsumerOptions): ConsumerSettings {
-  const { from, topics, retry, ...rest } = read(consumerFields, options, { of: 'a consumer', withoutDefaults: true });
-  if (options.retry !== undefined && (rest.attemptsMax ?? rest.retryMs ?? rest.retryMaxMs) !== undefined) {
+  const { from, topics, retry, ...otherOptions } = read(consumerFields, options, {
+    of: 'a consumer',
+    withoutDefaults: true,
+  });
+  if (
+    options.retry !== undefined &&
+    (otherOptions.attemptsMax ?? otherOptions.retryMs ?? otherOptions.retryMaxMs) !== undefined
+  ) {
     throw new ClusterError('invalid-options', 'option retry: give it without attemptsMax, retryMs and retryMaxMs');
   }
   return {
-    ...rest,
+    ...otherOptions,
     ...(options.retry && retryToRules(retry)),
     ...(from === undefined ? undefined : { from: toStartPoint(from) }),
     ...(topics === undefined ? undefined : { patterns: topics }),
@@ -75,12 +81,12 @@ export function toRules(settings: ConsumerSettings): ConsumerRules {
  */
 export function completeSettings(
   stored: StoredSettings,
-  { from: _from, ...given }: ConsumerSettings,
+  { from: _from, ...requested }: ConsumerSettings,
 ): ConsumerSettings {
-  const first = stored.first ?? withoutHistory(stored);
-  if (given.patterns !== undefined || first.patterns === undefined) return { ...first, ...given };
-  const both = [...new Set([...first.patterns, ...(stored.patterns ?? allTopics)])];
-  return { ...first, ...given, patterns: matchesAllTopics(both) ? allTopics : both };
+  const original = stored.first ?? withoutHistory(stored);
+  if (requested.patterns !== undefined || original.patterns === undefined) return { ...original, ...requested };
+  const both = [...new Set([...original.patterns, ...(stored.patterns ?? allTopics)])];
+  return { ...original, ...requested, patterns: matchesAllTopics(both) ? allTopics : both };
 }
 
 /** True if these patterns include `allTopics`, and so match every event. */
@@ -94,13 +100,18 @@ export function withoutHistory({ first: _first, earlier: _earlier, ...settings }
 }
 
 /** True if both have the same `topics`. */
-export function hasSameTopics(known: ConsumerSettings, given: ConsumerSettings): boolean {
-  return textOf((known.patterns ?? allTopics).toSorted()) === textOf((given.patterns ?? allTopics).toSorted());
+export function hasSameTopics(current: ConsumerSettings, requested: ConsumerSettings): boolean {
+  return (
+    formatValue((current.patterns ?? allTopics).toSorted()) ===
+    formatValue((requested.patterns ?? allTopics).toSorted())
+  );
 }
 
 /** True if both have the same options, apart from `from` and `topics`. */
-export function hasSameOptions(known: ConsumerSettings, given: ConsumerSettings): boolean {
-  return known.deadLetter === given.deadLetter && textOf(toRules(known)) === textOf(toRules(given));
+export function hasSameOptions(current: ConsumerSettings, requested: ConsumerSettings): boolean {
+  return (
+    current.deadLetter === requested.deadLetter && formatValue(toRules(current)) === formatValue(toRules(requested))
+  );
 }
 
 /** Returns the subject of a warning about a consumer. */

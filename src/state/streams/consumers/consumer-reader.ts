@@ -53,19 +53,19 @@ export class ConsumerReader {
   readonly #onGap: (gap: GapBatch) => void;
   readonly #heads = new RecordHeadReader();
   readonly #cursor = new RecordCursor();
-  /** Events before this sequence are finished, except those in `#reopened`. */
+  /** Events before this sequence are finished, except those in `#unreadOpenEvents`. */
   readonly #resumeAt: number;
   /**
    * Attempt counts, by sequence, of events that were open when the last leader stopped. An entry is removed when its
    * event is read again.
    */
-  readonly #reopened: Map<number, number>;
+  readonly #unreadOpenEvents: Map<number, number>;
   #reader: LogReader | undefined;
-  readonly #readAt: number;
+  readonly #firstReadSequence: number;
   /** Start sequences of the last `retainedReadsMax` reads. */
   readonly #readStarts: number[] = [];
-  #batches: LogBatch[] = [];
-  #batch: RecordBatch | undefined;
+  #bufferedBatches: LogBatch[] = [];
+  #currentBatch: RecordBatch | undefined;
 
   constructor(
     log: Pick<Log, 'read'>,
@@ -78,36 +78,36 @@ export class ConsumerReader {
     this.#earlier = earlier;
     this.#onGap = onGap;
     this.#resumeAt = state.position;
-    this.#reopened = new Map(state.open.map(({ sequence, attempt }) => [sequence, attempt]));
-    this.#readAt = state.open[0]?.sequence ?? state.position;
+    this.#unreadOpenEvents = new Map(state.open.map(({ sequence, attempt }) => [sequence, attempt]));
+    this.#firstReadSequence = state.open[0]?.sequence ?? state.position;
   }
 
   /** Adds the open events that have not been read again yet to the machine's state. */
-  complete({ position, open }: ConsumerState): ConsumerState {
-    if (this.#reopened.size === 0) return { position, open };
-    const unread = Array.from(this.#reopened, ([sequence, attempt]) => ({ sequence, attempt }));
+  withUnreadEvents({ position, open }: ConsumerState): ConsumerState {
+    if (this.#unreadOpenEvents.size === 0) return { position, open };
+    const unread = Array.from(this.#unreadOpenEvents, ([sequence, attempt]) => ({ sequence, attempt }));
     return { position, open: [...open, ...unread] };
   }
 
   /** Drops the open events before `sequence` that have not been read again yet. */
   skipTo(sequence: number): void {
-    for (const one of this.#reopened.keys()) if (one < sequence) this.#reopened.delete(one);
+    for (const one of this.#unreadOpenEvents.keys()) if (one < sequence) this.#unreadOpenEvents.delete(one);
   }
 
   /**
    * Offers the buffered events to the machine. Returns true if the machine needs more, so that `load` must be called.
    */
   offer(machine: ConsumerMachine): boolean {
-    // `wanted` is the number of further events that the machine accepts.
-    while (machine.wanted > 0) {
-      if (this.#batch === undefined && !this.#openBatch(machine)) return true;
-      const batch = this.#batch;
+    // `offerCapacity` is the number of further events that the machine accepts.
+    while (machine.offerCapacity > 0) {
+      if (this.#currentBatch === undefined && !this.#openBatch(machine)) return true;
+      const batch = this.#currentBatch;
       if (batch === undefined) continue;
       const cursor = this.#cursor;
       if (cursor.move()) this.#offerOne(machine, batch);
       else {
         machine.skipTo(batch.next);
-        this.#batch = undefined;
+        this.#currentBatch = undefined;
       }
     }
     return false;
@@ -115,10 +115,10 @@ export class ConsumerReader {
 
   /** Reads the next batches, and waits for them at the end of the log. Returns false after `close`. */
   async load(): Promise<boolean> {
-    this.#reader ??= this.#log.read(this.#readAt);
+    this.#reader ??= this.#log.read(this.#firstReadSequence);
     if (this.#readStarts.push(this.#reader.position) > retainedReadsMax) this.#releaseRead();
     const batches = await this.#reader.next(readBytes);
-    this.#batches = [...batches];
+    this.#bufferedBatches = [...batches];
     return batches.length > 0;
   }
 
@@ -140,7 +140,7 @@ export class ConsumerReader {
 
   /** Moves to the next buffered batch, or skips a gap. Returns false if the buffer is empty. */
   #openBatch(machine: ConsumerMachine): boolean {
-    const batch = this.#batches.shift();
+    const batch = this.#bufferedBatches.shift();
     if (batch === undefined) return false;
     if (batch.kind === 'gap') {
       this.#onGap(batch);
@@ -148,7 +148,7 @@ export class ConsumerReader {
       machine.skipTo(batch.next);
       return true;
     }
-    this.#batch = batch;
+    this.#currentBatch = batch;
     this.#cursor.open(batch);
     return true;
   }
@@ -156,20 +156,21 @@ export class ConsumerReader {
   #offerOne(machine: ConsumerMachine, batch: RecordBatch): void {
     const cursor = this.#cursor;
     const { sequence, valueEnd } = cursor;
-    const attempt = this.#reopened.get(sequence);
+    const attempt = this.#unreadOpenEvents.get(sequence);
     // Skip the events that are finished: those before the stored position, or before an acknowledged sequence, unless
     // they were open.
     if (sequence < this.#resumeAt && attempt === undefined) return;
-    if (attempt !== undefined) this.#reopened.delete(sequence);
+    if (attempt !== undefined) this.#unreadOpenEvents.delete(sequence);
     if (sequence < machine.readPosition && attempt === undefined) return;
     if (this.#filter !== undefined && !this.#filter.matches(cursor.topic, sequence)) return;
     // `findAttempt` returns `undefined` for an event that was finished while the consumer had other topics.
-    const deliveries = attempt ?? (this.#earlier === undefined ? 0 : this.#earlier.findAttempt(cursor.topic, sequence));
-    if (deliveries === undefined) return;
+    const attemptCount =
+      attempt ?? (this.#earlier === undefined ? 0 : this.#earlier.findAttempt(cursor.topic, sequence));
+    if (attemptCount === undefined) return;
     const head = this.#heads.read(cursor.bytes, cursor.headersStart, cursor.valueStart);
     // A record with `missed` is not an event. It marks a time in which the stream recorded nothing.
     if (head === undefined || head.missed !== undefined) return;
     this.records.set(sequence, { sequence, batch, start: cursor.recordStart, end: valueEnd });
-    machine.offer(sequence, shortenKey(head.key ?? cursor.topic), deliveries);
+    machine.offer(sequence, shortenKey(head.key ?? cursor.topic), attemptCount);
   }
 }

@@ -7,7 +7,7 @@
  */
 import { patternsOverlap } from '../../../cluster/bus/machine/pattern-overlap.js';
 import { topicToSegments } from '../../../base/topic.js';
-import type { ConsumerState, OpenWork } from '../machine/consumer-machine.js';
+import type { ConsumerState, OpenEvent } from '../machine/consumer-machine.js';
 import { TopicFilter } from '../topic-filter.js';
 import { allTopics, matchesAllTopics, type StoredSettings, type TopicProgress } from './consumer-options.js';
 
@@ -21,17 +21,17 @@ const progressMax = 16;
  * Appends the progress on topics that the consumer is leaving. Older entries that the new one makes redundant are
  * removed.
  */
-export function addProgress(list: readonly TopicProgress[], added: TopicProgress): readonly TopicProgress[] {
-  const retained = list.filter(
+export function addProgress(entries: readonly TopicProgress[], added: TopicProgress): readonly TopicProgress[] {
+  const retained = entries.filter(
     ({ patterns, position }) => position > findFirstOpen(added) || !patterns.every((one) => covers(added, one)),
   );
   return [...(retained.length < progressMax ? retained : retained.toSpliced(1, 1)), added];
 }
 
 /** Returns the sequence from which to read these patterns. All matching events before it are finished. */
-export function findResumption(list: readonly TopicProgress[], patterns: readonly string[]): number {
+export function findResumeSequence(entries: readonly TopicProgress[], patterns: readonly string[]): number {
   const findFor = (pattern: string): number =>
-    Math.max(0, ...list.filter((one) => covers(one, pattern)).map(findFirstOpen));
+    Math.max(0, ...entries.filter((one) => covers(one, pattern)).map(findFirstOpen));
   return patterns.reduce((min, pattern) => Math.min(min, findFor(pattern)), Number.POSITIVE_INFINITY);
 }
 
@@ -40,30 +40,30 @@ export function findResumption(list: readonly TopicProgress[], patterns: readonl
  * start earlier if they overlap former topics that have unfinished events.
  */
 export function planAddedTopics(
-  known: StoredSettings,
+  stored: StoredSettings,
   state: ConsumerState,
   requested: readonly string[],
   start: number,
 ): TopicProgress | undefined {
-  const added = findAddedTopics(known, requested);
+  const added = findAddedTopics(stored, requested);
   if (added.length === 0) return undefined;
-  const list = [...(known.earlier ?? []), { patterns: known.patterns ?? allTopics, ...state }];
-  const shared = listPastTopics(known).filter((old) =>
+  const list = [...(stored.earlier ?? []), { patterns: stored.patterns ?? allTopics, ...state }];
+  const overlappingPatterns = listPastTopics(stored).filter((old) =>
     added.some((one) => patternsOverlap(topicToSegments(old), topicToSegments(one))),
   );
-  return { patterns: added, position: Math.min(start, findResumption(list, shared)), open: [] };
+  return { patterns: added, position: Math.min(start, findResumeSequence(list, overlappingPatterns)), open: [] };
 }
 
 /** Returns the patterns of `requested` that the consumer has never had. */
-export function findAddedTopics(known: StoredSettings, requested: readonly string[]): readonly string[] {
-  const past = listPastTopics(known);
+export function findAddedTopics(stored: StoredSettings, requested: readonly string[]): readonly string[] {
+  const past = listPastTopics(stored);
   return matchesAllTopics(past) ? [] : requested.filter((pattern) => !past.includes(pattern));
 }
 
 /** Returns all patterns that the consumer has ever had: its original (`first`), earlier and current ones. */
-function listPastTopics(known: StoredSettings): readonly string[] {
-  const earlier = (known.earlier ?? []).filter(({ isStart }) => isStart !== true);
-  return [known.first ?? known, ...earlier, known].flatMap(({ patterns = allTopics }) => patterns);
+function listPastTopics(stored: StoredSettings): readonly string[] {
+  const earlier = (stored.earlier ?? []).filter(({ isStart }) => isStart !== true);
+  return [stored.first ?? stored, ...earlier, stored].flatMap(({ patterns = allTopics }) => patterns);
 }
 
 /** Truncates a progress entry to the sequences before `end`. */
@@ -74,7 +74,7 @@ export function truncateProgress({ position, open, ...rest }: TopicProgress, end
 /** Looks up whether an event was already delivered or finished while its consumer had other topics. */
 export class EarlierTopics {
   /** The open events of all entries, oldest entry first. Some of them were finished later. */
-  readonly open: readonly OpenWork[];
+  readonly open: readonly OpenEvent[];
   readonly #entries: readonly { filter: TopicFilter; position: number; attempts: Map<number, number> }[];
 
   constructor(list: readonly TopicProgress[]) {

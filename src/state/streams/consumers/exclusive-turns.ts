@@ -12,7 +12,7 @@ export interface LocalMember {
   /** Lets the member pass events to its program again. */
   resume(): void;
   /** Stops counting the member's unsettled events. Its program has not settled them in time, and may never do so. */
-  forgetOpen(): void;
+  abandonUnsettled(): void;
 }
 
 /**
@@ -30,7 +30,7 @@ const waitMsMax = 30_000;
 export class ExclusiveTurns {
   readonly members: Set<LocalMember> = new Set();
   /** True while a turn is requested or running. Members then pass no other events to their programs. */
-  isHolding = false;
+  isPaused = false;
   readonly #clock: Clock;
   readonly #waiting = new Set<LocalMember>();
   #running: LocalMember | undefined;
@@ -43,33 +43,35 @@ export class ExclusiveTurns {
   /** Requests a turn for a member that has an event which must run in isolation. */
   request(member: LocalMember): void {
     if (member !== this.#running) this.#waiting.add(member);
-    this.#hold();
+    this.#pauseIfTurnRequested();
   }
 
   /** Reports that the member has settled all its events. */
   onIdle(member: LocalMember): void {
     if (member === this.#running) this.release(member);
-    else this.#check();
+    else this.#beginTurnIfIdle();
   }
 
   /** Ends the member's turn, or withdraws its request for one. */
   release(member: LocalMember): void {
-    if (!this.isHolding) return;
+    if (!this.isPaused) return;
     this.#waiting.delete(member);
     // The pause continues if another member has the turn or is waiting for one.
-    if (member !== this.#running && (this.#running !== undefined || this.#waiting.size > 0)) return this.#check();
+    if (member !== this.#running && (this.#running !== undefined || this.#waiting.size > 0)) {
+      return this.#beginTurnIfIdle();
+    }
     this.#cancelTimer?.();
     this.#running = undefined;
-    this.isHolding = false;
-    // Resume the other members first, because `#hold` pauses them again if a member is waiting for a turn.
+    this.isPaused = false;
+    // Resume the other members first, because `#pauseIfTurnRequested` pauses them again if a member is waiting for a turn.
     for (const one of this.members) if (one !== member && !this.#waiting.has(one)) one.resume();
-    this.#hold();
+    this.#pauseIfTurnRequested();
     return member.resume();
   }
 
   /** Begins the next turn if all members are idle. */
-  #check(): void {
-    if (!this.isHolding || this.#running !== undefined) return;
+  #beginTurnIfIdle(): void {
+    if (!this.isPaused || this.#running !== undefined) return;
     const [next] = this.#waiting;
     if (next === undefined || [...this.members].some(({ isBusy }) => isBusy)) return;
     this.#waiting.delete(next);
@@ -78,14 +80,14 @@ export class ExclusiveTurns {
     next.beginTurn();
   }
 
-  #hold(): void {
-    if (this.isHolding || this.#waiting.size === 0) return;
-    this.isHolding = true;
+  #pauseIfTurnRequested(): void {
+    if (this.isPaused || this.#waiting.size === 0) return;
+    this.isPaused = true;
     this.#setDeadline(() => {
-      for (const member of this.members) member.forgetOpen();
-      this.#check();
+      for (const member of this.members) member.abandonUnsettled();
+      this.#beginTurnIfIdle();
     });
-    this.#check();
+    this.#beginTurnIfIdle();
   }
 
   #setDeadline(onLate: () => void): void {

@@ -25,7 +25,7 @@ export interface SessionUser {
 /** Deliveries that have not been passed to the user yet, or only in part. */
 interface WaitingDeliveries {
   /** The records of `batches` that remain to be decoded, in slices. `attempts` has the attempt number of each event. */
-  readonly pieces: Iterator<readonly LogBatch[], undefined>;
+  readonly slices: Iterator<readonly LogBatch[], undefined>;
   readonly attempts: Iterator<number, undefined>;
   readonly batches: readonly LogBatch[];
   /**
@@ -42,7 +42,7 @@ const rejoinMs = 500;
  * Time for which joins must keep failing with `not-found` before that is final. A stream can briefly be unknown to a
  * node while it moves.
  */
-const missingMs = 5000;
+const notFoundGraceMs = 5000;
 
 /** Error codes that a retry cannot fix: the stream or the consumer was removed, or the request is invalid. */
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -58,7 +58,7 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  */
 const renewMsMax = 1000;
 /** Minimum interval between two logged warnings of one member. */
-const warnAgainMs = 60_000;
+const warningIntervalMs = 60_000;
 
 /**
  * The client side of a consumer: the membership of one program, on the node of that program. `ConsumerHandler` and the
@@ -84,15 +84,15 @@ export class MemberSession implements LocalMember {
   /** Events that the program has requested and not received. They are requested again after a rejoin. */
   #credit = 0;
   /** Queue of deliveries for the user. The credit bounds its size. */
-  #waiting: WaitingDeliveries[] = [];
+  #queue: WaitingDeliveries[] = [];
   /** True while a large record is being decoded. Later events wait for it. */
   #isDecoding = false;
   #settlements: Settlement[] = [];
   /** Promise of the next batch of settlements, shared by all that are in `#settlements`. */
-  #stored: Promise<void> | undefined;
-  #cancelTimer: CancelTimer = () => undefined;
+  #nextBatchStored: Promise<void> | undefined;
+  #cancelRejoin: CancelTimer = () => undefined;
   /** Events passed to the program since the last join, minus the settlements that the leader has responded to. */
-  #open = 0;
+  #unsettledCount = 0;
   #cancelRenewal: CancelTimer | undefined;
   #isStopped = false;
   /** Start of the current run of joins that failed with `not-found`. */
@@ -110,11 +110,11 @@ export class MemberSession implements LocalMember {
   }
 
   get isBusy(): boolean {
-    return this.#open > 0;
+    return this.#unsettledCount > 0;
   }
 
-  forgetOpen(): void {
-    this.#open = 0;
+  abandonUnsettled(): void {
+    this.#unsettledCount = 0;
   }
 
   beginTurn(): void {
@@ -130,22 +130,22 @@ export class MemberSession implements LocalMember {
   /** Sends a settlement, batched with the others of this microtask. Resolves when the leader has stored it. */
   settle(settlement: Settlement): Promise<void> {
     this.#settlements.push(settlement);
-    this.#stored ??= Promise.resolve().then(() => this.#send());
-    return this.#stored;
+    this.#nextBatchStored ??= Promise.resolve().then(() => this.#sendSettlements());
+    return this.#nextBatchStored;
   }
 
   /** Decodes queued events and passes them to the user, as long as it has capacity. */
   resume(): void {
     const { readingCapacity, turns } = this.#parts;
-    for (let [first] = this.#waiting; first !== undefined; [first] = this.#waiting) {
+    for (let [first] = this.#queue; first !== undefined; [first] = this.#queue) {
       if (this.#isDecoding || this.#user.isFull === true) return;
       if (first.turn === 'needed') turns.request(this);
-      if (first.turn === 'needed' || (first.turn === undefined && turns.isHolding)) return this.#planRenewal();
-      const chunk = first.pieces.next().value;
-      if (chunk === undefined) this.#waiting.shift();
+      if (first.turn === 'needed' || (first.turn === undefined && turns.isPaused)) return this.#scheduleRenewal();
+      const chunk = first.slices.next().value;
+      if (chunk === undefined) this.#queue.shift();
       // `turnBytes` is what may be decoded in one turn of the event loop, which is unrelated to exclusive turns.
-      else if (readingCapacity === undefined || countBytes(chunk) <= turnBytes) this.#pass(chunk, first.attempts);
-      else void this.#passLarge(chunk, first, readingCapacity);
+      else if (readingCapacity === undefined || countBytes(chunk) <= turnBytes) this.#emitChunk(chunk, first.attempts);
+      else void this.#emitLargeChunk(chunk, first, readingCapacity);
     }
   }
 
@@ -159,15 +159,15 @@ export class MemberSession implements LocalMember {
     this.#isStopped = true;
     this.#parts.turns.members.delete(this);
     this.#dropEvents();
-    this.#cancelTimer();
+    this.#cancelRejoin();
     this.#port?.leave(isSettled);
     this.#port = undefined;
   }
 
-  async #send(): Promise<void> {
+  async #sendSettlements(): Promise<void> {
     const settlements = this.#settlements;
     this.#settlements = [];
-    this.#stored = undefined;
+    this.#nextBatchStored = undefined;
     if (this.#port === undefined) {
       throw new ClusterError('unavailable', 'the leader of the stream is offline; the events will be delivered again');
     }
@@ -180,21 +180,21 @@ export class MemberSession implements LocalMember {
   }
 
   #countSettled(settlements: readonly Settlement[]): void {
-    if (this.#open === 0) return;
+    if (this.#unsettledCount === 0) return;
     // `working` only extends a deadline, and leaves the event unsettled.
-    for (const { kind } of settlements) if (kind !== 'working' && this.#open > 0) this.#open -= 1;
-    if (this.#open === 0) this.#parts.turns.onIdle(this);
+    for (const { kind } of settlements) if (kind !== 'working' && this.#unsettledCount > 0) this.#unsettledCount -= 1;
+    if (this.#unsettledCount === 0) this.#parts.turns.onIdle(this);
   }
 
   /** Has the leader store the attempt first, so that it counts even if the event crashes this process again. */
   async #beginTurn(): Promise<void> {
-    const [first] = this.#waiting;
+    const [first] = this.#queue;
     const sequence = first?.batches[0]?.first;
     if (first === undefined || sequence === undefined) return;
     try {
       await this.settle({ kind: 'working', sequence, beginsTurn: true });
     } catch (error) {
-      if (this.#waiting[0] === first) this.#disconnect(ClusterError.from(error, 'unavailable'));
+      if (this.#queue[0] === first) this.#disconnect(ClusterError.from(error, 'unavailable'));
       return;
     }
     first.turn = 'granted';
@@ -205,12 +205,12 @@ export class MemberSession implements LocalMember {
    * Schedules a renewal of `ackWait` for the events that are queued because of an exclusive turn, so that they do not
    * use up their attempts.
    */
-  #planRenewal(): void {
+  #scheduleRenewal(): void {
     const { clock } = this.#parts;
     const pauseMs = Math.min(renewMsMax, (this.#request.settings.ackWaitMs ?? Number.POSITIVE_INFINITY) / 3);
     this.#cancelRenewal ??= clock.setTimer(after(clock.now(), pauseMs), () => {
       this.#cancelRenewal = undefined;
-      const renewals = this.#waiting
+      const renewals = this.#queue
         .flatMap(({ batches }) => batches)
         .flatMap(({ first, next }) => Array.from({ length: next - first }, (_, index) => first + index))
         .map((sequence) => ({ kind: 'working', sequence }) as const);
@@ -221,8 +221,8 @@ export class MemberSession implements LocalMember {
   }
 
   #dropEvents(): void {
-    this.#waiting = [];
-    this.#open = 0;
+    this.#queue = [];
+    this.#unsettledCount = 0;
     this.#cancelRenewal?.();
     this.#cancelRenewal = undefined;
     this.#parts.turns.release(this);
@@ -253,7 +253,7 @@ export class MemberSession implements LocalMember {
       const error = ClusterError.from(cause, 'unavailable');
       const nowMs = this.#parts.clock.now();
       this.#missingSinceMs = error.code === 'not-found' ? (this.#missingSinceMs ?? nowMs) : undefined;
-      this.#disconnect(error, this.#missingSinceMs !== undefined && nowMs - this.#missingSinceMs < missingMs);
+      this.#disconnect(error, this.#missingSinceMs !== undefined && nowMs - this.#missingSinceMs < notFoundGraceMs);
     }
   }
 
@@ -287,11 +287,11 @@ export class MemberSession implements LocalMember {
         'Correct the cause. The program keeps trying.',
       );
     }
-    const isNew = !isExpected && clock.now() >= this.#nextWarningAtMs;
-    if (isNew) this.#nextWarningAtMs = clock.now() + warnAgainMs;
-    logger[isNew ? 'warn' : 'debug']('a program joins its consumer again', { stream, consumer, error });
+    const shouldWarn = !isExpected && clock.now() >= this.#nextWarningAtMs;
+    if (shouldWarn) this.#nextWarningAtMs = clock.now() + warningIntervalMs;
+    logger[shouldWarn ? 'warn' : 'debug']('a program joins its consumer again', { stream, consumer, error });
     const pauseMs = retryPauseMs(clock, { budget: 'consumers', pause: rejoinMs }, error);
-    this.#cancelTimer = clock.setTimer(after(clock.now(), pauseMs), () => void this.#join());
+    this.#cancelRejoin = clock.setTimer(after(clock.now(), pauseMs), () => void this.#join());
   }
 
   #raiseWarning(message: string, remedy: string): void {
@@ -309,7 +309,7 @@ export class MemberSession implements LocalMember {
         fields,
       );
     }
-    this.#waiting.push({ pieces: batchesToSlices(batches), attempts: attempts.values(), batches, turn });
+    this.#queue.push({ slices: batchesToSlices(batches), attempts: attempts.values(), batches, turn });
     this.resume();
   }
 
@@ -317,12 +317,16 @@ export class MemberSession implements LocalMember {
    * Decodes a large chunk asynchronously and passes it on. It is dropped if the session ends or rejoins meanwhile,
    * because the leader then redelivers it.
    */
-  async #passLarge(chunk: readonly LogBatch[], from: WaitingDeliveries, capacity: ReadingCapacity): Promise<void> {
-    const isCurrent = (): boolean => this.#waiting[0] === from;
+  async #emitLargeChunk(
+    chunk: readonly LogBatch[],
+    deliveries: WaitingDeliveries,
+    capacity: ReadingCapacity,
+  ): Promise<void> {
+    const isCurrent = (): boolean => this.#queue[0] === deliveries;
     this.#isDecoding = true;
     try {
       await capacity.decodeLarge(this.#reader.prepare(chunk, isCurrent));
-      if (isCurrent()) this.#pass(chunk, from.attempts);
+      if (isCurrent()) this.#emitChunk(chunk, deliveries.attempts);
     } catch (error) {
       if (isCurrent()) this.#disconnect(ClusterError.from(error, 'internal'));
     }
@@ -330,10 +334,10 @@ export class MemberSession implements LocalMember {
     this.resume();
   }
 
-  #pass(chunk: readonly LogBatch[], attempts: Iterator<number, undefined>): void {
+  #emitChunk(chunk: readonly LogBatch[], attempts: Iterator<number, undefined>): void {
     const onEvent = (event: StreamEvent): void => {
       this.#credit -= 1;
-      this.#open += 1;
+      this.#unsettledCount += 1;
       this.#user.event(event, attempts.next().value ?? 1, this.#reader.valueBytes);
     };
     try {

@@ -49,8 +49,10 @@ export class NodeConsumer implements StreamConsumer {
 
   [Symbol.asyncIterator](): AsyncIterator<Delivery, undefined> {
     const convert = this.#convert;
-    const all = new DeliveryIterator(this.#request, this.#parts);
-    return convert === undefined ? all : { next: () => this.#nextValid(all, convert), return: () => all.return() };
+    const iterator = new DeliveryIterator(this.#request, this.#parts);
+    return convert === undefined
+      ? iterator
+      : { next: () => this.#nextValid(iterator, convert), return: () => iterator.return() };
   }
 
   async acknowledge(upTo: number): Promise<void> {
@@ -78,10 +80,10 @@ export class NodeConsumer implements StreamConsumer {
    * Returns the next event that the schema accepts. A rejected event counts as a failed attempt, as in `handle`,
    * because a newer version of the program may accept it.
    */
-  async #nextValid(all: DeliveryIterator, convert: EventConversion): Promise<IteratorResult<Delivery, undefined>> {
+  async #nextValid(iterator: DeliveryIterator, convert: EventConversion): Promise<IteratorResult<Delivery, undefined>> {
     const { logger } = this.#parts;
     for (;;) {
-      const next = await all.next();
+      const next = await iterator.next();
       if (next.done === true) return next;
       const event = next.value;
       try {
@@ -122,9 +124,9 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
   readonly #clock: NodeStreamParts['clock'];
   readonly #session: MemberSession;
   /** The node's set of running consumers, which a stopping node drains. */
-  readonly #running: RunningConsumers | undefined;
+  readonly #runningConsumers: RunningConsumers | undefined;
   readonly #events: Delivery[] = [];
-  #waiting:
+  #pendingNext:
     | {
         readonly resolve: (result: IteratorResult<Delivery, undefined>) => void;
         readonly reject: (error: unknown) => void;
@@ -138,9 +140,9 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
    * (`ackWait`) began. There may be many, because RxJS requests the next event immediately.
    */
   readonly #unsettled = new BoundedMap<number, number>(unsettledMax);
-  #lastGiven: number | undefined;
+  #lastYieldedSequence: number | undefined;
   /** Number of settlements that the leader has not responded to yet. */
-  #settling = 0;
+  #pendingSettlementCount = 0;
   /**
    * True if the program has seen an event that may still be unsettled at the leader. That attempt must count when the
    * session stops.
@@ -152,24 +154,24 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     this.#request = request;
     this.#logger = parts.logger;
     this.#clock = parts.clock;
-    this.#running = running;
+    this.#runningConsumers = running;
     running?.all.add(this);
     const settler = { settle: (settlement: Settlement) => this.#settle(settlement) };
     this.#session = new MemberSession(request, parts, {
-      event: (event, attempt) => this.#add(new ConsumedEvent(event, attempt, settler)),
+      event: (event, attempt) => this.#onEvent(new ConsumedEvent(event, attempt, settler)),
       ended: (error) => {
         this.#error = error;
         // A loop does not call `return` when `next` rejects, so nothing else would clear the warning.
         this.#session.stop();
         running?.all.delete(this);
-        this.#waiting?.reject(error);
-        this.#waiting = undefined;
+        this.#pendingNext?.reject(error);
+        this.#pendingNext = undefined;
       },
     });
   }
 
   get openCount(): number {
-    return this.#settling + this.#unsettled.size;
+    return this.#pendingSettlementCount + this.#unsettled.size;
   }
 
   /** Yields no further events. The loop can still settle those that it has. */
@@ -178,13 +180,13 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     // Do not wait for events whose `ackWait` has expired: the leader has taken them back. The exception is the event
     // that the loop body is processing, however long it takes.
     const oldestMs = this.#clock.now() - toRules(this.#request.settings).ackWaitMs;
-    const current = this.#waiting === undefined ? this.#lastGiven : undefined;
+    const current = this.#pendingNext === undefined ? this.#lastYieldedSequence : undefined;
     for (const [sequence, sinceMs] of this.#unsettled) {
       if (sinceMs >= oldestMs || sequence === current) continue;
       this.#unsettled.delete(sequence);
       this.#hasAbandoned = true;
     }
-    if (this.#waiting !== undefined) void this.#close();
+    if (this.#pendingNext !== undefined) void this.#close();
   }
 
   acknowledged(stream: string, consumer: string, upTo: number): void {
@@ -197,10 +199,10 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     if (this.#isClosed || this.#isDraining) return this.#close();
     if (this.#error !== undefined) return Promise.reject(this.#error);
     const event = this.#events.shift();
-    if (event !== undefined) return Promise.resolve(this.#give(event));
+    if (event !== undefined) return Promise.resolve(this.#yieldEvent(event));
     this.#session.request(1);
     return new Promise((resolve, reject) => {
-      this.#waiting = { resolve, reject };
+      this.#pendingNext = { resolve, reject };
     });
   }
 
@@ -217,8 +219,8 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
   #close(): Promise<IteratorResult<Delivery, undefined>> {
     this.#isClosed = true;
     this.#onProgress();
-    this.#waiting?.resolve({ done: true, value: undefined });
-    this.#waiting = undefined;
+    this.#pendingNext?.resolve({ done: true, value: undefined });
+    this.#pendingNext = undefined;
     return Promise.resolve({ done: true, value: undefined });
   }
 
@@ -226,14 +228,14 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     const { kind, sequence } = settlement;
     if (kind !== 'working') this.#unsettled.delete(sequence);
     else if (this.#unsettled.has(sequence)) this.#unsettled.set(sequence, this.#clock.now());
-    this.#settling += 1;
+    this.#pendingSettlementCount += 1;
     try {
       await this.#session.settle(settlement);
     } catch (error) {
       this.#hasAbandoned = true;
       throw error;
     } finally {
-      this.#settling -= 1;
+      this.#pendingSettlementCount -= 1;
       this.#onProgress();
     }
   }
@@ -242,16 +244,16 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
    * Leaves the consumer once the iterator is closed. While the node drains, it first waits for the unsettled events.
    */
   #onProgress(): void {
-    this.#running?.onProgress?.();
+    this.#runningConsumers?.onProgress?.();
     if (!this.#isClosed || (this.#isDraining && this.openCount > 0)) return;
-    this.#running?.all.delete(this);
+    this.#runningConsumers?.all.delete(this);
     this.#session.stop(!this.#hasAbandoned && this.openCount === 0);
   }
 
-  #add(event: Delivery): void {
-    const waiting = this.#waiting;
-    this.#waiting = undefined;
-    if (waiting !== undefined) waiting.resolve(this.#give(event));
+  #onEvent(event: Delivery): void {
+    const pendingNext = this.#pendingNext;
+    this.#pendingNext = undefined;
+    if (pendingNext !== undefined) pendingNext.resolve(this.#yieldEvent(event));
     else if (!this.#isClosed) this.#events.push(event);
     else {
       // The event was requested before the stop. Hand it back for another member.
@@ -262,9 +264,9 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     }
   }
 
-  #give(event: Delivery): IteratorResult<Delivery, undefined> {
+  #yieldEvent(event: Delivery): IteratorResult<Delivery, undefined> {
     this.#unsettled.set(event.sequence, this.#clock.now());
-    this.#lastGiven = event.sequence;
+    this.#lastYieldedSequence = event.sequence;
     return { done: false, value: event };
   }
 }

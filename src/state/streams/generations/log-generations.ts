@@ -89,7 +89,7 @@ export class LogGenerations {
   async stored(): Promise<void> {
     if (!this.isPending) return;
     await this.#state.stored();
-    this.#repeat();
+    this.#writeSecondCopy();
   }
 
   /**
@@ -109,7 +109,7 @@ export class LogGenerations {
    * Writes the row a second time, into a later batch of the state store, so that it survives the corruption of one
    * batch. Without the row, other streams would collect the records again.
    */
-  #repeat(): void {
+  #writeSecondCopy(): void {
     if (!this.isPending) return;
     this.#stage = 'stored';
     const table = this.#state.table(this.#table);

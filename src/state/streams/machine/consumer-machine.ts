@@ -27,7 +27,7 @@ export interface ConsumerEffects {
 }
 
 /** An event that was read and not finished when the state was stored. */
-export interface OpenWork {
+export interface OpenEvent {
   readonly sequence: number;
   readonly attempt: number;
 }
@@ -35,11 +35,11 @@ export interface OpenWork {
 /** The state that survives a restart. Events before `position` are finished, except those in `open`. */
 export interface ConsumerState {
   readonly position: number;
-  readonly open: readonly OpenWork[];
+  readonly open: readonly OpenEvent[];
 }
 
 /** Additional stored state of an open event. Most events need none. */
-export interface WorkNote extends OpenWork {
+export interface EventNote extends OpenEvent {
   /** How often a member was lost while it had the event, since a handler last reported a result for it. */
   readonly crashes: number;
   /** The remaining delay before the next delivery. */
@@ -47,9 +47,9 @@ export interface WorkNote extends OpenWork {
 }
 
 /** What a leader knows when it opens a consumer: the time, the stored notes, and the end of the stream. */
-export interface ConsumerPast {
+export interface OpeningState {
   readonly now: number;
-  readonly notes: readonly WorkNote[];
+  readonly notes: readonly EventNote[];
   /** The end of the stream at the opening. Events before it may have been delivered without that being stored. */
   readonly end: number;
 }
@@ -59,7 +59,7 @@ export interface ConsumerPast {
  * loop of a program, identified by a number. The class does no I/O: `ConsumerCoordinator` drives it on the stream's
  * leader.
  *
- * The driver reads the stream and offers events in order, at most `wanted` at a time. An offered event is _open_ until
+ * The driver reads the stream and offers events in order, at most `offerCapacity` at a time. An offered event is _open_ until
  * it is finished. It is `queued` for a member, `behind` an earlier event of its key, `flying` to or at a member,
  * `resting` until its retry, or `burying` while it is written to the dead-letter stream.
  *
@@ -79,10 +79,10 @@ export class ConsumerMachine {
   deadLettered = 0;
   #rules: ConsumerRules;
   /** All unfinished events. */
-  readonly #work = new WorkList();
+  readonly #openEvents = new WorkList();
   readonly #bySequence = new Map<number, WorkItem>();
-  readonly #flights = new FlightList();
-  readonly #rests = new RetryHeap();
+  readonly #inFlight = new FlightList();
+  readonly #retryHeap = new RetryHeap();
   #queue: BoundedQueue<WorkItem>;
   /** Events to redeliver. They take priority over new ones in `#queue`. */
   #redeliveries: BoundedQueue<WorkItem>;
@@ -96,16 +96,16 @@ export class ConsumerMachine {
   /** Members that can run an event while nothing else runs in their process. */
   readonly #turnMembers = new Set<number>();
   /** Stored notes of events that have not been offered again since the opening. */
-  readonly #unoffered: Map<number, WorkNote>;
+  readonly #pendingNotes: Map<number, EventNote>;
   readonly #openedAtMs: number;
-  readonly #pastEnd: number;
+  readonly #endAtOpening: number;
   /**
    * How many more events from before the opening get `isStoredFirst`. One of those may have crashed the previous
    * process of the leader, so each of its attempts is stored before the delivery. That costs a write, hence the limit.
    * It still guarantees progress: each start of the leader either gets past this many events, or counts an attempt of
    * the one that crashes it.
    */
-  #storedFirstLeft: number;
+  #storeFirstBudget: number;
   /** False while no event needs a note, which lets `notes` skip its scan. */
   #mayHaveNotes = false;
   /** The newest unfinished event of each key. */
@@ -113,51 +113,51 @@ export class ConsumerMachine {
   /** The *credit* of each member: how many more events it has requested. */
   readonly #credits = new Map<number, number>();
   /** Members with credit, in round-robin order. */
-  #ready: number[] = [];
-  #position: number;
+  #readyMembers: number[] = [];
+  #readPosition: number;
 
-  constructor(rules: ConsumerRules, position: number, past: ConsumerPast = { now: 0, notes: [], end: 0 }) {
+  constructor(rules: ConsumerRules, position: number, past: OpeningState = { now: 0, notes: [], end: 0 }) {
     this.#rules = rules;
-    this.#unoffered = new Map(past.notes.map((note) => [note.sequence, note]));
+    this.#pendingNotes = new Map(past.notes.map((note) => [note.sequence, note]));
     this.#openedAtMs = past.now;
-    this.#pastEnd = past.end;
-    this.#storedFirstLeft = rules.inFlightMax * openFactor;
-    this.#position = position;
+    this.#endAtOpening = past.end;
+    this.#storeFirstBudget = rules.inFlightMax * openFactor;
+    this.#readPosition = position;
     this.#queue = new BoundedQueue(rules.inFlightMax * openFactor);
     this.#redeliveries = new BoundedQueue(rules.inFlightMax * openFactor);
   }
 
   /** The lowest unfinished sequence. All events before it are finished. */
   get position(): number {
-    return this.#work.first?.sequence ?? this.#position;
+    return this.#openEvents.first?.sequence ?? this.#readPosition;
   }
 
   /** The sequence at which the driver continues reading. */
   get readPosition(): number {
-    return this.#position;
+    return this.#readPosition;
   }
 
   get inFlight(): number {
-    return this.#flights.size;
+    return this.#inFlight.size;
   }
 
   /** Number of offered events that are not finished. */
   get open(): number {
-    return this.#work.size;
+    return this.#openEvents.size;
   }
 
   /**
    * Number of events that the driver may offer now, or 0 without members. It exceeds what the members can take, so that
    * events behind a busy key do not block others.
    */
-  get wanted(): number {
+  get offerCapacity(): number {
     if (this.#credits.size === 0) return 0;
-    return Math.max(0, this.#rules.inFlightMax * openFactor - this.#work.size);
+    return Math.max(0, this.#rules.inFlightMax * openFactor - this.#openEvents.size);
   }
 
   /** When `tick` is due; infinite if no deadline is pending. */
   get nextMs(): number {
-    return Math.min(this.#flights.first?.dueMs ?? Number.POSITIVE_INFINITY, this.#rests.nextMs);
+    return Math.min(this.#inFlight.first?.dueMs ?? Number.POSITIVE_INFINITY, this.#retryHeap.nextMs);
   }
 
   /** Replaces the rules. Events in flight keep their deadlines, and open events beyond a lower limit stay open. */
@@ -170,30 +170,32 @@ export class ConsumerMachine {
 
   /** The state from which the consumer would resume if its leader stopped now. */
   state(): ConsumerState {
-    const open: OpenWork[] = [];
-    for (let item = this.#work.first; item !== undefined; item = item.next) {
+    const open: OpenEvent[] = [];
+    for (let item = this.#openEvents.first; item !== undefined; item = item.next) {
       open.push({ sequence: item.sequence, attempt: this.#storedAttempt(item) });
     }
-    return { position: this.#position, open };
+    return { position: this.#readPosition, open };
   }
 
   /**
-   * Returns the notes to store with `state`. Unless `isLast` is set, the leader may still crash, so a crash is counted
+   * Returns the notes to store with `state`. Unless `isOrderlyStop` is set, the leader may still crash, so a crash is counted
    * in advance for each `isStoredFirst` event in flight.
    */
-  notes(now: number, isLast: boolean): readonly WorkNote[] {
-    const notes: WorkNote[] = [];
-    for (const note of this.#unoffered.values()) {
+  notes(now: number, isOrderlyStop: boolean): readonly EventNote[] {
+    const notes: EventNote[] = [];
+    for (const note of this.#pendingNotes.values()) {
       notes.push({ ...note, restMs: Math.max(0, this.#openedAtMs + note.restMs - now) });
     }
     if (!this.#mayHaveNotes) return notes;
     this.#mayHaveNotes = false;
-    for (let item = this.#work.first; item !== undefined; item = item.next) {
-      const crashes = item.crashes + Number(!isLast && item.isStoredFirst && item.state === 'flying');
-      const restMs = item.state === 'resting' ? Math.max(0, item.dueMs - now) : 0;
-      const isNoted = crashes > 0 || restMs > 0;
-      if (isNoted) notes.push({ sequence: item.sequence, attempt: this.#storedAttempt(item), crashes, restMs });
-      if (isNoted || item.isStoredFirst) this.#mayHaveNotes = true;
+    for (let item = this.#openEvents.first; item !== undefined; item = item.next) {
+      const crashes = item.crashes + Number(!isOrderlyStop && item.isStoredFirst && item.state === 'flying');
+      const remainingDelayMs = item.state === 'resting' ? Math.max(0, item.dueMs - now) : 0;
+      const needsNote = crashes > 0 || remainingDelayMs > 0;
+      if (needsNote) {
+        notes.push({ sequence: item.sequence, attempt: this.#storedAttempt(item), crashes, restMs: remainingDelayMs });
+      }
+      if (needsNote || item.isStoredFirst) this.#mayHaveNotes = true;
     }
     return notes;
   }
@@ -201,7 +203,7 @@ export class ConsumerMachine {
   /** The sequences of the events that a member has. */
   listInFlight(member: number): readonly number[] {
     const sequences: number[] = [];
-    for (let item = this.#flights.first; item !== undefined; item = item.nextFlying) {
+    for (let item = this.#inFlight.first; item !== undefined; item = item.nextFlying) {
       if (item.member === member) sequences.push(item.sequence);
     }
     return sequences;
@@ -211,31 +213,31 @@ export class ConsumerMachine {
   offer(sequence: number, key: string, attempt = 0): void {
     const item = createWorkItem(sequence, key);
     item.attempt = attempt;
-    this.#position = Math.max(this.#position, sequence + 1);
+    this.#readPosition = Math.max(this.#readPosition, sequence + 1);
     this.#bySequence.set(sequence, item);
-    this.#work.append(item);
-    const before = this.#lastOfKey.get(key);
+    this.#openEvents.append(item);
+    const previousOfKey = this.#lastOfKey.get(key);
     this.#lastOfKey.set(key, item);
-    const restMs = sequence < this.#pastEnd ? this.#restore(item) : 0;
-    if (before !== undefined) {
+    const remainingDelayMs = sequence < this.#endAtOpening ? this.#applyNote(item) : 0;
+    if (previousOfKey !== undefined) {
       // `follower` links each event to the next one of its key.
-      before.follower = item;
+      previousOfKey.follower = item;
       item.state = 'behind';
-    } else if (restMs > 0) this.#delay(item, this.#openedAtMs + restMs);
+    } else if (remainingDelayMs > 0) this.#scheduleRetry(item, this.#openedAtMs + remainingDelayMs);
     else enqueue(this.#queue, item);
   }
 
   /** Advances the read position to `sequence`. Earlier events that were not offered count as finished. */
   skipTo(sequence: number): void {
-    this.#position = Math.max(this.#position, sequence);
-    for (const one of this.#unoffered.keys()) if (one < sequence) this.#unoffered.delete(one);
+    this.#readPosition = Math.max(this.#readPosition, sequence);
+    for (const one of this.#pendingNotes.keys()) if (one < sequence) this.#pendingNotes.delete(one);
   }
 
   /** Lets a member receive `count` more events. The first call registers the member. */
   addCredit(member: number, count: number): void {
     const credit = this.#credits.get(member) ?? 0;
     this.#credits.set(member, credit + count);
-    if (credit === 0 && count > 0) this.#ready.push(member);
+    if (credit === 0 && count > 0) this.#readyMembers.push(member);
   }
 
   /** Registers that this member calls `beginTurn` before its handler gets the last attempt of an isolated event. */
@@ -264,7 +266,7 @@ export class ConsumerMachine {
    * have crashed the member.
    */
   leave(now: number, member: number, out: ConsumerEffects): void {
-    this.#ready = this.#ready.filter((one) => one !== member);
+    this.#readyMembers = this.#readyMembers.filter((one) => one !== member);
     const items = this.listInFlight(member).flatMap((sequence) => this.#bySequence.get(sequence) ?? []);
     const takesTurns = this.#turnMembers.delete(member);
     // A member of an earlier release has no exclusive turns, so its event counts as isolated if it was the only one.
@@ -290,7 +292,7 @@ export class ConsumerMachine {
    */
   deliver(now: number, out: ConsumerEffects): boolean {
     let isStoredFirst = false;
-    while (this.#ready.length > 0 && this.#flights.size < this.#rules.inFlightMax) {
+    while (this.#readyMembers.length > 0 && this.#inFlight.size < this.#rules.inFlightMax) {
       const item = this.#takeQueued();
       if (item === undefined) break;
       if (item.attempt >= this.#rules.attemptsMax) {
@@ -306,15 +308,15 @@ export class ConsumerMachine {
       isStoredFirst ||= item.isStoredFirst;
       const credit = (this.#credits.get(member) ?? 0) - 1;
       this.#credits.set(member, credit);
-      if (credit > 0) this.#ready.push(member);
+      if (credit > 0) this.#readyMembers.push(member);
       item.state = 'flying';
       item.member = member;
       item.attempt += 1;
-      const isLast = item.attempt >= this.#rules.attemptsMax;
-      item.needsTurn = isLast && this.#isolated.has(member) && this.#turnMembers.has(member);
+      const isLastAttempt = item.attempt >= this.#rules.attemptsMax;
+      item.needsTurn = isLastAttempt && this.#isolated.has(member) && this.#turnMembers.has(member);
       item.dueMs = now + this.#rules.ackWaitMs;
-      this.#count(item);
-      this.#flights.append(item);
+      this.#countDelivery(item);
+      this.#inFlight.append(item);
       out.deliver(member, item.sequence, item.attempt);
     }
     return isStoredFirst;
@@ -330,7 +332,11 @@ export class ConsumerMachine {
 
   /** Finishes all events up to and including `sequence`, also those that were not read yet. */
   doneUpTo(sequence: number, out: ConsumerEffects): void {
-    for (let item = this.#work.first; item !== undefined && item.sequence <= sequence; item = this.#work.first) {
+    for (
+      let item = this.#openEvents.first;
+      item !== undefined && item.sequence <= sequence;
+      item = this.#openEvents.first
+    ) {
       this.#finish(item, out);
     }
     this.skipTo(sequence + 1);
@@ -352,7 +358,7 @@ export class ConsumerMachine {
     const item = this.#bySequence.get(sequence);
     if (item?.state !== 'flying' || item.member !== member) return;
     this.#credits.set(member, 0);
-    this.#ready = this.#ready.filter((one) => one !== member);
+    this.#readyMembers = this.#readyMembers.filter((one) => one !== member);
     this.#endFlight(item);
     item.attempt -= 1;
     this.#queueAgain(item);
@@ -368,27 +374,29 @@ export class ConsumerMachine {
   stillWorking(now: number, sequence: number): void {
     const item = this.#bySequence.get(sequence);
     if (item?.state !== 'flying') return;
-    this.#flights.remove(item);
+    this.#inFlight.remove(item);
     item.dueMs = now + this.#rules.ackWaitMs;
-    this.#flights.append(item);
+    this.#inFlight.append(item);
   }
 
   /** Handles expired acknowledgement deadlines and retry delays. */
   tick(now: number, out: ConsumerEffects): void {
-    for (let item = this.#flights.first; item !== undefined && item.dueMs <= now; item = this.#flights.first) {
+    for (let item = this.#inFlight.first; item !== undefined && item.dueMs <= now; item = this.#inFlight.first) {
       // The member did not crash, so the isolated event is no longer a suspect. A timeout is normal for a program that
       // acknowledges only full batches.
       if (this.#isolated.has(item.member)) item.crashes = 0;
       this.#redeliver(now, item, { delayMs: undefined, reason: 'it was not acknowledged in time' }, out);
     }
-    for (let item = this.#rests.take(now); item !== undefined; item = this.#rests.take(now)) this.#queueAgain(item);
+    for (let item = this.#retryHeap.take(now); item !== undefined; item = this.#retryHeap.take(now)) {
+      this.#queueAgain(item);
+    }
   }
 
   /**
    * Counts a delivery. The counters never decrease, so an attempt that was given back is not counted again when it is
    * repeated.
    */
-  #count(item: WorkItem): void {
+  #countDelivery(item: WorkItem): void {
     if (item.countedAttempt === item.attempt) return;
     item.countedAttempt = item.attempt;
     this.delivered += 1;
@@ -409,35 +417,35 @@ export class ConsumerMachine {
    * Applies the stored note to an event from before the opening. Returns the retry delay that it had left at the
    * opening.
    */
-  #restore(item: WorkItem): number {
-    const note = this.#unoffered.get(item.sequence);
-    this.#unoffered.delete(item.sequence);
-    item.isStoredFirst = (this.#storedFirstLeft -= 1) >= 0;
+  #applyNote(item: WorkItem): number {
+    const note = this.#pendingNotes.get(item.sequence);
+    this.#pendingNotes.delete(item.sequence);
+    item.isStoredFirst = (this.#storeFirstBudget -= 1) >= 0;
     item.crashes = note?.crashes ?? 0;
     if (item.isStoredFirst || note !== undefined) this.#mayHaveNotes = true;
     return note?.restMs ?? 0;
   }
 
-  /** Removes the next member that is eligible for this event from `#ready`, and returns it. */
+  /** Removes the next member that is eligible for this event from `#readyMembers`, and returns it. */
   #takeMember({ crashes, attempt }: WorkItem): number | undefined {
     const needsIsolation = crashes > 1 || (crashes === 1 && attempt + 1 >= this.#rules.attemptsMax);
-    if (!needsIsolation && this.#isolated.size === 0) return this.#ready.shift();
+    if (!needsIsolation && this.#isolated.size === 0) return this.#readyMembers.shift();
     const busy = needsIsolation ? this.#listBusy() : this.#isolated;
-    const index = this.#ready.findIndex((one) => !busy.has(one));
-    const [member] = index < 0 ? [] : this.#ready.splice(index, 1);
+    const index = this.#readyMembers.findIndex((one) => !busy.has(one));
+    const [member] = index < 0 ? [] : this.#readyMembers.splice(index, 1);
     if (needsIsolation && member !== undefined) this.#isolated.add(member);
     return member;
   }
 
   #listBusy(): ReadonlySet<number> {
     const busy = new Set<number>();
-    for (let item = this.#flights.first; item !== undefined; item = item.nextFlying) busy.add(item.member);
+    for (let item = this.#inFlight.first; item !== undefined; item = item.nextFlying) busy.add(item.member);
     return busy;
   }
 
   #endFlight(item: WorkItem): void {
     item.needsTurn = false;
-    this.#flights.remove(item);
+    this.#inFlight.remove(item);
     if (this.#isolated.size > 0) this.#isolated.delete(item.member);
   }
 
@@ -464,14 +472,14 @@ export class ConsumerMachine {
     const { retryMs: backoffMs, retryMaxMs: backoffMaxMs } = this.#rules;
     const delayMs = why.delayMs ?? retryDelayMs({ backoffMs, backoffMaxMs }, item.attempt - 1);
     if (delayMs === 0) this.#queueAgain(item);
-    else this.#delay(item, now + delayMs);
+    else this.#scheduleRetry(item, now + delayMs);
   }
 
-  #delay(item: WorkItem, dueMs: number): void {
+  #scheduleRetry(item: WorkItem, dueMs: number): void {
     item.state = 'resting';
     item.dueMs = dueMs;
     this.#mayHaveNotes = true;
-    this.#rests.add(item);
+    this.#retryHeap.add(item);
   }
 
   #queueAgain(item: WorkItem): void {
@@ -491,10 +499,10 @@ export class ConsumerMachine {
     // If the event was itself waiting behind another one, its successor takes its place and keeps waiting.
     const wasBehind = item.state === 'behind';
     item.state = 'finished';
-    this.#work.remove(item);
+    this.#openEvents.remove(item);
     this.#bySequence.delete(item.sequence);
     const { follower } = item;
-    if (wasBehind) this.#unchain(item);
+    if (wasBehind) this.#unlinkFromKey(item);
     else if (follower !== undefined) {
       follower.state = 'queued';
       enqueue(this.#queue, follower);
@@ -506,7 +514,7 @@ export class ConsumerMachine {
   /**
    * Unlinks a waiting event from the chain of its key. This is rare: the event was acknowledged before its delivery.
    */
-  #unchain(item: WorkItem): void {
+  #unlinkFromKey(item: WorkItem): void {
     for (const other of this.#bySequence.values()) {
       if (other.follower !== item) continue;
       other.follower = item.follower;

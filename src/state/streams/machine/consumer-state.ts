@@ -3,7 +3,7 @@
  * attempt counts. _Notes_ add the crash count and the remaining retry delay for the few open events that have one.
  */
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import type { ConsumerState, OpenWork, WorkNote } from './consumer-machine.js';
+import type { ConsumerState, OpenEvent, EventNote } from './consumer-machine.js';
 
 /** The version of the stored form; see docs/reference/formats.md. */
 const stateVersion = 1;
@@ -14,12 +14,12 @@ export function consumerStateToBytes({ position, open }: ConsumerState): Uint8Ar
   writer.u8(stateVersion);
   writer.varint(position);
   writer.varint(open.length);
-  let last = 0;
+  let previousSequence = 0;
   for (const { sequence, attempt } of open) {
     // Sequences are stored as differences, which keeps the varints short.
-    writer.varint(sequence - last);
+    writer.varint(sequence - previousSequence);
     writer.varint(attempt);
-    last = sequence;
+    previousSequence = sequence;
   }
   return writer.view();
 }
@@ -30,7 +30,7 @@ export function bytesToConsumerState(bytes: Uint8Array): ConsumerState | undefin
   if (reader.u8() !== stateVersion) return undefined;
   const position = reader.varint();
   const count = reader.varint();
-  const open: OpenWork[] = [];
+  const open: OpenEvent[] = [];
   let sequence = 0;
   for (let index = 0; index < count && reader.ok; index += 1) {
     sequence += reader.varint();
@@ -48,7 +48,7 @@ export function notesKey(consumer: string): string {
 }
 
 /** Encodes notes, with the wall time from which their retry delays count. */
-export function notesToBytes(notes: readonly WorkNote[], wallMs: number): Uint8Array {
+export function notesToBytes(notes: readonly EventNote[], wallMs: number): Uint8Array {
   const writer = new ByteWriter(16 + notes.length * 8);
   writer.u8(stateVersion);
   writer.varint(Math.max(0, Math.floor(wallMs)));
@@ -64,15 +64,15 @@ export function notesToBytes(notes: readonly WorkNote[], wallMs: number): Uint8A
  * have changed the state without updating the notes. Unreadable notes are ignored, which only makes retries come
  * sooner.
  */
-export function bytesToNotes(bytes: Uint8Array, open: readonly OpenWork[], wallMs: number): readonly WorkNote[] {
+export function bytesToNotes(bytes: Uint8Array, open: readonly OpenEvent[], wallMs: number): readonly EventNote[] {
   const reader = new ByteReader(bytes);
   if (reader.u8() !== stateVersion) return [];
-  const passedMs = Math.max(0, wallMs - reader.varint());
+  const elapsedMs = Math.max(0, wallMs - reader.varint());
   const attempts = new Map(open.map(({ sequence, attempt }) => [sequence, attempt]));
-  const notes: WorkNote[] = [];
+  const notes: EventNote[] = [];
   while (reader.ok && reader.remaining > 0) {
     const [sequence, attempt, crashes] = [reader.varint(), reader.varint(), reader.varint()];
-    const restMs = Math.max(0, reader.varint() - passedMs);
+    const restMs = Math.max(0, reader.varint() - elapsedMs);
     if (attempts.get(sequence) === attempt) notes.push({ sequence, attempt, crashes, restMs });
   }
   return reader.ok ? notes : [];

@@ -71,11 +71,13 @@ function findFollowerMove(
   const counts = [...countByNode(nodes, (node) => replicas.filter((names) => names.includes(node)).length)];
   for (const [from, sourceCount] of counts) {
     for (const [to] of counts.filter(([, count]) => count <= sourceCount - 2).toReversed()) {
-      const index = replicas.findIndex((before) => {
+      const index = replicas.findIndex((currentReplicas) => {
         // Index 0 is the leader, which is not moved here.
-        if (before.indexOf(from) < 1 || before.includes(to)) return false;
-        const after = before.with(before.indexOf(from), to);
-        return domains.every((domainOf) => countDomains(after, domainOf) >= countDomains(before, domainOf));
+        if (currentReplicas.indexOf(from) < 1 || currentReplicas.includes(to)) return false;
+        const newReplicas = currentReplicas.with(currentReplicas.indexOf(from), to);
+        return domains.every(
+          (domainOf) => countDomains(newReplicas, domainOf) >= countDomains(currentReplicas, domainOf),
+        );
       });
       if (index !== -1) return { index, from, to };
     }

@@ -146,13 +146,13 @@ export class RecordHeadReader {
   #head: RecordHead | undefined;
 
   read(bytes: Uint8Array, start: number, end: number): RecordHead | undefined {
-    if (this.#head !== undefined && this.#isLast(bytes, start, end)) return this.#head;
+    if (this.#head !== undefined && this.#equalsCached(bytes, start, end)) return this.#head;
     this.#head = readRecordHead(bytes, start, end);
     this.#bytes = bytes.slice(start, end);
     return this.#head;
   }
 
-  #isLast(bytes: Uint8Array, start: number, end: number): boolean {
+  #equalsCached(bytes: Uint8Array, start: number, end: number): boolean {
     const last = this.#bytes;
     if (last.length !== end - start) return false;
     for (let index = 0; index < last.length; index += 1) if (last[index] !== bytes[start + index]) return false;

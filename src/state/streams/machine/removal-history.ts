@@ -24,21 +24,21 @@ const termsMax = 64;
 const idLength = 8;
 
 /** A term in a tombstone: its shortened id, its number, the sequence of its first record, and its leader. */
-type NotedTerm = readonly [id: string, number: number, first: number, leader: string];
+type EncodedTerm = readonly [id: string, number: number, first: number, leader: string];
 
 /**
  * The encoded history. `isReplica` is 1 if the removing node was a replica in the last term, so that no record of that
  * term was acknowledged without it.
  */
-type NotedHistory = readonly [isReplica: 0 | 1, ...terms: NotedTerm[]];
+type EncodedHistory = readonly [isReplica: 0 | 1, ...terms: EncodedTerm[]];
 
 /** Encodes terms as the string for `Removal.history`. */
 export function termsToHistory(terms: readonly Term[], remover: string): string {
   const isReplica = terms.slice(-1).flatMap(replicasOfTerm).includes(remover);
-  const noted = terms
+  const encodedTerms = terms
     .slice(-termsMax)
-    .map(({ id, number, first, home: leader }): NotedTerm => [shortenId(id), number, first, leader]);
-  return JSON.stringify([isReplica ? 1 : 0, ...noted] satisfies NotedHistory);
+    .map(({ id, number, first, home: leader }): EncodedTerm => [shortenId(id), number, first, leader]);
+  return JSON.stringify([isReplica ? 1 : 0, ...encodedTerms] satisfies EncodedHistory);
 }
 
 /**
@@ -51,19 +51,19 @@ export function hasUnseenRecords(
   history: string,
   confirmed?: ConfirmedMark,
 ): boolean | undefined {
-  const seen = readHistory(history);
-  const [oldest] = seen?.terms ?? [];
-  if (seen === undefined || oldest === undefined) return undefined;
-  const own = { terms: terms.map((term) => Object.assign({}, term, { id: shortenId(term.id) })), next };
-  const last = findTerm(terms, next - 1);
+  const removerLog = readHistory(history);
+  const [oldest] = removerLog?.terms ?? [];
+  if (removerLog === undefined || oldest === undefined) return undefined;
+  const replicaLog = { terms: terms.map((term) => Object.assign({}, term, { id: shortenId(term.id) })), next };
+  const lastRecordTerm = findTerm(terms, next - 1);
   // The *fork* is the first sequence at which the two logs differ. The replica's records from there on are its tail.
-  const fork = findFork(own, seen);
-  if (last === undefined || fork >= next) return false;
-  if (last.number < oldest.number) return undefined;
+  const fork = findFork(replicaLog, removerLog);
+  if (lastRecordTerm === undefined || fork >= next) return false;
+  if (lastRecordTerm.number < oldest.number) return undefined;
   // The tail may have been acknowledged unless the terms prove otherwise, or if it is known to be confirmed. A later
   // term without records of its own counts too: its start confirms the records that were waiting, although the
   // `confirmed` mark is stored only seconds later.
-  return !isTailUnconfirmed(own, seen) || fork < findConfirmedEnd({ terms, next }, confirmed);
+  return !isTailUnconfirmed(replicaLog, removerLog) || fork < findConfirmedEnd({ terms, next }, confirmed);
 }
 
 /**
@@ -86,12 +86,12 @@ function shortenId(id: string): string {
  */
 function readHistory(text: string): TermHistory | undefined {
   const parsed: unknown = JSON.parse(text);
-  if (!isNotedHistory(parsed)) return undefined;
-  const [isReplica, ...noted] = parsed;
-  const terms = noted.map(([id, number, first, leader]) => ({ id, number, first, home: leader }));
+  if (!isEncodedHistory(parsed)) return undefined;
+  const [isReplica, ...encodedTerms] = parsed;
+  const terms = encodedTerms.map(([id, number, first, leader]) => ({ id, number, first, home: leader }));
   return { terms, next: isReplica === 1 ? Infinity : (terms.at(-1)?.first ?? 1) };
 }
 
-function isNotedHistory(value: unknown): value is NotedHistory {
+function isEncodedHistory(value: unknown): value is EncodedHistory {
   return Array.isArray(value) && value.slice(1).every((term) => Array.isArray(term));
 }

@@ -58,16 +58,16 @@ export function findFork(left: TermHistory, right: TermHistory): number {
 }
 
 /**
- * Returns the history of `own`, with the terms that it has lost through corruption taken from the leader's history.
+ * Returns the history of `replica`, with the terms that it has lost through corruption taken from the leader's history.
  * These are the leader's next terms, for as long as the node took part in them. That is safe, because a node stores a
  * term before its records: if it has such records, it has lost only the terms.
  */
-export function restoreLostTerms(own: Candidate, leader: TermHistory): TermHistory {
-  const index = leader.terms.findIndex(({ id }) => id === own.terms.at(-1)?.id);
-  if (own.isDamaged !== true || index === -1) return own;
+export function restoreLostTerms(replica: Candidate, leader: TermHistory): TermHistory {
+  const index = leader.terms.findIndex(({ id }) => id === replica.terms.at(-1)?.id);
+  if (replica.isDamaged !== true || index === -1) return replica;
   const later = leader.terms.slice(index + 1);
-  const end = later.findIndex((term) => !replicasOfTerm(term).includes(own.node));
-  return { terms: [...own.terms, ...(end === -1 ? later : later.slice(0, end))], next: own.next };
+  const end = later.findIndex((term) => !replicasOfTerm(term).includes(replica.node));
+  return { terms: [...replica.terms, ...(end === -1 ? later : later.slice(0, end))], next: replica.next };
 }
 
 /** Returns the sequence after the node's last record of the term at `index`. */
@@ -76,35 +76,37 @@ function endOf({ terms, next }: TermHistory, index: number): number {
 }
 
 /**
- * True if the records that only `own` has were never acknowledged. That is certain if its last term had followers, and
+ * True if the records that only `replica` has were never acknowledged. That is certain if its last term had followers, and
  * the leader of the next term was one of that term's replicas: each receipt needed that node, which does not have the
  * records. This requires that all replicas sync before they respond.
  */
-export function isTailUnconfirmed(own: TermHistory, leader: TermHistory): boolean {
-  const last = reachedTerms(own).at(-1);
+export function isTailUnconfirmed(replica: TermHistory, leader: TermHistory): boolean {
+  const last = reachedTerms(replica).at(-1);
   if (last?.copy === undefined) return false;
-  const successor = findSuccessor(leader, last);
-  return successor !== undefined && replicasOfTerm(last).includes(successor.home);
+  const nextTerm = findNextTerm(leader, last);
+  return nextTerm !== undefined && replicasOfTerm(last).includes(nextTerm.home);
 }
 
 /**
- * True if the tail of `own` may consist of records that the leader once had and has lost from its disk. A follower gets
+ * True if the tail of `replica` may consist of records that the leader once had and has lost from its disk. A follower gets
  * records only after its leader has stored them. So the loss is certain if that same leader has continued without a
- * term or records that it had sent to `own`.
+ * term or records that it had sent to `replica`.
  */
-export function hasLeaderLostTail(own: Candidate, leader: TermHistory): boolean {
-  const last = reachedTerms(own).at(-1);
-  const isNew = ({ id }: Term): boolean => !own.terms.some((term) => term.id === id);
-  if (leader.terms.some((term) => term.isDoubtful === true && term.first < own.next && isNew(term))) return true;
-  if (last === undefined || !followersOfTerm(last).includes(own.node)) return false;
-  // The leader's history does not have the last term of `own`. With a single follower, that means a loss. With more,
+export function hasLeaderLostTail(replica: Candidate, leader: TermHistory): boolean {
+  const last = reachedTerms(replica).at(-1);
+  const isUnknownToReplica = ({ id }: Term): boolean => !replica.terms.some((term) => term.id === id);
+  if (leader.terms.some((term) => term.isDoubtful === true && term.first < replica.next && isUnknownToReplica(term))) {
+    return true;
+  }
+  if (last === undefined || !followersOfTerm(last).includes(replica.node)) return false;
+  // The leader's history does not have the last term of `replica`. With a single follower, that means a loss. With more,
   // another follower may have taken over before it learned of that term, so it is a loss only if the same node still
   // led the next term.
   if (!leader.terms.some(({ id }) => id === last.id)) {
-    return last.others === undefined || leader.terms.find(isNew)?.home === last.home;
+    return last.others === undefined || leader.terms.find(isUnknownToReplica)?.home === last.home;
   }
-  const successor = findSuccessor(leader, last);
-  return successor?.home === last.home && successor.first < own.next;
+  const nextTerm = findNextTerm(leader, last);
+  return nextTerm?.home === last.home && nextTerm.first < replica.next;
 }
 
 /** Marks the records before `next` as confirmed. `term` is the id of the term in which the last of them was written. */
@@ -122,7 +124,7 @@ export function findConfirmedEnd(history: TermHistory, mark: ConfirmedMark | und
   return mark === undefined || index === -1 ? 0 : Math.min(mark.next, endOf(history, index));
 }
 
-function findSuccessor({ terms }: TermHistory, term: Term): Term | undefined {
+function findNextTerm({ terms }: TermHistory, term: Term): Term | undefined {
   const index = terms.findIndex(({ id }) => id === term.id);
   return index === -1 ? undefined : terms[index + 1];
 }
@@ -147,14 +149,14 @@ export function isBetterLeader(
   ranksCorruption: boolean,
   successor?: string,
 ): boolean {
-  const [ofLeft, ofRight] = [reachedTerms(left).at(-1), reachedTerms(right).at(-1)];
-  const lead =
-    (ofLeft?.number ?? 0) - (ofRight?.number ?? 0) ||
+  const [leftTerm, rightTerm] = [reachedTerms(left).at(-1), reachedTerms(right).at(-1)];
+  const difference =
+    (leftTerm?.number ?? 0) - (rightTerm?.number ?? 0) ||
     left.next - right.next ||
     (ranksCorruption ? Number(right.isDamaged) - Number(left.isDamaged) : 0) ||
     Number(left.node === successor) - Number(right.node === successor) ||
-    Number(ofLeft?.home === left.node) - Number(ofRight?.home === right.node);
-  return lead === 0 ? left.node < right.node : lead > 0;
+    Number(leftTerm?.home === left.node) - Number(rightTerm?.home === right.node);
+  return difference === 0 ? left.node < right.node : difference > 0;
 }
 
 /**

@@ -13,11 +13,11 @@ import { heldTable, listStateDeletions, streamsTable } from './stream-rows.js';
 type ClosedStreamsParts = Pick<LocalStreamsParts, 'clock' | 'concerns' | 'logger' | 'logs' | 'store' | 'sinks'>;
 
 /** The operation that is retried for the files of a closed stream. */
-type Goal = 'opened' | 'deleted';
+type Operation = 'opened' | 'deleted';
 
 /** A pending retry. `cancel` stops its timer, and `clear` clears its warning. */
-interface Waiting {
-  readonly goal: Goal;
+interface PendingRetry {
+  readonly goal: Operation;
   readonly error: unknown;
   readonly cancel: CancelTimer;
   readonly clear: () => void;
@@ -28,7 +28,7 @@ const retryMs = 2000;
  * How long `whenDeleted` waits. After a full disk, the storage accepts writes again within 5 s of the files being
  * deleted, and the rows are deleted by the next retry.
  */
-const capacityWaitMs = 5000 + retryMs;
+const deletionWaitMs = 5000 + retryMs;
 
 /**
  * Completes the change or removal of a stream on this node after the stream was closed for it. If the disk refuses to
@@ -39,12 +39,12 @@ export class ClosedStreams {
   /** The removed streams that the registry may still list as receivers of device reports. */
   readonly listed: ListedRemovals;
   readonly #parts: ClosedStreamsParts;
-  readonly #waiting = new Map<string, Waiting>();
+  readonly #retries = new Map<string, PendingRetry>();
   /** Tombstones of removed unreplicated streams that may still have files. The value is the id of the log. */
   readonly #removals: StateTable;
   /** The first attempt of each deletion in progress. These promises never reject. */
-  readonly #running = new Map<string, Promise<unknown>>();
-  readonly #ends = new Listeners<void>();
+  readonly #firstAttempts = new Map<string, Promise<unknown>>();
+  readonly #onRetryEnded = new Listeners<void>();
   #isStopped = false;
 
   constructor(parts: ClosedStreamsParts) {
@@ -68,24 +68,24 @@ export class ClosedStreams {
 
   /** Deletes the files of a removed stream after `closing`, and then its rows. Rejects only if files are left; see `whenDeleted`. */
   async delete(name: string, closing?: Promise<void>): Promise<void> {
-    const first = this.#tryDelete(name, closing).finally(() => this.#running.delete(name));
-    this.#running.set(name, Promise.allSettled([first]));
-    await first;
+    const firstAttempt = this.#tryDelete(name, closing).finally(() => this.#firstAttempts.delete(name));
+    this.#firstAttempts.set(name, Promise.allSettled([firstAttempt]));
+    await firstAttempt;
   }
 
   /** Resolves when the first attempt of a deletion has ended. */
   async whenTried(name: string): Promise<void> {
-    await this.#running.get(name);
+    await this.#firstAttempts.get(name);
   }
 
   /** Waits for a `delete` to complete. Rejects if the deletion of the rows is not stored in time. */
   async whenDeleted(name: string): Promise<void> {
     const isDone = (): boolean => !this.isDeleting(name);
-    await waitUntil(this.#parts.clock, capacityWaitMs, isDone, (done) => this.#ends.add(done));
+    await waitUntil(this.#parts.clock, deletionWaitMs, isDone, (done) => this.#onRetryEnded.add(done));
     if (this.#isStopped) {
       throw new ClusterError('unavailable', `the node stops while it removes stream ${name}`, { ran: true });
     }
-    if (!isDone()) throw unstoredRemovalError(name, this.#waiting.get(name)?.error);
+    if (!isDone()) throw unstoredRemovalError(name, this.#retries.get(name)?.error);
   }
 
   /**
@@ -102,18 +102,23 @@ export class ClosedStreams {
   }
 
   /**
-   * Settles like the attempt `first`. If that fails, the failure is reported, and `retry` is retried until it resolves.
+   * Settles like the attempt `firstAttempt`. If that fails, the failure is reported, and `retry` is retried until it resolves.
    */
-  async finish(name: string, goal: Goal, first: Promise<unknown>, retry: () => Promise<unknown>): Promise<void> {
+  async finish(
+    name: string,
+    goal: Operation,
+    firstAttempt: Promise<unknown>,
+    retry: () => Promise<unknown>,
+  ): Promise<void> {
     // `storedOrUnknown` marks a failure as one after which the change may still take effect.
-    await storedOrUnknown(first).catch((error: unknown) => {
-      this.#retry(name, goal, error, retry);
+    await storedOrUnknown(firstAttempt).catch((error: unknown) => {
+      this.#scheduleRetry(name, goal, error, retry);
       throw error;
     });
   }
 
   isDeleting(name: string): boolean {
-    return this.#running.has(name) || this.#waiting.get(name)?.goal === 'deleted';
+    return this.#firstAttempts.has(name) || this.#retries.get(name)?.goal === 'deleted';
   }
 
   /** Throws while a new stream of this name would begin with the records of a removed one. */
@@ -126,8 +131,8 @@ export class ClosedStreams {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.listed.stop();
-    for (const name of this.#waiting.keys()) this.#end(name);
-    await Promise.all(this.#running.values());
+    for (const name of this.#retries.keys()) this.#endRetry(name);
+    await Promise.all(this.#firstAttempts.values());
   }
 
   async #tryDelete(name: string, closing: Promise<void> | undefined): Promise<void> {
@@ -145,7 +150,7 @@ export class ClosedStreams {
     // gone.
     await Promise.allSettled([closing, store.stored()]);
     await this.finish(name, 'deleted', deleteFiles(), retry);
-    await deleteRows().catch((error: unknown) => this.#retry(name, 'deleted', error, retry));
+    await deleteRows().catch((error: unknown) => this.#scheduleRetry(name, 'deleted', error, retry));
   }
 
   #listDeletions(key: string): readonly StateChange[] {
@@ -167,12 +172,14 @@ export class ClosedStreams {
     return log.id === logId || log.bytes === 0;
   }
 
-  #retry(name: string, goal: Goal, error: unknown, retry: () => Promise<unknown>): void {
+  #scheduleRetry(name: string, goal: Operation, error: unknown, retry: () => Promise<unknown>): void {
     if (this.#isStopped) return;
     const { clock, concerns, logger } = this.#parts;
-    const earlier = this.#waiting.get(name);
-    earlier?.cancel();
-    if (earlier?.goal !== goal) logger.error(`a stream cannot be ${goal}, and is retried`, { stream: name, error });
+    const previousRetry = this.#retries.get(name);
+    previousRetry?.cancel();
+    if (previousRetry?.goal !== goal) {
+      logger.error(`a stream cannot be ${goal}, and is retried`, { stream: name, error });
+    }
     const clear = concerns.raise({
       kind: 'stopped',
       subject: `stream ${name}`,
@@ -181,19 +188,19 @@ export class ClosedStreams {
     });
     const cancel = clock.setTimer(after(clock.now(), retryMs), () => {
       retry().then(
-        () => this.#end(name),
-        (next: unknown) => this.#retry(name, goal, next, retry),
+        () => this.#endRetry(name),
+        (next: unknown) => this.#scheduleRetry(name, goal, next, retry),
       );
     });
-    this.#waiting.set(name, { goal, error, cancel, clear });
+    this.#retries.set(name, { goal, error, cancel, clear });
   }
 
-  #end(name: string): void {
-    const waiting = this.#waiting.get(name);
-    this.#waiting.delete(name);
+  #endRetry(name: string): void {
+    const waiting = this.#retries.get(name);
+    this.#retries.delete(name);
     waiting?.cancel();
     waiting?.clear();
-    this.#ends.tell();
+    this.#onRetryEnded.tell();
   }
 }
 

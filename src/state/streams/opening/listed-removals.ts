@@ -25,14 +25,16 @@ export class ListedRemovals {
   add(stream: string, id: string): void {
     const sinks = this.#sinks;
     if (sinks?.mayBeListed('stream', stream) !== true) return;
-    const done = Array.from(this.#ids.entries(), ([name]) => name).filter((name) => !sinks.mayBeListed('stream', name));
-    for (const name of done) this.#ids.delete(name);
+    const unlisted = Array.from(this.#ids.entries(), ([name]) => name).filter(
+      (name) => !sinks.mayBeListed('stream', name),
+    );
+    for (const name of unlisted) this.#ids.delete(name);
     this.#ids.put(stream, textToBytes(id));
   }
 
   has(stream: string, id: string): boolean {
-    const noted = this.#ids.get(stream);
-    return noted !== undefined && bytesToText(noted) === id;
+    const storedId = this.#ids.get(stream);
+    return storedId !== undefined && bytesToText(storedId) === id;
   }
 
   stop(): void {

@@ -12,7 +12,7 @@ type LostDefinitionsParts = Pick<LocalStreamsParts, 'self' | 'store' | 'logs' | 
 export class LostDefinitions {
   readonly #parts: LostDefinitionsParts;
   /** For each such stream, the function that clears its warning. */
-  readonly #streams = new Map<string, () => void>();
+  readonly #clearWarnings = new Map<string, () => void>();
   #unlisten: Unlisten | undefined;
 
   constructor(parts: LostDefinitionsParts) {
@@ -28,16 +28,16 @@ export class LostDefinitions {
     for (const log of await logs.list()) {
       const name = log.slice(prefix.length);
       if (!log.startsWith(prefix) || isUsed(name)) continue;
-      const place = directory.find(name);
+      const location = directory.find(name);
       // The log is ours unless the directory shows that another node leads the stream (`home`), or that it is
       // replicated (it has a `term`).
-      if (place === undefined || (place.home === self && place.term === undefined)) this.#add(name);
+      if (location === undefined || (location.home === self && location.term === undefined)) this.#add(name);
     }
-    if (this.#streams.size > 0) this.#unlisten = directory.listen((name) => this.#check(name));
+    if (this.#clearWarnings.size > 0) this.#unlisten = directory.listen((name) => this.#untrackIfLed(name));
   }
 
   has(name: string): boolean {
-    return this.#streams.has(name);
+    return this.#clearWarnings.has(name);
   }
 
   stop(): void {
@@ -55,12 +55,12 @@ export class LostDefinitions {
       message: 'This node has the records of the stream, but its damaged state has lost the definition.',
       remedy: 'Define the stream again on this node. It then has its records, and can also be removed.',
     });
-    this.#streams.set(name, clear);
+    this.#clearWarnings.set(name, clear);
   }
 
-  #check(name: string): void {
+  #untrackIfLed(name: string): void {
     if (this.#parts.directory.find(name)?.present !== true) return;
-    this.#streams.get(name)?.();
-    this.#streams.delete(name);
+    this.#clearWarnings.get(name)?.();
+    this.#clearWarnings.delete(name);
   }
 }

@@ -11,7 +11,7 @@ export interface Opening {
    */
   readonly stoppedMs: number | undefined;
   /** Appends an event that a consumer has given up on to its dead-letter stream. */
-  readonly bury: AppendDeadLetter;
+  readonly appendDeadLetter: AppendDeadLetter;
   readonly isStopped: () => boolean;
 }
 
@@ -21,14 +21,14 @@ export interface Opening {
 export async function openStream(
   leader: StreamLeader,
   parts: LocalStreamsParts,
-  { stoppedMs, bury, isStopped }: Opening,
+  { stoppedMs, appendDeadLetter, isStopped }: Opening,
 ): Promise<HostedStream> {
   let stream: HostedStream | undefined;
   try {
     await leader.open();
     // Without a graceful shutdown, the time of the newest record is the best estimate of when recording stopped.
     const sinceMs = stoppedMs ?? (leader.definition.topics === undefined ? undefined : await findLastTime(leader.log));
-    stream = new HostedStream(leader, parts, bury);
+    stream = new HostedStream(leader, parts, appendDeadLetter);
     // After a power failure, the positions of consumers can lie beyond the end of the log, and were just corrected.
     // That must be durable before new records reuse those sequences. Otherwise do not wait, because a full disk must
     // not prevent the start.

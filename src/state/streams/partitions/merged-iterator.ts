@@ -12,7 +12,7 @@ export interface MergeRules<Item> {
   readonly hold?: (item: Item) => (isTaken: boolean) => Promise<void> | undefined;
 }
 
-interface Waiting<Item> {
+interface BufferedItem<Item> {
   readonly item: Item;
   readonly source: AsyncIterator<Item>;
   readonly release: ((isTaken: boolean) => Promise<void> | undefined) | undefined;
@@ -27,8 +27,8 @@ export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
   readonly #sources: readonly AsyncIterator<Item>[];
   readonly #rules: MergeRules<Item>;
   /** The sources that have no buffered item and no `next` in progress. */
-  readonly #idle: AsyncIterator<Item>[];
-  readonly #waiting: Waiting<Item>[] = [];
+  readonly #idleSources: AsyncIterator<Item>[];
+  readonly #buffer: BufferedItem<Item>[] = [];
   /** Number of sources with a `next` or a release in progress. */
   #pendingCount = 0;
   #failure: { readonly error: unknown } | undefined;
@@ -39,30 +39,30 @@ export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
   constructor(sources: readonly AsyncIterator<Item>[], rules: MergeRules<Item>) {
     this.#sources = sources;
     this.#rules = rules;
-    this.#idle = [...sources];
+    this.#idleSources = [...sources];
   }
 
   async next(): Promise<IteratorResult<Item, undefined>> {
     this.#isPaused = false;
-    for (const source of this.#idle.splice(0)) void this.#pull(source);
+    for (const source of this.#idleSources.splice(0)) void this.#pull(source);
     while (this.#mustWait) await new Promise<void>((resolve) => (this.#wake = resolve));
     const failure = this.#isClosed ? undefined : this.#failure;
     if (failure !== undefined) {
       await this.return();
       throw failure.error;
     }
-    const first = this.#waiting.shift();
+    const first = this.#buffer.shift();
     if (first === undefined) return { done: true, value: undefined };
     void first.release?.(true);
-    this.#idle.push(first.source);
+    this.#idleSources.push(first.source);
     return { done: false, value: first.item };
   }
 
   async return(): Promise<IteratorResult<Item, undefined>> {
     this.#isClosed = true;
-    this.#idle.length = 0;
+    this.#idleSources.length = 0;
     this.#wake?.();
-    await Promise.all(this.#waiting.splice(0).map(async ({ release }) => release?.(false)));
+    await Promise.all(this.#buffer.splice(0).map(async ({ release }) => release?.(false)));
     await Promise.all(this.#sources.map(async (source) => source.return?.()));
     return { done: true, value: undefined };
   }
@@ -70,31 +70,31 @@ export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
   /** Releases the buffered items as not taken. Their sources are read again at the next step. */
   pause(): void {
     this.#isPaused = true;
-    for (const waiting of this.#waiting.splice(0)) void this.#giveBack(waiting);
+    for (const buffered of this.#buffer.splice(0)) void this.#giveBack(buffered);
   }
 
   /**
    * Releases an item, and requests the next one from its source only afterwards. Handing an event back cancels a
    * consumer's outstanding requests, so an earlier request would be lost.
    */
-  async #giveBack({ source, release }: Waiting<Item>): Promise<void> {
+  async #giveBack({ source, release }: BufferedItem<Item>): Promise<void> {
     this.#pendingCount += 1;
     await release?.(false);
     this.#pendingCount -= 1;
-    if (this.#isPaused) this.#idle.push(source);
+    if (this.#isPaused) this.#idleSources.push(source);
     else await this.#pull(source);
   }
 
   get #mustWait(): boolean {
     if (this.#isClosed || this.#failure !== undefined || this.#pendingCount === 0) return false;
-    return this.#waiting.length === 0 || this.#rules.rankOf !== undefined;
+    return this.#buffer.length === 0 || this.#rules.rankOf !== undefined;
   }
 
   async #pull(source: AsyncIterator<Item>): Promise<void> {
     this.#pendingCount += 1;
     try {
       const next = await source.next();
-      if (next.done !== true) this.#add({ item: next.value, source, release: this.#rules.hold?.(next.value) });
+      if (next.done !== true) this.#addToBuffer({ item: next.value, source, release: this.#rules.hold?.(next.value) });
     } catch (error) {
       this.#failure ??= { error };
     }
@@ -102,10 +102,10 @@ export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
     this.#wake?.();
   }
 
-  #add(waiting: Waiting<Item>): void {
-    if (this.#isClosed) return void waiting.release?.(false);
+  #addToBuffer(buffered: BufferedItem<Item>): void {
+    if (this.#isClosed) return void buffered.release?.(false);
     const { rankOf } = this.#rules;
-    const at = rankOf === undefined ? -1 : this.#waiting.findIndex(({ item }) => rankOf(item) > rankOf(waiting.item));
-    this.#waiting.splice(at === -1 ? this.#waiting.length : at, 0, waiting);
+    const at = rankOf === undefined ? -1 : this.#buffer.findIndex(({ item }) => rankOf(item) > rankOf(buffered.item));
+    this.#buffer.splice(at === -1 ? this.#buffer.length : at, 0, buffered);
   }
 }

@@ -24,11 +24,11 @@ export function sumStreams(name: string, partitions: readonly StreamInfo[]): Str
   // `home` is the leader. It is empty for a partition that this node does not know, which has no definition either.
   const { home = '', definition = {} } = partitions.find((one) => one.home !== '') ?? {};
   if (unavailable !== undefined) return { name, home: unavailable.home, available: false, definition, partitions };
-  const all = partitions.flatMap(({ consumers = [] }) => consumers);
-  const consumers = Array.from(new Set(all.map((one) => one.name)), (consumer) => {
+  const allConsumers = partitions.flatMap(({ consumers = [] }) => consumers);
+  const consumers = Array.from(new Set(allConsumers.map((one) => one.name)), (consumer) => {
     return sumConsumers(
       consumer,
-      all.filter((one) => one.name === consumer),
+      allConsumers.filter((one) => one.name === consumer),
     );
   });
   const first = 1 + sum(partitions, (one) => (one.first ?? 1) - 1);

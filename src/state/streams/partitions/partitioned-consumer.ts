@@ -40,23 +40,26 @@ export class PartitionedConsumer implements StreamConsumer {
     checkFunction('the handler of a consumer', handle);
     checkInteger('concurrencyMax', concurrencyMax, 1, 100_000);
     const { partitions } = this.#parts;
-    const turns = Array.from({ length: concurrencyMax < partitions.length ? concurrencyMax : 0 }, createSerializer);
+    const serializers = Array.from(
+      { length: concurrencyMax < partitions.length ? concurrencyMax : 0 },
+      createSerializer,
+    );
     let hasEnded = false;
     const notifyOnce = (error: ClusterError): unknown => (hasEnded ? undefined : ((hasEnded = true), onError?.(error)));
     const stops = partitions.map((consumer, partition) => {
-      const inTurn = turns[partition % turns.length];
+      const serialize = serializers[partition % serializers.length];
       const run = (event: HandledEvent): unknown => {
         Object.assign(event, { partition });
-        if (inTurn === undefined) return handle(event);
-        const release = this.#hold(event);
-        return inTurn(async () => {
+        if (serialize === undefined) return handle(event);
+        const release = this.#keepReserved(event);
+        return serialize(async () => {
           void release(true);
           await handle(event);
         });
       };
       // Adding the index spreads the remainder of the division, so that the shares add up to `concurrencyMax`.
-      const own = Math.max(1, Math.floor((concurrencyMax + partition) / partitions.length));
-      return consumer.handle(run, { ...options, concurrencyMax: own, onError: notifyOnce });
+      const partitionConcurrency = Math.max(1, Math.floor((concurrencyMax + partition) / partitions.length));
+      return consumer.handle(run, { ...options, concurrencyMax: partitionConcurrency, onError: notifyOnce });
     });
     return async () => void (await Promise.all(stops.map((stop) => stop())));
   }
@@ -71,7 +74,7 @@ export class PartitionedConsumer implements StreamConsumer {
       };
       return { next, return: async () => (await events.return?.()) ?? { done: true, value: undefined } };
     });
-    return new MergedIterator(sources, { hold: (event) => this.#hold(event) });
+    return new MergedIterator(sources, { hold: (event) => this.#keepReserved(event) });
   }
 
   acknowledge(): Promise<void> {
@@ -106,7 +109,7 @@ export class PartitionedConsumer implements StreamConsumer {
    * Keeps extending the acknowledgement deadline (`ackWait`) of a buffered event, which may have to wait for one event
    * of each other partition. Call the result with true when the program takes the event, or false to hand it back.
    */
-  #hold(event: HandledEvent): (isTaken: boolean) => Promise<void> | undefined {
+  #keepReserved(event: HandledEvent): (isTaken: boolean) => Promise<void> | undefined {
     const { clock, ackWaitMs, partitions } = this.#parts;
     return ConsumedEvent.hold(event, clock, Math.min(ackWaitMs / 3, 1000), ackWaitMs * partitions.length);
   }

@@ -12,9 +12,9 @@ import { MergedIterator } from './merged-iterator.js';
  * Maximum consecutive attempts. A reader thus waits for the next leader of a partition about as long as a writer does.
  */
 const triesMax = 280;
-const pace = { budget: 'streams', pause: 100 };
+const retryPolicy = { budget: 'streams', pause: 100 };
 /** An attempt that lasted this long had a leader, so it resets the count of attempts. */
-const servedMs = 5000;
+const healthyAttemptMs = 5000;
 
 /**
  * Implements `read` for a partitioned stream, by reading each of the given `[index, stream]` pairs and merging their
@@ -42,7 +42,7 @@ export function readPartitions(
 function readPartition(
   stream: EventStream,
   partition: number,
-  { from, after, onGap, ...rest }: ReadOptions,
+  { from, after, onGap, ...otherOptions }: ReadOptions,
   { clock, isReplicated }: NodeStreamParts,
 ): AsyncIterator<StreamEvent> {
   // After a failover, the read resumes after the last event, so the new leader reports the gaps since then again.
@@ -56,25 +56,28 @@ function readPartition(
   const forgetGaps = ({ sequence }: StreamEvent): void => {
     for (const [gapKey, first] of gaps) if (first < sequence) gaps.delete(gapKey);
   };
-  const options = { ...rest, ...(onGap && { onGap: notifyOnce }) };
+  const options = { ...otherOptions, ...(onGap && { onGap: notifyOnce }) };
   return closableGenerator(async function* (closed) {
-    let [start, last] = [from ?? 'start', after];
+    let [start, lastEvent] = [from ?? 'start', after];
     for (let tries = 1; !closed.cancelled; tries += 1) {
       const startMs = clock.now();
       try {
         // Fix the start at a sequence, so that a retry does not skip the events that have arrived meanwhile.
         if (start === 'new') start = { sequence: (await stream.info()).next ?? 1 };
-        const events = stream.read({ ...options, ...(last === undefined ? { from: start } : { after: last }) });
+        const events = stream.read({
+          ...options,
+          ...(lastEvent === undefined ? { from: start } : { after: lastEvent }),
+        });
         for await (const event of readUntil(closed, events)) {
-          [last, tries] = [event, 0];
+          [lastEvent, tries] = [event, 0];
           forgetGaps(event);
           yield Object.assign(event, { partition });
         }
         return;
       } catch (error) {
-        if (clock.now() - startMs > servedMs) tries = 0;
+        if (clock.now() - startMs > healthyAttemptMs) tries = 0;
         if (tries >= triesMax || !isFailover(error) || !isReplicated(stream.name)) throw error;
-        await sleep(clock, retryPauseMs(clock, pace, error));
+        await sleep(clock, retryPauseMs(clock, retryPolicy, error));
       }
     }
   });
@@ -83,11 +86,11 @@ function readPartition(
 function toObservable(events: AsyncIterable<StreamEvent>): Observable<StreamEvent> {
   return new Observable((subscriber) => {
     const closed = new CancelSource();
-    const pass = async (): Promise<void> => {
+    const forward = async (): Promise<void> => {
       for await (const event of readUntil(closed, events)) subscriber.next(event);
       subscriber.complete();
     };
-    pass().catch((error: unknown) => subscriber.error(error));
+    forward().catch((error: unknown) => subscriber.error(error));
     return () => closed.cancel();
   });
 }

@@ -22,7 +22,7 @@ import { readPartitions } from './partitioned-reading.js';
 
 /** Access to the ordinary streams that serve as partitions. */
 export interface PartitionAccess {
-  use(name: string): EventStream;
+  getHandle(name: string): EventStream;
   /** Returns the info of a stream, even while its leader is offline. */
   infoOf(name: string): Promise<StreamInfo>;
 }
@@ -31,26 +31,26 @@ export interface PartitionAccess {
 export class PartitionedStream implements EventStream {
   readonly name: string;
   /** The partitioning, taken from one partition. `group` is the name of the whole stream. */
-  readonly #key: Partition;
+  readonly #partitioning: Partition;
   readonly #parts: NodeStreamParts;
   readonly #access: PartitionAccess;
   readonly #partitions: readonly EventStream[];
   #isReplaced = false;
 
-  constructor(key: Partition, parts: NodeStreamParts, access: PartitionAccess) {
-    this.name = key.group;
-    this.#key = key;
+  constructor(partitioning: Partition, parts: NodeStreamParts, access: PartitionAccess) {
+    this.name = partitioning.group;
+    this.#partitioning = partitioning;
     this.#parts = parts;
     this.#access = access;
-    this.#partitions = listPartitions(key.group, key.count).map((name) => access.use(name));
+    this.#partitions = listPartitions(partitioning.group, partitioning.count).map((name) => access.getHandle(name));
   }
 
   /**
    * Returns false if the stream of this name now has a different partitioning. This object then rejects appends,
    * because keys would lose their order.
    */
-  compare({ count, keyLevels }: Partition): boolean {
-    this.#isReplaced ||= count !== this.#key.count || keyLevels !== this.#key.keyLevels;
+  checkSamePartitioning({ count, keyLevels }: Partition): boolean {
+    this.#isReplaced ||= count !== this.#partitioning.count || keyLevels !== this.#partitioning.keyLevels;
     return !this.#isReplaced;
   }
 
@@ -68,13 +68,15 @@ export class PartitionedStream implements EventStream {
       throw new ClusterError('invalid-options', `expect: give it without key, because ${why}`);
     }
     const partition =
-      key === undefined ? findTopicPartition(normalizeTopic(topic), this.#key) : findKeyPartition(key, this.#key.count);
+      key === undefined
+        ? findTopicPartition(normalizeTopic(topic), this.#partitioning)
+        : findKeyPartition(key, this.#partitioning.count);
     const stream = must(this.#partitions[partition], 'the partition of a key');
     return { ...(await stream.append(value, { ...options, topic })), partition };
   }
 
   read({ partition, ...options }: ReadOptions = {}): StreamReading {
-    if (partition !== undefined) checkInteger('partition', partition, 0, this.#key.count - 1);
+    if (partition !== undefined) checkInteger('partition', partition, 0, this.#partitioning.count - 1);
     else if (options.after === undefined) checkNoSequence(this.name, options.from);
     else throw sequenceError(this.name, 'after');
     // Only validates the options: `read` throws for invalid ones, and does no I/O yet.
@@ -92,7 +94,7 @@ export class PartitionedStream implements EventStream {
   }
 
   async info(): Promise<StreamInfo> {
-    const info = await this.sum();
+    const info = await this.sumInfo();
     if (info.definition.partitions === undefined) {
       throw new ClusterError('not-found', `there is no stream ${this.name}`);
     }
@@ -100,7 +102,7 @@ export class PartitionedStream implements EventStream {
   }
 
   /** Like `info`, but does not reject for a stream that was removed. */
-  async sum(): Promise<StreamInfo> {
+  async sumInfo(): Promise<StreamInfo> {
     return sumStreams(this.name, await Promise.all(this.#partitions.map(({ name }) => this.#access.infoOf(name))));
   }
 }

@@ -33,7 +33,7 @@ export interface SingleStreams {
 }
 
 /** Interval between checks for a creation or removal that a crash has interrupted. */
-const repairMs = 10_000;
+const repairIntervalMs = 10_000;
 
 /**
  * Creates and removes the partitions of streams. Each partition is an ordinary stream, and the partitioned stream (the
@@ -46,7 +46,7 @@ const repairMs = 10_000;
  */
 export class PartitionedStreams {
   readonly #parts: PartitionParts;
-  readonly #single: SingleStreams;
+  readonly #singleStreams: SingleStreams;
   /** For each stream whose repair has failed, the function that clears its warning. */
   readonly #warnings = new Map<string, () => void>();
   /** `undefined` before `start` and after `stop`, when no repair may run. */
@@ -55,13 +55,13 @@ export class PartitionedStreams {
 
   constructor(parts: PartitionParts, single: SingleStreams) {
     this.#parts = parts;
-    this.#single = single;
+    this.#singleStreams = single;
   }
 
   /** Starts the periodic repair. Call it only on a node with a data directory. */
   start(): void {
-    this.#unlisten = this.#parts.directory.listen((name) => this.#planRepair([name]));
-    this.#planRepair(this.#parts.local?.names() ?? []);
+    this.#unlisten = this.#parts.directory.listen((name) => this.#scheduleRepair([name]));
+    this.#scheduleRepair(this.#parts.local?.names() ?? []);
   }
 
   stop(): void {
@@ -74,8 +74,8 @@ export class PartitionedStreams {
   findObstacle(): string | undefined {
     if (this.#parts.edge !== undefined) return 'an edge sends only streams without partitions to its hub';
     // A node of an earlier release would write each report to all partitions.
-    const earlier = this.#parts.findEarlierMember?.();
-    return earlier === undefined ? undefined : `node ${earlier} has an earlier release: update it`;
+    const olderNode = this.#parts.findEarlierMember?.();
+    return olderNode === undefined ? undefined : `node ${olderNode} has an earlier release: update it`;
   }
 
   /** Throws `incompatible` if there is an obstacle. */
@@ -107,11 +107,11 @@ export class PartitionedStreams {
   }
 
   isBeingRemoved(name: string): boolean {
-    return this.find(name).some(isMarked);
+    return this.find(name).some(hasRemovalMark);
   }
 
   /** Throws `invalid-options` for the name of a partition, which cannot be changed or removed on its own. */
-  checkWhole(name: string): void {
+  rejectPartitionName(name: string): void {
     const group = partitionOf(this.#parts.directory.find(name)?.definition ?? {})?.group;
     if (group === undefined) return;
     throw new ClusterError('invalid-options', `stream ${name} is a partition: define, update or remove ${group}`);
@@ -119,66 +119,71 @@ export class PartitionedStreams {
 
   /**
    * Returns the ordinary streams that make up a stream, each with its own definition. Throws `invalid-options` if
-   * `given` has a different partitioning than the stream.
+   * `definition` has a different partitioning than the stream.
    */
-  split(name: string, given: StreamDefinition): readonly (readonly [string, StoredDefinition])[] {
-    const known = this.find(name)[0]?.partition;
-    checkSamePartitioning(name, known, given);
-    if (known === undefined) return [[name, given]];
-    checkPartitioned(given, known.keyAfter);
-    return Array.from({ length: known.count }, (_, index) => toPartition(given, { ...known, index }));
+  split(name: string, definition: StreamDefinition): readonly (readonly [string, StoredDefinition])[] {
+    const partitioning = this.find(name)[0]?.partition;
+    checkSamePartitioning(name, partitioning, definition);
+    if (partitioning === undefined) return [[name, definition]];
+    checkPartitioned(definition, partitioning.keyAfter);
+    return Array.from({ length: partitioning.count }, (_, index) =>
+      toPartition(definition, { ...partitioning, index }),
+    );
   }
 
-  /** Creates the first partition of a new stream. `complete` creates the others. */
-  async begin(group: string, given: StoredDefinition, count: number): Promise<void> {
+  /** Creates the first partition of a new stream. `createMissing` creates the others. */
+  async createFirst(group: string, definition: StoredDefinition, count: number): Promise<void> {
     checkGroupName(group);
-    checkPartitioned(given, given.keyAfter);
+    checkPartitioned(definition, definition.keyAfter);
     this.checkPossible(group);
     const { directory } = this.#parts;
-    const taken = listPartitions(group, count).find((name) => {
+    const conflictingName = listPartitions(group, count).find((name) => {
       const place = directory.find(name);
       return place !== undefined && partitionOf(place.definition) === undefined;
     });
-    if (taken !== undefined) {
-      throw new ClusterError('invalid-options', `stream ${group} cannot have partitions: there is a stream ${taken}`);
+    if (conflictingName !== undefined) {
+      throw new ClusterError(
+        'invalid-options',
+        `stream ${group} cannot have partitions: there is a stream ${conflictingName}`,
+      );
     }
-    const { keyLevels, keyAfter } = given;
-    await this.#single.create(
-      ...toPartition(given, { group, index: 0, count, ...withoutUndefined({ keyLevels, keyAfter }) }),
+    const { keyLevels, keyAfter } = definition;
+    await this.#singleStreams.create(
+      ...toPartition(definition, { group, index: 0, count, ...withoutUndefined({ keyLevels, keyAfter }) }),
     );
   }
 
   /** Creates the partitions that no node has. */
-  async complete(group: string): Promise<void> {
+  async createMissing(group: string): Promise<void> {
     const [first] = this.find(group);
     if (first === undefined) return;
     const missing = this.split(group, first.place.definition).filter(([name]) => !this.#parts.directory.find(name));
-    await finishAll(missing.map((partition) => this.#single.create(...partition)));
+    await finishAll(missing.map((partition) => this.#singleStreams.create(...partition)));
   }
 
   /** Drops from the directory those partitions that were removed while this node was offline. */
   async forgetRemoved(group: string): Promise<void> {
-    await Promise.all(this.find(group).map(({ name }) => this.#single.forgetRemoved(name)));
+    await Promise.all(this.find(group).map(({ name }) => this.#singleStreams.forgetRemoved(name)));
   }
 
   async remove(group: string): Promise<void> {
     // All partitions must be known, because one that survives would recreate the others.
     const missing = this.isBeingRemoved(group) ? [] : this.findMissing(group);
-    await finishAll(missing.map((one) => this.#single.checkKnown(one)));
-    const known = this.find(group);
-    const marked = known.find(isMarked) ?? known.find(({ place }) => place.present);
+    await finishAll(missing.map((one) => this.#singleStreams.checkKnown(one)));
+    const partitions = this.find(group);
+    const marked = partitions.find(hasRemovalMark) ?? partitions.find(({ place }) => place.present);
     // The mark is the creation time of the newest partition, and only partitions up to that time are removed. The node
     // of a marked partition may come back much later, when a new stream has the same name.
-    const removedMs = marked?.partition.removedMs ?? Math.max(...known.map(({ place }) => place.createdMs));
-    if (marked !== undefined && !isMarked(marked)) await this.#mark(marked, removedMs);
-    const others = known.filter((one) => one !== marked && one.place.createdMs <= removedMs);
+    const removedMs = marked?.partition.removedMs ?? Math.max(...partitions.map(({ place }) => place.createdMs));
+    if (marked !== undefined && !hasRemovalMark(marked)) await this.#markAsRemoved(marked, removedMs);
+    const others = partitions.filter((one) => one !== marked && one.place.createdMs <= removedMs);
     await finishAll(others.map(({ name }) => this.#removeOne(name)));
     if (marked !== undefined) await this.#removeOne(marked.name);
   }
 
-  async #mark({ name, partition, place }: PlacedPartition, removedMs: number): Promise<void> {
+  async #markAsRemoved({ name, partition, place }: PlacedPartition, removedMs: number): Promise<void> {
     try {
-      await this.#single.change(name, { ...place.definition, partition: { ...partition, removedMs } });
+      await this.#singleStreams.change(name, { ...place.definition, partition: { ...partition, removedMs } });
     } catch (error) {
       // Continue without the mark on a disk error, because a removal is the way to free a full disk.
       if (!isDiskError(error) && readField(error, 'code') !== 'not-found') throw error;
@@ -187,7 +192,7 @@ export class PartitionedStreams {
 
   async #removeOne(name: string): Promise<void> {
     try {
-      await this.#single.remove(name);
+      await this.#singleStreams.remove(name);
     } catch (error) {
       // Another node may be removing the stream concurrently.
       if (readField(error, 'code') !== 'not-found') throw error;
@@ -200,10 +205,10 @@ export class PartitionedStreams {
   }
 
   /** Schedules a repair. The timer runs only while this node leads a partition. */
-  #planRepair(names: readonly string[]): void {
+  #scheduleRepair(names: readonly string[]): void {
     const { clock } = this.#parts;
     if (this.#unlisten === undefined || this.#findGroups(names).length === 0) return;
-    this.#cancelTimer ??= clock.setTimer(after(clock.now(), repairMs), () => void this.#repairAll());
+    this.#cancelTimer ??= clock.setTimer(after(clock.now(), repairIntervalMs), () => void this.#repairAll());
   }
 
   async #repairAll(): Promise<void> {
@@ -220,7 +225,7 @@ export class PartitionedStreams {
       }
     }
     this.#cancelTimer = undefined;
-    this.#planRepair(local?.names() ?? []);
+    this.#scheduleRepair(local?.names() ?? []);
   }
 
   /**
@@ -228,15 +233,15 @@ export class PartitionedStreams {
    * the first available one.
    */
   async #repair(group: string): Promise<void> {
-    const known = this.find(group);
-    const marked = known.find(isMarked);
-    const first = marked ?? known.find(({ place }) => place.present);
-    if (first?.place.home !== this.#parts.self || this.#unlisten === undefined) return;
+    const partitions = this.find(group);
+    const marked = partitions.find(hasRemovalMark);
+    const coordinator = marked ?? partitions.find(({ place }) => place.present);
+    if (coordinator?.place.home !== this.#parts.self || this.#unlisten === undefined) return;
     await this.forgetRemoved(group);
     if (this.isBeingRemoved(group)) return this.remove(group);
-    if (this.#parts.local?.definitionOf(first.name) === undefined || this.findMissing(group).length === 0) return;
+    if (this.#parts.local?.definitionOf(coordinator.name) === undefined || this.findMissing(group).length === 0) return;
     this.#parts.logger.warn('no node has some partitions of a stream, so they are made empty', { stream: group });
-    await this.complete(group);
+    await this.createMissing(group);
   }
 }
 
@@ -248,7 +253,7 @@ export function chooseFirstLeader({ group, index }: Partition, nodes: readonly s
   return nodes.toSorted()[(hashText(group) + index) % nodes.length];
 }
 
-function isMarked({ partition }: PlacedPartition): boolean {
+function hasRemovalMark({ partition }: PlacedPartition): boolean {
   return partition.removedMs !== undefined;
 }
 

@@ -14,10 +14,10 @@ type LastEvent = NonNullable<ReadOptions['after']>;
 /** Checks the option `after`. Throws `invalid-options`. */
 export function checkAfter({ after, from }: ReadOptions): void {
   if (after === undefined) return;
-  const todo = 'give the sequence and timeMs of an event';
-  checkObject('after', todo, after);
+  const advice = 'give the sequence and timeMs of an event';
+  checkObject('after', advice, after);
   if (!Number.isSafeInteger(after.sequence) || after.sequence < 1 || !Number.isFinite(after.timeMs)) {
-    throw optionError('after', todo, { sequence: after.sequence, timeMs: after.timeMs });
+    throw optionError('after', advice, { sequence: after.sequence, timeMs: after.timeMs });
   }
   if (from !== undefined) throw optionError('from', 'leave it out if you give after', from);
 }

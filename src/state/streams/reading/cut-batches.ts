@@ -68,7 +68,7 @@ function* eachPart(batch: RecordBatch, bytesMax: number, countMax: number): Gene
   const { body, life, timeMs } = batch;
   // The current part: its byte offset in `body`, its first sequence, and its number of records.
   let [start, first, count] = [0, batch.first, 0];
-  const endPart = (end: number, next: number): RecordBatch => {
+  const finishPart = (end: number, next: number): RecordBatch => {
     const part = {
       kind: 'records',
       first,
@@ -84,8 +84,8 @@ function* eachPart(batch: RecordBatch, bytesMax: number, countMax: number): Gene
   const cursor = new RecordCursor();
   cursor.open(batch);
   for (let end = 0, next = first; cursor.move(); end = cursor.valueEnd, next = cursor.sequence + 1) {
-    if (end > start && (cursor.valueEnd - start > bytesMax || count === countMax)) yield endPart(end, next);
+    if (end > start && (cursor.valueEnd - start > bytesMax || count === countMax)) yield finishPart(end, next);
     count += 1;
   }
-  yield start === 0 ? batch : endPart(body.length, batch.next);
+  yield start === 0 ? batch : finishPart(body.length, batch.next);
 }

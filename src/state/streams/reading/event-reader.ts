@@ -47,11 +47,11 @@ export class EventReader {
    */
   *prepare(slice: readonly LogBatch[], isNeeded: () => boolean): Sliced<void> {
     const batch = slice.find(({ kind }) => kind === 'records');
-    const work = batch === undefined ? undefined : this.#prepare(batch);
+    const work = batch === undefined ? undefined : this.#decodeAhead(batch);
     while (isNeeded() && work?.next().done === false) yield;
   }
 
-  *#prepare(batch: LogBatch): Sliced<void> {
+  *#decodeAhead(batch: LogBatch): Sliced<void> {
     if (batch.kind === 'gap') return;
     const cursor = this.#cursor;
     cursor.open(batch);
@@ -69,7 +69,7 @@ export class EventReader {
       yield* rememberBytes(value, encoded, true);
       this.#prepared = { sequence, value };
     } catch (cause) {
-      this.#prepared = { sequence, value: this.#refuse(sequence, cause) };
+      this.#prepared = { sequence, value: this.#onUndecodable(sequence, cause) };
     }
   }
 
@@ -119,11 +119,11 @@ export class EventReader {
     try {
       return this.#decoder.decode(bytes, valueStart, valueEnd);
     } catch (cause) {
-      return this.#refuse(sequence, cause);
+      return this.#onUndecodable(sequence, cause);
     }
   }
 
-  #refuse(sequence: number, cause: unknown): typeof undecodable {
+  #onUndecodable(sequence: number, cause: unknown): typeof undecodable {
     if (this.#ifUndecodable === 'gap') return undecodable;
     throw new ClusterError('invalid-value', `record ${sequence} cannot be decoded`, { cause });
   }

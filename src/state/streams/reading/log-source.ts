@@ -56,7 +56,7 @@ export class LogSource implements ChunkSource {
   readonly #filter: TopicFilter | undefined;
   #reader: LogReader | undefined;
   /** The sequence before which the read ends. `Infinity` if it follows new records. */
-  readonly #endAt: number;
+  readonly #endSequence: number;
   readonly #syncs: boolean;
   readonly #generations: LogGenerations | undefined;
   #isClosed = false;
@@ -72,28 +72,29 @@ export class LogSource implements ChunkSource {
     this.#log = log;
     this.#request = request;
     this.#filter = createFilter(request.patterns, newest);
-    this.#endAt = Math.min(request.untilNow ? log.next : Infinity, request.before ?? Infinity);
+    this.#endSequence = Math.min(request.untilNow ? log.next : Infinity, request.before ?? Infinity);
   }
 
   async next(): Promise<Chunk | undefined> {
     const reader = (this.#reader ??= this.#log.read(await findStart(this.#log, this.#request.from)));
     for (;;) {
-      if (this.#isClosed || reader.position >= this.#endAt) return undefined;
+      if (this.#isClosed || reader.position >= this.#endSequence) return undefined;
       const batches = await reader.next(chunkBytes);
-      if (batches.length === 0) return this.#end();
-      const chosen = this.#filter === undefined ? batches : this.#filter.select(batches);
-      this.#counts?.addRead(chosen);
+      if (batches.length === 0) return this.#onLogClosed();
+      const matching = this.#filter === undefined ? batches : this.#filter.select(batches);
+      this.#counts?.addRead(matching);
       // Skip chunks without a match. With `tellsProgress`, an empty chunk at the end of the log gives the reader its
       // position.
-      const isNew = chosen.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
-      if (!isNew) continue;
+      const shouldReturn =
+        matching.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
+      if (!shouldReturn) continue;
       if (this.#syncs) await this.#log.stored('synced');
       if (this.#generations?.isPending === true) await this.#generations.stored();
-      return { batches: chosen, next: reader.position };
+      return { batches: matching, next: reader.position };
     }
   }
 
-  #end(): Chunk | undefined {
+  #onLogClosed(): Chunk | undefined {
     if (this.#isClosed) return undefined;
     const error = this.#endError?.();
     if (error !== undefined) throw error;

@@ -10,12 +10,12 @@ export function mergeSources(
   edge: string | undefined,
 ): ReadonlyMap<string, readonly string[] | undefined> {
   const topicsOf = new Map<string, readonly string[] | undefined>();
-  for (const { stream, edge: from, topics } of sources) {
-    const isEvery = from === '*' && edge !== undefined && edge !== 'hub';
-    if (from !== edge && !isEvery) continue;
-    const known = topicsOf.get(stream);
-    const isAll = topics === undefined || (topicsOf.has(stream) && known === undefined);
-    topicsOf.set(stream, isAll ? undefined : [...new Set([...(known ?? []), ...topics])]);
+  for (const { stream, edge: sourceEdge, topics } of sources) {
+    const matchesWildcard = sourceEdge === '*' && edge !== undefined && edge !== 'hub';
+    if (sourceEdge !== edge && !matchesWildcard) continue;
+    const earlierTopics = topicsOf.get(stream);
+    const hasAllTopics = topics === undefined || (topicsOf.has(stream) && earlierTopics === undefined);
+    topicsOf.set(stream, hasAllTopics ? undefined : [...new Set([...(earlierTopics ?? []), ...topics])]);
   }
   return topicsOf;
 }

@@ -13,7 +13,7 @@ export interface RetainedRecords {
 /**
  * Estimates the heap bytes of an array of sequences. A growing array reserves 16 more slots, plus half of its length.
  */
-function weighList(length: number): number {
+function estimateListBytes(length: number): number {
   return length === 1 ? 56 : 184 + 12 * length;
 }
 
@@ -35,12 +35,12 @@ export class NewestPerTopic {
   #isComplete = false;
   #loading: Promise<void> | undefined;
 
-  constructor(log: Log, max: number, place: IndexOwner) {
+  constructor(log: Log, max: number, owner: IndexOwner) {
     this.#log = log;
     this.#max = max;
-    this.#retained = new IndexTable(place, {
+    this.#retained = new IndexTable(owner, {
       kind: 'topics',
-      weigh: (retained) => weighList(retained.length),
+      weigh: (retained) => estimateListBytes(retained.length),
       onEvicted: (_key, retained) => {
         // The result says whether the evicted entry was still useful. It was not if retention has deleted its records.
         if ((retained.at(-1) ?? 0) < log.first) return false;
@@ -85,7 +85,7 @@ export class NewestPerTopic {
     if (sequence < last) retained.sort((left, right) => left - right);
     if (retained.length > this.#max) retained.shift();
     // The list has grown, so charge the difference to the heap budget.
-    else this.#retained.count(weighList(retained.length) - weighList(retained.length - 1));
+    else this.#retained.count(estimateListBytes(retained.length) - estimateListBytes(retained.length - 1));
   }
 
   isRetained(topic: string, sequence: number): boolean {
@@ -109,10 +109,10 @@ export class NewestPerTopic {
   }
 
   async #load(): Promise<void> {
-    let read: number | undefined;
+    let scannedInvalidations: number | undefined;
     // Restart the scan if the index was invalidated meanwhile.
-    while (read !== this.#invalidations) {
-      read = this.#invalidations;
+    while (scannedInvalidations !== this.#invalidations) {
+      scannedInvalidations = this.#invalidations;
       await readStored(this.#log, () => this.#log.first, this);
     }
     this.#isComplete = true;

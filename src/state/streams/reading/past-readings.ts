@@ -32,11 +32,11 @@ export class PastReadings {
     if (lives === undefined) return host.read(request);
     // 0 stands for a start that is not a sequence, which continues no earlier reading.
     const first = request.from.kind === 'sequence' ? request.from.sequence : 0;
-    const earlier =
+    const continued =
       this.#readings.findLast(({ next }) => next === first) ??
       this.#readings.findLast((one) => one.first < first && first < one.next);
-    const fork = earlier === undefined ? first : findGenerationFork(earlier.lives, lives);
-    if (fork < first) onGap({ from: fork, to: first, reason: 'merged' });
+    const firstDivergent = continued === undefined ? first : findGenerationFork(continued.lives, lives);
+    if (firstDivergent < first) onGap({ from: firstDivergent, to: first, reason: 'merged' });
     const source = await host.read(request);
     const reading = { lives, first, next: first };
     if (this.#readings.push(reading) > readingsMax) this.#readings.shift();

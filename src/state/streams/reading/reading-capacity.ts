@@ -25,13 +25,13 @@ const decodedFactor = 64;
  */
 export class ReadingCapacity {
   readonly #budget: TurnBudget;
-  readonly #large: SliceQueue;
+  readonly #largeRecordQueue: SliceQueue;
   readonly #heldBytesMax: number;
   #heldBytes = 0;
 
   constructor(clock: Clock, heapLimitBytes: number) {
     this.#budget = new TurnBudget(clock, turnBytes);
-    this.#large = new SliceQueue(clock);
+    this.#largeRecordQueue = new SliceQueue(clock);
     this.#heldBytesMax = shareOfHeap('streamReaders', heapLimitBytes) / decodedFactor;
   }
 
@@ -40,14 +40,14 @@ export class ReadingCapacity {
   }
 
   /** Returns a promise if decoding this many bytes must wait for a later turn. */
-  findTurn(bytes: number): Promise<void> | undefined {
+  waitForBudget(bytes: number): Promise<void> | undefined {
     if (bytes === 0 || this.#budget.take(bytes)) return undefined;
     return this.#budget.runLater(bytes, () => undefined);
   }
 
   /** Decodes a large record incrementally, after those of other readers. */
   decodeLarge(work: Sliced<void>): Promise<void> {
-    return this.#large.run(work);
+    return this.#largeRecordQueue.run(work);
   }
 
   /** If `slice` is a large record, returns a promise that resolves when `EventReader.prepare` has decoded it. */
@@ -56,10 +56,10 @@ export class ReadingCapacity {
   }
 
   /**
-   * Records that a reader now holds `bytes` of records instead of `before`. A large record counts as 0, because it is
+   * Records that a reader now holds `bytes` of records instead of `previousBytes`. A large record counts as 0, because it is
    * decoded alone and nothing is decoded ahead of it.
    */
-  replace(before: number, bytes: number): void {
-    this.#heldBytes += (bytes > sliceBytesMax ? 0 : bytes) - (before > sliceBytesMax ? 0 : before);
+  updateHeldBytes(previousBytes: number, bytes: number): void {
+    this.#heldBytes += (bytes > sliceBytesMax ? 0 : bytes) - (previousBytes > sliceBytesMax ? 0 : previousBytes);
   }
 }

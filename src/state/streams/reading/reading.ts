@@ -67,7 +67,7 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   #slices: Iterator<readonly LogBatch[], undefined> | undefined;
   /** The stored size of `#events`. */
   #heldBytes = 0;
-  #at = 0;
+  #nextIndex = 0;
   #isClosed = false;
 
   constructor(parts: ReadingParts) {
@@ -79,9 +79,9 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   }
 
   next(): Promise<IteratorResult<StreamEvent, undefined>> {
-    const event = this.#events[this.#at];
+    const event = this.#events[this.#nextIndex];
     if (event === undefined) return this.#nextChunk();
-    this.#at += 1;
+    this.#nextIndex += 1;
     return Promise.resolve({ done: false, value: event });
   }
 
@@ -91,19 +91,19 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   }
 
   async forEach(handle: (event: StreamEvent) => void): Promise<void> {
-    while (await this.#load()) {
+    while (await this.#loadSlice()) {
       for (const event of this.#events) {
         if (this.#isClosed) return;
         handle(event);
       }
-      this.#at = this.#events.length;
+      this.#nextIndex = this.#events.length;
     }
   }
 
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#hold([], 0);
+    this.#setEvents([], 0);
     this.#slices = undefined;
     this.#parts.signal?.removeEventListener('abort', this.#stop);
     this.#source.close();
@@ -111,7 +111,7 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
 
   async #nextChunk(): Promise<IteratorResult<StreamEvent, undefined>> {
     try {
-      return (await this.#load()) ? await this.next() : { done: true, value: undefined };
+      return (await this.#loadSlice()) ? await this.next() : { done: true, value: undefined };
     } catch (error) {
       // A `for await` loop does not close an iterator that has thrown.
       this.close();
@@ -120,9 +120,9 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   }
 
   /** Replaces `#events` with those of the next slice that has any. Returns false at the end. */
-  async #load(): Promise<boolean> {
+  async #loadSlice(): Promise<boolean> {
     for (;;) {
-      this.#hold([], 0);
+      this.#setEvents([], 0);
       const slice = this.#slices?.next().value;
       if (slice === undefined) {
         if (await this.#loadChunk()) continue;
@@ -132,15 +132,15 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
       const { capacity } = this.#parts;
       const isOpen = (): boolean => !this.#isClosed;
       // The node's readers share a decoding budget, so this slice may have to wait for a later turn of the event loop.
-      const turn = capacity?.prepareLarge(this.#reader, slice, isOpen) ?? capacity?.findTurn(bytes);
-      if (turn !== undefined) await turn;
+      const wait = capacity?.prepareLarge(this.#reader, slice, isOpen) ?? capacity?.waitForBudget(bytes);
+      if (wait !== undefined) await wait;
       if (this.#isClosed) return false;
       const events: StreamEvent[] = [];
       const add = (event: StreamEvent): void => {
         if (this.#convert(event)) events.push(event);
       };
       for (const batch of slice) this.#reader.read(batch, add, this.#parts.onGap);
-      this.#hold(events, bytes);
+      this.#setEvents(events, bytes);
       if (events.length > 0) return true;
     }
   }
@@ -159,13 +159,13 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
     }
   }
 
-  #hold(events: StreamEvent[], bytes: number): void {
+  #setEvents(events: StreamEvent[], bytes: number): void {
     // `onGap` may have closed the reading, and then nothing would release the capacity.
     const heldBytes = this.#isClosed ? 0 : bytes;
-    this.#parts.capacity?.replace(this.#heldBytes, heldBytes);
+    this.#parts.capacity?.updateHeldBytes(this.#heldBytes, heldBytes);
     this.#heldBytes = heldBytes;
     this.#events = events;
-    this.#at = 0;
+    this.#nextIndex = 0;
   }
 
   async #loadChunk(): Promise<boolean> {

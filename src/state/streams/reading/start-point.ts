@@ -9,19 +9,19 @@ export type StartPoint =
   | { readonly kind: 'sequence'; readonly sequence: number }
   | { readonly kind: 'time'; readonly timeMs: number };
 
-const todo = "give 'start', 'new', { sequence } or { time }";
+const advice = "give 'start', 'new', { sequence } or { time }";
 
 /** Validates and converts the option `from`. Throws `invalid-options`. */
 export function toStartPoint(from: NonNullable<ReadOptions['from']>): StartPoint {
   if (from === 'start' || from === 'new') return { kind: from };
-  checkObject('from', todo, from);
+  checkObject('from', advice, from);
   if ('sequence' in from) {
     if (!Number.isSafeInteger(from.sequence) || from.sequence < 0) {
       throw optionError('from.sequence', 'give an integer', from.sequence);
     }
     return { kind: 'sequence', sequence: Math.max(1, from.sequence) };
   }
-  if (!('time' in from)) throw optionError('from', todo, from);
+  if (!('time' in from)) throw optionError('from', advice, from);
   const timeMs = Number(from.time);
   if (Number.isNaN(timeMs)) throw optionError('from.time', 'give a Date or milliseconds since 1970', from.time);
   return { kind: 'time', timeMs };

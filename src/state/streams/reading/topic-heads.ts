@@ -29,9 +29,9 @@ export class TopicHeads implements StreamIndex {
   /** The results of the last look-up. They stay until the next one. */
   #found: Map<string, number> | undefined;
 
-  constructor(log: Log, place: IndexOwner) {
+  constructor(log: Log, owner: IndexOwner) {
     this.#log = log;
-    this.#sequences = new IndexTable(place, {
+    this.#sequences = new IndexTable(owner, {
       kind: 'expect',
       onEvicted: (key, sequence) => this.#onEvicted(key, sequence),
     });
@@ -54,7 +54,7 @@ export class TopicHeads implements StreamIndex {
   lookUp(): Promise<void> {
     this.#found = this.#requested;
     this.#requested = undefined;
-    const add = ({ topic, sequence }: IndexedRecord): void => this.#noteFound(shortenKey(topic), sequence);
+    const add = ({ topic, sequence }: IndexedRecord): void => this.#updateLookUpResult(shortenKey(topic), sequence);
     return readStored(this.#log, () => this.#log.first, { add });
   }
 
@@ -65,9 +65,9 @@ export class TopicHeads implements StreamIndex {
 
   add({ topic, sequence }: IndexedRecord): void {
     const key = shortenKey(topic);
-    this.#noteFound(key, sequence);
-    const known = this.#sequences.get(key);
-    if (known !== undefined) return this.#sequences.replace(key, Math.max(known, sequence));
+    this.#updateLookUpResult(key, sequence);
+    const indexed = this.#sequences.get(key);
+    if (indexed !== undefined) return this.#sequences.replace(key, Math.max(indexed, sequence));
     // During the initial scan, a newer record of this topic may already have been appended and evicted.
     if (sequence < this.#newestEvicted && this.#evicted?.mayHave(key) === true) return;
     this.#sequences.add(key, sequence);
@@ -81,7 +81,7 @@ export class TopicHeads implements StreamIndex {
     return this.#sequences.get(key) ?? this.#found?.get(key);
   }
 
-  #noteFound(key: string, sequence: number): void {
+  #updateLookUpResult(key: string, sequence: number): void {
     if ((this.#found?.get(key) ?? sequence) < sequence) this.#found?.set(key, sequence);
   }
 

@@ -20,7 +20,7 @@ export class BeatJoin {
   readonly #clock: Clock;
   /** Arrival time of the last batch from each node. */
   readonly #lastMs = new Map<string, number>();
-  #waiting: { readonly sinceMs: number; readonly all: Pending; readonly cancel: CancelTimer } | undefined;
+  #currentWait: { readonly sinceMs: number; readonly all: Pending; readonly cancel: CancelTimer } | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -33,20 +33,20 @@ export class BeatJoin {
   join(node: string, recordCount: number): Promise<void> | undefined {
     const nowMs = this.#clock.now();
     this.#lastMs.set(node, nowMs);
-    if (recordCount >= recordsMax || !this.#isAnyDue(this.#waiting?.sinceMs ?? nowMs)) {
+    if (recordCount >= recordsMax || !this.#isAnotherBatchExpected(this.#currentWait?.sinceMs ?? nowMs)) {
       this.#release();
       return undefined;
     }
-    this.#waiting ??= {
+    this.#currentWait ??= {
       sinceMs: nowMs,
       all: new Pending(),
       cancel: this.#clock.setTimer(after(nowMs, joinMs), this.#release),
     };
-    return this.#waiting.all.promise;
+    return this.#currentWait.all.promise;
   }
 
   /** Whether a node is active, but has not sent its batch of this beat yet: its last one is older than `joinMs`. */
-  #isAnyDue(sinceMs: number): boolean {
+  #isAnotherBatchExpected(sinceMs: number): boolean {
     for (const [node, lastMs] of this.#lastMs) {
       if (sinceMs - lastMs >= expectedMs) this.#lastMs.delete(node);
       else if (sinceMs - lastMs > joinMs) return true;
@@ -55,8 +55,8 @@ export class BeatJoin {
   }
 
   readonly #release = (): void => {
-    this.#waiting?.cancel();
-    this.#waiting?.all.resolve();
-    this.#waiting = undefined;
+    this.#currentWait?.cancel();
+    this.#currentWait?.all.resolve();
+    this.#currentWait = undefined;
   };
 }

@@ -4,9 +4,9 @@ import type { ReplicationParts } from './replication-context.js';
 import type { HeldRow } from './held-stream.js';
 
 /** The two sources that can confirm to the leader of a strict stream that it has no successor. */
-export interface Witnesses {
+export interface LeadershipChecks {
   /** The followers that the registry lists. Empty while the leader is not sure which those are. */
-  readonly copies: readonly string[];
+  readonly followers: readonly string[];
   /** Queries the registry for a successor. */
   readonly isReplaced: () => Promise<boolean>;
 }
@@ -24,17 +24,17 @@ const timeoutMs = 5000;
  */
 export async function checkLeader(
   row: HeldRow,
-  { copies, isReplaced }: Witnesses,
+  { followers, isReplaced }: LeadershipChecks,
   parts: ReplicationParts,
 ): Promise<void> {
   const { stream, id } = row;
   const checkFollowers = async (): Promise<boolean> => {
-    const statuses = await Promise.all(copies.map((node) => parts.peer(node).status({ stream, id })));
-    const follows = statuses.map((status) => {
+    const statuses = await Promise.all(followers.map((node) => parts.peer(node).status({ stream, id })));
+    const confirmations = statuses.map((status) => {
       // `holder` means that the node has a replica, and is not the leader.
       return status.kind === 'holder' && row.terms.some((term) => term.id === status.terms.at(-1)?.id);
     });
-    return copies.length > 0 && !follows.includes(false);
+    return followers.length > 0 && !confirmations.includes(false);
   };
   const proofs = [checkFollowers(), isReplaced().then((is) => !is)].map(async (isLeader) => {
     if (!(await isLeader)) throw new ClusterError('conflict', 'another node may have taken over');

@@ -25,9 +25,9 @@ export class Confirmations {
   /** Records before this sequence are confirmed; 0 before the first confirmation. */
   next = 0;
   /** Number of nodes that have the last confirmed record. */
-  copies = 1;
+  replicaCount = 1;
   /** Time at which the last wait began. */
-  awaitedAtMs: number = Number.NEGATIVE_INFINITY;
+  lastWaitAtMs: number = Number.NEGATIVE_INFINITY;
   readonly changes: Listeners<undefined> = new Listeners();
   readonly #stream: string;
   readonly #clock: Clock;
@@ -51,8 +51,8 @@ export class Confirmations {
     if (next <= this.next && revision <= this.#revision) return Promise.resolve();
     if (this.#isEnded) return Promise.reject(this.#endError());
     return new Promise((resolve, reject) => {
-      this.awaitedAtMs = this.#clock.now();
-      this.#waiters.push({ next, revision, untilMs: this.awaitedAtMs + confirmTimeoutMs, resolve, reject });
+      this.lastWaitAtMs = this.#clock.now();
+      this.#waiters.push({ next, revision, untilMs: this.lastWaitAtMs + confirmTimeoutMs, resolve, reject });
       this.#onWait();
     });
   }
@@ -61,15 +61,15 @@ export class Confirmations {
     if (this.#isEnded) return;
     this.next = Math.max(this.next, next);
     this.#revision = Math.max(this.#revision, revision);
-    this.copies = replicaCount;
-    for (const { resolve } of this.#take((one) => one.next <= next && one.revision <= revision)) resolve();
+    this.replicaCount = replicaCount;
+    for (const { resolve } of this.#removeWaiters((one) => one.next <= next && one.revision <= revision)) resolve();
     this.changes.tell(undefined);
   }
 
   /** Rejects the waits that have timed out. */
   expire(): void {
     const nowMs = this.#clock.now();
-    for (const { reject } of this.#take(({ untilMs }) => untilMs <= nowMs)) {
+    for (const { reject } of this.#removeWaiters(({ untilMs }) => untilMs <= nowMs)) {
       const message = `stream ${this.#stream} has no in-sync replica on a second node; the change may still be stored`;
       reject(new ClusterError('deadline-exceeded', message));
     }
@@ -78,11 +78,11 @@ export class Confirmations {
   /** Rejects all waits, because this node is no longer the leader. */
   end(): void {
     this.#isEnded = true;
-    for (const { reject } of this.#take(() => true)) reject(this.#endError());
+    for (const { reject } of this.#removeWaiters(() => true)) reject(this.#endError());
     this.changes.tell(undefined);
   }
 
-  #take(isDue: (waiter: Waiter) => boolean): readonly Waiter[] {
+  #removeWaiters(isDue: (waiter: Waiter) => boolean): readonly Waiter[] {
     const due = this.#waiters.filter(isDue);
     if (due.length > 0) this.#waiters = this.#waiters.filter((waiter) => !isDue(waiter));
     return due;

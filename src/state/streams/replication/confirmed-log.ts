@@ -18,7 +18,7 @@ export class ConfirmedLog extends OwnLog {
   readonly #confirmations: Confirmations;
   readonly #repairs: Repairs;
   /** The pending local write and its confirmation, which all writers that wait for that write share. */
-  #turn: { readonly local: Promise<void>; readonly confirmed: Promise<void> } | undefined;
+  #pendingWrite: { readonly local: Promise<void>; readonly confirmed: Promise<void> } | undefined;
 
   /** `held` is this node's storage of the stream. The base class is the same log without the wait for followers. */
   constructor(held: HeldStream, confirmations: Confirmations, diskMonitor: DiskMonitor) {
@@ -35,8 +35,8 @@ export class ConfirmedLog extends OwnLog {
   override stored(durability?: Durability, timing?: WriteTiming): Promise<void> {
     // Never accept less than the log's own durability: only `synced` is passed on, which can only raise it.
     const local = super.stored(durability === 'synced' ? durability : undefined, timing);
-    if (this.#turn?.local !== local) this.#turn = { local, confirmed: this.#confirm(local) };
-    return this.#turn.confirmed;
+    if (this.#pendingWrite?.local !== local) this.#pendingWrite = { local, confirmed: this.#confirm(local) };
+    return this.#pendingWrite.confirmed;
   }
 
   override read(from: number): LogReader {
@@ -47,7 +47,7 @@ export class ConfirmedLog extends OwnLog {
    * Like `read`, but waits at corrupt records while a replica that may have them is offline. That delay does not count
    * as a hanging disk.
    */
-  readPatiently(from: number): LogReader {
+  readWaitingForRepair(from: number): LogReader {
     return new ConfirmedReader(this.#repairs.readPatiently(from), this.#confirmations);
   }
 
@@ -58,7 +58,7 @@ export class ConfirmedLog extends OwnLog {
       this.hasFailed ||= readField(error, 'code') === 'disk-failed';
       throw error;
     }
-    if (this.#turn?.local === local) this.#turn = undefined;
+    if (this.#pendingWrite?.local === local) this.#pendingWrite = undefined;
     const end = super.end;
     // The revision 0 waits only for the records, and not for changes of the replicated state.
     await this.#confirmations.wait(end, 0);
@@ -70,7 +70,7 @@ export class ConfirmedLog extends OwnLog {
 class ConfirmedReader implements LogReader {
   readonly #reader: LogReader;
   readonly #confirmations: Confirmations;
-  #held: readonly LogBatch[] = [];
+  #withheld: readonly LogBatch[] = [];
   #wake: (() => void) | undefined;
 
   constructor(reader: LogReader, confirmations: Confirmations) {
@@ -79,15 +79,15 @@ class ConfirmedReader implements LogReader {
   }
 
   get position(): number {
-    return this.#held[0]?.first ?? this.#reader.position;
+    return this.#withheld[0]?.first ?? this.#reader.position;
   }
 
   async next(maxBytes: number): Promise<readonly LogBatch[]> {
     const confirmations = this.#confirmations;
-    if (this.#held.length === 0) this.#held = await this.#reader.next(maxBytes);
-    while (this.#held.length > 0 && !confirmations.isEnded) {
-      const confirmed = this.#held.filter(({ next }) => next <= confirmations.next);
-      this.#held = this.#held.slice(confirmed.length);
+    if (this.#withheld.length === 0) this.#withheld = await this.#reader.next(maxBytes);
+    while (this.#withheld.length > 0 && !confirmations.isEnded) {
+      const confirmed = this.#withheld.filter(({ next }) => next <= confirmations.next);
+      this.#withheld = this.#withheld.slice(confirmed.length);
       if (confirmed.length > 0) return confirmed;
       const unlisten = confirmations.changes.add(() => this.#wake?.());
       await new Promise<void>((resolve) => {
@@ -99,7 +99,7 @@ class ConfirmedReader implements LogReader {
   }
 
   close(): void {
-    this.#held = [];
+    this.#withheld = [];
     this.#reader.close();
     this.#wake?.();
   }

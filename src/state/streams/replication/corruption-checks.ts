@@ -62,7 +62,7 @@ export class SuccessorCheck {
   readonly #parts: ReplicationParts;
   #term: string | undefined;
   /** For each replica, the sequence before which it is known to have every record. */
-  readonly #checked = new Map<string, number>();
+  readonly #checkedUpTo = new Map<string, number>();
   /** The last message logged about a replica of an earlier release, so that it is not repeated. */
   #lastMessage: string | undefined;
 
@@ -76,16 +76,16 @@ export class SuccessorCheck {
    * these followers, and a new one restarts the check. Resolves with true when all of them have every record.
    */
   async step(term: string | undefined, nodes: readonly string[]): Promise<boolean> {
-    if (term !== this.#term) this.#checked.clear();
+    if (term !== this.#term) this.#checkedUpTo.clear();
     this.#term = term;
     let isDone = true;
-    for (const node of nodes) isDone = (await this.#stepAt(node)) && isDone;
+    for (const node of nodes) isDone = (await this.#checkNextPartOn(node)) && isDone;
     return isDone;
   }
 
-  async #stepAt(node: string): Promise<boolean> {
+  async #checkNextPartOn(node: string): Promise<boolean> {
     const { log, row } = this.#held;
-    const first = this.#checked.get(node) ?? firstRetainedOf(log);
+    const first = this.#checkedUpTo.get(node) ?? firstRetainedOf(log);
     if (first >= log.end) return true;
     if (this.#parts.dataNodes().some(({ name, isCurrent }) => name === node && !isCurrent)) {
       this.#logEarlierRelease(node);
@@ -95,7 +95,7 @@ export class SuccessorCheck {
     const { next, damaged } = await this.#parts.peer(node).check(request);
     // The replica could not repair these ranges. If this node has any of those records, it must keep its files.
     for (const range of damaged) if (await this.#hasRecords(range)) return false;
-    this.#checked.set(node, next);
+    this.#checkedUpTo.set(node, next);
     return next >= log.end;
   }
 

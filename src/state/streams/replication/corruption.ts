@@ -83,7 +83,7 @@ export class RepairingReader implements LogReader {
   readonly #reader: LogReader;
   readonly #isCleaned: boolean;
   readonly #repair: RepairRange;
-  #waiting: readonly LogBatch[] = [];
+  #buffered: readonly LogBatch[] = [];
 
   constructor(reader: LogReader, isCleaned: boolean, repair: RepairRange) {
     this.#reader = reader;
@@ -92,31 +92,33 @@ export class RepairingReader implements LogReader {
   }
 
   get position(): number {
-    return this.#waiting[0]?.first ?? this.#reader.position;
+    return this.#buffered[0]?.first ?? this.#reader.position;
   }
 
   async next(maxBytes: number): Promise<readonly LogBatch[]> {
-    if (this.#waiting.length === 0) this.#waiting = await this.#reader.next(maxBytes);
-    const waiting = this.#waiting;
-    const index = waiting.findIndex((batch) => isCorrupt(batch, this.#isCleaned));
-    const [corrupt] = waiting;
+    if (this.#buffered.length === 0) this.#buffered = await this.#reader.next(maxBytes);
+    const buffered = this.#buffered;
+    const index = buffered.findIndex((batch) => isCorrupt(batch, this.#isCleaned));
+    const [corrupt] = buffered;
     // Return the intact batches before the first corrupt one. A repair starts only when that one is at the front.
     if (corrupt === undefined || index !== 0) {
-      this.#waiting = index === -1 ? [] : waiting.slice(index);
-      return index === -1 ? waiting : waiting.slice(0, index);
+      this.#buffered = index === -1 ? [] : buffered.slice(index);
+      return index === -1 ? buffered : buffered.slice(0, index);
     }
     const batches = await this.#repair({ first: corrupt.first, next: corrupt.next });
     // The reader was closed meanwhile.
-    if (this.#waiting !== waiting) return [];
-    const first = batches.at(-1)?.next ?? corrupt.first;
-    invariant(first <= corrupt.next, 'that a repair replaces only damaged records');
-    this.#waiting = waiting.slice(1);
-    if (first < corrupt.next) this.#waiting = [createCorruptGap({ first, next: corrupt.next }), ...this.#waiting];
+    if (this.#buffered !== buffered) return [];
+    const repairedUpTo = batches.at(-1)?.next ?? corrupt.first;
+    invariant(repairedUpTo <= corrupt.next, 'that a repair replaces only damaged records');
+    this.#buffered = buffered.slice(1);
+    if (repairedUpTo < corrupt.next) {
+      this.#buffered = [createCorruptGap({ first: repairedUpTo, next: corrupt.next }), ...this.#buffered];
+    }
     return batches;
   }
 
   close(): void {
-    this.#waiting = [];
+    this.#buffered = [];
     this.#reader.close();
   }
 }

@@ -12,7 +12,7 @@ const hangMs = 6000;
 export class DiskMonitor {
   readonly #clock: Clock;
   /** Start times of the disk operations in progress, oldest first. */
-  readonly #waits = new Set<{ readonly sinceMs: number }>();
+  readonly #operations = new Set<{ readonly sinceMs: number }>();
   #wasFull = false;
 
   constructor(clock: Clock) {
@@ -25,7 +25,7 @@ export class DiskMonitor {
   }
 
   get isHanging(): boolean {
-    const [oldest] = this.#waits;
+    const [oldest] = this.#operations;
     return oldest !== undefined && this.#clock.now() - oldest.sinceMs >= hangMs;
   }
 
@@ -40,15 +40,15 @@ export class DiskMonitor {
 
   /** Awaits a disk operation, and tracks its duration and its error. */
   async watch<T>(work: Promise<T>): Promise<T> {
-    const wait = { sinceMs: this.#clock.now() };
-    this.#waits.add(wait);
+    const operation = { sinceMs: this.#clock.now() };
+    this.#operations.add(operation);
     try {
       return await work;
     } catch (error) {
       this.recordError(error);
       throw error;
     } finally {
-      this.#waits.delete(wait);
+      this.#operations.delete(operation);
     }
   }
 }

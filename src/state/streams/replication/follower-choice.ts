@@ -41,9 +41,9 @@ export class FollowerChoice {
 
   /** The nodes that are not leaving, and whose release supports the format of the stream. */
   candidates(): readonly DataNode[] {
-    const isForAll = this.#held.row.format === 1;
+    const isOldFormat = this.#held.row.format === 1;
     // `isCurrent` is false for a node of an older release, which can store only format 1.
-    return this.#parts.dataNodes().filter(({ isCurrent, isLeaving }) => !isLeaving && (isCurrent || isForAll));
+    return this.#parts.dataNodes().filter(({ isCurrent, isLeaving }) => !isLeaving && (isCurrent || isOldFormat));
   }
 
   noteFailure(node: string, code: ErrorCode): void {
@@ -59,13 +59,13 @@ export class FollowerChoice {
    * Reorders followers by preference. Those that share no zone with a preceding replica come first, then those that at
    * least share no host.
    */
-  spread<T extends { readonly name: string }>(followers: readonly T[]): readonly T[] {
+  sortByIsolation<T extends { readonly name: string }>(followers: readonly T[]): readonly T[] {
     const { self, hostOf, zoneOf } = this.#parts;
     const hosts = [self, ...followers.map(({ name }) => name)].map(hostOf);
-    const apart = followers.filter((_, index) => hosts.indexOf(hosts[index + 1]) === index + 1);
+    const onOwnHost = followers.filter((_, index) => hosts.indexOf(hosts[index + 1]) === index + 1);
     return [
-      ...spreadOverZones(apart, zoneOf(self), ({ name }) => zoneOf(name)),
-      ...followers.filter((follower) => !apart.includes(follower)),
+      ...spreadOverZones(onOwnHost, zoneOf(self), ({ name }) => zoneOf(name)),
+      ...followers.filter((follower) => !onOwnHost.includes(follower)),
     ];
   }
 
@@ -81,24 +81,24 @@ export class FollowerChoice {
     const zones = new Set([zoneOf(self), ...staying.flatMap((name) => zoneOf(name) ?? [])]);
     // Both sets include the leader, so a size above `desiredCount` means that every replica has its own host or zone.
     if (hosts.size > desiredCount && zones.size > desiredCount) return undefined;
-    const free = all.filter(({ name }) => !active.includes(name));
-    const distant = free.filter(({ name }) => !hosts.has(hostOf(name)));
-    const inNewZone = distant.filter(({ name }) => zoneOf(name) !== undefined && !zones.has(zoneOf(name)));
+    const unused = all.filter(({ name }) => !active.includes(name));
+    const onNewHost = unused.filter(({ name }) => !hosts.has(hostOf(name)));
+    const inNewZone = onNewHost.filter(({ name }) => zoneOf(name) !== undefined && !zones.has(zoneOf(name)));
     // Only the zones can still be improved.
-    if (hosts.size > desiredCount) return this.#findAny(inNewZone);
+    if (hosts.size > desiredCount) return this.#findPreferringUntried(inNewZone);
     // For a missing follower, any node will do. A replacement must be on a new host.
-    const usable = staying.length < desiredCount ? free : distant;
-    return this.#findUntried(inNewZone) ?? this.#findUntried(distant) ?? this.#findAny(usable);
+    const usable = staying.length < desiredCount ? unused : onNewHost;
+    return this.#findUntried(inNewZone) ?? this.#findUntried(onNewHost) ?? this.#findPreferringUntried(usable);
   }
 
   /** Returns a candidate among `names`, unless one of `names` is already active. */
   findAmong(names: readonly string[], active: readonly string[]): DataNode | undefined {
     if (names.length === 0 || names.some((name) => active.includes(name))) return undefined;
-    return this.#findAny(this.candidates().filter(({ name }) => names.includes(name)));
+    return this.#findPreferringUntried(this.candidates().filter(({ name }) => names.includes(name)));
   }
 
   /** Returns the best node that has not failed, or else the one whose failure is oldest. */
-  #findAny(nodes: readonly DataNode[]): DataNode | undefined {
+  #findPreferringUntried(nodes: readonly DataNode[]): DataNode | undefined {
     const oldest = [...this.#failed.keys()].find((name) => nodes.some((node) => node.name === name));
     return this.#findUntried(nodes) ?? nodes.find(({ name }) => name === oldest);
   }
@@ -113,8 +113,8 @@ export class FollowerChoice {
     const names = nodes.map(({ name }) => name);
     // `copy` is the first follower of a term, so this skips the terms in which the leader was alone.
     const recent = terms.filter(({ copy }) => copy !== undefined).slice(-recentTerms);
-    const partners = recent.toReversed().flatMap(replicasOfTerm);
-    const partner = partners.find((name) => names.includes(name));
-    return nodes[partner === undefined ? findRendezvous(stream, names) : names.indexOf(partner)];
+    const recentReplicas = recent.toReversed().flatMap(replicasOfTerm);
+    const recentReplica = recentReplicas.find((name) => names.includes(name));
+    return nodes[recentReplica === undefined ? findRendezvous(stream, names) : names.indexOf(recentReplica)];
   }
 }

@@ -13,7 +13,7 @@ import { toNextId } from '../machine/removal-history.js';
 import type { Log, LogGrace, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
-import { logName, repairsLogName, textOf, toLogOptions } from '../definition.js';
+import { logName, repairsLogName, formatValue, toLogOptions } from '../definition.js';
 import { hasSameReplication, toLegacyDefinition } from '../replication-settings.js';
 import { heldTable, listStateDeletions } from '../opening/stream-rows.js';
 import { outranks, type StreamPlace } from '../stream-directory.js';
@@ -28,7 +28,7 @@ import { type Repair, Repairs } from './repairs.js';
  * After it has dropped records for a full disk, a node may lead the stream again once it has this much free space (1
  * GiB), or half the stream's size if that is less.
  */
-const regainedBytes = 0x4000_0000;
+const sufficientFreeBytes = 0x4000_0000;
 
 /** The row that a node stores for each replicated stream. */
 export interface HeldRow extends StreamMetadata {
@@ -111,7 +111,7 @@ export class HeldStream {
    * Records before this sequence were trimmed as no longer needed, so followers may delete them. It excludes records
    * that the leader has deleted only because of its limits or a full disk.
    */
-  released = 0;
+  trimmedBefore = 0;
   /**
    * True if the end of the log was found to be incomplete, until this node is a complete follower or the leader again.
    */
@@ -133,7 +133,7 @@ export class HeldStream {
   #writer: StreamLeader | undefined;
   /** The lowest `Log.missingFrom` seen: where the oldest deleted or replaced file began. It survives a reopening. */
   #missingFrom: number | undefined;
-  readonly #mayDropAlone: (isFull: boolean) => boolean;
+  readonly #mayDropUnilaterally: (isFull: boolean) => boolean;
   /** The leader's oldest sequence, as of its last update. */
   #leaderFirst = 0;
   /**
@@ -151,7 +151,7 @@ export class HeldStream {
     this.run = parts.newId();
     this.#row = row;
     this.#parts = parts;
-    this.#mayDropAlone = mayDropAlone;
+    this.#mayDropUnilaterally = mayDropAlone;
   }
 
   get row(): HeldRow {
@@ -221,13 +221,13 @@ export class HeldStream {
     });
     const log = this.#log;
     // A grace period may have retained records that an earlier definition had released.
-    this.released = Math.min(this.released, log.first);
+    this.trimmedBefore = Math.min(this.trimmedBefore, log.first);
     this.hasLostEnd ||= log.loss !== undefined;
     log.listenMissing?.(() => {
       this.#missingFrom = Math.min(this.#missingFrom ?? Infinity, log.missingFrom ?? log.first);
       this.isProven = false;
     });
-    this.#use(log);
+    this.#attachLog(log);
   }
 
   /** Reads this node's own records for a replica that repairs its log. */
@@ -276,7 +276,7 @@ export class HeldStream {
     const headroom = await readHeadroom?.();
     // After a drop, require more space than one deleted file frees. Otherwise two full replicas would hand the stream
     // back and forth.
-    const neededBytes = this.#hasDropped ? Math.min(this.log.bytes / 2, regainedBytes) : 0;
+    const neededBytes = this.#hasDropped ? Math.min(this.log.bytes / 2, sufficientFreeBytes) : 0;
     // `untilShortBytes` is the space left before the disk counts as nearly full.
     if (headroom !== undefined && headroom.untilShortBytes < neededBytes) {
       throw new ClusterError('disk-full', `the disk of node ${self} is nearly full`);
@@ -351,7 +351,7 @@ export class HeldStream {
     // A stream that was in use after a removal continues under the next id.
     if (id === toNextId(this.#row.id)) await this.save({ id });
     if (id !== this.#row.id) return false;
-    if (textOf(definition) !== textOf(this.#row.definition) || (format ?? 1) > this.#row.format) {
+    if (formatValue(definition) !== formatValue(this.#row.definition) || (format ?? 1) > this.#row.format) {
       this.#parts.local.owners?.noteChange(this.#row.stream, this.#row.definition, definition);
       await this.save({ definition, format: format ?? this.#row.format });
       await this.reopenIntact();
@@ -381,9 +381,9 @@ export class HeldStream {
     this.#repairs = undefined;
     try {
       await repairs.close();
-      const known = this.#row.repairs ?? [];
-      if (known.some(({ next }) => next > from)) {
-        const retained = known.filter(({ first }) => first < from);
+      const oldRepairs = this.#row.repairs ?? [];
+      if (oldRepairs.some(({ next }) => next > from)) {
+        const retained = oldRepairs.filter(({ first }) => first < from);
         await this.save({
           repairs: retained.map(({ first, next, at }) => ({ first, next: Math.min(next, from), at })),
         });
@@ -391,8 +391,8 @@ export class HeldStream {
       invariant(this.#row.repairs?.some(({ next }) => next > from) !== true, 'no repair of a record that is cut');
       await log.cutEnd(from);
     } finally {
-      this.released = this.#retainedFrom = 0;
-      this.#use(log);
+      this.trimmedBefore = this.#retainedFrom = 0;
+      this.#attachLog(log);
     }
   }
 
@@ -404,11 +404,11 @@ export class HeldStream {
     this.#leaderGrace = update.grace;
     if (this.#isShrinking) this.keepFrom(update.first);
     // Uploaded files are stored as streams. A new replica of one must leave a reserve of disk space free.
-    if (!isFileStream(this.#row.stream) || this.#isFollower()) return this.#store(update, isFirst);
-    return keepFileReserve(this.#parts, update.batches, () => this.#store(update, isFirst));
+    if (!isFileStream(this.#row.stream) || this.#isFollower()) return this.#storeUpdate(update, isFirst);
+    return keepFileReserve(this.#parts, update.batches, () => this.#storeUpdate(update, isFirst));
   }
 
-  async #store(
+  async #storeUpdate(
     { first, released = first, batches, changes, terms }: ReplicationUpdate,
     isFirst: boolean,
   ): Promise<void> {
@@ -430,7 +430,7 @@ export class HeldStream {
         );
       }
       // The leader has deleted these records, so restart the log after them. Any other gap gets a placeholder.
-      if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#keepsOlder(released)) {
+      if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#hasOlderRecordsToKeep(released)) {
         await this.truncate(batch.next);
       } else {
         this.#writer ??= new StreamLeader(stream, definition, this.log, local.leaderParts);
@@ -477,12 +477,12 @@ export class HeldStream {
    * deleted. Otherwise readers would lose those records when it takes over.
    */
   #mayDrop(next: number, isFull: boolean): boolean {
-    const mayDrop = next <= this.#leaderFirst || this.#mayDropAlone(isFull);
+    const mayDrop = next <= this.#leaderFirst || this.#mayDropUnilaterally(isFull);
     this.#hasDropped ||= mayDrop;
     return mayDrop;
   }
 
-  #use(log: Log): void {
+  #attachLog(log: Log): void {
     this.#repairs = new Repairs(this, log, this.#parts);
     this.#hold?.release();
     // The leader decides what may be deleted. The exception is `eventsPerTopic`, which each node applies itself.
@@ -503,7 +503,7 @@ export class HeldStream {
    * True if this follower has records that the leader has deleted only because of its own full disk: the stream has no
    * retention limits, and the leader has not trimmed them (`released`).
    */
-  #keepsOlder(released: number): boolean {
+  #hasOlderRecordsToKeep(released: number): boolean {
     const { ageMs, bytes, events } = this.#row.definition.retention ?? {};
     const { first, next } = this.log;
     return (ageMs ?? bytes ?? events) === undefined && Math.max(first, released) < next;

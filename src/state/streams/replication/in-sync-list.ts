@@ -176,8 +176,8 @@ export class InSyncList {
     const number = this.termNumber + (strict === undefined ? termStep.notStrict : termStep.strict);
     const [copy, ...others] = names;
     // In a stored term, `home` is the leader, `copy` the first follower, and `others` the remaining ones.
-    const partners = { ...(copy !== undefined && { copy }), ...(others.length > 0 && { others }) };
-    const term = { id: this.#parts.newId(), number, first: log.end, home: this.#parts.self, ...partners };
+    const followerFields = { ...(copy !== undefined && { copy }), ...(others.length > 0 && { others }) };
+    const term = { id: this.#parts.newId(), number, first: log.end, home: this.#parts.self, ...followerFields };
     await held.save({ terms: addTerm(row.terms, term, firstRetainedOf(log)) });
     this.requireLeading();
   }
@@ -237,7 +237,7 @@ export class InSyncList {
     const { strict, firstTerm, held } = this.#leader;
     if (strict === undefined) return;
     const followers = this.state === 'stored' ? this.names : [];
-    await checkLeader(held.row, { copies: followers, isReplaced: () => strict.isReplaced(firstTerm.id) }, this.#parts);
+    await checkLeader(held.row, { followers, isReplaced: () => strict.isReplaced(firstTerm.id) }, this.#parts);
   }
 
   /** False once the follower is removed, even if its node has a new session. */

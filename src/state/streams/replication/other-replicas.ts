@@ -63,20 +63,20 @@ export class OtherReplicas {
    */
   readonly hasPartner: boolean;
 
-  constructor(row: HeldRow, own: Candidate, queried: readonly StatusResponse[]) {
+  constructor(row: HeldRow, self: Candidate, queried: readonly StatusResponse[]) {
     const responses = queried.flatMap(({ node, status }) => (status === undefined ? [] : [{ node, status }]));
     const replicas = responses.flatMap(({ node, status }) => {
       // The kind `holder` is a replica that is not the leader, and `home` is the leader.
       return status.kind === 'holder' && isSameStream(row, status) ? [{ node, ...status }] : [];
     });
-    const partners = row.terms.slice(-1).flatMap(replicasOfTerm);
-    this.offline = partners.filter((name) => name !== own.node && !responses.some(({ node }) => node === name));
+    const lastTermNodes = row.terms.slice(-1).flatMap(replicasOfTerm);
+    this.offline = lastTermNodes.filter((name) => name !== self.node && !responses.some(({ node }) => node === name));
     this.hasAllResponses = responses.length === queried.length;
     this.responded = responses
       .filter(({ status }) => status.kind !== 'none' || status.isStopping !== true)
       .map(({ node }) => node);
     this.working = responses.filter(({ status }) => !('isFailing' in status)).map(({ node }) => node);
-    const ownTerm = reachedTerms(own).at(-1)?.number ?? 0;
+    const ownTerm = reachedTerms(self).at(-1)?.number ?? 0;
     const isAccountedFor = ({ status }: (typeof responses)[number]): boolean =>
       !('isFailing' in status) || (status.lastTerm ?? ownTerm) < ownTerm;
     this.accountedFor = responses.filter(isAccountedFor).map(({ node }) => node);
@@ -90,21 +90,25 @@ export class OtherReplicas {
     // Earlier releases ignore corruption in the ranking, and all nodes must compute the same order.
     const ranksCorruption = replicas.every(({ isDamaged }) => isDamaged !== undefined);
     // A leader that hands over names its `successor`. Sorting makes all nodes pick the same one if there are several.
-    const [successor] = ranksCorruption ? [own, ...replicas].flatMap((one) => one.successor ?? []).toSorted() : [];
-    this.higherRanked = replicas.filter((replica) => isBetterLeader(replica, own, ranksCorruption, successor));
-    this.ahead = this.higherRanked.filter((one) => findFork(own, one) < one.next).map(({ holder: replica }) => replica);
+    const [successor] = ranksCorruption ? [self, ...replicas].flatMap((one) => one.successor ?? []).toSorted() : [];
+    this.higherRanked = replicas.filter((replica) => isBetterLeader(replica, self, ranksCorruption, successor));
+    this.ahead = this.higherRanked
+      .filter((one) => findFork(self, one) < one.next)
+      .map(({ holder: replica }) => replica);
     // The confirmed records are on the nodes of the last term that had a follower (`copy`), or of any later one.
     const lastWithFollower = row.terms.findLastIndex(({ copy }) => copy !== undefined);
-    const nodes = new Set(row.terms.slice(Math.max(0, lastWithFollower)).flatMap(replicasOfTerm));
-    this.missing = [...nodes].filter((name) => name !== own.node && !replicas.some(({ node }) => node === name));
-    this.hasPartner = replicas.some(({ node }) => nodes.has(node));
+    const possiblyInSync = new Set(row.terms.slice(Math.max(0, lastWithFollower)).flatMap(replicasOfTerm));
+    this.missing = [...possiblyInSync].filter(
+      (name) => name !== self.node && !replicas.some(({ node }) => node === name),
+    );
+    this.hasPartner = replicas.some(({ node }) => possiblyInSync.has(node));
   }
 }
 
 /** Queries the status of every node with a data directory. The node `unresponsive` is skipped, and counts as offline. */
 export async function queryOtherReplicas(
   row: HeldRow,
-  own: Candidate,
+  self: Candidate,
   parts: ReplicationParts,
   unresponsive?: string,
 ): Promise<OtherReplicas> {
@@ -115,5 +119,5 @@ export async function queryOtherReplicas(
     const result = results[index];
     return { node, status: result?.status === 'fulfilled' ? result.value : undefined };
   });
-  return new OtherReplicas(row, own, responses);
+  return new OtherReplicas(row, self, responses);
 }

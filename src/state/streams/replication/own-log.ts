@@ -83,8 +83,8 @@ export class OwnLog implements Log {
 
   trim(before: number): void {
     this.#log.trim(Math.min(before, this.end));
-    // Followers may delete the trimmed records too, which they learn from `released`.
-    this.#held.released = Math.max(this.#held.released, Math.min(before, this.first));
+    // Followers may delete the trimmed records too, which they learn from `trimmedBefore`.
+    this.#held.trimmedBefore = Math.max(this.#held.trimmedBefore, Math.min(before, this.first));
   }
 
   async clean(from: number, isNeeded: RecordFilter): Promise<CleanedRecords | undefined> {

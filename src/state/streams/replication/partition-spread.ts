@@ -9,7 +9,7 @@ const checkIntervalMs = 2000;
  * Time for which the set of nodes must be stable before anything moves, so that a rolling restart is rebalanced once,
  * at its end.
  */
-const settleMs = 30_000;
+const stablePeriodMs = 30_000;
 
 /**
  * Rebalances partitioned streams, so that each node leads and stores about as many of a stream's partitions as the
@@ -20,7 +20,7 @@ export class PartitionSpread {
   readonly #parts: ReplicationParts;
   /** The serialized set of nodes at the last check. Any difference, including a restart, begins a new stable period. */
   #nodesKey = '';
-  #settledAtMs = 0;
+  #stableAtMs = 0;
   #nextCheckAtMs = 0;
 
   constructor(parts: ReplicationParts) {
@@ -33,18 +33,20 @@ export class PartitionSpread {
     this.#nextCheckAtMs = clock.now() + checkIntervalMs;
     const groups = new Set([...replicas.values()].flatMap(({ row }) => partitionOf(row.definition)?.group ?? []));
     if (groups.size === 0) return;
-    const nodes = this.#findSettledNodes();
+    const nodes = this.#findStableNodes();
     for (const group of groups) {
       const move = nodes && this.#findMove(group, nodes);
       for (const { name, partition } of directory.findPartitions(group)) {
         // Only partitions that this node leads have a `leader`. Passing `undefined` cancels an earlier move.
-        void replicas.get(name)?.leader?.copies.policy.rebalance(partition.index === move?.index ? move : undefined);
+        void replicas
+          .get(name)
+          ?.leader?.replicaSet.policy.rebalance(partition.index === move?.index ? move : undefined);
       }
     }
   }
 
   /** Returns the nodes that should have partitions, or `undefined` while that set is not stable. */
-  #findSettledNodes(): readonly string[] | undefined {
+  #findStableNodes(): readonly string[] | undefined {
     const { self, clock, dataNodes, degraded } = this.#parts;
     const others = dataNodes().filter(({ isLeaving }) => !isLeaving);
     const all = [self, ...others.map(({ name }) => name)].toSorted();
@@ -54,25 +56,32 @@ export class PartitionSpread {
       others.map(({ name, epoch }) => `${name} ${epoch}`).toSorted(),
       avoided.toSorted(),
     ]);
-    if (nodesKey !== this.#nodesKey) this.#settledAtMs = clock.now() + settleMs;
+    if (nodesKey !== this.#nodesKey) this.#stableAtMs = clock.now() + stablePeriodMs;
     this.#nodesKey = nodesKey;
-    return clock.now() < this.#settledAtMs ? undefined : all.filter((name) => !avoided.includes(name));
+    return clock.now() < this.#stableAtMs ? undefined : all.filter((name) => !avoided.includes(name));
   }
 
   /** Returns the next move. Nothing moves while a partition is missing its leader or a replica. */
   #findMove(group: string, nodes: readonly string[]): PartitionMove | undefined {
     const { self, directory, hostOf, zoneOf } = this.#parts;
-    const known = directory.findPartitions(group);
-    const whole = known.flatMap(({ name, place: { present, home: leader, copies: followers = [], definition } }) => {
-      if (!present || followers.length + 1 < Math.min(definition.copies ?? 1, nodes.length)) return [];
-      // If some nodes have work that only the leader can do, such as sending a queue, only they may become the leader.
-      const preferred = [...directory.findPreferredLeaders(name), ...(directory.isPreferredLeader(name) ? [self] : [])];
-      return {
-        leader,
-        followers,
-        electable: followers.filter((node) => preferred.length === 0 || preferred.includes(node)),
-      };
-    });
-    return whole.length === known[0]?.partition.count ? findPartitionMove(whole, nodes, [hostOf, zoneOf]) : undefined;
+    const partitions = directory.findPartitions(group);
+    const completePartitions = partitions.flatMap(
+      ({ name, place: { present, home: leader, copies: followers = [], definition } }) => {
+        if (!present || followers.length + 1 < Math.min(definition.copies ?? 1, nodes.length)) return [];
+        // If some nodes have work that only the leader can do, such as sending a queue, only they may become the leader.
+        const preferred = [
+          ...directory.findPreferredLeaders(name),
+          ...(directory.isPreferredLeader(name) ? [self] : []),
+        ];
+        return {
+          leader,
+          followers,
+          electable: followers.filter((node) => preferred.length === 0 || preferred.includes(node)),
+        };
+      },
+    );
+    return completePartitions.length === partitions[0]?.partition.count
+      ? findPartitionMove(completePartitions, nodes, [hostOf, zoneOf])
+      : undefined;
   }
 }

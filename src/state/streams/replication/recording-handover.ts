@@ -37,7 +37,7 @@ export async function handOverRecording(
   const { sink, subscription } = feed;
   feed.sink = {
     record: (event, timing) =>
-      markers.take(event) || markers.has(event.source) ? undefined : sink.record(event, timing),
+      markers.recordMarker(event) || markers.has(event.source) ? undefined : sink.record(event, timing),
     miss: sink.miss,
   };
   subscription.update([...(definition.topics ?? []), marker]);
@@ -63,9 +63,9 @@ export class Standby implements EarlyFeed {
   readonly #cancelTimer: CancelTimer;
   readonly #sinceMs: number;
   /** The buffered events, as callbacks. The subscription limits their number. */
-  readonly #waiting: ((sink: FeedSink) => void)[] = [];
+  readonly #buffered: ((sink: FeedSink) => void)[] = [];
   /** Members that have sent events, but no marker yet. */
-  readonly #unmarked = new Set<string>();
+  readonly #membersWithoutMarker = new Set<string>();
   #hasMissed = false;
 
   constructor({ stream, marker }: StandbyRequest, topics: readonly string[], { bus, clock }: ReplicationParts) {
@@ -73,7 +73,7 @@ export class Standby implements EarlyFeed {
     this.#sinceMs = clock.wallMs();
     this.#markers = new Markers(marker, clock);
     this.#feed = new RecorderFeed(bus, stream, [...topics, marker], {
-      record: (event) => this.#hold(event),
+      record: (event) => this.#bufferEvent(event),
       miss: () => void (this.#hasMissed = true),
     });
     this.#cancelTimer = clock.setTimer(after(clock.now(), standbyMaxMs), () => this.stop());
@@ -95,7 +95,7 @@ export class Standby implements EarlyFeed {
    * first reports a gap if events were dropped, or a marker is missing.
    */
   attach(sink: FeedSink): RecorderFeed {
-    if (this.#hasMissed || this.#unmarked.size > 0) sink.miss(this.#sinceMs);
+    if (this.#hasMissed || this.#membersWithoutMarker.size > 0) sink.miss(this.#sinceMs);
     this.#end(sink);
     this.#feed.subscription.update(this.#topics);
     return this.#feed;
@@ -113,22 +113,22 @@ export class Standby implements EarlyFeed {
     this.isEnded = true;
     this.#cancelTimer();
     this.#feed.sink = sink;
-    for (const pass of this.#waiting.splice(0)) pass(sink);
+    for (const deliver of this.#buffered.splice(0)) deliver(sink);
   }
 
-  #hold(event: BusEvent): Promise<void> | undefined {
-    if (this.#markers.take(event)) return void this.#unmarked.delete(event.source);
+  #bufferEvent(event: BusEvent): Promise<void> | undefined {
+    if (this.#markers.recordMarker(event)) return void this.#membersWithoutMarker.delete(event.source);
     // An event before its member's marker is the old leader's to record. If that marker never arrives, the old leader
     // may have stopped without the event, so its publisher gets an error.
-    const isEarly = !this.#markers.has(event.source);
-    if (isEarly) this.#unmarked.add(event.source);
-    const pass = async (sink: FeedSink): Promise<void> => {
-      if (!isEarly) await sink.record(event, 'turn');
+    const isBeforeMarker = !this.#markers.has(event.source);
+    if (isBeforeMarker) this.#membersWithoutMarker.add(event.source);
+    const deliver = async (sink: FeedSink): Promise<void> => {
+      if (!isBeforeMarker) await sink.record(event, 'turn');
       else if (!this.#markers.has(event.source)) {
         throw new ClusterError('unavailable', 'the stream changed its leader, and may lack this event');
       }
     };
-    return new Promise((resolve) => void this.#waiting.push((sink) => resolve(pass(sink))));
+    return new Promise((resolve) => void this.#buffered.push((sink) => resolve(deliver(sink))));
   }
 }
 
@@ -149,7 +149,7 @@ class Markers {
   }
 
   /** Records a marker. Returns false if the event is not one. */
-  take({ topic, source }: BusEvent): boolean {
+  recordMarker({ topic, source }: BusEvent): boolean {
     if (topic !== this.topic) return false;
     this.#sources.add(source);
     this.#onMarker?.();

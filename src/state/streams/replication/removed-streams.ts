@@ -31,29 +31,29 @@ export class RemovedStreams {
   /**
    * The same table, but with changes that take effect in memory immediately, and are retried until the disk takes them.
    */
-  readonly #ids: RetryingTable;
+  readonly #tombstones: RetryingTable;
 
   constructor(parts: ReplicationParts) {
     this.#parts = parts;
     this.#table = createExemptTable(parts.store, 'removed streams');
-    this.#ids = new RetryingTable(this.#table, parts.clock);
+    this.#tombstones = new RetryingTable(this.#table, parts.clock);
   }
 
   has(id: string): boolean {
-    return this.#ids.get(id) !== undefined;
+    return this.#tombstones.get(id) !== undefined;
   }
 
   find(id: string): RemovalNote | undefined {
-    const note = this.#ids.get(id);
+    const note = this.#tombstones.get(id);
     if (note === undefined) return undefined;
-    const [by, history] = splitNote(note);
+    const [by, history] = splitTombstone(note);
     return { by, history };
   }
 
   /** Adds a tombstone. It takes effect immediately, even if the disk refuses the write. */
   add({ stream, id, by = this.#parts.self, history }: Removal): void {
     const nowMs = Math.floor(this.#parts.clock.wallMs());
-    if (!this.has(id)) this.#ids.put(id, textToBytes(`${by}\n${history ?? ''}\n${nowMs}`));
+    if (!this.has(id)) this.#tombstones.put(id, textToBytes(`${by}\n${history ?? ''}\n${nowMs}`));
     if (this.#table.size > tombstonesMax) this.#deleteOldest(id);
     this.#parts.directory.forgetLeader(stream);
   }
@@ -62,7 +62,7 @@ export class RemovedStreams {
    * Like `add`, for a stream of which this node has a replica. Without a `note` from another node, this node is the one
    * that removes it.
    */
-  addHeld({ stream, id, terms }: HeldRow, note: RemovalNote | undefined): void {
+  addForReplica({ stream, id, terms }: HeldRow, note: RemovalNote | undefined): void {
     this.add({ ...(note ?? { history: termsToHistory(terms, this.#parts.self) }), stream, id });
   }
 
@@ -75,7 +75,7 @@ export class RemovedStreams {
     if (note === undefined) return false;
     // Omitting `by` makes that leader keep its stream, which an unreplicated one of the same name is about to merge
     // into.
-    const by = this.#isMovingIn(stream) ? undefined : note.by;
+    const by = this.#hasUnreplicatedNamesake(stream) ? undefined : note.by;
     void Promise.allSettled([this.#parts.peer(leader).dropLate({ stream, id, by, history: note.history })]);
     return true;
   }
@@ -87,15 +87,15 @@ export class RemovedStreams {
    */
   async keepIfInUse(held: HeldStream, notes: readonly RemovalNote[], isLeader: boolean): Promise<boolean> {
     const { stream, id, definition } = held.row;
-    const all = [...notes];
+    const tombstones = [...notes];
     let newId = toNextId(id);
     // Other replicas may have continued under the next id, and that stream may have been removed too.
     for (let note = this.find(newId); note !== undefined; note = this.find(newId)) {
-      all.push(note);
+      tombstones.push(note);
       newId = toNextId(newId);
     }
-    const isServing = isLeader || this.#hasYielded(held);
-    if (!all.every((note) => this.#isInUse(held, note, isServing))) return false;
+    const isServing = isLeader || this.#hasSteppedDownForNewStream(held);
+    if (!tombstones.every((note) => this.#isInUse(held, note, isServing))) return false;
     // The removal of a strict stream deletes its registry entry. So the entry exists, and can be renamed, only if the
     // stream became strict after the removal.
     if (definition.strict === true && !(await new StrictEntry(stream, this.#parts).rename(id, newId))) return false;
@@ -118,7 +118,7 @@ export class RemovedStreams {
     const responses = new Map<string, DropResponse | undefined>();
     const removal = { stream, id, ...this.find(id) };
     const notify = async (node: string): Promise<unknown> => responses.set(node, await peer(node).drop(removal));
-    await Promise.allSettled([this.#store(id), ...dataNodes().map(({ name }) => notify(name))]);
+    await Promise.allSettled([this.#storeTombstone(id), ...dataNodes().map(({ name }) => notify(name))]);
     await deleting;
     // `isNoted` means that the node has stored the tombstone. One stored tombstone is enough.
     if ([...responses.values()].some((response) => response?.isNoted === true)) return;
@@ -135,7 +135,7 @@ export class RemovedStreams {
       )
       .flatMap(replicasOfTerm);
     const hasDeleted = (node: string): boolean => responses.has(node) && responses.get(node)?.isDeleted !== false;
-    await this.#store(id).catch((error: unknown) => {
+    await this.#storeTombstone(id).catch((error: unknown) => {
       if (!replicas.every((node) => node === self || hasDeleted(node))) throw unstoredRemovalError(stream, error);
     });
   }
@@ -144,12 +144,12 @@ export class RemovedStreams {
   async createDropResponse({ stream, id }: StreamIdentity): Promise<DropResponse> {
     const { closed } = this.#parts.local;
     await closed.whenTried(stream);
-    const [{ status }] = await Promise.allSettled([this.#store(id)]);
+    const [{ status }] = await Promise.allSettled([this.#storeTombstone(id)]);
     return { isNoted: status === 'fulfilled', isDeleted: !closed.isDeleting(stream) };
   }
 
   stop(): void {
-    this.#ids.stop();
+    this.#tombstones.stop();
   }
 
   /**
@@ -157,36 +157,39 @@ export class RemovedStreams {
    * to the end of its log. `newest` always stays, even if the clock was set back.
    */
   #deleteOldest(newest: string): void {
-    const others = [...this.#ids.entries()].filter(([id]) => id !== newest);
-    const notes = others.map(([id, note]) => ({ id, atMs: Number(splitNote(note)[2] ?? 0) }));
+    const others = [...this.#tombstones.entries()].filter(([id]) => id !== newest);
+    const notes = others.map(([id, note]) => ({ id, atMs: Number(splitTombstone(note)[2] ?? 0) }));
     for (const { id } of notes.toSorted((left, right) => left.atMs - right.atMs).slice(0, 1 - tombstonesMax)) {
-      this.#ids.delete(id);
+      this.#tombstones.delete(id);
     }
   }
 
   /** True if the replica may have records from after the removal, or is about to get some. */
-  #isInUse({ row, history: own }: HeldStream, { by, history }: RemovalNote, isServing: boolean): boolean {
+  #isInUse({ row, history: localHistory }: HeldStream, { by, history }: RemovalNote, isServing: boolean): boolean {
     const isStrict = row.definition.strict === true;
-    if (isServing && !isStrict && (by === undefined || this.#isMovingIn(row.stream))) return true;
-    const hasUnseen = history === undefined ? undefined : hasUnseenRecords(own, history, row.confirmed);
+    if (isServing && !isStrict && (by === undefined || this.#hasUnreplicatedNamesake(row.stream))) return true;
+    const hasUnseen = history === undefined ? undefined : hasUnseenRecords(localHistory, history, row.confirmed);
     if (hasUnseen !== undefined || isStrict || by === undefined) return hasUnseen === true;
     // The tombstone has no usable history, so the local terms must decide: records of a term after the last one that
     // included the remover are newer than the removal. Only the leader checks this, because it has all that its
     // followers have.
     const hasWrittenWithout = (node: string): boolean => {
-      const later = own.terms[own.terms.findLastIndex((term) => replicasOfTerm(term).includes(node)) + 1];
-      return later !== undefined && later.first < own.next;
+      const later =
+        localHistory.terms[localHistory.terms.findLastIndex((term) => replicasOfTerm(term).includes(node)) + 1];
+      return later !== undefined && later.first < localHistory.next;
     };
     // A serving leader can accept a record at any moment, so it also keeps the stream if `by` was never a replica.
     if (isServing) return hasWrittenWithout(by);
     // If `by` was never a replica, it only relayed the removal, and any replica may have been the remover.
-    const replicas = own.terms.flatMap(replicasOfTerm);
+    const replicas = localHistory.terms.flatMap(replicasOfTerm);
     const removers = replicas.includes(by) ? [by] : replicas;
-    return findTerm(own.terms, own.next - 1)?.home === this.#parts.self && removers.some(hasWrittenWithout);
+    return (
+      findTerm(localHistory.terms, localHistory.next - 1)?.home === this.#parts.self && removers.some(hasWrittenWithout)
+    );
   }
 
   /** True for a leader that has just stepped down for a new stream of that name. */
-  #hasYielded({ row, wasLeader }: HeldStream): boolean {
+  #hasSteppedDownForNewStream({ row, wasLeader }: HeldStream): boolean {
     const place = this.#parts.directory.find(row.stream);
     return wasLeader && place?.present === true && place.createdMs !== row.createdMs;
   }
@@ -195,22 +198,22 @@ export class RemovedStreams {
    * True if an unreplicated stream (one without a `term`) has been created under this name. It is about to hand its
    * records over to the replicated one, which must therefore stay.
    */
-  #isMovingIn(stream: string): boolean {
+  #hasUnreplicatedNamesake(stream: string): boolean {
     return [...this.#parts.directory.present(stream)].some(({ term }) => term === undefined);
   }
 
-  async #store(id: string): Promise<void> {
+  async #storeTombstone(id: string): Promise<void> {
     if (!this.#table.has(id)) {
       // Refresh the free space first. The storage refuses new values until it has seen that space was freed.
       await this.#parts.readHeadroom?.();
-      this.#table.put(id, this.#ids.get(id) ?? textToBytes(this.#parts.self));
+      this.#table.put(id, this.#tombstones.get(id) ?? textToBytes(this.#parts.self));
     }
     await this.#parts.store.stored();
   }
 }
 
 /** Splits a stored tombstone into `[removing node, history, time in ms]`. Those of earlier releases may be empty. */
-function splitNote(note: Uint8Array): readonly (string | undefined)[] {
+function splitTombstone(note: Uint8Array): readonly (string | undefined)[] {
   return bytesToText(note)
     .split('\n')
     .map((part) => (part === '' ? undefined : part));
@@ -220,7 +223,7 @@ function splitNote(note: Uint8Array): readonly (string | undefined)[] {
  * Selects the tombstones of one removal that have the most information about this replica's records. A less informed
  * one must not override them.
  */
-export function chooseNotes(notes: readonly RemovalNote[], { terms }: HeldRow): readonly RemovalNote[] {
+export function selectBestTombstones(notes: readonly RemovalNote[], { terms }: HeldRow): readonly RemovalNote[] {
   const replicas = new Set(terms.flatMap(replicasOfTerm));
   const choices = [
     notes.filter(({ history }) => history !== undefined),

@@ -40,7 +40,7 @@ export class Repairs {
   readonly #serialize = createSerializer();
   #repairsLog: Log | undefined;
   /** The most recently reported range that no replica could repair, with the function that clears its warning. */
-  #lost: { readonly first: number; readonly clear: () => void } | undefined;
+  #unrepairedWarning: { readonly first: number; readonly clear: () => void } | undefined;
   #isClosed = false;
   readonly #closing = new Listeners<undefined>();
   /** When consumers stop waiting for offline nodes. A successful repair resets it. */
@@ -73,9 +73,9 @@ export class Repairs {
     const { clock } = this.#parts;
     return this.#withRepairs(this.#log.read(from), async (corrupt) => {
       for (;;) {
-        const isComplete = !this.#isReplicaOffline(corrupt);
+        const areAllReplicasOnline = !this.#isReplicaOffline(corrupt);
         const batches = await this.#fetch(corrupt);
-        if (batches[0]?.kind !== 'gap' || isComplete) return batches;
+        if (batches[0]?.kind !== 'gap' || areAllReplicasOnline) return batches;
         if (clock.now() >= (this.#waitsUntilMs ??= clock.now() + offlineWaitMsMax)) return batches;
         await waitFor(clock, retryMs, (done) => this.#closing.add(done));
       }
@@ -121,18 +121,18 @@ export class Repairs {
   /** Deletes the repairs of records that the stream no longer retains. */
   async trim(): Promise<void> {
     const first = firstRetainedOf(this.#log);
-    if (this.#lost !== undefined && this.#lost.first < first) this.#lost.clear();
-    if (this.#all.every(({ next }) => next > first)) return;
+    if (this.#unrepairedWarning !== undefined && this.#unrepairedWarning.first < first) this.#unrepairedWarning.clear();
+    if (this.#repairs.every(({ next }) => next > first)) return;
     await this.#withLog(async (log) => {
-      await this.#stream.save({ repairs: this.#all.filter(({ next }) => next > first) });
-      log.trim(this.#all[0]?.at ?? log.end);
+      await this.#stream.save({ repairs: this.#repairs.filter(({ next }) => next > first) });
+      log.trim(this.#repairs[0]?.at ?? log.end);
     });
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#closing.tell(undefined);
-    this.#lost?.clear();
+    this.#unrepairedWarning?.clear();
     await this.#serialize(async () => this.#repairsLog?.close());
   }
 
@@ -143,16 +143,16 @@ export class Repairs {
   #isReplicaOffline({ first }: SequenceRange): boolean {
     const { self, dataNodes } = this.#parts;
     const { terms } = this.#stream.row;
-    const since = Math.max(
+    const firstTermIndex = Math.max(
       0,
       terms.findLastIndex((term) => term.first <= first),
     );
     const present = new Set([self, ...dataNodes().map(({ name }) => name)]);
-    return terms.slice(since).some((term) => replicasOfTerm(term).some((node) => !present.has(node)));
+    return terms.slice(firstTermIndex).some((term) => replicasOfTerm(term).some((node) => !present.has(node)));
   }
 
   /** All repairs, in the order in which they were stored. */
-  get #all(): readonly Repair[] {
+  get #repairs(): readonly Repair[] {
     return this.#stream.row.repairs ?? [];
   }
 
@@ -163,7 +163,7 @@ export class Repairs {
       const stored = await this.#readStored({ first, next });
       if (stored.length > 0 || this.#isClosed) return stored;
       // Fetch only up to the next range that already has a repair.
-      const later = this.#all.filter((repair) => repair.first > first);
+      const later = this.#repairs.filter((repair) => repair.first > first);
       return findElsewhere({ first, next: later.reduce((min, repair) => Math.min(min, repair.first), next) });
     });
   }
@@ -172,17 +172,17 @@ export class Repairs {
    * Reads stored replacements. The result is empty if the first record has no repair, or if the repair is corrupt too.
    */
   async #readStored({ first, next }: SequenceRange): Promise<readonly RecordBatch[]> {
-    const find = (): Repair | undefined => this.#all.findLast((one) => one.first <= first && first < one.next);
+    const find = (): Repair | undefined => this.#repairs.findLast((one) => one.first <= first && first < one.next);
     if (find() === undefined) return [];
     const stored = await this.#withLog(async (log) => {
       const repair = find();
       if (repair === undefined) return [];
       // The difference between a record's sequence in the stream and in the log of repairs.
-      const shift = repair.first - repair.at;
-      const reader = log.read(first - shift);
+      const offset = repair.first - repair.at;
+      const reader = log.read(first - offset);
       try {
-        const batches = batchesBefore(await reader.next(updateBytes), Math.min(next, repair.next) - shift);
-        return leadingRecords(batches).map((batch) => shiftBatch(batch, shift));
+        const batches = batchesBefore(await reader.next(updateBytes), Math.min(next, repair.next) - offset);
+        return leadingRecords(batches).map((batch) => shiftBatch(batch, offset));
       } finally {
         reader.close();
       }
@@ -193,17 +193,17 @@ export class Repairs {
   async #fetch(corrupt: SequenceRange): Promise<readonly LogBatch[]> {
     const results = await Promise.allSettled(this.#parts.dataNodes().map(({ name }) => this.#fetchFrom(name, corrupt)));
     // A node that does not respond is tried again by the next reader, and by the background check.
-    const offers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    const responses = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
     if (this.#isClosed) return [];
-    const records = offers.map(leadingRecords).find((batches) => batches.length > 0);
+    const records = responses.map(leadingRecords).find((batches) => batches.length > 0);
     if (records !== undefined) return (await this.#withLog((log) => this.#store(log, corrupt.first, records))) ?? [];
     // No replica has the first record. Report the range only up to the earliest end of their gaps, because that replica
     // may have the records after it.
     const lost = {
       first: corrupt.first,
-      next: Math.min(corrupt.next, ...offers.map(([gap]) => gap?.next ?? Infinity)),
+      next: Math.min(corrupt.next, ...responses.map(([gap]) => gap?.next ?? Infinity)),
     };
-    this.#report(lost);
+    this.#warnUnrepaired(lost);
     return [createCorruptGap(lost)];
   }
 
@@ -220,15 +220,15 @@ export class Repairs {
     for (const batch of batches) log.appendBatch(batch);
     const next = first + log.next - at;
     await log.stored();
-    await this.#stream.save({ repairs: [...this.#all, { first, next, at }] });
-    if (this.#lost?.first === first) this.#lost.clear();
+    await this.#stream.save({ repairs: [...this.#repairs, { first, next, at }] });
+    if (this.#unrepairedWarning?.first === first) this.#unrepairedWarning.clear();
     this.#waitsUntilMs = undefined;
     const fields = { stream: this.#stream.row.stream, from: first, records: next - first };
     this.#parts.logger.warn('corrupt records of a stream were repaired from another node: check the disks', fields);
     return batches;
   }
 
-  #report({ first, next }: SequenceRange): void {
+  #warnUnrepaired({ first, next }: SequenceRange): void {
     const { concerns, self } = this.#parts;
     const clear = concerns.raise({
       kind: 'lost',
@@ -237,7 +237,7 @@ export class Repairs {
       remedy:
         'Start the nodes that kept this stream earlier, and check the disks. Consumers wait up to ten minutes for them.',
     });
-    this.#lost = { first, clear };
+    this.#unrepairedWarning = { first, clear };
   }
 
   /** Runs `use` with exclusive access to the log of repairs. Resolves with `undefined` after `close`. */
@@ -248,8 +248,8 @@ export class Repairs {
       if (this.#stream.row.repairs === undefined) await this.#stream.save({ repairs: [] });
       const log = (this.#repairsLog ??= await this.#parts.logs.open(repairsLogName(this.#stream.row.stream)));
       // If this log has lost its end, drop the repairs that point there. New repairs will reuse those sequences.
-      const repairs = this.#all.filter(({ first, next, at }) => at + next - first <= log.end);
-      if (repairs.length < this.#all.length) await this.#stream.save({ repairs });
+      const repairs = this.#repairs.filter(({ first, next, at }) => at + next - first <= log.end);
+      if (repairs.length < this.#repairs.length) await this.#stream.save({ repairs });
       return use(log);
     });
   }

@@ -164,7 +164,7 @@ export class ReplicaSet {
   }
 
   /** True if receipts wait for a follower, because one is `joining` or `complete`. */
-  get #awaitsFollower(): boolean {
+  get #doReceiptsAwaitFollower(): boolean {
     return [...this.#followers.values()].some(({ stage }) => stage !== 'filling');
   }
 
@@ -175,12 +175,12 @@ export class ReplicaSet {
   #reconcile(): void {
     const { inSync, policy } = this;
     if (!inSync.isLeading) return;
-    if (!this.#isAddingPaused) policy.chooseNew((node) => this.#add(node));
+    if (!this.#isAddingPaused) policy.chooseNew((node) => this.#openSession(node));
     if (this.#listWrite !== 'idle') return;
     const chosen = policy.chooseInSync();
     if (inSync.isStored(chosen)) this.#removeSurplus(chosen);
     else if (chosen.length > 0) void this.#writeList(() => inSync.store(chosen, () => this.#onListed(chosen)));
-    else if (inSync.state !== 'alone' && !this.#awaitsFollower && policy.allowsAlone) {
+    else if (inSync.state !== 'alone' && !this.#doReceiptsAwaitFollower && policy.allowsReceiptsWithoutFollower) {
       void this.#writeList(() => this.#continueAlone());
     }
   }
@@ -210,7 +210,7 @@ export class ReplicaSet {
   async #continueAlone(): Promise<void> {
     const { stream, isGrowing } = this.#leader.held.row;
     await this.inSync.beginTerm([]);
-    if (this.#awaitsFollower) return;
+    if (this.#doReceiptsAwaitFollower) return;
     this.inSync.becomeAlone();
     this.#leader.onChange();
     // Being alone is expected if no follower is wanted, or the stream is just getting its first one (`isGrowing`).
@@ -224,7 +224,7 @@ export class ReplicaSet {
 
   // Running a session
 
-  #add(node: DataNode): void {
+  #openSession(node: DataNode): void {
     const sender = new ReplicationSender(node, this.#leader.held, this.#leader.state, this.#parts);
     const follower: Follower = { name: node.name, sender, stage: 'filling', start: undefined, isSending: false };
     this.#followers.set(node.name, follower);
@@ -342,8 +342,8 @@ export class ReplicaSet {
     const chosen = this.policy.chooseInSync();
     const isListFull = listed.length >= this.policy.desiredCount;
     for (const follower of this.#followers.values()) {
-      const mayGo = follower.stage === 'complete' || (isListFull && this.policy.shouldBeLearner(follower));
-      if (!mayGo || listed.includes(follower) || chosen.includes(follower)) continue;
+      const isRemovable = follower.stage === 'complete' || (isListFull && this.policy.shouldBeLearner(follower));
+      if (!isRemovable || listed.includes(follower) || chosen.includes(follower)) continue;
       follower.sender.close();
       this.#followers.delete(follower.name);
     }

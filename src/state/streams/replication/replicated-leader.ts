@@ -27,7 +27,7 @@ const entryCheckMs = 10_000;
 /** Interval of the registry check for a degraded leader, which hands over as soon as the registry responds. */
 const degradedCheckMs = 500;
 /** Interval at which a leader stores how far its records are confirmed, if that has changed. */
-const markMs = 5000;
+const markIntervalMs = 5000;
 
 /**
  * Runs a replicated stream while this node is its leader. `StreamReplica` creates one per takeover, calls `start`, then
@@ -43,9 +43,9 @@ const markMs = 5000;
  */
 export class ReplicatedLeader {
   readonly confirmations: Confirmations;
-  readonly copies: ReplicaSet;
+  readonly replicaSet: ReplicaSet;
   /** Searches for a follower with more free space while the local disk is nearly full. */
-  readonly space: SpaceSearch;
+  readonly spaceSearch: SpaceSearch;
   /** This node's storage of the stream. Its `row` has the stored metadata. */
   readonly #held: HeldStream;
   readonly #parts: ReplicationParts;
@@ -54,20 +54,20 @@ export class ReplicatedLeader {
   #log: ConfirmedLog | undefined;
   #hosted: HostedStream | undefined;
   #merger: StreamMerger | undefined;
-  #mergedAt = 0;
+  #lastMergeAtMs = 0;
   /**
    * Merged records before this sequence count as confirmed even if no follower has them, because their sender has
    * deleted them.
    */
   #mergedEnd = 0;
-  #entryCheckedAt: number;
-  #markedAt: number;
+  #registryCheckedAtMs: number;
+  #markedAtMs: number;
   #isProbingFollowers = false;
   #hasStartFailed = false;
   /** A follower that could store a change while the local disk was full or hanging. */
   #healthyFollower: string | undefined;
   /** The term and followers last announced in the directory, as JSON, so that an unchanged claim is not repeated. */
-  #claimed = '';
+  #lastAnnounced = '';
 
   constructor(held: HeldStream, term: Term, strict: StrictEntry | undefined, parts: ReplicationParts) {
     this.#held = held;
@@ -76,18 +76,18 @@ export class ReplicatedLeader {
     this.#diskMonitor = new DiskMonitor(parts.clock);
     this.#state = new ConfirmedState(parts.store, this.confirmations, this.#diskMonitor);
     const leader = { held, firstTerm: term, strict, state: this.#state, confirmations: this.confirmations };
-    this.copies = new ReplicaSet({ ...leader, onChange: () => this.#claim() }, parts);
-    this.space = new SpaceSearch(held, parts, () => ({
-      complete: this.copies.inSync.names,
+    this.replicaSet = new ReplicaSet({ ...leader, onChange: () => this.#announce() }, parts);
+    this.spaceSearch = new SpaceSearch(held, parts, () => ({
+      complete: this.replicaSet.inSync.names,
       able: this.#findDiskTargets(),
     }));
-    this.#entryCheckedAt = parts.clock.now();
-    this.#markedAt = parts.clock.now();
+    this.#registryCheckedAtMs = parts.clock.now();
+    this.#markedAtMs = parts.clock.now();
   }
 
   /** The follower that is first in line to take over. */
   get copy(): string | undefined {
-    return this.copies.inSync.names[0];
+    return this.replicaSet.inSync.names[0];
   }
 
   /**
@@ -95,8 +95,8 @@ export class ReplicatedLeader {
    * is fully replicated: it is the first follower, or this node if the stream needs none.
    */
   get followerNames(): FollowerNames {
-    const { names } = this.copies.inSync;
-    return { copy: this.copies.isFullyReplicated ? (names[0] ?? this.#parts.self) : undefined, copies: names };
+    const { names } = this.replicaSet.inSync;
+    return { copy: this.replicaSet.isFullyReplicated ? (names[0] ?? this.#parts.self) : undefined, copies: names };
   }
 
   /** True if the local disk has failed, is full, hangs or has lost files, and a follower can take over. */
@@ -107,7 +107,9 @@ export class ReplicatedLeader {
 
   /** True if this node must step down: its start has failed, it is deposed, or a follower should lead instead. */
   get mustStepDown(): boolean {
-    return this.#hasStartFailed || this.copies.inSync.isDeposed || this.mustHandOver || this.#nextLeader !== undefined;
+    return (
+      this.#hasStartFailed || this.replicaSet.inSync.isDeposed || this.mustHandOver || this.#nextLeader !== undefined
+    );
   }
 
   /**
@@ -121,12 +123,12 @@ export class ReplicatedLeader {
     this.#log = log;
     const hosting = this.#parts.local.host(row.stream, row.definition, {
       log,
-      patientLog: { read: (from) => log.readPatiently(from) },
+      patientLog: { read: (from) => log.readWaitingForRepair(from) },
       ownLog: new OwnLog(this.#held, this.#diskMonitor),
       state: this.#state,
-      replicaCount: () => confirmations.copies,
-      inSyncFollowers: () => this.copies.inSync.names,
-      checkLeader: () => this.copies.inSync.checkLeader(),
+      replicaCount: () => confirmations.replicaCount,
+      inSyncFollowers: () => this.replicaSet.inSync.names,
+      checkLeader: () => this.replicaSet.inSync.checkLeader(),
       isNew: row.terms.length === 1,
       findEarlyFeed: () => (standby?.isEnded === false ? standby : undefined),
     });
@@ -135,22 +137,22 @@ export class ReplicatedLeader {
     } finally {
       this.#hasStartFailed = this.#hosted === undefined;
     }
-    this.#claim();
-    this.copies.tick();
+    this.#announce();
+    this.replicaSet.tick();
   }
 
   tick(): void {
     this.confirmations.expire();
-    if (this.#parts.clock.now() - this.#mergedAt > mergerIdleMs) this.#useMerger(undefined);
+    if (this.#parts.clock.now() - this.#lastMergeAtMs > mergerIdleMs) this.#setMerger(undefined);
     if (this.#diskMonitor.isBlocked && !this.#isProbingFollowers) void this.#probeFollowers();
     // The leader is *avoided* while its node is degraded, for example by a slow disk.
-    const checkMs = this.copies.policy.isLeaderAvoided ? degradedCheckMs : entryCheckMs;
-    if (this.#parts.clock.now() - this.#entryCheckedAt > checkMs) void this.#checkEntry();
-    if (this.#parts.clock.now() - this.#markedAt > markMs) this.#markConfirmed();
+    const checkMs = this.replicaSet.policy.isLeaderAvoided ? degradedCheckMs : entryCheckMs;
+    if (this.#parts.clock.now() - this.#registryCheckedAtMs > checkMs) void this.#checkRegistryEntry();
+    if (this.#parts.clock.now() - this.#markedAtMs > markIntervalMs) this.#saveConfirmedMark();
     if (this.#hosted === undefined) return;
     if (!this.mustHandOver) this.#healthyFollower = undefined;
-    this.copies.tick();
-    this.#claim();
+    this.replicaSet.tick();
+    this.#announce();
   }
 
   /** Lets the follower record the topics of the stream from now on. Never rejects. */
@@ -167,7 +169,7 @@ export class ReplicatedLeader {
   /** Rejects new work, and resolves when the pending writes are confirmed or have failed. */
   async drain(reason: ClusterError): Promise<void> {
     this.#hosted?.retire(reason);
-    if (this.copies.inSync.state === 'stale') return;
+    if (this.replicaSet.inSync.state === 'stale') return;
     // Errors are ignored here, because the writers get them.
     await Promise.allSettled([this.#hosted?.leader.stored(), this.#state.stored()]);
   }
@@ -175,28 +177,28 @@ export class ReplicatedLeader {
   /** If the stream should move to a particular follower, drains it and resolves with that follower. */
   async prepareHandover(): Promise<string | undefined> {
     const nextLeader = this.#nextLeader;
-    const { isDeposed } = this.copies.inSync;
+    const { isDeposed } = this.replicaSet.inSync;
     const { self, directory, logger } = this.#parts;
     const { stream } = this.#held.row;
     if (nextLeader === undefined || isDeposed || this.mustHandOver || directory.find(stream)?.home !== self) {
       return undefined;
     }
-    if (nextLeader === this.space.target) {
+    if (nextLeader === this.spaceSearch.target) {
       logger.warn('the disk is nearly full, so a stream moves to a replica that has free space', {
         stream,
         copy: nextLeader,
       });
       await this.handOverRecording(nextLeader);
-    } else if (nextLeader === this.copies.policy.handoverTarget) await this.handOverRecording(nextLeader);
+    } else if (nextLeader === this.replicaSet.policy.handoverTarget) await this.handOverRecording(nextLeader);
     await this.drain(this.#movedError());
     return nextLeader;
   }
 
   stop(error: ClusterError): void {
-    this.#markConfirmed();
+    this.#saveConfirmedMark();
     this.confirmations.end();
     this.#parts.local.unhost(this.#held.row.stream, error);
-    this.copies.close();
+    this.replicaSet.close();
   }
 
   /**
@@ -207,12 +209,14 @@ export class ReplicatedLeader {
     const hosted = this.#hosted;
     const { log, row } = this.#held;
     if (hosted === undefined || !row.terms.some(({ id }) => id === term)) throw this.#movedError();
-    this.#mergedAt = this.#parts.clock.now();
-    const known = this.#merger;
+    this.#lastMergeAtMs = this.#parts.clock.now();
+    const currentMerger = this.#merger;
     // `fork` is the first sequence at which the two logs differ. A merger can be reused if its index starts no later.
     const merger =
-      known !== undefined && known.fork <= fork ? known : new StreamMerger(log, fork, hosted.leader.indexPlace);
-    this.#useMerger(merger);
+      currentMerger !== undefined && currentMerger.fork <= fork
+        ? currentMerger
+        : new StreamMerger(log, fork, hosted.leader.indexOwner);
+    this.#setMerger(merger);
     try {
       await merger.ready;
       if (this.#merger !== merger) throw new ClusterError('overloaded', `stream ${row.stream} runs another merge`);
@@ -225,12 +229,12 @@ export class ReplicatedLeader {
       await log.stored('synced');
     } catch (error) {
       // Discard the merger, because it may have indexed records that were not stored.
-      if (this.#merger === merger) this.#useMerger(undefined);
+      if (this.#merger === merger) this.#setMerger(undefined);
       throw error;
     }
     const { end } = log;
-    await this.copies.confirmMerged();
-    if (this.confirmations.next < end) await this.#keepMerged(end);
+    await this.replicaSet.confirmMerged();
+    if (this.confirmations.next < end) await this.#markMergedAsConfirmed(end);
   }
 
   /**
@@ -238,7 +242,7 @@ export class ReplicatedLeader {
    * leader is replaced before they are replicated, it must submit them again. Without the mark, a strict stream would
    * truncate them as records that never got a receipt.
    */
-  async #keepMerged(end: number): Promise<void> {
+  async #markMergedAsConfirmed(end: number): Promise<void> {
     const next = (this.#mergedEnd = Math.max(this.#mergedEnd, end));
     const term = findTerm(this.#held.row.terms, next - 1)?.id;
     if (term !== undefined) await this.#held.save({ confirmed: { term, next } });
@@ -246,7 +250,7 @@ export class ReplicatedLeader {
 
   /** The follower to hand over to, by the most urgent reason: disk space, work that needs the leader, and then speed or balance. */
   get #nextLeader(): string | undefined {
-    return this.space.target ?? this.copies.policy.preferredLeader ?? this.copies.policy.handoverTarget;
+    return this.spaceSearch.target ?? this.replicaSet.policy.preferredLeader ?? this.replicaSet.policy.handoverTarget;
   }
 
   /**
@@ -255,7 +259,7 @@ export class ReplicatedLeader {
    * record, so they qualify, and the registry decides among them.
    */
   get #electable(): readonly string[] {
-    const { names } = this.copies.inSync;
+    const { names } = this.replicaSet.inSync;
     const { definition, terms } = this.#held.row;
     if (names.length > 0 || definition.strict !== true || this.confirmations.next > 0) return names;
     const last = terms.findLast(({ copy }) => copy !== undefined);
@@ -293,23 +297,23 @@ export class ReplicatedLeader {
     const { stream } = this.#held.row;
     if (this.#diskMonitor.isHanging || !directory.isPreferredLeader(stream)) return this.#electable;
     // Earlier releases do not announce their work, so their nodes count as able.
-    const earlier = findMissingCapability(dataNodes(), ({ isCurrent }) => isCurrent);
-    const able = new Set([...directory.findPreferredLeaders(stream), ...earlier]);
-    return this.#electable.filter((name) => able.has(name));
+    const olderNodes = findMissingCapability(dataNodes(), ({ isCurrent }) => isCurrent);
+    const eligible = new Set([...directory.findPreferredLeaders(stream), ...olderNodes]);
+    return this.#electable.filter((name) => eligible.has(name));
   }
 
   /**
    * Refreshes the registry entry. A recreated registry must learn of the stream while all its replicas are online,
    * because after the failure of one, the remaining ones could not register it.
    */
-  async #checkEntry(): Promise<void> {
-    this.#entryCheckedAt = this.#parts.clock.now();
-    if (this.copy !== undefined) await this.copies.inSync.checkRegistry();
+  async #checkRegistryEntry(): Promise<void> {
+    this.#registryCheckedAtMs = this.#parts.clock.now();
+    if (this.copy !== undefined) await this.replicaSet.inSync.checkRegistry();
   }
 
   /** Stores how far the records are confirmed, unless that is unchanged or would lower the mark of merged records. */
-  #markConfirmed(): void {
-    this.#markedAt = this.#parts.clock.now();
+  #saveConfirmedMark(): void {
+    this.#markedAtMs = this.#parts.clock.now();
     const { next, isEnded } = this.confirmations;
     const { terms, confirmed } = this.#held.row;
     const term = findTerm(terms, next - 1)?.id;
@@ -318,22 +322,22 @@ export class ReplicatedLeader {
     void this.#held.markConfirmed({ term, next });
   }
 
-  #useMerger(merger: StreamMerger | undefined): void {
+  #setMerger(merger: StreamMerger | undefined): void {
     if (this.#merger !== merger) this.#merger?.ids.release();
     this.#merger = merger;
     this.#hosted?.leader.watch(merger);
   }
 
   #wake(): void {
-    if (this.#hosted !== undefined) this.copies.wake();
+    if (this.#hosted !== undefined) this.replicaSet.wake();
   }
 
-  #claim(): void {
+  #announce(): void {
     const { stream, definition, createdMs } = this.#held.row;
-    const changing = { term: this.copies.inSync.termNumber, ...this.followerNames };
+    const changing = { term: this.replicaSet.inSync.termNumber, ...this.followerNames };
     const text = JSON.stringify(changing);
-    if (this.confirmations.isEnded || text === this.#claimed) return;
-    this.#claimed = text;
+    if (this.confirmations.isEnded || text === this.#lastAnnounced) return;
+    this.#lastAnnounced = text;
     this.#parts.directory.claim(stream, { definition, createdMs, ...changing });
   }
 

@@ -43,7 +43,7 @@ const checkIntervalMs = 250;
 /** How long `create` waits for the leader of a stream that already exists. */
 const leaderWaitMs = 9000;
 /** How long a stopping node stays a replica while its replacements catch up. */
-const leaveMs = 10_000;
+const leaveTimeoutMs = 10_000;
 /**
  * How long a stopping node waits for consumer members to settle their events. It is short, because no new events are
  * delivered meanwhile.
@@ -53,7 +53,7 @@ const settleMsMax = 3000;
  * How long `open` waits for the directory to name the caller as the leader. The request of a new leader can overtake
  * its announcement in the directory.
  */
-const claimWaitMs = 500;
+const announceWaitMs = 500;
 
 /**
  * All replicated streams of which this node has records, with one `StreamReplica` for each. `LocalStreams` calls it to
@@ -71,10 +71,10 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
   readonly #parts: ReplicationParts;
   readonly #replicas = new Map<string, StreamReplica>();
   readonly #removed: RemovedStreams;
-  readonly #spread: PartitionSpread;
+  readonly #partitionSpread: PartitionSpread;
   #cancelTimer: CancelTimer | undefined;
   #unlisten: readonly Unlisten[] = [];
-  #inherited: InheritedReplication | undefined;
+  #inheritedReplication: InheritedReplication | undefined;
   #isStopping = false;
   /** True while a step of the background check for corruption runs. */
   #isChecking = false;
@@ -82,7 +82,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
   constructor(parts: ReplicationParts) {
     this.#parts = parts;
     this.#removed = new RemovedStreams(parts);
-    this.#spread = new PartitionSpread(parts);
+    this.#partitionSpread = new PartitionSpread(parts);
   }
 
   async start(): Promise<void> {
@@ -97,7 +97,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
     ];
     // Announce that this node can store replicas.
     directory.offerData({ copies: replicationOption, isLeaving: false });
-    if (replicationOption !== undefined) this.#inherited = new InheritedReplication(this.#parts);
+    if (replicationOption !== undefined) this.#inheritedReplication = new InheritedReplication(this.#parts);
     // Do not wait for strict streams. They need the registry, whose majority may be waiting for this node to start.
     const replicas = [...this.#replicas.values()].filter(({ row }) => row.definition.strict !== true);
     await Promise.all(replicas.map((replica) => replica.look()));
@@ -109,10 +109,10 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
    */
   async stop(drainMs = 0): Promise<void> {
     this.#isStopping = true;
-    this.#inherited?.stop();
+    this.#inheritedReplication?.stop();
     // Both waits share one deadline, so that enough of the shutdown time remains for the handover.
-    const untilMs = this.#parts.clock.now() + leaveMs;
-    await this.#waitForSuccessors();
+    const untilMs = this.#parts.clock.now() + leaveTimeoutMs;
+    await this.#waitForReplacements();
     const waitMs = Math.min(settleMsMax, drainMs, untilMs - this.#parts.clock.now());
     if (waitMs > 0) await this.#parts.local.finishDeliveries(waitMs);
     for (const unlisten of this.#unlisten) unlisten();
@@ -134,9 +134,9 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
 
   /** Makes this node the leader of a new stream. If the stream exists, resolves when it has a leader. */
   async create(stream: string, definition: StreamDefinition): Promise<void> {
-    const known = this.#replicas.get(stream);
-    if (known !== undefined) {
-      checkSameDefinition(stream, known.row.definition, definition);
+    const existing = this.#replicas.get(stream);
+    if (existing !== undefined) {
+      checkSameDefinition(stream, existing.row.definition, definition);
       if (await this.#waitForLeader(stream)) return;
       throw new ClusterError('unavailable', `stream ${stream} exists, but it has no leader yet`);
     }
@@ -200,9 +200,9 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
    * Reports this node's replica to another one. `resigning` names a follower that has lost files, and must be dropped.
    */
   status({ stream, id, resigning }: StatusRequest): Promise<ReplicaStatus> {
-    if (resigning !== undefined) this.#replicas.get(stream)?.leader?.copies.dropCorrupt(resigning);
-    const note = this.#removed.find(id);
-    if (note !== undefined) return Promise.resolve({ kind: 'removed', ...note });
+    if (resigning !== undefined) this.#replicas.get(stream)?.leader?.replicaSet.dropCorrupt(resigning);
+    const tombstone = this.#removed.find(id);
+    if (tombstone !== undefined) return Promise.resolve({ kind: 'removed', ...tombstone });
     return Promise.resolve(this.#replicas.get(stream)?.status() ?? { kind: 'none' });
   }
 
@@ -211,7 +211,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
     const { stream, id, definition, createdMs, home: leader, format } = request;
     const { clock, directory } = this.#parts;
     const isKnown = (): boolean => directory.find(stream)?.home === leader;
-    await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
+    await waitUntil(clock, announceWaitMs, isKnown, (done) => directory.listen(done));
     if (this.#removed.notifyIfRemoved(leader, stream, id)) throw this.#busyError(stream);
     return (this.#replicas.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
   }
@@ -297,15 +297,15 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
    * Announces that this node is leaving, and waits until no stream needs it, so that no receipt has to wait for a new
    * follower.
    */
-  async #waitForSuccessors(): Promise<void> {
+  async #waitForReplacements(): Promise<void> {
     const { clock, directory, replicationOption } = this.#parts;
     directory.offerData({ copies: replicationOption, isLeaving: true });
-    for (const replica of this.#replicas.values()) replica.leader?.copies.prepareToLeave();
-    const isFree = (): boolean => ![...this.#replicas.values()].some(({ isNeeded }) => isNeeded);
+    for (const replica of this.#replicas.values()) replica.leader?.replicaSet.prepareToLeave();
+    const isReplaced = (): boolean => ![...this.#replicas.values()].some(({ isNeeded }) => isNeeded);
     await waitUntil(
       clock,
-      leaveMs,
-      isFree,
+      leaveTimeoutMs,
+      isReplaced,
       (done) => directory.listen(done),
       (done) => directory.listenToNodes(done),
     );
@@ -328,7 +328,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
       this.#cancelTimer = undefined;
       if ([...this.#replicas.values()].some(({ row }) => row.definition.strict === true)) this.#parts.degraded.check();
       this.#checkRoles();
-      if (!this.#isStopping) this.#spread.check(this.#replicas);
+      if (!this.#isStopping) this.#partitionSpread.check(this.#replicas);
       void this.#checkForCorruption();
       if (this.#replicas.size > 0) this.#scheduleCheck();
     });

@@ -99,7 +99,7 @@ export class ReplicationPolicy {
   }
 
   /** True if receipts may be issued without a follower. */
-  get allowsAlone(): boolean {
+  get allowsReceiptsWithoutFollower(): boolean {
     if (this.#leader.strict !== undefined) return false;
     // `isGrowing`: the stream is getting its first follower. It has relied on one disk until now, so it loses nothing.
     // `isExhausted`: there is no candidate for a follower, or all have failed.
@@ -127,10 +127,10 @@ export class ReplicationPolicy {
     if (state !== 'stored' || clock.now() - registrySeenAtMs > registryFreshMs) return undefined;
     const { stream } = this.#leader.held.row;
     // If this node has work that only the leader can do, the target must be able to continue it.
-    const able = directory.isPreferredLeader(stream) ? directory.findPreferredLeaders(stream) : names;
+    const eligible = directory.isPreferredLeader(stream) ? directory.findPreferredLeaders(stream) : names;
     // `isCurrent` is false for a node that runs an older release.
     const electable = this.#choice.candidates().filter(({ name, isCurrent }) => isCurrent && names.includes(name));
-    return electable.find(({ name }) => able.includes(name) && (this.isLeaderAvoided || name === planned))?.name;
+    return electable.find(({ name }) => eligible.includes(name) && (this.isLeaderAvoided || name === planned))?.name;
   }
 
   /** True while this node should not stop yet, because the next leader would have to wait for a new follower. */
@@ -145,7 +145,7 @@ export class ReplicationPolicy {
   findDegraded(): readonly string[] {
     const { self, clock, degraded, dataNodes } = this.#parts;
     const { strict, confirmations } = this.#leader;
-    if (strict === undefined || clock.now() - confirmations.awaitedAtMs > idleMs) return [];
+    if (strict === undefined || clock.now() - confirmations.lastWaitAtMs > idleMs) return [];
     return degraded.findAvoided(() => [
       ...(this.#isLeaving ? [] : [self]),
       ...dataNodes().flatMap(({ name, isLeaving }) => (isLeaving ? [] : name)),
@@ -232,8 +232,8 @@ export class ReplicationPolicy {
 
   /** The complete followers that should be listed. One on a node that is leaving counts only while there is no other. */
   chooseInSync(): readonly Follower[] {
-    const staying = this.#staying.filter((follower) => !this.shouldBeLearner(follower));
-    const spread = this.#choice.spread(staying.length > 0 ? staying : this.#complete);
+    const staying = this.#completeOnStayingNodes.filter((follower) => !this.shouldBeLearner(follower));
+    const spread = this.#choice.sortByIsolation(staying.length > 0 ? staying : this.#completeFollowers);
     return spread.toSorted((one, other) => this.#rank(one) - this.#rank(other)).slice(0, this.desiredCount);
   }
 
@@ -244,7 +244,7 @@ export class ReplicationPolicy {
    */
   shouldBeLearner(follower: Follower): boolean {
     if (!this.#isAvoided(follower.name)) return false;
-    const healthy = this.#staying.filter(({ name }) => !this.#isAvoided(name)).length;
+    const healthy = this.#completeOnStayingNodes.filter(({ name }) => !this.#isAvoided(name)).length;
     return healthy >= this.desiredCount || (healthy > 0 && this.#choice.candidates().length < this.desiredCount);
   }
 
@@ -266,13 +266,13 @@ export class ReplicationPolicy {
     return node === undefined || (node.isLeaving && follower.stage !== 'complete');
   }
 
-  get #complete(): readonly Follower[] {
+  get #completeFollowers(): readonly Follower[] {
     return [...this.#followers.values()].filter(({ stage }) => stage === 'complete');
   }
 
   /** The complete followers on nodes that are not leaving. */
-  get #staying(): readonly Follower[] {
-    return this.#complete.filter((follower) => this.#findNode(follower)?.isLeaving === false);
+  get #completeOnStayingNodes(): readonly Follower[] {
+    return this.#completeFollowers.filter((follower) => this.#findNode(follower)?.isLeaving === false);
   }
 
   #rank({ name }: Follower): number {

@@ -110,8 +110,8 @@ export class ReplicationSender {
     invariant(next <= sendableEnd(log), 'that a follower gets only records that the leader has stored');
     // Wait until the terms are stored, and repeat if they change meanwhile. If a crash left a term only on the
     // follower, the two nodes would assign the same records to different terms.
-    for (let stored = this.#terms; stored !== this.#held.row.terms;) {
-      stored = this.#held.row.terms;
+    for (let storedTerms = this.#terms; storedTerms !== this.#held.row.terms;) {
+      storedTerms = this.#held.row.terms;
       await this.#parts.store.stored();
     }
     const { stream, terms, confirmed } = this.#held.row;
@@ -125,7 +125,7 @@ export class ReplicationSender {
       first,
       // The follower may delete the records before `released`. Keep it below the hidden records, which the leader still
       // has.
-      released: Math.min(this.#held.released, firstRetainedOf(log)),
+      released: Math.min(this.#held.trimmedBefore, firstRetainedOf(log)),
       grace,
       batches,
       changes: this.#terms === undefined ? readStreamState(this.#parts.store, stream) : changes,

@@ -36,7 +36,7 @@ export class SpaceSearch {
   readonly #listFollowers: () => Followers;
   #result: SearchResult | undefined;
   /** Since when every search has found no target, but might still succeed. */
-  #openSinceMs: number | undefined;
+  #waitingSinceMs: number | undefined;
   #isSearching = false;
 
   constructor(held: HeldStream, parts: ReplicationParts, listFollowers: () => Followers) {
@@ -60,8 +60,8 @@ export class SpaceSearch {
     if (!this.#isSearching) void this.#search();
     if (result === undefined || result.target !== undefined) return false;
     const nowMs = this.#parts.clock.now();
-    this.#openSinceMs = result.isOpen ? (this.#openSinceMs ?? nowMs) : undefined;
-    return this.#openSinceMs === undefined || isFull || nowMs - this.#openSinceMs >= replicaWaitMsMax;
+    this.#waitingSinceMs = result.isOpen ? (this.#waitingSinceMs ?? nowMs) : undefined;
+    return this.#waitingSinceMs === undefined || isFull || nowMs - this.#waitingSinceMs >= replicaWaitMsMax;
   }
 
   #findResult(): SearchResult | undefined {
@@ -75,9 +75,9 @@ export class SpaceSearch {
     const { complete, able } = this.#listFollowers();
     // Also query the nodes of the last term (period of leadership) that had a follower (`copy`). They may be offline or
     // behind now. The eligible nodes come first in `names`, so that their indexes match those of `spaces`.
-    const last = this.#held.row.terms.findLast(({ copy }) => copy !== undefined);
-    const partners = last === undefined ? [] : replicasOfTerm(last);
-    const names = [...able, ...partners.filter((name) => name !== self && !complete.includes(name))];
+    const lastReplicatedTerm = this.#held.row.terms.findLast(({ copy }) => copy !== undefined);
+    const formerReplicas = lastReplicatedTerm === undefined ? [] : replicasOfTerm(lastReplicatedTerm);
+    const names = [...able, ...formerReplicas.filter((name) => name !== self && !complete.includes(name))];
     this.#isSearching = true;
     const spaces = await Promise.all(names.map((name) => this.#hasSpace(name)));
     const target = able.find((_, index) => spaces[index] === true);

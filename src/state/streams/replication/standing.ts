@@ -14,32 +14,37 @@ export interface Standing {
   /** The local replica: its log, and its stored metadata (`row`). */
   readonly held: HeldStream;
   /** True if the replica was an in-sync follower with every confirmed record at its last update. */
-  readonly hasAll: boolean;
+  readonly hasAllConfirmed: boolean;
   /** True if the replica stepped down because of its disk, and has stored nothing since. */
   readonly hasDiskFailed: boolean;
   /** True while the replica still waits for the other nodes of its last term. */
   readonly mayWait: boolean;
 }
 
-/** True if this node should try to take over. With `isPatient`, all nodes must have responded. */
-export function isNextLeader(standing: Standing, others: OtherReplicas, isPatient: boolean, logger: Logger): boolean {
+/** True if this node should try to take over. With `needsAllResponses`, all nodes must have responded. */
+export function isNextLeader(
+  standing: Standing,
+  others: OtherReplicas,
+  needsAllResponses: boolean,
+  logger: Logger,
+): boolean {
   if (others.hasLeader || (standing.hasDiskFailed && standing.mayWait)) return false;
   // A node that does not respond may have more records, or be taking over. The wait is limited, because a node whose
   // disk hangs stays a member and never responds.
-  if (isPatient && !others.hasAllResponses) return false;
-  return standing.held.row.definition.strict === true || isBest(standing, others, logger);
+  if (needsAllResponses && !others.hasAllResponses) return false;
+  return standing.held.row.definition.strict === true || winsElection(standing, others, logger);
 }
 
 /**
  * The election rule of a stream that is not strict. False while this node waits for the other nodes of its last term.
  */
-function isBest({ held, hasAll, mayWait }: Standing, others: OtherReplicas, logger: Logger): boolean {
+function winsElection({ held, hasAllConfirmed, mayWait }: Standing, others: OtherReplicas, logger: Logger): boolean {
   const { ids, offline, higherRanked } = others;
   // `ids` are the replicas that other nodes have reported. If there are none, a corrupt replica still waits, because
   // the corruption may have destroyed the terms that name the other replicas.
   if (mayWait && held.isDamaged && ids.length === 0) return false;
   if (higherRanked.length > 0) return false;
-  if (hasAll || offline.length === 0) return true;
+  if (hasAllConfirmed || offline.length === 0) return true;
   if (mayWait) return false;
   const message = 'a stream continues without a node that may have more records; they are added when it is back';
   logger.warn(message, { stream: held.row.stream, node: offline.join(', ') });
@@ -51,12 +56,12 @@ export function isReplaceableFollower(
   { stream, format }: HeldRow,
   { self, directory, dataNodes }: ReplicationParts,
 ): boolean {
-  const place = directory.find(stream);
+  const leaderInfo = directory.find(stream);
   // `present`: the leader (`home`) is online. `copies` are its in-sync followers.
-  if (place?.present !== true || place.copies?.includes(self) !== true) return false;
+  if (leaderInfo?.present !== true || leaderInfo.copies?.includes(self) !== true) return false;
   return dataNodes().some(({ name, isLeaving, isCurrent }) => {
     // A node of an older release (not `isCurrent`) can store only storage format 1.
-    return name !== place.home && !isLeaving && (isCurrent || format === 1);
+    return name !== leaderInfo.home && !isLeaving && (isCurrent || format === 1);
   });
 }
 
@@ -82,9 +87,9 @@ export function shouldDepose(
  * True if this node may be missing confirmed records when it takes over. Its new term is then marked as doubtful, so
  * that a returning replica submits its additional records instead of truncating them.
  */
-export function mayMissRecords({ held, hasAll }: Standing, { ids, missing }: OtherReplicas): boolean {
+export function mayMissRecords({ held, hasAllConfirmed }: Standing, { ids, missing }: OtherReplicas): boolean {
   // No other replica has responded, or a node that may have all confirmed records has not reported a replica.
   const isAlone = ids.length === 0 || missing.length > 0;
   // `hasLostEnd`: the end of the local log was found to be incomplete. `isDamaged`: the replica is corrupt.
-  return isAlone && (held.hasLostEnd || (held.isDamaged && !hasAll));
+  return isAlone && (held.hasLostEnd || (held.isDamaged && !hasAllConfirmed));
 }

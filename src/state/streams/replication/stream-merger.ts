@@ -8,7 +8,7 @@ import type { IndexOwner } from '../capacity/index-table.js';
 import { RecentIds } from '../stream-index.js';
 
 /** A half-open range of consecutive sequences. */
-interface Run {
+interface SequenceRun {
   readonly first: number;
   next: number;
 }
@@ -35,11 +35,11 @@ export class StreamMerger {
   /**
    * The sequences that the stream already has, as sorted runs, by the id of the term or log in which they originated.
    */
-  readonly #known = new Map<string, Run[]>();
+  readonly #runsByOrigin = new Map<string, SequenceRun[]>();
 
-  constructor(log: Log, fork: number, place: IndexOwner) {
+  constructor(log: Log, fork: number, indexOwner: IndexOwner) {
     this.fork = fork;
-    this.ids = new RecentIds(log, place);
+    this.ids = new RecentIds(log, indexOwner);
     this.ready = Promise.all([this.ids.ready, this.#scan(log)]);
   }
 
@@ -54,8 +54,8 @@ export class StreamMerger {
   }
 
   addOrigin({ log, first, next }: BatchOrigin): void {
-    const runs = this.#known.get(log) ?? [];
-    this.#known.set(log, runs);
+    const runs = this.#runsByOrigin.get(log) ?? [];
+    this.#runsByOrigin.set(log, runs);
     // Binary search, because a source with a filter leaves many runs.
     const index = countUpTo(runs, first);
     const before = runs[index - 1];
@@ -69,14 +69,14 @@ export class StreamMerger {
   select(batch: RecordBatch, terms: readonly Term[]): readonly NewBatch[] {
     const { origin, timeMs } = batch;
     // Adding this offset to a sequence of the batch gives the record's sequence in its origin.
-    const shift = origin === undefined ? 0 : origin.first - batch.first;
-    const runs: (Run & { readonly log: string })[] = [];
+    const originOffset = origin === undefined ? 0 : origin.first - batch.first;
+    const runs: (SequenceRun & { readonly log: string })[] = [];
     const cursor = new RecordCursor();
     cursor.open(batch);
     while (cursor.move()) {
       const { sequence } = cursor;
       const log = origin?.log ?? findTerm(terms, sequence)?.id;
-      if (log === undefined || this.#has(log, sequence + shift)) continue;
+      if (log === undefined || this.#has(log, sequence + originOffset)) continue;
       // Deduplicate by id only for own records and those of an earlier merge (`life` 0). The ids of records from
       // sources belong to the source streams.
       if ((origin?.life ?? 0) === 0 && this.#hasId(cursor)) continue;
@@ -88,7 +88,7 @@ export class StreamMerger {
       body: sliceRecords(batch.body, first - batch.first, next - batch.first),
       count: next - first,
       timeMs,
-      origin: { log, life: origin?.life ?? 0, first: first + shift, next: next + shift },
+      origin: { log, life: origin?.life ?? 0, first: first + originOffset, next: next + originOffset },
     }));
   }
 
@@ -98,7 +98,7 @@ export class StreamMerger {
   }
 
   #has(log: string, sequence: number): boolean {
-    const runs = this.#known.get(log) ?? [];
+    const runs = this.#runsByOrigin.get(log) ?? [];
     return sequence < (runs[countUpTo(runs, sequence) - 1]?.next ?? 0);
   }
 
@@ -113,7 +113,7 @@ export class StreamMerger {
 }
 
 /** Returns the number of runs that begin at or before `sequence`. */
-function countUpTo(runs: readonly Run[], sequence: number): number {
+function countUpTo(runs: readonly SequenceRun[], sequence: number): number {
   let [from, to] = [0, runs.length];
   while (from < to) {
     const middle = (from + to) >> 1;

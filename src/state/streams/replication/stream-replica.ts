@@ -29,7 +29,7 @@ import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
 import { logDisagreement } from './log-disagreement.js';
 import { queryOtherReplicas } from './other-replicas.js';
 import { Standby } from './recording-handover.js';
-import { chooseNotes, type RemovedStreams } from './removed-streams.js';
+import { selectBestTombstones, type RemovedStreams } from './removed-streams.js';
 import { isNextLeader, isReplaceableFollower, mayMissRecords, shouldDepose, type Standing } from './standing.js';
 import { type FoundEntry, StrictEntry, type Succession } from './strict-entry.js';
 import { discardTail } from './tail.js';
@@ -109,7 +109,7 @@ export class StreamReplica {
    * True while the log is being reopened after a disk failure. That may hang and block all steps, so `follow` rejects
    * immediately.
    */
-  #isHanging = false;
+  #isReopeningFailedLog = false;
   /** The node to which this one has handed the stream over. Set until the stream has a leader again. */
   #successor: string | undefined;
   #isCheckingRole = false;
@@ -143,7 +143,7 @@ export class StreamReplica {
    * still become one beforehand.
    */
   get isNeeded(): boolean {
-    return this.#leader?.copies.policy.delaysShutdown ?? isReplaceableFollower(this.row, this.#parts);
+    return this.#leader?.replicaSet.policy.delaysShutdown ?? isReplaceableFollower(this.row, this.#parts);
   }
 
   /**
@@ -175,15 +175,15 @@ export class StreamReplica {
 
   /** Makes this node the first leader. */
   create(): Promise<void> {
-    return this.#step(async () => {
+    return this.#enqueueStep(async () => {
       await this.#held.save({});
       try {
         await this.#takeOver();
       } catch (error) {
         // The registry may have recorded this node although its response was lost. Keep the replica in that case, so
         // that the next `look` continues.
-        const isUnknown = error instanceof ClusterError && classifyFailure({ code: error.code }) === 'unknown';
-        if (!isUnknown && this.row.terms.length === 0) await this.#delete();
+        const isOutcomeUnknown = error instanceof ClusterError && classifyFailure({ code: error.code }) === 'unknown';
+        if (!isOutcomeUnknown && this.row.terms.length === 0) await this.#delete();
         throw error;
       }
     });
@@ -191,10 +191,10 @@ export class StreamReplica {
 
   /** Makes this node the leader of a stream that it has hosted without replication so far. `replace` stores the row. */
   adopt(replace: (held: HeldStream) => Promise<void>): Promise<void> {
-    // Queue this outside `#step`, because the log must not be opened before the row is replaced.
+    // Queue this outside `#enqueueStep`, because the log must not be opened before the row is replaced.
     const replaced = this.#steps.then(() => replace(this.#held));
     this.#steps = replaced.catch(() => void (this.#isEnded = true));
-    const hosted = this.#step(() => this.#takeOver()).catch((error: unknown) => {
+    const hosted = this.#enqueueStep(() => this.#takeOver()).catch((error: unknown) => {
       // The next `look` retries the takeover.
       if (!this.#isEnded && this.#leader === undefined) this.#parts.directory.withdraw(this.row.stream);
       throw error;
@@ -205,12 +205,12 @@ export class StreamReplica {
   /** Compares the role of this node with the directory, and corrects it. Never rejects: the next call retries. */
   async look(): Promise<void> {
     this.#leader?.tick();
-    const isSettled = this.#isSettled();
-    if (isSettled) this.#endVacancy();
-    if (isSettled || this.#isCheckingRole) return;
+    const isRoleCorrect = this.#isRoleCorrect();
+    if (isRoleCorrect) this.#endVacancy();
+    if (isRoleCorrect || this.#isCheckingRole) return;
     this.#isCheckingRole = true;
     try {
-      await this.#step(() => this.#correctRole());
+      await this.#enqueueStep(() => this.#correctRole());
       this.#lastReason = '';
     } catch (error) {
       if (!this.#isEnded) this.#lastReason = logDisagreement(this.row.stream, error, this.#lastReason, this.#parts);
@@ -220,22 +220,24 @@ export class StreamReplica {
 
   /** Serves a leader's `open` call: aligns the log with the leader's, and begins a session. */
   follow({ home: leader, session, format, ...metadata }: ReplicationRequest): Promise<ReplicationStart> {
-    if (this.#isHanging) {
+    if (this.#isReopeningFailedLog) {
       return Promise.reject(new ClusterError('disk-failed', `the disk of node ${this.#parts.self} hangs`));
     }
-    return this.#step(async () => {
-      const place = this.#parts.directory.find(metadata.stream);
+    return this.#enqueueStep(async () => {
+      const leaderInfo = this.#parts.directory.find(metadata.stream);
       // Refuse unless the directory names the caller as the leader. Also refuse a leader that has created the stream
       // anew without knowing this older one, because that leader must step down.
-      if (place?.home !== leader || this.#held.isOlderThan(place)) throw this.#refusal();
+      if (leaderInfo?.home !== leader || this.#held.isOlderThan(leaderInfo)) throw this.#createRefusalError();
       await this.#stepDown();
-      const found = this.#strict?.readAhead();
-      if (this.#held.hasMissingFiles || (await this.#align(leader, found)) === undefined) throw this.#refusal();
+      const prefetchedEntry = this.#strict?.readAhead();
+      if (this.#held.hasMissingFiles || (await this.#align(leader, prefetchedEntry)) === undefined) {
+        throw this.#createRefusalError();
+      }
       if (!(await this.#held.follow(metadata, format))) {
         // Both sides of a partition defined the stream, so the local one has another id. `#align` has submitted all its
         // records to the leader, so it can be deleted.
         await this.#delete();
-        throw this.#refusal();
+        throw this.#createRefusalError();
       }
       this.#standby?.stop();
       this.#endVacancy();
@@ -247,10 +249,10 @@ export class StreamReplica {
 
   /** Stores an update from the leader. Rejects unless it belongs to the current session. */
   update(update: ReplicationUpdate): Promise<void> {
-    return this.#step(async () => {
+    return this.#enqueueStep(async () => {
       const session = this.#session;
       // A deposed leader has an earlier session, and must not get a confirmation.
-      if (session?.id !== update.session || this.#held.hasMissingFiles) throw this.#refusal();
+      if (session?.id !== update.session || this.#held.hasMissingFiles) throw this.#createRefusalError();
       invariant(this.#leader === undefined, 'that a leader takes no update of another one');
       await this.#held.apply(update, session.isNew);
       if (update.confirmed !== undefined) void this.#held.markConfirmed(update.confirmed);
@@ -263,7 +265,7 @@ export class StreamReplica {
 
   /** Resolves if this node's disk accepts a write or, with `needsSpace`, has enough free space to lead the stream. */
   tryDisk(needsSpace: boolean): Promise<void> {
-    return this.#step(() => (needsSpace ? this.#held.checkSpace() : this.#held.tryWrite()));
+    return this.#enqueueStep(() => (needsSpace ? this.#held.checkSpace() : this.#held.tryWrite()));
   }
 
   /**
@@ -271,7 +273,7 @@ export class StreamReplica {
    */
   async standBy(request: StandbyRequest): Promise<void> {
     const { topics } = this.row.definition;
-    if (this.#isEnded || this.#session === undefined || topics === undefined) throw this.#refusal();
+    if (this.#isEnded || this.#session === undefined || topics === undefined) throw this.#createRefusalError();
     this.#standby?.stop();
     const stream = partitionOf(this.row.definition)?.group ?? request.stream;
     this.#standby = new Standby({ ...request, stream }, topics, this.#parts);
@@ -280,7 +282,7 @@ export class StreamReplica {
 
   /** Completes the handover of the recording: the leader has stored all events that this node will not record. */
   async endRecording(end: RecordingEnd): Promise<void> {
-    if (this.#standby?.isEnded !== false) throw this.#refusal();
+    if (this.#standby?.isEnded !== false) throw this.#createRefusalError();
     await this.#standby.complete(end);
   }
 
@@ -289,7 +291,7 @@ export class StreamReplica {
    * over.
    */
   redefine(definition: StreamDefinition): Promise<void> {
-    return this.#step(() => this.#redefine(definition));
+    return this.#enqueueStep(() => this.#redefine(definition));
   }
 
   /**
@@ -312,8 +314,8 @@ export class StreamReplica {
 
   /** Handles a removal that this node has missed. Resolves with false if the stream continues, because it is in use. */
   removeLate({ id, ...note }: Removal): Promise<boolean> {
-    return this.#step(async () => {
-      if (id !== this.row.id) throw this.#refusal();
+    return this.#enqueueStep(async () => {
+      if (id !== this.row.id) throw this.#createRefusalError();
       await this.#removeUnlessInUse([note]);
       if (this.#leader !== undefined) await this.#redefine(this.row.definition);
       return this.#isRemoved;
@@ -323,9 +325,9 @@ export class StreamReplica {
   /** Deletes a removed stream on this node. No other step may be running. */
   discard(note?: RemovalNote): Promise<void> {
     this.#isEnded = this.#isRemoved = true;
-    this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
+    this.#endLeadership(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
     this.#onDeleted();
-    this.#removed.addHeld(this.row, note);
+    this.#removed.addForReplica(this.row, note);
     return this.#parts.local.closed.delete(this.row.stream, this.#held.close());
   }
 
@@ -338,7 +340,7 @@ export class StreamReplica {
     await this.#leader?.drain(error);
     this.#isEnded = true;
     await this.#steps;
-    this.#leave(error);
+    this.#endLeadership(error);
     await this.#held.markStopped();
     await this.#held.close();
   }
@@ -348,7 +350,7 @@ export class StreamReplica {
   }
 
   /** Queues a step that needs the log, and opens the log first. Rejects if the replica has ended. */
-  #step<T>(run: () => Promise<T>): Promise<T> {
+  #enqueueStep<T>(run: () => Promise<T>): Promise<T> {
     return this.#serialize(async () => {
       this.#checkOpen();
       await this.#held.open();
@@ -365,13 +367,13 @@ export class StreamReplica {
 
   async #redefine(definition: StreamDefinition): Promise<void> {
     const leader = this.#leader;
-    if (leader === undefined) throw this.#refusal();
+    if (leader === undefined) throw this.#createRefusalError();
     const error = new ClusterError('unavailable', `stream ${this.row.stream} gets a new definition`);
     const { row } = this;
     const [wasStrict, isStrict] = [row.definition.strict === true, definition.strict === true];
     // Use the registry first, so that the stream stays unchanged if it is unreachable.
     if (isStrict && !wasStrict) await this.#entry.listAlone(row);
-    else if (wasStrict && !(await this.#entry.isListed(row))) throw this.#refusal();
+    else if (wasStrict && !(await this.#entry.isListed(row))) throw this.#createRefusalError();
     await leader.drain(error);
     leader.stop(error);
     try {
@@ -380,23 +382,23 @@ export class StreamReplica {
       await this.#held.save({ definition, ...describeChange(row, definition) });
       await this.#takeOver();
     } catch (cause) {
-      this.#leave(error);
+      this.#endLeadership(error);
       throw cause;
     }
     if (wasStrict && !isStrict) await this.#entry.delete(row.id);
   }
 
   /** True if the role of this node matches the directory, so that `look` has nothing to do. */
-  #isSettled(): boolean {
+  #isRoleCorrect(): boolean {
     const { self, directory } = this.#parts;
-    const place = directory.find(this.row.stream);
+    const leaderInfo = directory.find(this.row.stream);
     // `present` is true while the leader is online and announces the stream.
-    if (place?.present !== true) return false;
+    if (leaderInfo?.present !== true) return false;
     const leader = this.#leader;
-    if (leader !== undefined) return place.home === self && !leader.mustStepDown;
-    if (this.#shouldDepose(place)) return false;
+    if (leader !== undefined) return leaderInfo.home === self && !leader.mustStepDown;
+    if (this.#shouldDepose(leaderInfo)) return false;
     // A spare replica is one that the stream no longer needs, because it has enough others.
-    return place.home === this.#session?.home && !isSpare(self, place) && !this.#held.hasMissingFiles;
+    return leaderInfo.home === this.#session?.home && !isSpare(self, leaderInfo) && !this.#held.hasMissingFiles;
   }
 
   /** True if this follower should replace an unresponsive leader. The leader of an idle stream is left alone. */
@@ -405,24 +407,29 @@ export class StreamReplica {
   }
 
   async #correctRole(): Promise<void> {
-    if (this.#isSettled()) return;
+    if (this.#isRoleCorrect()) return;
     if (this.#leader !== undefined) this.#successor = await this.#leader.prepareHandover();
     await this.#stepDown();
-    const place = this.#parts.directory.find(this.row.stream);
-    const isOlder = place?.present === true && this.#held.isOlderThan(place);
+    const leaderInfo = this.#parts.directory.find(this.row.stream);
+    const isOlder = leaderInfo?.present === true && this.#held.isOlderThan(leaderInfo);
     // Run an election if the stream has no online leader, or if the announced one must step down: its stream is
     // unreplicated (no `term`), younger than the local one, or not yet strict.
-    if (place?.present !== true || place.term === undefined || isOlder || (await this.#outranks(place))) {
+    if (
+      leaderInfo?.present !== true ||
+      leaderInfo.term === undefined ||
+      isOlder ||
+      (await this.#outranks(leaderInfo))
+    ) {
       await this.#runElection(isOlder);
       return;
     }
-    if (this.#shouldDepose(place)) {
-      if (await this.#entry.isListed(this.row)) await this.#runElection(false, place.home);
+    if (this.#shouldDepose(leaderInfo)) {
+      if (await this.#entry.isListed(this.row)) await this.#runElection(false, leaderInfo.home);
       return;
     }
     this.#endVacancy();
-    const status = await this.#align(place.home);
-    if (status !== undefined) await this.#discardFiles(place.home, status);
+    const status = await this.#align(leaderInfo.home);
+    if (status !== undefined) await this.#discardFiles(leaderInfo.home, status);
   }
 
   /**
@@ -448,20 +455,29 @@ export class StreamReplica {
    */
   async #runElection(isOlder: boolean, unresponsive?: string): Promise<void> {
     const { clock } = this.#parts;
-    const found = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;
+    const prefetchedEntry = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;
     const sinceMs = (this.#vacantSinceMs ??= clock.now());
     const others = await queryOtherReplicas(this.row, this.#candidate, this.#parts, unresponsive);
-    this.#entry.review(others);
-    if (others.removals.length > 0) return this.#removeUnlessInUse(chooseNotes(others.removals, this.row));
+    this.#entry.clearWarningIfOutdated(others);
+    if (others.removals.length > 0) return this.#removeUnlessInUse(selectBestTombstones(others.removals, this.row));
     // `isProven`: this replica has had every confirmed record at some time since its start, so its disk is not an old
-    // backup. `isPatient`: it still defers to other replicas. `awaitsEntered`: it still waits for a leader that the
+    // backup. `isPatient`: it still defers to other replicas. `awaitsRegisteredLeader`: it still waits for a leader that the
     // registry names to start.
     const { isProven, stoppedRun, history } = this.#held;
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? deferMs : partnerWaitMs);
     if (!isNextLeader(this.#standing, others, isPatient, this.#parts.logger)) return;
     const awaitsEntered = clock.now() < sinceMs + registeredLeaderWaitMs;
     try {
-      await this.#takeOver({ others, isOlder, isPatient, awaitsEntered, isProven, stoppedRun, history, found });
+      await this.#takeOver({
+        others,
+        isOlder,
+        isPatient,
+        awaitsRegisteredLeader: awaitsEntered,
+        isProven,
+        stoppedRun,
+        history,
+        found: prefetchedEntry,
+      });
     } catch (error) {
       // Report a failed disk, so that the other replicas do not wait for this node, but only if they can continue
       // without it. One of them is enough if this replica is proven. Otherwise they treat it as offline, which needs
@@ -486,7 +502,7 @@ export class StreamReplica {
   #mayDrop(isFull: boolean): boolean {
     // `vacantMs` is `-Infinity` while the stream has a leader.
     const vacantMs = this.#parts.clock.now() - (this.#vacantSinceMs ?? Infinity);
-    return this.#leader?.space.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
+    return this.#leader?.spaceSearch.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
   }
 
   /** Clears the state that applies only while the stream has no leader. */
@@ -506,7 +522,7 @@ export class StreamReplica {
 
   get #standing(): Standing {
     const mayWait = this.#parts.clock.now() < this.#waitsUntilMs;
-    return { held: this.#held, hasAll: this.#waitsUntilMs === 0, hasDiskFailed: this.#hasDiskFailed, mayWait };
+    return { held: this.#held, hasAllConfirmed: this.#waitsUntilMs === 0, hasDiskFailed: this.#hasDiskFailed, mayWait };
   }
 
   /**
@@ -520,14 +536,14 @@ export class StreamReplica {
     this.#session = undefined;
     const id = newId();
     const strict = this.#strict;
-    const entered = await strict?.takeOver(this.row, id, succession);
-    if (strict !== undefined && entered === undefined) return;
-    const number = entered?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
+    const admission = await strict?.takeOver(this.row, id, succession);
+    if (strict !== undefined && admission === undefined) return;
+    const number = admission?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
     await this.#held.reopenIntact();
     // A doubtful term may lack confirmed records, so a returning replica submits its extra records instead of
     // truncating them.
     const isDoubtful =
-      entered?.isDoubtful ?? (succession !== undefined && mayMissRecords(this.#standing, succession.others));
+      admission?.isDoubtful ?? (succession !== undefined && mayMissRecords(this.#standing, succession.others));
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
     const terms = addTerm(this.row.terms, term, firstRetainedOf(held.log));
     // `mended` records that the consumers and positions count as intact despite any earlier corruption of the state
@@ -550,17 +566,17 @@ export class StreamReplica {
       const message = 'the disk is full, hangs or has failed, so a stream moves to its replica: check the disk';
       this.#parts.logger.error(message, { stream: this.row.stream });
     }
-    this.#leave(new ClusterError('unavailable', `stream ${this.row.stream} has changed its leader`));
+    this.#endLeadership(new ClusterError('unavailable', `stream ${this.row.stream} has changed its leader`));
     this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
-    this.#isHanging = this.#hasDiskFailed;
+    this.#isReopeningFailedLog = this.#hasDiskFailed;
     try {
       await this.#held.reopenIntact();
     } finally {
-      this.#isHanging = false;
+      this.#isReopeningFailedLog = false;
     }
   }
 
-  #leave(error: ClusterError): void {
+  #endLeadership(error: ClusterError): void {
     const leader = this.#leader;
     this.#leader = undefined;
     this.#standby?.stop();
@@ -573,14 +589,14 @@ export class StreamReplica {
    * Truncates the local log to a prefix of the leader's log. Resolves with `undefined` if that node is not the leader,
    * if its stream was removed, or if the local files were deleted.
    */
-  async #align(leader: string, found?: Promise<FoundEntry>): Promise<LeaderStatus | undefined> {
+  async #align(leader: string, prefetchedEntry?: Promise<FoundEntry>): Promise<LeaderStatus | undefined> {
     const status = await this.#parts.peer(leader).status(this.#held.statusRequest);
     if (status.kind === 'removed') await this.#removeUnlessInUse([status]);
     if (status.kind !== 'home' || this.#removed.notifyIfRemoved(leader, this.row.stream, status.id)) return undefined;
     // The registry must name the leader of a strict stream. Refuse a leader that has missed the change to strict, if
     // the registry lists this replica.
-    if (status.isStrict !== false) await this.#strict?.checkLeader(leader, status.terms, found);
-    else if ((await this.#strict?.isListed(this.row)) === true) throw this.#refusal();
+    if (status.isStrict !== false) await this.#strict?.checkLeader(leader, status.terms, prefetchedEntry);
+    else if ((await this.#strict?.isListed(this.row)) === true) throw this.#createRefusalError();
     this.#entry.clearWarning();
     this.#held.wasLeader = false;
     const { history } = this.#held;
@@ -589,14 +605,21 @@ export class StreamReplica {
     if (fork >= history.next) return status;
     this.#session = undefined;
     invariant(this.#leader === undefined, 'that a leader never cuts its log');
-    const handover = { home: leader, status, fork, own: this.#candidate, strict: this.#strict, check: this.#checkOpen };
+    const handover = {
+      home: leader,
+      status,
+      fork,
+      own: this.#candidate,
+      strict: this.#strict,
+      checkOpen: this.#checkOpen,
+    };
     if (await discardTail(this.#held, handover, this.#parts)) return status;
     await this.#delete();
     return undefined;
   }
 
   readonly #checkOpen = (): void => {
-    if (this.#isEnded) throw this.#refusal();
+    if (this.#isEnded) throw this.#createRefusalError();
   };
 
   async #removeUnlessInUse(notes: readonly RemovalNote[]): Promise<void> {
@@ -606,22 +629,22 @@ export class StreamReplica {
 
   async #remove(note?: RemovalNote): Promise<void> {
     this.#checkOpen();
-    const isFirst = note === undefined;
-    // `hasEntered` covers a replica with a full disk, which registers itself in the registry and then fails to take
+    const isInitiator = note === undefined;
+    // `hasRegistered` covers a replica with a full disk, which registers itself in the registry and then fails to take
     // over.
-    if (isFirst || this.#entry.hasEntered || this.#leader !== undefined) await this.#strict?.delete(this.row.id);
+    if (isInitiator || this.#entry.hasRegistered || this.#leader !== undefined) await this.#strict?.delete(this.row.id);
     await this.discard(note);
   }
 
   /** Deletes the local replica. The stream continues on other nodes. */
   async #delete(): Promise<void> {
-    this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
+    this.#endLeadership(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
     await this.#held.delete();
     this.#isEnded = true;
     this.#onDeleted();
   }
 
-  #refusal(): ClusterError {
+  #createRefusalError(): ClusterError {
     const message = `node ${this.#parts.self} cannot keep stream ${this.row.stream} for this leader`;
     return new ClusterError('unavailable', message);
   }

@@ -83,7 +83,7 @@ export interface Succession {
   /** True while this node still defers to a higher-ranked replica that has no more records than itself. */
   readonly isPatient: boolean;
   /** True while this node still waits for a replica that has registered itself as the leader to start. */
-  readonly awaitsEntered: boolean;
+  readonly awaitsRegisteredLeader: boolean;
   /** The entry from `StrictEntry.readAhead`. The write fails if the entry has changed since. */
   readonly found: Promise<FoundEntry> | undefined;
 }
@@ -133,38 +133,38 @@ export class StrictEntry {
   }
 
   /** True from a `takeOver` until the next `list`. */
-  get hasEntered(): boolean {
+  get hasRegistered(): boolean {
     return this.#registered !== undefined;
   }
 
   /**
    * Registers this node as the leader. Resolves with `undefined` if it must defer to another replica, and rejects if it
-   * may be missing confirmed records. `given` is absent if no election was held.
+   * may be missing confirmed records. `election` is absent if no election was held.
    */
-  async takeOver(row: HeldRow, term: string, given?: Succession): Promise<Admission | undefined> {
+  async takeOver(row: HeldRow, term: string, election?: Succession): Promise<Admission | undefined> {
     const { id, holder: replica, terms } = row;
     const { self, clock } = this.#parts;
-    const { entry: found, revision } = await this.#readFor(given);
+    const { entry: found, revision } = await this.#readFor(election);
     // Ignore the entry of a younger stream of the same name, because the older stream wins.
-    const entry = found?.id !== id && given?.isOlder === true ? undefined : found;
-    const succession = given && proveByStop(row, entry, given);
-    if (succession !== undefined && this.#yields(row, entry, succession)) return undefined;
+    const entry = found?.id !== id && election?.isOlder === true ? undefined : found;
+    const succession = election && proveByGracefulStop(row, entry, election);
+    if (succession !== undefined && this.#mustDefer(row, entry, succession)) return undefined;
     const lost = await this.#checkRecords(row, entry, succession);
-    const last = terms.at(-1)?.number ?? 0;
+    const lastTermNumber = terms.at(-1)?.number ?? 0;
     const isListed = entry?.holders.includes(replica) === true && lost.length === 0;
     assertListed(replica, entry, succession, lost);
     // Keep the list if it includes this replica. Otherwise start a new one with only this replica.
     const { holders: replicas, nodes, runs } = isListed ? entry : toList([{ name: self, holder: replica }]);
     const list = { holders: replicas, nodes, runs };
-    const base = entry === undefined ? last : (entry.base ?? 0);
+    const base = entry === undefined ? lastTermNumber : (entry.base ?? 0);
     const isLargeCluster = this.#findLargeCluster(found);
-    const own: Entry = { format: 1, id, home: self, term, ...list, base, isIdle: true, isLargeCluster };
+    const newEntry: Entry = { format: 1, id, home: self, term, ...list, base, isIdle: true, isLargeCluster };
     const untilMs = clock.now() + entryCacheMs;
-    const written = await this.#write(own, revision);
-    this.#registered = { entry: own, revision: written, untilMs };
+    const newRevision = await this.#write(newEntry, revision);
+    this.#registered = { entry: newEntry, revision: newRevision, untilMs };
     this.clearWarning();
     const isDoubtful = this.#reportPossibleLoss(lost, entry, succession);
-    return { number: Math.max(base + written, last + 1), isDoubtful };
+    return { number: Math.max(base + newRevision, lastTermNumber + 1), isDoubtful };
   }
 
   /**
@@ -214,7 +214,7 @@ export class StrictEntry {
    * Clears the warning if other replicas have responded since it was raised, because its advice could discard their
    * records.
    */
-  review({ ids }: OtherReplicas): void {
+  clearWarningIfOutdated({ ids }: OtherReplicas): void {
     if (ids.join() !== this.#reportedIds) this.clearWarning();
   }
 
@@ -236,10 +236,10 @@ export class StrictEntry {
 
   /** Replaces the list of in-sync replicas. Returns false if another node has taken over. */
   async list(term: string, replicas: readonly NamedReplica[]): Promise<boolean> {
-    const entered = this.#registered;
+    const registered = this.#registered;
     this.#registered = undefined;
-    const isFresh = entered?.entry.term === term && this.#parts.clock.now() < entered.untilMs;
-    const { entry, revision } = isFresh ? entered : await this.#read();
+    const isFresh = registered?.entry.term === term && this.#parts.clock.now() < registered.untilMs;
+    const { entry, revision } = isFresh ? registered : await this.#read();
     if (entry?.term !== term) return false;
     const isLargeCluster = this.#findLargeCluster(entry);
     try {
@@ -286,7 +286,7 @@ export class StrictEntry {
     if (entry?.id === id) await this.#parts.registry.delete(this.#path, { ifRevision: revision });
   }
 
-  #yields(row: HeldRow, entry: Entry | undefined, succession: Succession): boolean {
+  #mustDefer(row: HeldRow, entry: Entry | undefined, succession: Succession): boolean {
     return mustYield(row, entry, succession) || this.#isLeaderStarting(row, entry, succession);
   }
 
@@ -294,8 +294,12 @@ export class StrictEntry {
    * True while another replica that has registered itself as the leader still has time to start. Busy nodes would
    * otherwise depose each other repeatedly.
    */
-  #isLeaderStarting({ terms }: HeldRow, entry: Entry | undefined, { others, awaitsEntered }: Succession): boolean {
-    if (!awaitsEntered || entry?.isIdle !== true || terms.some(({ id }) => id === entry.term)) return false;
+  #isLeaderStarting(
+    { terms }: HeldRow,
+    entry: Entry | undefined,
+    { others, awaitsRegisteredLeader }: Succession,
+  ): boolean {
+    if (!awaitsRegisteredLeader || entry?.isIdle !== true || terms.some(({ id }) => id === entry.term)) return false;
     // The new leader does not respond while it opens its log.
     if (!others.responded.includes(entry.home)) return this.#parts.dataNodes().some(({ name }) => name === entry.home);
     return others.ids.some((id) => id !== undefined && entry.nodes?.[id] === entry.home);
@@ -337,8 +341,8 @@ export class StrictEntry {
     const unaccounted = [...dataNodes().map(({ name }) => name), ...storingMembers()].filter(
       (one) => !accountedFor.includes(one),
     );
-    const mayPass = hasPartner || (ids.length > 0 && dataNodes().length + 1 === namedNodeCount());
-    return [...new Set([...missing.filter((node) => !mayPass || !working.includes(node)), ...unaccounted])];
+    const maySkipEmptyNodes = hasPartner || (ids.length > 0 && dataNodes().length + 1 === namedNodeCount());
+    return [...new Set([...missing.filter((node) => !maySkipEmptyNodes || !working.includes(node)), ...unaccounted])];
   }
 
   /** Like `#checkRecords`, without an election: for a node that already is the leader or defines the stream. */
@@ -380,12 +384,12 @@ export class StrictEntry {
     // A replica of an earlier release reports no id, and is trusted.
     if (hasAll || others.ids.includes(undefined) || listed.some((id) => others.proven.includes(id))) return [];
     // A node that responds without its replica has lost its disk, so it is not awaited.
-    const unseen = nodes.filter((node) => node !== this.#parts.self && !others.working.includes(node));
-    const shown = listed.filter((id) => others.ids.includes(id));
-    if (shown.length === 0) return unseen;
-    if (shown.length === listed.length || entry.isLargeCluster !== true) return [];
+    const unavailable = nodes.filter((node) => node !== this.#parts.self && !others.working.includes(node));
+    const reported = listed.filter((id) => others.ids.includes(id));
+    if (reported.length === 0) return unavailable;
+    if (reported.length === listed.length || entry.isLargeCluster !== true) return [];
     // A failing disk is one of the two tolerated failures, so one of the other replicas is intact.
-    return unseen.filter((node) => !others.responded.includes(node));
+    return unavailable.filter((node) => !others.responded.includes(node));
   }
 
   /** The value of `Entry.isLargeCluster` for the next write. */
@@ -407,15 +411,15 @@ export class StrictEntry {
     const nodes = (offline.length > 0 ? offline : awaited).join(' and ');
     const message = `Strict stream ${this.#stream} has no leader, because node ${nodes} may have records that node ${self} lacks.`;
     const entry: Entry = { format: 1, id, home: self, term: '', holders: [replica] };
-    const isShown = (node: string): boolean => offline.includes(node) || others.working.includes(node);
-    const isBest = awaited.every(isShown) && others.ahead.length === 0;
-    const alone = ` To continue with the records of ${self} for this stream alone, and discard any others: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
+    const isOfflineOrWorking = (node: string): boolean => offline.includes(node) || others.working.includes(node);
+    const isBest = awaited.every(isOfflineOrWorking) && others.ahead.length === 0;
+    const overrideAdvice = ` To continue with the records of ${self} for this stream alone, and discard any others: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
     const advice =
       offline.length === 0
         ? `Node ${nodes} runs, but does not show its replica. Let it finish its start, and check its disk and its data directory. If its records are gone for good, stop it and ask again.`
         : `Start ${nodes} with the old data directory. Declare a node lost only if its directory is gone, and the best replica that is left continues: ` +
           `scalebus lose ${offline.join('; scalebus lose ')}.`;
-    const remedy = isBest ? advice + alone : advice;
+    const remedy = isBest ? advice + overrideAdvice : advice;
     this.#reportedIds = others.ids.join();
     this.#clearWarning = concerns.raise({ kind: 'stopped', subject: `stream ${this.#stream}`, message, remedy });
     return new ClusterError('unavailable', `${message} ${remedy}`);
@@ -507,8 +511,8 @@ async function isAllLost(
 }
 
 async function findLost(registry: ReplicationParts['registry'], nodes: readonly string[]): Promise<readonly string[]> {
-  const marks = await Promise.all(nodes.map((node) => registry.get(lostNodePath(node))));
-  return nodes.filter((_, index) => marks[index] !== undefined);
+  const lostMarkers = await Promise.all(nodes.map((node) => registry.get(lostNodePath(node))));
+  return nodes.filter((_, index) => lostMarkers[index] !== undefined);
 }
 
 function pathOf(stream: string): string {
@@ -519,7 +523,11 @@ function pathOf(stream: string): string {
  * Marks a replica as proven if its disk is as it was at the end of the run that the registry lists. Every receipt under
  * that list needed that run, so the disk has every confirmed record. A restored disk names no run or an earlier one.
  */
-function proveByStop({ holder: replica }: HeldRow, entry: Entry | undefined, succession: Succession): Succession {
+function proveByGracefulStop(
+  { holder: replica }: HeldRow,
+  entry: Entry | undefined,
+  succession: Succession,
+): Succession {
   const { stoppedRun } = succession;
   const isIntact = stoppedRun !== undefined && entry?.runs?.[replica] === stoppedRun;
   return isIntact ? { ...succession, isProven: true } : succession;

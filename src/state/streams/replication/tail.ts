@@ -24,14 +24,19 @@ const tailMessages = {
  * (`unconfirmed`), the stream had two leaders (`forked`), or the leader's disk has lost them (`lost`). A term is a
  * period with one leader and the same followers.
  */
-function classifyTail(row: HeldRow, own: Candidate, leader: LeaderStatus, fork: number): keyof typeof tailMessages {
+function classifyTail(
+  row: HeldRow,
+  localHistory: Candidate,
+  leader: LeaderStatus,
+  fork: number,
+): keyof typeof tailMessages {
   if (!isSameStream(row, leader)) return 'forked';
-  if (hasLeaderLostTail(own, leader)) return 'lost';
+  if (hasLeaderLostTail(localHistory, leader)) return 'lost';
   const isStrict = row.definition.strict === true && leader.isStrict !== false;
   // Without `strict`, the tail counts as unconfirmed only if every write was synced, and the terms prove that it got no
   // receipt.
-  if (!isStrict && !(syncOf(row.definition) === 'always' && isTailUnconfirmed(own, leader))) return 'forked';
-  return fork < findConfirmedEnd(own, row.confirmed) ? 'lost' : 'unconfirmed';
+  if (!isStrict && !(syncOf(row.definition) === 'always' && isTailUnconfirmed(localHistory, leader))) return 'forked';
+  return fork < findConfirmedEnd(localHistory, row.confirmed) ? 'lost' : 'unconfirmed';
 }
 
 /** The leader (`home`) that receives a tail, and the point at which the logs fork. */
@@ -44,7 +49,7 @@ interface Handover {
   /** The registry entry. Set only for a strict stream, which never has two leaders. */
   readonly strict: StrictEntry | undefined;
   /** Throws if this replica has ended and must not continue. */
-  readonly check: () => void;
+  readonly checkOpen: () => void;
 }
 
 /**
@@ -76,13 +81,13 @@ export async function discardTail(held: HeldStream, handover: Handover, parts: R
 /** Sends the tail to the leader, which appends the records that it is missing. */
 async function submitTail(held: HeldStream, handover: Handover, { store, peer }: ReplicationParts): Promise<void> {
   const { log, row, repairs } = held;
-  const { home: leader, status, fork, check } = handover;
+  const { home: leader, status, fork, checkOpen } = handover;
   const consumers = [...store.table(`consumers/${row.stream}`).entries()];
   const offer = { stream: row.stream, consumers, term: status.terms.at(-1)?.id ?? '', fork, terms: row.terms };
   const reader = repairs.readKept(fork);
   try {
     while (reader.position < log.end) {
-      check();
+      checkOpen();
       await peer(leader).merge({ ...offer, batches: await reader.next(updateBytes) });
     }
   } finally {

@@ -34,10 +34,10 @@ class BridgeRun {
   readonly #arrivals: Arrival[] = [];
   readonly #targets: readonly SimTarget[];
   /** The values whose publish was confirmed, and which must therefore arrive. */
-  readonly #promised = new Set<number>();
+  readonly #confirmed = new Set<number>();
   #published = 0;
   /** Number of times that the counters of one of the bridge's queues (`parts`) were checked. */
-  #sums = 0;
+  #counterChecks = 0;
 
   constructor(seed: number) {
     this.#kind = kinds[seed % kinds.length] ?? 'alone';
@@ -52,7 +52,7 @@ class BridgeRun {
     try {
       for (const target of this.#targets) await cluster.settle(target.listen());
       await this.#repair();
-      for (let step = 0; step < 2; step += 1) await this.#disturb();
+      for (let step = 0; step < 2; step += 1) await this.#injectFaults();
       for (const target of this.#targets) target.set();
       await this.#until(() => this.#findViolations());
       await this.#run.stopAll();
@@ -63,8 +63,8 @@ class BridgeRun {
     const repeated = arrivals.length - new Set(arrivals.map(({ id }) => id)).size;
     return this.#run.outcome({
       published: this.#published,
-      sums: this.#sums,
-      promised: this.#promised.size,
+      sums: this.#counterChecks,
+      promised: this.#confirmed.size,
       repeated,
       atBackups: arrivals.filter(({ target }) => target !== 't0').length,
     });
@@ -102,20 +102,20 @@ class BridgeRun {
     });
   }
 
-  async #disturb(): Promise<void> {
+  async #injectFaults(): Promise<void> {
     const { cluster, random } = this.#run;
     const leader = (await cluster.settle(this.#info('a'))).parts[0]?.node ?? 'a';
     for (const target of this.#targets) {
-      await this.#load();
+      await this.#publishBurst();
       // An index beyond the list means no fault, which is rarer for the primary server `t0`.
       target.set(targetFaults[random.below(target.name === 't0' ? 6 : 10)]);
       await cluster.pass(random.below(1500));
     }
-    await this.#load();
+    await this.#publishBurst();
     await this.#injectNodeFault(pickRandom(random, [leader, leader, ...this.#names]));
     for (let round = 0; round < 2; round += 1) {
       await cluster.pass(random.below(this.#kind === 'both' || this.#kind === 'one' ? 12_000 : 2000));
-      await this.#load();
+      await this.#publishBurst();
     }
     await this.#repair();
   }
@@ -138,7 +138,7 @@ class BridgeRun {
   }
 
   /** Publishes a few messages, and returns while they may still be in flight. */
-  async #load(): Promise<void> {
+  async #publishBurst(): Promise<void> {
     const { cluster } = this.#run;
     for (const name of cluster.running) {
       for (let count = 0; count < 6 / this.#names.length; count += 1) void this.#publish(name);
@@ -155,12 +155,12 @@ class BridgeRun {
       timeoutMs: 120_000,
     });
     // The publish is confirmed if no node failed to handle the event, and none dropped it.
-    if (missing.length + dropped === 0) this.#promised.add(value);
+    if (missing.length + dropped === 0) this.#confirmed.add(value);
   }
 
   async #info(name: string): Promise<BridgeInfo> {
     const info = await this.#run.cluster.node(name).bridges.info('up');
-    this.#sums += info.parts.length;
+    this.#counterChecks += info.parts.length;
     if (!info.parts.every(({ counters }) => addsUp(counters))) {
       this.#run.violations.push(`wrong sum: ${JSON.stringify(info.counters)}`);
     }
@@ -174,7 +174,7 @@ class BridgeRun {
       return [`${state}: ${JSON.stringify(counters)}`];
     }
     // With `both`, the two sides of a partition send independently, so there is no common order.
-    return findArrivalViolations(this.#arrivals, this.#promised, this.#kind !== 'both');
+    return findArrivalViolations(this.#arrivals, this.#confirmed, this.#kind !== 'both');
   }
 
   async #until(check: () => Promise<readonly string[]>): Promise<void> {

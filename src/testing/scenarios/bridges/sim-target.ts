@@ -40,7 +40,7 @@ export class SimTarget {
   /** The topics of the retained messages that are sent for each subscription. */
   retained: readonly string[] = [];
   /** Decides the reason code for a published message, or returns `close` to drop the connection. */
-  judge: (packet: IPublishPacket) => number | 'close' = () => 0;
+  chooseReasonCode: (packet: IPublishPacket) => number | 'close' = () => 0;
   readonly #cluster: SimCluster;
   readonly #arrivals: Arrival[];
   readonly #connections = new Set<Connection>();
@@ -62,8 +62,8 @@ export class SimTarget {
   set(fault?: (typeof targetFaults)[number]): void {
     if (fault === this.#fault) return;
     this.#fault = fault;
-    const fate = fault === 'unreachable' ? 'silence' : 'open';
-    this.#cluster.network.faults.setDialFate(this.name, fault === 'killed' ? 'refuse' : fate);
+    const dialOutcome = fault === 'unreachable' ? 'silence' : 'open';
+    this.#cluster.network.faults.setDialFate(this.name, fault === 'killed' ? 'refuse' : dialOutcome);
     if (!this.#isSilent) for (const connection of this.#connections) connection.destroy();
   }
 
@@ -79,7 +79,7 @@ export class SimTarget {
     reader.on('packet', (packet) => {
       if (!isOpen) return;
       if (packet.cmd === 'connect') protocolVersion = packet.protocolVersion ?? 4;
-      isOpen = this.#take(packet, connection.remote, respond);
+      isOpen = this.#handlePacket(packet, connection.remote, respond);
       if (!isOpen) connection.destroy();
     });
     this.#connections.add(connection);
@@ -93,7 +93,7 @@ export class SimTarget {
   }
 
   /** Handles a packet. Returns false to close the connection. */
-  #take(packet: Packet, remote: string, respond: (packet: Packet) => void): boolean {
+  #handlePacket(packet: Packet, remote: string, respond: (packet: Packet) => void): boolean {
     if (packet.cmd === 'connect') {
       this.logins.push(packet);
       // 5 and 0x87 mean "not authorized" in MQTT 3.1.1 and MQTT 5.
@@ -111,7 +111,7 @@ export class SimTarget {
     if (packet.cmd === 'pingreq') respond({ cmd: 'pingresp' });
     if (packet.cmd === 'subscribe') this.#subscribe(packet, respond);
     if (packet.cmd !== 'publish') return packet.cmd !== 'disconnect';
-    const reasonCode = this.judge(packet);
+    const reasonCode = this.chooseReasonCode(packet);
     if (reasonCode === 'close') return false;
     if (reasonCode === 0) this.#recordArrival(packet, remote);
     if (packet.qos > 0) respond({ cmd: 'puback', messageId: packet.messageId ?? 0, reasonCode });

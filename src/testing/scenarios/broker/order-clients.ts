@@ -17,7 +17,7 @@ export class OrderClients {
   /** The numbers of the device's connections that got a CONNACK. */
   readonly #admitted = new Set<number>();
   /** Number of CONNECT packets that the device has sent, which is also the number of its latest connection. */
-  #count = 0;
+  #connectCount = 0;
 
   constructor(cluster: SimCluster, seed: number) {
     this.#cluster = cluster;
@@ -28,10 +28,10 @@ export class OrderClients {
     const device = new SimMqttClient(cluster, {
       clientId: `plug-${seed}`,
       clean: true,
-      createWill: () => ({ topic, payload: `offline ${(this.#count += 1)}`, qos, retain: true }),
+      createWill: () => ({ topic, payload: `offline ${(this.#connectCount += 1)}`, qos, retain: true }),
       onAdmitted: (client) => {
-        this.#admitted.add(this.#count);
-        client.publish(topic, `online ${this.#count}`, qos, { retain: true });
+        this.#admitted.add(this.#connectCount);
+        client.publish(topic, `online ${this.#connectCount}`, qos, { retain: true });
       },
     });
     this.clients = [device, new SimMqttClient(cluster, { clientId: `watcher-${seed}`, clean: true, filters: [topic] })];
@@ -46,7 +46,7 @@ export class OrderClients {
   }
 
   /** With a chance of 1 in 6, reconnects one of the clients to a random node. */
-  act(): void {
+  maybeReconnect(): void {
     const client = this.clients[this.#random.below(12)];
     if (client === undefined || client.state === 'connecting') return;
     if (this.#random.below(2) === 0) client.drop();
@@ -94,16 +94,16 @@ export class OrderClients {
       device.publish(topic, String(value), 1, { retain: true });
       await this.#cluster.pass(1);
     }
-    const find = (): string[] => [
+    const findStaleValues = (): string[] => [
       ...[watcher, ...newcomers].flatMap((client) =>
-        findOldValue(client, `order/${this.#seed}/state`, `online ${this.#count}`),
+        findStaleValue(client, `order/${this.#seed}/state`, `online ${this.#connectCount}`),
       ),
-      ...newcomers.flatMap((client) => findOldValue(client, topic, String(last))),
+      ...newcomers.flatMap((client) => findStaleValue(client, topic, String(last))),
     ];
     await this.#cluster.pass(400);
     // Wait longer before reporting, in case delivery is only slow.
-    if (find().length > 0) await this.#cluster.pass(20_000);
-    return find();
+    if (findStaleValues().length > 0) await this.#cluster.pass(20_000);
+    return findStaleValues();
   }
 
   #anyNode(): string {
@@ -111,7 +111,9 @@ export class OrderClients {
   }
 }
 
-function findOldValue({ clientId, messages }: SimMqttClient, topic: string, expected: string): string[] {
-  const got = messages.findLast((message) => message.topic === topic)?.payload.toString();
-  return got === expected ? [] : [`${clientId} ends with ${got ?? 'nothing'} on ${topic}, and not with ${expected}`];
+function findStaleValue({ clientId, messages }: SimMqttClient, topic: string, expected: string): string[] {
+  const lastPayload = messages.findLast((message) => message.topic === topic)?.payload.toString();
+  return lastPayload === expected
+    ? []
+    : [`${clientId} ends with ${lastPayload ?? 'nothing'} on ${topic}, and not with ${expected}`];
 }

@@ -28,27 +28,27 @@ export interface DeliveryGuarantees {
 export function findDeliveryViolations(
   receiver: string,
   sent: readonly SentMessage[],
-  got: readonly string[],
+  received: readonly string[],
   guarantees: DeliveryGuarantees,
 ): string[] {
-  const known = new Set(sent.map(({ payload }) => payload));
-  const violations = got
-    .filter((payload) => !known.has(payload))
+  const sentPayloads = new Set(sent.map(({ payload }) => payload));
+  const violations = received
+    .filter((payload) => !sentPayloads.has(payload))
     .map((payload) => `${receiver} got ${payload}, which was not for it`);
-  const lastOfLine = new Map<string, number>();
+  const lastIndexByKey = new Map<string, number>();
   for (const { payload, qos, line, isPromised } of sent) {
-    const at = got.indexOf(payload);
+    const at = received.indexOf(payload);
     if (at < 0) {
       if (isPromised) violations.push(`${receiver} did not get ${payload}`);
       continue;
     }
-    if (guarantees.isOnce && qos === 2 && got.lastIndexOf(payload) !== at) {
+    if (guarantees.isOnce && qos === 2 && received.lastIndexOf(payload) !== at) {
       violations.push(`${receiver} got ${payload} twice`);
     }
-    if (guarantees.isOrdered && at < (lastOfLine.get(line) ?? 0)) {
+    if (guarantees.isOrdered && at < (lastIndexByKey.get(line) ?? 0)) {
       violations.push(`${receiver} got ${payload} too early`);
     }
-    lastOfLine.set(line, at);
+    lastIndexByKey.set(line, at);
   }
   return violations;
 }
@@ -59,12 +59,12 @@ export function findDeliveryViolations(
  */
 export function findRetainedViolations(
   sent: readonly SentMessage[],
-  got: readonly string[],
+  received: readonly string[],
   hasFullGuarantees: boolean,
 ): string[] {
-  if (got.length === 0) return sent.some(({ isPromised }) => isPromised) ? ['the retained message is lost'] : [];
+  if (received.length === 0) return sent.some(({ isPromised }) => isPromised) ? ['the retained message is lost'] : [];
   // Only QoS 2 is checked, because a redelivery at QoS 1 may restore an older message.
-  const retained = sent.find(({ payload, qos }) => payload === got.at(-1) && qos === 2);
+  const retained = sent.find(({ payload, qos }) => payload === received.at(-1) && qos === 2);
   if (
     !hasFullGuarantees ||
     retained === undefined ||
@@ -80,9 +80,9 @@ export function findRetainedViolations(
  * must precede all messages of a later connection. Only the connections in `admitted`, which got a CONNACK, are
  * checked, because any other may have reached the broker after a later one.
  */
-export function findWillViolations(got: readonly string[], admitted: ReadonlySet<number>): string[] {
+export function findWillViolations(received: readonly string[], admitted: ReadonlySet<number>): string[] {
   let latest = 0;
-  return got.flatMap((payload) => {
+  return received.flatMap((payload) => {
     const [state, digits] = payload.split(' ');
     const number = Number(digits);
     if (state === 'online') latest = Math.max(latest, number);

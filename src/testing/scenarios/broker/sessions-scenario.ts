@@ -125,12 +125,12 @@ class SessionsRun {
     if (this.#isReplicated) await this.#defineStream();
     for (const [at, device] of this.#devices.entries()) device.connect(names[at] ?? '');
     await this.#order.connect();
-    await this.#finish();
+    await this.#drainClients();
     await this.#injectFailure();
     await this.#brokers.untilStable();
-    this.#planLoad(6, 20);
+    this.#scheduleActions(6, 20);
     await cluster.pass(1200);
-    await this.#finish();
+    await this.#drainClients();
     // A new subscriber, which receives the retained message.
     const late = new SimMqttClient(cluster, { clientId: 'late', clean: true, filters: ['+/retained'] });
     late.connect(this.#anyNode());
@@ -165,12 +165,14 @@ class SessionsRun {
    */
   async #findStreamViolations(): Promise<string[]> {
     const stream = await this.#cluster.node(this.#anyNode()).streams.open('data');
-    const got: string[] = [];
-    for await (const { value } of stream.read({ untilNow: true })) got.push(isBytes(value) ? bytesToText(value) : '');
+    const received: string[] = [];
+    for await (const { value } of stream.read({ untilNow: true })) {
+      received.push(isBytes(value) ? bytesToText(value) : '');
+    }
     const sent = this.#published
       .filter(({ topic }) => topic.startsWith('data/'))
       .map(({ payload, qos, line, by }) => ({ payload, qos, line, isPromised: by.acknowledged.has(payload) }));
-    return findDeliveryViolations('the stream', sent, got, { isOnce: true, isOrdered: false });
+    return findDeliveryViolations('the stream', sent, received, { isOnce: true, isOrdered: false });
   }
 
   async #injectFailure(): Promise<void> {
@@ -206,7 +208,7 @@ class SessionsRun {
       case 'pause': {
         const pauseMs = 200 + this.#random.below(8000);
         cluster.network.machine(victim).loop.pause(pauseMs);
-        this.#planLoad(10, pauseMs);
+        this.#scheduleActions(10, pauseMs);
         await cluster.pass(pauseMs);
         break;
       }
@@ -223,7 +225,7 @@ class SessionsRun {
       // `open` waits only until the node's ports are open, while `start` also waits until the brokers are stable.
       await (this.#isReplicated ? this.#brokers.open([name]) : this.#brokers.start([name]));
       const pauseMs = 100 + this.#random.below(15_000);
-      this.#planLoad(15, pauseMs);
+      this.#scheduleActions(15, pauseMs);
       await cluster.pass(pauseMs);
     }
     // The brokers assume that the records of a returned node are merged after `mergedMs`, and then work normally.
@@ -232,51 +234,51 @@ class SessionsRun {
 
   async #partition(victim: string): Promise<void> {
     const { faults } = this.#cluster.network;
-    const safe = new Set(this.#published.filter(({ by, payload }) => by.acknowledged.has(payload)));
+    const acknowledgedBefore = new Set(this.#published.filter(({ by, payload }) => by.acknowledged.has(payload)));
     for (const other of names.filter((name) => name !== victim)) {
       faults.cut(victim, other);
       faults.cut(other, victim);
     }
     const cutMs = 1000 + this.#random.below(20_000);
-    this.#planLoad(20, cutMs);
+    this.#scheduleActions(20, cutMs);
     await this.#cluster.pass(cutMs);
     faults.heal();
     await this.#brokers.untilStable();
     await this.#cluster.pass(3000);
-    await this.#finish();
-    for (const message of this.#published) if (!safe.has(message)) this.#uncertain.add(message);
+    await this.#drainClients();
+    for (const message of this.#published) if (!acknowledgedBefore.has(message)) this.#uncertain.add(message);
   }
 
   /**
    * Starts a burst of load, and returns a random node while messages are still in flight, so that a failure hits them.
    */
   async #beginLoad(): Promise<string> {
-    this.#planLoad(22, 12);
-    this.#planLoad(8, 1000);
+    this.#scheduleActions(22, 12);
+    this.#scheduleActions(8, 1000);
     await this.#cluster.pass(3 + this.#random.below(90) / 10);
     return this.#anyNode();
   }
 
-  #planLoad(count: number, overMs: number): void {
+  #scheduleActions(count: number, overMs: number): void {
     const { simulator } = this.#cluster;
     for (let step = 0; step < count; step += 1) {
-      simulator.setTimer(after(simulator.now(), this.#random.below(overMs * 10) / 10), () => this.#act());
+      simulator.setTimer(after(simulator.now(), this.#random.below(overMs * 10) / 10), () => this.#publishOrMove());
     }
   }
 
-  #act(): void {
+  #publishOrMove(): void {
     const random = this.#random;
-    this.#order.act();
-    const by = findRandom(random, this.#publishers);
-    if (by?.state === 'away') by.connect(this.#anyNode());
-    if (by?.state === 'connected' && random.below(10) < 7) {
+    this.#order.maybeReconnect();
+    const publisher = findRandom(random, this.#publishers);
+    if (publisher?.state === 'away') publisher.connect(this.#anyNode());
+    if (publisher?.state === 'connected' && random.below(10) < 7) {
       const topic = findRandom(random, topics) ?? '';
       const qos = random.below(2) === 0 ? 1 : 2;
       // The ordering key: messages with the same publisher, topic and QoS must arrive in order.
-      const line = `${by.clientId} ${topic} QoS ${qos}`;
+      const line = `${publisher.clientId} ${topic} QoS ${qos}`;
       const payload = `message ${this.#published.length} (${line})`;
-      this.#published.push({ payload, qos, line, topic, by });
-      by.publish(topic, payload, qos, { retain: topic === 'data/retained' });
+      this.#published.push({ payload, qos, line, topic, by: publisher });
+      publisher.publish(topic, payload, qos, { retain: topic === 'data/retained' });
       return;
     }
     const client = findRandom(random, [...this.#roamers, ...this.#twins]);
@@ -297,7 +299,7 @@ class SessionsRun {
   }
 
   /** Connects all persistent clients, and waits until their exchanges are complete. */
-  async #finish(): Promise<void> {
+  async #drainClients(): Promise<void> {
     for (let step = 0; step < 600 && this.#findUnfinished().length > 0; step += 1) {
       for (const client of this.#roamers) if (client.state === 'away') client.connect(this.#anyNode());
       await this.#cluster.pass(100);

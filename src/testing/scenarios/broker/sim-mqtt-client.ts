@@ -49,7 +49,7 @@ export class SimMqttClient {
   /** Ids of the received QoS 2 messages that wait for their PUBREL. */
   readonly #incoming = new Set<number>();
   #connection: Connection | undefined;
-  #isAdmitted = false;
+  #hasConnack = false;
   #isSubscribed = false;
   /** Incremented by `connect` and `drop`, so that the result of an outdated dial is ignored. */
   #attempt = 0;
@@ -81,7 +81,7 @@ export class SimMqttClient {
       .machine('clients')
       .connections.dial({ host: node, port: 1883 }, { timeoutMs: 500 })
       .then(
-        (connection) => (attempt === this.#attempt ? this.#greet(connection) : connection.destroy()),
+        (connection) => (attempt === this.#attempt ? this.#sendConnect(connection) : connection.destroy()),
         () => attempt === this.#attempt && this.drop(),
       );
   }
@@ -109,7 +109,7 @@ export class SimMqttClient {
       ...more,
     } as const;
     // Unacknowledged messages are resent after the CONNACK, and a new one must not overtake them (MQTT 5, 4.6).
-    const mustWait = qos > 0 && !this.#isAdmitted && this.#outgoing.size > 0;
+    const mustWait = qos > 0 && !this.#hasConnack && this.#outgoing.size > 0;
     if (qos > 0) this.#outgoing.set(packet.messageId, packet);
     if (!mustWait) this.#send(packet);
   }
@@ -118,7 +118,7 @@ export class SimMqttClient {
     this.#send({ cmd: 'subscribe', messageId: 65_000, subscriptions: filters.map((topic) => ({ topic, qos })) });
   }
 
-  #greet(connection: Connection): void {
+  #sendConnect(connection: Connection): void {
     const { clean = false, properties, createWill } = this.#options;
     const reader = parser({ ...this.#version });
     reader.on('packet', (packet) => this.#connection === connection && this.#onPacket(packet));
@@ -129,7 +129,7 @@ export class SimMqttClient {
       onClosed: () => this.#connection === connection && this.drop(),
     });
     this.#connection = connection;
-    this.#isAdmitted = false;
+    this.#hasConnack = false;
     this.#send({
       cmd: 'connect',
       ...this.#version,
@@ -161,7 +161,7 @@ export class SimMqttClient {
   #onConnack({ reasonCode, returnCode, sessionPresent }: IConnackPacket): void {
     const { filters = [] } = this.#options;
     if ((reasonCode ?? returnCode) !== 0) return;
-    this.#isAdmitted = true;
+    this.#hasConnack = true;
     if (!sessionPresent) {
       this.newSessionCount += 1;
       this.#isSubscribed = filters.length === 0;

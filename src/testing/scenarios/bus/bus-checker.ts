@@ -36,17 +36,18 @@ export class BusChecker {
    * Records that an event is about to be published. This must come first, because subscriptions on the same node get
    * the event before the receipt exists.
    *
-   * `known` lists the lanes to the nodes that the publisher knows to be interested. A lane is an ordered channel of
+   * `knownLanes` lists the lanes to the nodes that the publisher knows to be interested. A lane is an ordered channel of
    * events to one node: `shared NODE` serves its ordinary subscriptions, and `lane N NODE` serves one lossless
    * subscription. A receipt says nothing about other nodes. Whether the publisher should have known them is checked at
    * the end.
    */
-  willPublish(value: MarkedValue, topic: string, known: ReadonlySet<string>): void {
+  willPublish(value: MarkedValue, topic: string, knownLanes: ReadonlySet<string>): void {
     const expected = this.#subscriptions.filter(
       (subscription) =>
-        subscription.isSure &&
+        subscription.expectsEvents &&
         subscription.matches(topic) &&
-        (subscription.life === value.life || (subscription.isKnownTo(value.life) && known.has(subscription.way))),
+        (subscription.life === value.life ||
+          (subscription.isKnownTo(value.life) && knownLanes.has(subscription.route))),
     );
     const expectations = expected.map((subscription) => ({ subscription, revision: subscription.revision }));
     const event: Published = { value, gotBy: new Set(), expected: expectations, receipt: undefined };
@@ -71,7 +72,7 @@ export class BusChecker {
       if (!nodes.includes(subscription.node) || subscription.isOver || subscription.revision !== revision) continue;
       // An event that the subscription's own overflow policy dropped was not lost in transit.
       if (subscription.dropped() > 0 || event?.gotBy.has(subscription) === true) continue;
-      this.faults.push(`${markOf(value)} was confirmed as handled and is not at ${subscription.name}`);
+      this.faults.push(`${eventIdOf(value)} was confirmed as handled and is not at ${subscription.name}`);
     }
   }
 
@@ -98,7 +99,7 @@ export class BusChecker {
     const value = event.value as MarkedValue;
     const published = this.#find(value);
     const fail = (what: string): void => {
-      this.faults.push(`${markOf(value)} on ${event.topic} at ${subscription.name} ${what}`);
+      this.faults.push(`${eventIdOf(value)} on ${event.topic} at ${subscription.name} ${what}`);
     };
     if (published === undefined) {
       fail('was never published');
@@ -159,10 +160,10 @@ export class BusChecker {
    */
   #checkDropped({ value }: Published, dropped: number, missingAt: readonly CheckedSubscription[]): void {
     const unreported = missingAt.filter((one) => one.dropped() + this.#reportedLossesOf(one, value.life) === 0);
-    const destinations = new Set(unreported.map((one) => (one.life === value.life ? one.name : one.way)));
+    const destinations = new Set(unreported.map((one) => (one.life === value.life ? one.name : one.route)));
     if (destinations.size <= dropped) return;
     const names = unreported.map(({ name }) => name).join(' ');
-    this.faults.push(`${markOf(value)} is at none of ${names}, and its receipt told of ${dropped} copies`);
+    this.faults.push(`${eventIdOf(value)} is at none of ${names}, and its receipt told of ${dropped} copies`);
   }
 
   /**
@@ -172,16 +173,18 @@ export class BusChecker {
   #checkMissing(missing: readonly Missing[]): void {
     const ownDrops = new Map<CheckedSubscription, number>();
     for (const { subscription, life, count } of missing) {
-      const left = ownDrops.get(subscription) ?? subscription.dropped();
+      const unusedDrops = ownDrops.get(subscription) ?? subscription.dropped();
       const reported = this.#reportedLossesOf(subscription, life);
-      ownDrops.set(subscription, Math.max(0, left - Math.max(0, count - reported)));
-      if (count <= reported + left) continue;
-      this.faults.push(`${subscription.name} lacks ${count} events of ${life}, told of ${reported + left}`);
+      ownDrops.set(subscription, Math.max(0, unusedDrops - Math.max(0, count - reported)));
+      if (count <= reported + unusedDrops) continue;
+      this.faults.push(`${subscription.name} lacks ${count} events of ${life}, told of ${reported + unusedDrops}`);
     }
   }
 
   #reportedLossesOf(subscription: CheckedSubscription, generation: string): number {
-    return subscription.gaps.of(generation) + (this.#senderLosses.get(`${generation}>${subscription.node}`) ?? 0);
+    return (
+      subscription.gaps.countMissing(generation) + (this.#senderLosses.get(`${generation}>${subscription.node}`) ?? 0)
+    );
   }
 
   get publishedCount(): number {
@@ -200,7 +203,7 @@ export class CheckedSubscription {
    * True once the subscription is known on its own node and on the nodes of `isKnownTo`, so that their events are
    * expected here.
    */
-  isSure = false;
+  expectsEvents = false;
   isOver = false;
   /** Incremented by each update of the patterns. */
   revision = 0;
@@ -229,7 +232,7 @@ export class CheckedSubscription {
   }
 
   /** The lane that carries the subscription's events, and its node: `shared NODE` or `lane N NODE`. */
-  get way(): string {
+  get route(): string {
     return this.#route;
   }
 
@@ -239,7 +242,7 @@ export class CheckedSubscription {
   }
 
   update(patterns: readonly string[]): void {
-    this.isSure = false;
+    this.expectsEvents = false;
     this.#knownTo = new Set();
     this.revision += 1;
     this.#matchCache = new Map();
@@ -248,7 +251,7 @@ export class CheckedSubscription {
 
   /** Records that all linked peers know the subscription. Other nodes learn of it with their next link. */
   markKnown(linked: Iterable<string>): void {
-    this.isSure = true;
+    this.expectsEvents = true;
     this.#knownTo = new Set([...this.#knownTo, ...linked]);
   }
 
@@ -258,19 +261,19 @@ export class CheckedSubscription {
 
   end(): void {
     this.isOver = true;
-    this.isSure = false;
+    this.expectsEvents = false;
   }
 
   matches(topic: string): boolean {
-    const known = this.#matchCache.get(topic);
-    if (known !== undefined) return known;
+    const cached = this.#matchCache.get(topic);
+    if (cached !== undefined) return cached;
     const segments = topicToSegments(topic);
     const isMatch = this.#patterns.some((pattern) => matchesSegments(pattern.segments, segments));
     this.#matchCache.set(topic, isMatch);
     return isMatch;
   }
 
-  got(event: BusEvent): void {
+  onEvent(event: BusEvent): void {
     this.#checker.delivered(this, event);
   }
 
@@ -301,21 +304,21 @@ export class GapLog {
   add(gap: Gap, last = 0, received = 0): void {
     const generation = `${gap.node}@${gap.epoch}`;
     if (gap.to === undefined) {
-      const held = this.#openEnded.get(generation) ?? [];
-      this.#openEnded.set(generation, held);
-      held.push({ above: last, receivedBefore: received, below: Number.POSITIVE_INFINITY });
+      const openGaps = this.#openEnded.get(generation) ?? [];
+      this.#openEnded.set(generation, openGaps);
+      openGaps.push({ above: last, receivedBefore: received, below: Number.POSITIVE_INFINITY });
     } else {
-      this.#counts.set(generation, this.of(generation) + gap.to - gap.from + 1);
+      this.#counts.set(generation, this.countMissing(generation) + gap.to - gap.from + 1);
     }
   }
 
   /**
-   * Records the subscription's delivery number `got`. If that exceeds the events received before a gap, this event came
+   * Records the subscription's delivery number `onEvent`. If that exceeds the events received before a gap, this event came
    * after the gap and bounds it.
    */
-  recordDelivery(generation: string, number: number, got: number): void {
+  recordDelivery(generation: string, number: number, deliveryCount: number): void {
     for (const gap of this.#openEnded.get(generation) ?? []) {
-      if (got > gap.receivedBefore) gap.below = Math.min(gap.below, number);
+      if (deliveryCount > gap.receivedBefore) gap.below = Math.min(gap.below, number);
     }
   }
 
@@ -325,7 +328,7 @@ export class GapLog {
   }
 
   /** Returns the number of missing events from one publisher in gaps of known length. */
-  of(generation: string): number {
+  countMissing(generation: string): number {
     return this.#counts.get(generation) ?? 0;
   }
 }
@@ -356,6 +359,6 @@ interface Published {
 }
 
 /** Returns the id of an event, for messages and map keys. */
-export function markOf(value: MarkedValue): string {
+export function eventIdOf(value: MarkedValue): string {
   return `${value.life}#${value.number}`;
 }

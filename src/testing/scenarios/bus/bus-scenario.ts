@@ -41,7 +41,7 @@ class BusRun {
   readonly #sim: Simulator;
   readonly #checker = new BusChecker();
   readonly #counts = { restarts: 0, cuts: 0, drops: 0 };
-  readonly #hub: MemoryLinks;
+  readonly #links: MemoryLinks;
   readonly #random: Random;
   readonly #hosts = new Map<string, BusHost>();
   readonly #cuts = new Set<string>();
@@ -49,11 +49,11 @@ class BusRun {
   constructor(seed: number) {
     this.#sim = new Simulator({ seed });
     this.#random = this.#sim.random.fork('bus');
-    this.#hub = new MemoryLinks(this.#sim, { delayMs: 2, silentMs: 300, reconnectMs: 40 });
+    this.#links = new MemoryLinks(this.#sim, { delayMs: 2, silentMs: 300, reconnectMs: 40 });
   }
 
   async run(): Promise<SimOutcome> {
-    for (const name of names) await this.#start(name, this.#hub.add(name));
+    for (const name of names) await this.#start(name, this.#links.add(name));
     await this.#sim.runAsync(200);
     for (let step = 0; step < steps; step += 1) await this.#step();
     await this.#heal();
@@ -80,9 +80,9 @@ class BusRun {
 
   /** Ends all faults, lets everything arrive, and checks that all nodes know all subscriptions. */
   async #heal(): Promise<void> {
-    for (const cut of this.#cuts) this.#hub.heal(...toPair(cut));
+    for (const cut of this.#cuts) this.#links.heal(...toPair(cut));
     for (const left of names) {
-      for (const right of names) this.#hub.congest(left, right, false);
+      for (const right of names) this.#links.congest(left, right, false);
     }
     await this.#sim.runAsync(healMs);
     // A slow lossless subscription handles the events of all peers one by one, which takes long. A deadlocked one never
@@ -93,7 +93,7 @@ class BusRun {
     this.#checker.checkLosses();
     this.#compareInterest();
     for (const name of names) await this.#end(name);
-    this.#hub.stop();
+    this.#links.stop();
   }
 
   /** Checks that each node routes every topic to exactly the nodes that subscribe to it. */
@@ -117,10 +117,10 @@ class BusRun {
     const lanes = new Map<string, ReadonlySet<string>>();
     for (let index = 0; index < count; index += 1) {
       const topic = pickRandom(this.#random, everyTopic);
-      const known = lanes.get(topic) ?? knownLanes(host.bus, topic);
-      lanes.set(topic, known);
+      const topicLanes = lanes.get(topic) ?? knownLanes(host.bus, topic);
+      lanes.set(topic, topicLanes);
       const value = { life: host.life, number: (host.published += 1) };
-      this.#checker.willPublish(value, topic, known);
+      this.#checker.willPublish(value, topic, topicLanes);
       const receipt = host.bus.publish(topic, value);
       this.#checker.published(value, receipt);
       // Mix the result into the fingerprint of the run, by which two runs of one seed are compared.
@@ -130,7 +130,7 @@ class BusRun {
 
   #dropLink(name: string): void {
     this.#counts.drops += 1;
-    this.#hub.drop(name, pickRandom(this.#random, names));
+    this.#links.drop(name, pickRandom(this.#random, names));
   }
 
   #toggleCut(name: string): void {
@@ -138,23 +138,23 @@ class BusRun {
     if (other === name) return;
     const cut = [name, other].toSorted().join(' ');
     if (this.#cuts.delete(cut)) {
-      this.#hub.heal(...toPair(cut));
+      this.#links.heal(...toPair(cut));
       return;
     }
     this.#counts.cuts += 1;
     this.#cuts.add(cut);
-    this.#hub.cut(...toPair(cut));
+    this.#links.cut(...toPair(cut));
   }
 
   #congest(name: string): void {
     const other = pickRandom(this.#random, names);
-    if (other !== name) this.#hub.congest(name, other, this.#random.below(2) === 0);
+    if (other !== name) this.#links.congest(name, other, this.#random.below(2) === 0);
   }
 
   async #restart(name: string): Promise<void> {
     this.#counts.restarts += 1;
     await this.#end(name);
-    await this.#start(name, this.#hub.restart(name));
+    await this.#start(name, this.#links.restart(name));
   }
 
   async #end(name: string): Promise<void> {

@@ -51,7 +51,7 @@ class EventRun {
   readonly #rules: SubscriptionSettings;
   readonly #checker = new BusChecker();
   readonly #requests = new RequestChecker();
-  readonly #log = new LossLog(this.#checker);
+  readonly #losses = new LossLog(this.#checker);
   /** The nodes that are running, by name. */
   readonly #hosts = new Map<string, EventNode>();
   readonly #groups = new Map<string, GroupChecker>();
@@ -99,15 +99,15 @@ class EventRun {
     await this.#heal();
     const faults = [
       ...this.#violations,
-      ...[this.#checker, this.#requests, ...this.#eachGroup()].flatMap((one) => one.faults),
+      ...[this.#checker, this.#requests, ...this.#allGroups()].flatMap((one) => one.faults),
     ];
     return toOutcome(this.#cluster.simulator, faults, {
       published: this.#checker.publishedCount,
       delivered: this.#checker.deliveries,
-      grouped: this.#eachGroup().reduce((sum, group) => sum + group.delivered, 0),
-      unknown: this.#log.unknown,
-      unsent: this.#log.unsent,
-      refused: this.#log.refused,
+      grouped: this.#allGroups().reduce((sum, group) => sum + group.delivered, 0),
+      unknown: this.#losses.unknown,
+      unsent: this.#losses.unsent,
+      refused: this.#losses.refused,
       ...this.#counts,
     });
   }
@@ -123,19 +123,19 @@ class EventRun {
       this.#violations.push(`start of ${name}: ${String(error)}`);
       return;
     }
-    this.#log.watch(host);
+    this.#losses.watch(host);
     this.#hosts.set(name, host);
     // `life` identifies this process of the node, as `NODE@EPOCH`.
     const { life } = host;
     host.node.bus.respond(`/ask/${name}`, (event) => `${life} ${String(event.value)}`);
     for (let count = 0; count < 3; count += 1) host.subscriptions.add();
-    this.#join(host);
+    this.#joinRandomGroups(host);
   }
 
   async #step(): Promise<void> {
     const host = findRandom(this.#random, [...this.#hosts.values()]);
     const draw = this.#random.below(100);
-    if (host === undefined || draw >= 80) await this.#disturb(host);
+    if (host === undefined || draw >= 80) await this.#injectOrEndFault(host);
     else if (draw < 35) this.#publish(host);
     else if (draw < 50) this.#publishToGroups(host);
     else if (draw < 58) host.subscriptions.add();
@@ -149,7 +149,7 @@ class EventRun {
     await this.#cluster.pass(this.#random.below(10) === 0 ? this.#random.below(6000) : this.#random.below(200));
   }
 
-  async #disturb(host: EventNode | undefined): Promise<void> {
+  async #injectOrEndFault(host: EventNode | undefined): Promise<void> {
     const { network } = this.#cluster;
     const { faults } = network;
     const name = host?.node.name ?? '';
@@ -183,10 +183,10 @@ class EventRun {
     const host = must(this.#hosts.get(name), `a node ${name}`);
     for (const { group, member, subscription } of host.members) group.died(member, subscription.stats.queued);
     for (const { node, epoch, inFlight } of host.node.bus.links()) {
-      for (const group of this.#eachGroup()) group.publisherDied(host.life, `${node}@${epoch}`, inFlight);
+      for (const group of this.#allGroups()) group.publisherDied(host.life, `${node}@${epoch}`, inFlight);
     }
     this.#cluster.kill(name, this.#random.below(2) === 0 ? 'reset' : 'silent');
-    this.#ended(name);
+    this.#onNodeEnded(name);
   }
 
   async #stopNode(name: string): Promise<void> {
@@ -195,16 +195,16 @@ class EventRun {
     if (host === undefined) return;
     // A stopping node withdraws its subscriptions itself. It may get events until then, but the checker must not expect
     // any.
-    for (const { checked } of host.subscriptions.entries) checked.isSure = false;
+    for (const { checked } of host.subscriptions.entries) checked.expectsEvents = false;
     try {
       await this.#cluster.settle(this.#cluster.stop(name), 30_000);
     } catch (error) {
       this.#violations.push(`stop of ${name}: ${String(error)}`);
     }
-    this.#ended(name);
+    this.#onNodeEnded(name);
   }
 
-  #ended(name: string): void {
+  #onNodeEnded(name: string): void {
     const host = this.#hosts.get(name);
     if (host === undefined) return;
     this.#checker.generationEnded(host.life);
@@ -215,10 +215,10 @@ class EventRun {
     const draw = this.#random.below(40);
     const count = draw === 0 ? this.#floodEvents : draw < 4 ? 1500 : 1 + this.#random.below(30);
     // The publisher's routes cannot change during this synchronous burst, so they are read once.
-    const known = new Map(everyTopic.map((topic) => [topic, knownLanes(host.node.bus, topic)]));
+    const lanesByTopic = new Map(everyTopic.map((topic) => [topic, knownLanes(host.node.bus, topic)]));
     for (let index = 0; index < count; index += 1) {
       const topic = pickRandom(this.#random, everyTopic);
-      const value = this.#createValue(host, topic, known.get(topic));
+      const value = this.#createValue(host, topic, lanesByTopic.get(topic));
       const receipt = host.node.bus.publish(topic, value);
       this.#checker.published(value, receipt);
       this.#counts.receiptDrops += receipt.dropped;
@@ -232,7 +232,7 @@ class EventRun {
   }
 
   #publishToGroups(host: EventNode): void {
-    const group = findRandom(this.#random, this.#eachGroup());
+    const group = findRandom(this.#random, this.#allGroups());
     if (group === undefined) return;
     for (let count = 1 + this.#random.below(20); count > 0; count -= 1) {
       const value = { life: host.life, number: (host.published += 1) };
@@ -253,7 +253,7 @@ class EventRun {
     const value = this.#createValue(host, topic);
     const level = this.#random.below(2) === 0 ? 'handled' : 'delivered';
     const report = host.node.bus.publishConfirmed(topic, value, { level, timeoutMs: requestMs });
-    this.#watch(host, `${level} confirmation of ${value.number} by ${host.life}`, report, (outcome) => {
+    this.#trackPending(host, `${level} confirmation of ${value.number} by ${host.life}`, report, (outcome) => {
       this.#checker.published(value, outcome);
       this.#counts.confirmed += outcome.confirmed.length;
       this.#counts.unconfirmed += outcome.missing.length;
@@ -265,7 +265,7 @@ class EventRun {
     const name = pickRandom(this.#random, this.#names);
     const payload = `${host.life} asks ${this.#random.below(1_000_000)}`;
     const response = host.node.bus.request(`/ask/${name}`, payload, { timeoutMs: requestMs });
-    this.#watch(host, `request ${payload} of ${name}`, response, (event) => {
+    this.#trackPending(host, `request ${payload} of ${name}`, response, (event) => {
       this.#counts.answered += 1;
       this.#requests.responded(payload, name, event.value);
     });
@@ -275,7 +275,7 @@ class EventRun {
    * Tracks a request or confirmation, which must settle within `requestMs`. `then` receives its result, and `what`
    * names it in violations.
    */
-  #watch<T>(host: EventNode, what: string, promise: Promise<T>, then: (value: T) => void): void {
+  #trackPending<T>(host: EventNode, what: string, promise: Promise<T>, then: (value: T) => void): void {
     host.open += 1;
     const dueMs = this.#cluster.simulator.now() + requestMs;
     const settled = promise.then(then, (error: unknown) => {
@@ -296,7 +296,7 @@ class EventRun {
     subscriptions.update(entries[this.#random.below(Math.max(1, entries.length))]);
   }
 
-  #join(host: EventNode): void {
+  #joinRandomGroups(host: EventNode): void {
     for (const strategy of groupStrategies) if (this.#random.below(3) > 0) this.#joinOne(host, strategy);
   }
 
@@ -305,10 +305,10 @@ class EventRun {
     if (group === undefined || host.members.some((other) => other.group === group)) return;
     const gaps = new GapLog();
     const dropped = (): number => subscription.stats.dropped;
-    const member = { life: host.life, dropped, gapOf: (generation: string): number => gaps.of(generation) };
+    const member = { life: host.life, dropped, gapOf: (generation: string): number => gaps.countMissing(generation) };
     const overflow = this.#groupOverflow;
     const handle = (event: BusEvent): Promise<void> | undefined => {
-      group.got(member, event);
+      group.recordDelivery(member, event);
       return overflow === 'block' ? host.pause(10) : undefined;
     };
     const subscription = host.node.bus.subscribe(`/group/${strategy}`, handle, {
@@ -323,7 +323,7 @@ class EventRun {
   #changeGroups(host: EventNode): void {
     const entry = findRandom(this.#random, host.members);
     if (entry === undefined || this.#random.below(2) === 0) {
-      this.#join(host);
+      this.#joinRandomGroups(host);
       return;
     }
     host.members = host.members.filter((other) => other !== entry);
@@ -345,11 +345,11 @@ class EventRun {
     await this.#cluster.pass(quietMs);
     for (const { life, open } of this.#hosts.values()) this.#requests.ended(life, open);
     this.#checker.checkLosses();
-    for (const group of this.#eachGroup()) group.judge((from, to) => this.#log.reportedOf(from, to));
+    for (const group of this.#allGroups()) group.checkLosses((from, to) => this.#losses.reportedOf(from, to));
     for (const name of this.#names) await this.#stopNode(name);
   }
 
-  #eachGroup(): readonly GroupChecker[] {
+  #allGroups(): readonly GroupChecker[] {
     return [...this.#groups.values()];
   }
 }

@@ -17,7 +17,7 @@ export const everyTopic: readonly string[] = ['/a', '/a/b', '/a/c', '/b/a', '/b/
 export function knownLanes(bus: Pick<EventBus, 'explain'>, topic: string): ReadonlySet<string> {
   const known = new Set<string>();
   for (const { node, because } of bus.explain(topic).nodes) {
-    for (const why of because) known.add(`${/^lossless (lane \d+)/.exec(why)?.[1] ?? 'shared'} ${node}`);
+    for (const reason of because) known.add(`${/^lossless (lane \d+)/.exec(reason)?.[1] ?? 'shared'} ${node}`);
   }
   return known;
 }

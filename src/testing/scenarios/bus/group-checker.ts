@@ -1,5 +1,5 @@
 import type { BusEvent } from '../../../cluster/bus/api.js';
-import { type MarkedValue, markOf } from './bus-checker.js';
+import { type MarkedValue, eventIdOf } from './bus-checker.js';
 
 /** A member of a group, as the checker sees it. */
 export interface CheckedMember {
@@ -68,7 +68,7 @@ export class GroupChecker {
 
   /** Records that an event for the group is about to be published. */
   willPublish(value: MarkedValue): void {
-    this.#events.set(markOf(value), {
+    this.#events.set(eventIdOf(value), {
       life: value.life,
       atMs: this.#nowMs(),
       gotBy: [],
@@ -80,24 +80,26 @@ export class GroupChecker {
 
   /** Records that the publish receipt chose a member in the process `to`, and reported no drop. */
   promised(value: MarkedValue, to: string): void {
-    const event = this.#events.get(markOf(value));
+    const event = this.#events.get(eventIdOf(value));
     if (event !== undefined) event.promisedTo = to;
   }
 
-  got(member: CheckedMember, event: BusEvent): void {
+  recordDelivery(member: CheckedMember, event: BusEvent): void {
     this.delivered += 1;
-    const mark = markOf(event.value as MarkedValue);
-    const known = this.#events.get(mark);
-    if (known === undefined) {
-      this.faults.push(`group ${this.name} got ${mark}, which was never published`);
+    const eventId = eventIdOf(event.value as MarkedValue);
+    const published = this.#events.get(eventId);
+    if (published === undefined) {
+      this.faults.push(`group ${this.name} got ${eventId}, which was never published`);
       return;
     }
-    known.gotBy.push(member.life);
-    if (known.gotBy.length > 1) this.faults.push(`group ${this.name} got ${mark} at ${known.gotBy.join(' and ')}`);
+    published.gotBy.push(member.life);
+    if (published.gotBy.length > 1) {
+      this.faults.push(`group ${this.name} got ${eventId} at ${published.gotBy.join(' and ')}`);
+    }
   }
 
   /** Checks that the loss of each undelivered event is explained. */
-  judge(reportedLosses: ReportedLosses): void {
+  checkLosses(reportedLosses: ReportedLosses): void {
     const missing = [...this.#events.values()].filter((event) => event.gotBy.length === 0 && !event.diedWithPublisher);
     for (const to of new Set(missing.flatMap(({ promisedTo }) => promisedTo ?? []))) {
       const events = missing.filter(({ promisedTo }) => promisedTo === to);
@@ -108,9 +110,9 @@ export class GroupChecker {
   /** Lists the events of `from` that may still be in flight to `to`, or in its queue. */
   #listPending(from: string, to: string): readonly GroupEvent[] {
     const events = [...this.#events.values()].filter(({ life, promisedTo }) => life === from && promisedTo === to);
-    const lastGot = events.findLastIndex(({ gotBy }) => gotBy.includes(to));
+    const lastDelivered = events.findLastIndex(({ gotBy }) => gotBy.includes(to));
     return events
-      .slice(lastGot + 1)
+      .slice(lastDelivered + 1)
       .filter(({ gotBy, atMs }) => gotBy.length === 0 && this.#nowMs() - atMs <= waitMaxMs);
   }
 
@@ -125,13 +127,13 @@ export class GroupChecker {
       const events = missing.filter(({ life }) => life === from);
       const reported = reportedLosses(from, to) + sum((member) => member.gapOf(from));
       const unreported = Math.max(0, events.length - reported);
-      const held = Math.min(unreported, queued, events.filter(({ mayBeQueued }) => mayBeQueued).length);
-      if (unreported > held + dropped) {
-        const known = `${reported} reported, ${held + dropped} lost in queues`;
-        this.faults.push(`group ${this.name} lacks ${events.length} events of ${from} at ${to}: ${known}`);
+      const lostInQueue = Math.min(unreported, queued, events.filter(({ mayBeQueued }) => mayBeQueued).length);
+      if (unreported > lostInQueue + dropped) {
+        const explanation = `${reported} reported, ${lostInQueue + dropped} lost in queues`;
+        this.faults.push(`group ${this.name} lacks ${events.length} events of ${from} at ${to}: ${explanation}`);
       }
-      queued -= held;
-      dropped = Math.max(0, dropped - (unreported - held));
+      queued -= lostInQueue;
+      dropped = Math.max(0, dropped - (unreported - lostInQueue));
     }
   }
 }

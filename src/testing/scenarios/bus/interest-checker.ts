@@ -15,9 +15,9 @@ export interface Interest {
 export function findInterestErrors(interests: readonly Interest[]): readonly string[] {
   return interests.flatMap(({ node, topic, sendsTo }) => {
     const subscribers = interests.filter((other) => other.topic === topic && other.node !== node && other.wants);
-    const [known, expected] = [sendsTo, subscribers.map((other) => other.node)].map((names) =>
+    const [actual, expected] = [sendsTo, subscribers.map((other) => other.node)].map((names) =>
       names.toSorted().join(' '),
     );
-    return known === expected ? [] : `${node} believes that ${known} want ${topic}, not ${expected}`;
+    return actual === expected ? [] : `${node} believes that ${actual} want ${topic}, not ${expected}`;
   });
 }

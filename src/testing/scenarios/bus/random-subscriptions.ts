@@ -69,7 +69,7 @@ export class RandomSubscriptions {
       patterns,
       (event) => {
         settings.handled();
-        checked.got(event);
+        checked.onEvent(event);
         return slowMs === 0 ? undefined : this.#owner.pause(slowMs);
       },
       {
@@ -120,7 +120,9 @@ export class RandomSubscriptions {
     const linked = this.#owner.linked();
     for (const entry of this.entries) {
       const { checked } = entry;
-      if (checked.isSure && linked.some((lifetime) => !checked.isKnownTo(lifetime))) this.#confirmWhenReady(entry);
+      if (checked.expectsEvents && linked.some((lifetime) => !checked.isKnownTo(lifetime))) {
+        this.#confirmWhenReady(entry);
+      }
     }
   }
 

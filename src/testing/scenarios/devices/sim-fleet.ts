@@ -46,7 +46,7 @@ export class SimFleet {
   /** The input of each command that reached a device. */
   readonly received: unknown[] = [];
   readonly #protocol: DeviceProtocol;
-  readonly #accepts = new Map<string, (client: DeviceClient) => void>();
+  readonly #acceptorsByNode = new Map<string, (client: DeviceClient) => void>();
 
   constructor(cluster: SimCluster, protocol: DeviceProtocol = new JsonProtocol()) {
     this.cluster = cluster;
@@ -69,7 +69,7 @@ export class SimFleet {
       kind: 'simulated',
       isShared,
       local: { host: node.name, port: 1 },
-      start: async (accept) => void this.#accepts.set(node.name, accept),
+      start: async (accept) => void this.#acceptorsByNode.set(node.name, accept),
       stop: () => Promise.resolve(),
     };
     const gateway = new DeviceGateway({
@@ -98,7 +98,7 @@ export class SimFleet {
 
   /** Passes a client to the gateway of a node. */
   accept(node: string, client: DeviceClient): void {
-    must(this.#accepts.get(node), `a gateway on ${node}`)(client);
+    must(this.#acceptorsByNode.get(node), `a gateway on ${node}`)(client);
   }
 }
 
@@ -138,7 +138,7 @@ export class SimDevice implements DeviceClient {
   }
 
   /** Sends `value` as JSON at QoS 0, on the topic `product/id/<kind>`. */
-  say(kind: string, value: unknown): this {
+  publish(kind: string, value: unknown): this {
     const payload = textToBytes(JSON.stringify(value));
     if (this.end === undefined) {
       void this.#handlers?.onMessage({ topic: `${this.clientId}/${kind}`, payload, qos: 0, headers: {} });
@@ -162,7 +162,7 @@ export class SimDevice implements DeviceClient {
     clock.setTimer(after(clock.now(), 20), () => {
       if (topic.endsWith('/hang-up')) this.close('lost');
       if (topic.endsWith('/ignore')) return;
-      this.say('reply', { id: readField(command, 'id'), [topic.endsWith('/refuse') ? 'error' : 'output']: input });
+      this.publish('reply', { id: readField(command, 'id'), [topic.endsWith('/refuse') ? 'error' : 'output']: input });
     });
   }
 

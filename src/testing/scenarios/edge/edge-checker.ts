@@ -11,7 +11,7 @@ export class EdgeChecker {
   /** Records whose append was acknowledged. */
   readonly #acknowledged = new Set<number>();
   /** Records that a restore of the edge may have erased, each mapped to the last record number before that restore. */
-  readonly #abandoned = new Map<number, number>();
+  readonly #erasedByRestore = new Map<number, number>();
   /** Records that are known to be on the hub's disk. A restore of the edge does not excuse their loss. */
   #atHub = new Set<number>();
   #last = -1;
@@ -43,7 +43,7 @@ export class EdgeChecker {
     const saved = new Set(this.#acknowledged);
     return () => {
       for (let number = 0; number <= this.#last; number += 1) {
-        if (!saved.has(number) && !this.#abandoned.has(number)) this.#abandoned.set(number, this.#last);
+        if (!saved.has(number) && !this.#erasedByRestore.has(number)) this.#erasedByRestore.set(number, this.#last);
       }
     };
   }
@@ -57,7 +57,7 @@ export class EdgeChecker {
   }
 
   /** Checks this edge's events in the hub's stream, and returns up to 10 violations. */
-  judge(events: readonly StreamEvent[]): readonly string[] {
+  findViolations(events: readonly StreamEvent[]): readonly string[] {
     const values = events.flatMap(({ edge, value }) => (edge === this.#edge && typeof value === 'number' ? value : []));
     const faults: string[] = [];
     const seen = new Set<number>();
@@ -71,7 +71,7 @@ export class EdgeChecker {
     for (const number of new Set([...this.#acknowledged, ...this.#atHub])) {
       if (seen.has(number)) continue;
       // Records are sent in order, so a restore can erase only a suffix of the edge's stream.
-      const isLostByRestore = this.#abandoned.has(number) && this.#findLater(number, seen) === undefined;
+      const isLostByRestore = this.#erasedByRestore.has(number) && this.#findLater(number, seen) === undefined;
       if (this.#atHub.has(number)) faults.push(`${number} was at the hub and is gone`);
       else if (!isLostByRestore) faults.push(`${number} was acknowledged and is not at the hub`);
     }
@@ -83,7 +83,7 @@ export class EdgeChecker {
    * may overtake those still in flight.
    */
   #findLater(number: number, numbers: ReadonlySet<number>): number | undefined {
-    const last = this.#abandoned.get(number) ?? Infinity;
+    const last = this.#erasedByRestore.get(number) ?? Infinity;
     return [...numbers].find((other) => other > number && other <= last);
   }
 }

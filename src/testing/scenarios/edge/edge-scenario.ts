@@ -22,7 +22,7 @@ const edges = ['e1', 'e2'] as const;
 const hubs = ['h1', 'h2'] as const;
 const retentions: readonly StreamRetention[] = [{}, { untilAcknowledged: true }, { events: 5 }, { ageMs: 1000 }];
 /** The faults that `ChaosRun.inject` injects. Those in `diskFaults` are implemented here. */
-const strikes = ['kills', 'powerFailures', 'partitions', 'losses', 'clockJumps', 'stalls'] as const;
+const commonFaults = ['kills', 'powerFailures', 'partitions', 'losses', 'clockJumps', 'stalls'] as const;
 const diskFaults = ['backups', 'restores', 'fullDisks'] as const;
 const chaosSteps = 12;
 /** Longest time for the hub to catch up after the last fault. */
@@ -38,7 +38,7 @@ class EdgeRun {
 
   constructor(seed: number) {
     this.#retention = retentions[seed % retentions.length] ?? {};
-    this.#run = new ChaosRun(seed, [...hubs, ...edges], ['appended', ...strikes, ...diskFaults]);
+    this.#run = new ChaosRun(seed, [...hubs, ...edges], ['appended', ...commonFaults, ...diskFaults]);
   }
 
   async run(): Promise<SimOutcome> {
@@ -61,10 +61,10 @@ class EdgeRun {
     const isHub = name.startsWith('h');
     this.#makeSpace(name);
     await this.#run.attempt(`start of ${name}`, this.#run.cluster.start(name, isHub ? hubOptions : edgeOptions(name)));
-    if (name === 'h1') await this.#run.attempt('the stream of the hub', this.#defineAll());
+    if (name === 'h1') await this.#run.attempt('the stream of the hub', this.#defineHubStream());
   }
 
-  async #defineAll(): Promise<void> {
+  async #defineHubStream(): Promise<void> {
     const sources = [{ edge: '*', stream: 'readings' }];
     const stream = await this.#run.cluster.node('h1').streams.define('all', { sources, whenFull: 'refuse' });
     this.#follow(stream).catch((error: unknown) => {
@@ -84,10 +84,10 @@ class EdgeRun {
     // Inject the fault while records are in flight.
     await cluster.pass(random.below(80) / 10);
     const name = pickRandom(random, [...hubs, ...edges]);
-    const kind = pickRandom(random, ['start', 'start', 'restores', ...strikes, ...diskFaults] as const);
+    const kind = pickRandom(random, ['start', 'start', 'restores', ...commonFaults, ...diskFaults] as const);
     if (kind === 'backups') this.#backUp(name);
     else if (kind === 'restores') await this.#restore(name);
-    else if (kind === 'fullDisks') this.#fill(name);
+    else if (kind === 'fullDisks') this.#fillDisk(name);
     else if (kind !== 'start') this.#run.inject(kind, name);
     else if (!cluster.running.includes(name)) await this.#start(name);
     await cluster.pass(random.below(random.below(6) === 0 ? 12_000 : 1000));
@@ -96,13 +96,13 @@ class EdgeRun {
   #backUp(name: string): void {
     const disk = this.#run.cluster.disk(name);
     const backup = disk.backUp();
-    const abandon = this.#checkers.get(name)?.backUp();
-    const forgets = name === 'h1' ? Array.from(this.#checkers.values(), (checker) => checker.backUpHub()) : [];
+    const onEdgeRestored = this.#checkers.get(name)?.backUp();
+    const onHubRestored = name === 'h1' ? Array.from(this.#checkers.values(), (checker) => checker.backUpHub()) : [];
     this.#run.count('backups');
     this.#restorers.set(name, () => {
       disk.restore(backup);
-      abandon?.();
-      for (const forget of forgets) forget();
+      onEdgeRestored?.();
+      for (const notify of onHubRestored) notify();
     });
   }
 
@@ -117,7 +117,7 @@ class EdgeRun {
     await this.#start(name);
   }
 
-  #fill(name: string): void {
+  #fillDisk(name: string): void {
     // Skip an edge that would drop records on a full disk, because the hub could then never get them. Only edges have a
     // checker.
     if (this.#checkers.has(name) && this.#whenFull !== 'refuse') return;
@@ -163,7 +163,7 @@ class EdgeRun {
 
   async #check(): Promise<readonly string[]> {
     const events = await this.#run.attempt('reading the hub', this.#readHub());
-    return [...this.#checkers.values()].flatMap((checker) => checker.judge(events ?? []));
+    return [...this.#checkers.values()].flatMap((checker) => checker.findViolations(events ?? []));
   }
 
   async #readHub(): Promise<readonly StreamEvent[]> {

@@ -33,28 +33,28 @@ export function findHistoryErrors(
   { points, totals, devices }: SeenHistory,
 ): string[] {
   const faults: string[] = [];
-  const known = new Map(sent.map((reading) => [keyOf(reading), reading]));
+  const sentByKey = new Map(sent.map((reading) => [keyOf(reading), reading]));
   const seen = new Set<string>();
   for (const point of points) {
     const key = keyOf(point);
     if (seen.has(key)) faults.push(`${key} is there twice`);
-    else if (known.get(key)?.n !== point.properties['n']) faults.push(`nobody has sent this value of ${key}`);
+    else if (sentByKey.get(key)?.n !== point.properties['n']) faults.push(`nobody has sent this value of ${key}`);
     seen.add(key);
   }
   for (const device of new Set([...sent.map((reading) => reading.device), ...totals.keys()])) {
-    const own = sent.filter((reading) => reading.device === device);
-    const found = own.filter((reading) => seen.has(keyOf(reading)));
+    const sentByDevice = sent.filter((reading) => reading.device === device);
+    const found = sentByDevice.filter((reading) => seen.has(keyOf(reading)));
     const { count, sum } = totals.get(device) ?? { count: 0, sum: 0 };
     if (removed.has(device)) {
       if (found.length + count > 0 || devices.includes(device)) faults.push(`the removed device ${device} is back`);
       continue;
     }
-    if (own.some(({ isAcknowledged }) => isAcknowledged) && !devices.includes(device)) {
+    if (sentByDevice.some(({ isAcknowledged }) => isAcknowledged) && !devices.includes(device)) {
       faults.push(`${device} is not listed`);
     }
-    const missing = own.filter((reading) => reading.isAcknowledged && !seen.has(keyOf(reading)));
+    const missing = sentByDevice.filter((reading) => reading.isAcknowledged && !seen.has(keyOf(reading)));
     faults.push(...missing.map((reading) => `the acknowledged reading ${keyOf(reading)} is missing`));
-    faults.push(...findTotalErrors(device, { count, sum }, isQuiet ? found : own, isQuiet));
+    faults.push(...findTotalErrors(device, { count, sum }, isQuiet ? found : sentByDevice, isQuiet));
   }
   return faults;
 }

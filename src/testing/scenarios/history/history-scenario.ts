@@ -109,7 +109,7 @@ class HistoryRun {
   #send(): void {
     if (!this.#isSending || this.#stores.size === 0) return;
     const { random } = this.#run;
-    const readings = Array.from({ length: 6 }, () => this.#create(pickRandom(random, devices)));
+    const readings = Array.from({ length: 6 }, () => this.#createReading(pickRandom(random, devices)));
     // Also resend a random earlier reading, unless it is of a device that is being removed.
     const repeated = pickRandom(random, this.#sent);
     if (devices.includes(repeated.device)) readings.push(repeated);
@@ -117,7 +117,7 @@ class HistoryRun {
   }
 
   /** Creates a reading at a random time. Adding the reading's number makes the time unique. */
-  #create(device: string): Reading {
+  #createReading(device: string): Reading {
     const n = this.#sent.length + 1;
     const reading = {
       device,
@@ -138,8 +138,8 @@ class HistoryRun {
   }
 
   async #writeAndRemove(device: string): Promise<void> {
-    await this.#write(Array.from({ length: 20 }, () => this.#create(device)));
-    await this.#write(Array.from({ length: 20 }, () => this.#create('pump/1')));
+    await this.#write(Array.from({ length: 20 }, () => this.#createReading(device)));
+    await this.#write(Array.from({ length: 20 }, () => this.#createReading('pump/1')));
     await this.#anyStore().remove(device, neverCancelled);
     this.#removed.add(device);
   }
@@ -166,16 +166,16 @@ class HistoryRun {
 
   async #injectFault(kind: (typeof clusterFaults)[number], name: string): Promise<void> {
     const { cluster, random } = this.#run;
-    const awayMs = pickRandom(random, [1000, 12_000]);
+    const outageMs = pickRandom(random, [1000, 12_000]);
     const disk = cluster.disk(name);
     if (kind === 'slowDisk' || kind === 'flapping') return this.#degrade(kind, name);
     if (kind === 'fullDisks' || kind === 'pauses' || kind === 'stops') this.#run.count(kind);
     if (kind === 'fullDisks') disk.faults.totalBytes = disk.names.usedBytes + random.below(300);
-    else if (kind === 'pauses') cluster.network.machine(name).loop.stall(awayMs, 'timer');
+    else if (kind === 'pauses') cluster.network.machine(name).loop.stall(outageMs, 'timer');
     else if (kind === 'stops') await this.#run.attempt(`the stop of ${name}`, cluster.stop(name));
     else this.#run.inject(kind, name);
     for (const missing of this.#run.missing) this.#stores.delete(missing);
-    await cluster.pass(awayMs);
+    await cluster.pass(outageMs);
     disk.faults.totalBytes = healthyDisk().totalBytes;
     await this.#run.heal((missing) => this.#run.attempt(`the start of ${missing}`, this.#start(missing)));
     await cluster.pass(kind === 'fullDisks' ? 12_000 : 6000);

@@ -54,11 +54,13 @@ class JobScenarioRun {
 
   async run(): Promise<SimOutcome> {
     const { faults } = this.#checker;
-    await this.#cluster.settle(this.#play(), 3 * waitMaxMs).catch((error: unknown) => faults.push(String(error)));
+    await this.#cluster
+      .settle(this.#runScenario(), 3 * waitMaxMs)
+      .catch((error: unknown) => faults.push(String(error)));
     return toOutcome(this.#simulator, faults, this.#counts);
   }
 
-  async #play(): Promise<void> {
+  async #runScenario(): Promise<void> {
     const { jobs, registry } = await this.#startNode('client');
     await Promise.all(names.map((name) => this.#startNode(name)));
     const workers = Promise.all(names.map((name) => this.#workWithFaults(name)));
@@ -68,10 +70,10 @@ class JobScenarioRun {
     for (const id of ids) {
       const at = this.#simulator.wallMs() + (this.#random.below(2) === 0 ? 0 : this.#random.below(5000));
       this.#checker.delayed(id, at);
-      this.#checker.started(id, await this.#repeat(() => jobs.start('work', { id, at, priority: id.length })));
-      await this.#pass(600);
+      this.#checker.started(id, await this.#retry(() => jobs.start('work', { id, at, priority: id.length })));
+      await this.#sleepUpTo(600);
       if (this.#random.below(5) > 0) continue;
-      const isCancelled = await this.#repeat(() => jobs.cancel('work', id));
+      const isCancelled = await this.#retry(() => jobs.cancel('work', id));
       this.#checker.cancelled(id, isCancelled);
       if (isCancelled) this.#counts.cancelled += 1;
     }
@@ -83,7 +85,7 @@ class JobScenarioRun {
     if ((await registry.get(new JobPaths('work').moved)) !== undefined) this.#counts.moved += 1;
     // Scheduled runs must continue too.
     const { scheduled } = this.#counts;
-    while (this.#counts.scheduled === scheduled) await this.#pass(1000);
+    while (this.#counts.scheduled === scheduled) await this.#sleepUpTo(1000);
   }
 
   async #workWithFaults(name: string): Promise<void> {
@@ -91,7 +93,7 @@ class JobScenarioRun {
     const { network } = cluster;
     let job = await this.#define(name);
     for (let round = 0; round < 3; round += 1) {
-      await this.#pass(8000);
+      await this.#sleepUpTo(8000);
       const fault = faultNames[this.#random.below(faultNames.length)];
       if (fault === 'pause') network.machine(name).loop.pause(1 + this.#random.below(2 * sessionMs));
       if (fault === 'cut') this.#registry.cutOff(name);
@@ -100,7 +102,7 @@ class JobScenarioRun {
       if (fault === 'stop' || fault === 'undefine') await cluster.stop(name);
       if (fault === 'kill') cluster.kill(name, 'reset');
       if (fault === 'power') cluster.failPower(name);
-      await this.#pass(fault === 'partition' ? 20_000 : 2 * sessionMs);
+      await this.#sleepUpTo(fault === 'partition' ? 20_000 : 2 * sessionMs);
       this.#registry.reconnect(name);
       if (fault === 'partition') network.faults.heal();
       if (cluster.running.includes(name)) continue;
@@ -140,8 +142,8 @@ class JobScenarioRun {
   #connect(context: RegistryContext): RegistryBackend {
     const { clock } = context;
     const backend = this.#registry.connect(context);
-    const commit: RegistryBackend['commit'] = async (given) => {
-      const result = sleep(clock, this.#random.below(50)).then(() => backend.commit(given));
+    const commit: RegistryBackend['commit'] = async (request) => {
+      const result = sleep(clock, this.#random.below(50)).then(() => backend.commit(request));
       if (this.#random.below(10) > 0) return result;
       // The commit still takes effect, after its caller has received the error.
       void Promise.allSettled([result]);
@@ -150,11 +152,11 @@ class JobScenarioRun {
     return { ...backend, commit };
   }
 
-  #repeat<T>(call: () => Promise<T>): Promise<T> {
+  #retry<T>(call: () => Promise<T>): Promise<T> {
     return retryUntilAborted(this.#simulator, new AbortController().signal, call);
   }
 
-  #pass(maxMs: number): Promise<void> {
+  #sleepUpTo(maxMs: number): Promise<void> {
     return sleep(this.#simulator, 1 + this.#random.below(maxMs));
   }
 }

@@ -91,9 +91,9 @@ export class MembershipChecker {
     const observer = this.#observers.get(watched);
     if (observer === undefined) return;
     this.#checkSelf(observer);
-    if (this.#checkTable(observer, 'doubt')) return;
+    if (this.#checkMemberList(observer, 'doubt')) return;
     later(() => {
-      if (!this.#checkTable(observer, 'doubt')) later(() => this.#checkTable(observer, 'blame'));
+      if (!this.#checkMemberList(observer, 'doubt')) later(() => this.#checkMemberList(observer, 'blame'));
     });
   }
 
@@ -116,15 +116,15 @@ export class MembershipChecker {
       if (kind !== 'updated') this.reportViolation('self-liveness', what);
       return;
     }
-    this.#checkTruth(what, member);
+    this.#checkAgainstGroundTruth(what, member);
     const before = observer.beliefs.get(member.name);
-    this.#checkPair(what, before, event);
+    this.#checkTransition(what, before, event);
     if (before !== undefined) this.#checkOrder(what, before, event);
     const { epoch, incarnation } = member;
     observer.beliefs.set(member.name, { status: statusAfter(kind, before), epoch, incarnation });
   }
 
-  #checkPair(what: string, before: Belief | undefined, { kind, member }: MemberEvent): void {
+  #checkTransition(what: string, before: Belief | undefined, { kind, member }: MemberEvent): void {
     // `illegal-pair` is the rule that an event must be a legal transition from the previous status.
     this.#count('illegal-pair');
     const from = before?.status ?? 'unknown';
@@ -148,7 +148,7 @@ export class MembershipChecker {
     }
   }
 
-  #checkTruth(what: string, member: Member): void {
+  #checkAgainstGroundTruth(what: string, member: Member): void {
     this.#count('self-incarnation');
     const fault = this.#truth.findError(member);
     if (fault !== undefined) this.reportViolation('self-incarnation', `${what}, which ${fault}`);
@@ -177,7 +177,7 @@ export class MembershipChecker {
    * Compares the member list with the events so far. On a mismatch, the mode `doubt` returns false, so that the caller
    * can check again later, and the mode `blame` records a violation.
    */
-  #checkTable(observer: Observer, onMismatch: 'doubt' | 'blame'): boolean {
+  #checkMemberList(observer: Observer, onMismatch: 'doubt' | 'blame'): boolean {
     const { name, watched, beliefs } = observer;
     const members = watched.members();
     this.#count('boundedness');
@@ -190,7 +190,7 @@ export class MembershipChecker {
     for (const member of members) {
       if (member.name === name) continue;
       const what = `${name} lists ${describeMember(member)}`;
-      this.#checkTruth(what, member);
+      this.#checkAgainstGroundTruth(what, member);
       const belief = beliefs.get(member.name);
       if (belief === undefined || belief.epoch !== member.epoch || belief.status !== member.status) {
         if (onMismatch === 'doubt') return false;

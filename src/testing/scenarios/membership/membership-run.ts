@@ -46,7 +46,7 @@ export class MembershipRun {
   readonly #counts: Record<string, number> = {};
   #cancelPoll: CancelTimer | undefined;
   /** Number of restarts so far, used to give new machines unique names. */
-  #hosts = 0;
+  #restartCount = 0;
 
   constructor(seed: number, options: MembershipRunOptions = {}) {
     this.#options = options;
@@ -87,11 +87,11 @@ export class MembershipRun {
     // extended probe period.
     const roundMs = probePeriodMs * (healthMax + 1) * nodes + probePeriodMs * (nodes - 1);
     // A node may delay the expiry of a suspicion for a limited time.
-    const holdMs = times.minMs * 8;
+    const suspicionDelayMs = times.minMs * 8;
     // In each reconnect period, a node tries one of up to n lost addresses. It takes several rounds to find one that
     // responds.
-    const meetMs = reconnectPeriodMs * nodes * 4;
-    return stallMaxMs + recoverMs + roundMs + holdMs + times.maxMs + meetMs + gossipPeriodMs * 40;
+    const reconnectMs = reconnectPeriodMs * nodes * 4;
+    return stallMaxMs + recoverMs + roundMs + suspicionDelayMs + times.maxMs + reconnectMs + gossipPeriodMs * 40;
   }
 
   get #seeds(): readonly string[] {
@@ -157,7 +157,7 @@ export class MembershipRun {
       case 'metadata':
         return this.#changeMetadata(host);
       case 'evidence':
-        return this.#report(host);
+        return this.#reportLinkEvidence(host);
     }
   }
 
@@ -181,8 +181,8 @@ export class MembershipRun {
     // A node may restart on another machine, except for the seeds, whose addresses are fixed.
     const isMoved = this.#random.below(4) === 0 && !this.#seeds.includes(name);
     if (isMoved) addCount(this.#counts, 'moved');
-    this.#hosts += 1;
-    const host = isMoved ? `${name}h${this.#hosts}` : name;
+    this.#restartCount += 1;
+    const host = isMoved ? `${name}h${this.#restartCount}` : name;
     this.#sim.network.revive(host);
     await this.#start(name, host);
   }
@@ -209,7 +209,7 @@ export class MembershipRun {
    * Reports to a node's membership that a connection to a random member was refused, reset, closed or heard from, as
    * the link layer would. The report need not be true.
    */
-  #report(host: string): void {
+  #reportLinkEvidence(host: string): void {
     const kinds: readonly LinkEvidence['kind'][] = ['refused', 'reset', 'closed', 'heard'];
     const kind = findRandom(this.#random, kinds) ?? 'heard';
     const membership = host === '' ? undefined : this.#sim.get(host);
@@ -247,7 +247,7 @@ export class MembershipRun {
     for (const difference of this.#differences()) this.checker.reportViolation('healthy-pair', `still, ${difference}`);
     // A suspicion about a member that failed long ago may resurface once, but such updates must stop too.
     const isQuiet = (): boolean =>
-      this.#hostOf.size < 2 || this.#live().every(([, watched]) => watched.updateCount === 0);
+      this.#hostOf.size < 2 || this.#runningNodes().every(([, watched]) => watched.updateCount === 0);
     if (!(await this.#sim.simulator.runUntil(isQuiet, stableMs))) {
       this.checker.reportViolation('boundedness', 'updates are sent without end');
     }
@@ -255,7 +255,7 @@ export class MembershipRun {
 
   #isConverged(): boolean {
     const size = this.#hostOf.size;
-    for (const [, watched] of this.#live()) {
+    for (const [, watched] of this.#runningNodes()) {
       if (!watched.isUp) return false;
       const members = watched.members();
       if (
@@ -270,7 +270,7 @@ export class MembershipRun {
 
   #differences(): string[] {
     const differences: string[] = [];
-    for (const [name, watched] of this.#live()) {
+    for (const [name, watched] of this.#runningNodes()) {
       if (!watched.isUp) differences.push(`${name} is not up`);
       const members = watched.members();
       for (const { name: other, epoch, status } of members) {
@@ -288,12 +288,12 @@ export class MembershipRun {
     return this.#hostOf.has(name) && status === 'alive' && this.#watched.get(name)?.self.epoch === epoch;
   }
 
-  #live(): readonly (readonly [string, WatchedMembership])[] {
+  #runningNodes(): readonly (readonly [string, WatchedMembership])[] {
     return [...this.#watched].filter(([name]) => this.#hostOf.has(name));
   }
 
   #pollMembers(): void {
-    for (const [name, watched] of this.#live()) {
+    for (const [name, watched] of this.#runningNodes()) {
       const host = this.#hostOf.get(name) ?? '';
       this.#runOn(host, () => this.checker.poll(watched, (check) => this.#runOn(host, check)));
     }
@@ -312,7 +312,7 @@ export class MembershipRun {
       addCount(counts, `datagrams ${name}`, network[name]);
     }
     if (network.tooLong > 0) faults.push(`boundedness: ${network.tooLong} datagrams were longer than 1400 bytes`);
-    for (const [, watched] of this.#live()) {
+    for (const [, watched] of this.#runningNodes()) {
       for (const name of machineCounts) addCount(counts, `machine ${name}`, watched.count(name));
     }
     return toOutcome(this.#sim.simulator, faults, counts);

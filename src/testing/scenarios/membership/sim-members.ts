@@ -69,9 +69,9 @@ export class SimMembers {
   /** Starts a node on the machine with the same name, or on `host`. Does not wait until it is up. */
   async start(
     name: string,
-    given: Partial<SwimMembershipOptions> & { readonly host?: string } = {},
+    overrides: Partial<SwimMembershipOptions> & { readonly host?: string } = {},
   ): Promise<SimMember> {
-    const { host = name, ...options } = given;
+    const { host = name, ...options } = overrides;
     const machine = this.network.machine(host);
     const socket = await machine.datagrams.bind({ host, port: swimPort });
     this.#startCount += 1;
@@ -97,10 +97,10 @@ export class SimMembers {
   }
 
   /** Starts `n1` to `n<count>`, and waits until they are up and agree. */
-  async startMany(count: number, given: Partial<SwimMembershipOptions> = {}): Promise<readonly SimMember[]> {
+  async startMany(count: number, overrides: Partial<SwimMembershipOptions> = {}): Promise<readonly SimMember[]> {
     const members: SimMember[] = [];
-    for (let index = 1; index <= count; index += 1) members.push(await this.start(`n${index}`, given));
-    await this.until(() => this.agree(), `${count} nodes to agree`);
+    for (let index = 1; index <= count; index += 1) members.push(await this.start(`n${index}`, overrides));
+    await this.until(() => this.allAgree(), `${count} nodes to agree`);
     return members;
   }
 
@@ -128,7 +128,7 @@ export class SimMembers {
   }
 
   /** True if each running node knows exactly the running nodes, all alive. */
-  agree(): boolean {
+  allAgree(): boolean {
     const { running } = this;
     const views = running.map(({ membership }) => membership.swim.view);
     // This runs at every simulated instant, so the quadratic check comes last.

@@ -58,10 +58,10 @@ export class PlacedCluster {
   expectsSuccess = false;
   readonly #wasStrict: boolean;
 
-  constructor(seed: number, kind: PlacedClusterConfig) {
+  constructor(seed: number, config: PlacedClusterConfig) {
     this.sim = new SimCluster(seed, machines);
-    this.kind = kind;
-    this.#wasStrict = kind.isStrict;
+    this.kind = config;
+    this.#wasStrict = config.isStrict;
     const { simulator } = this.sim;
     this.random = simulator.random.fork('scenario');
     this.registry = new MemoryRegistry(simulator);
@@ -73,7 +73,7 @@ export class PlacedCluster {
   }
 
   /** The name of a machine that runs no node, if there is one. */
-  get spare(): string | undefined {
+  get unusedMachine(): string | undefined {
     return machines.find((name) => !this.nodes.has(name));
   }
 

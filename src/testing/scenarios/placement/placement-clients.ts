@@ -14,7 +14,7 @@ export class PlacementClients {
   /** Keys with exactly one confirmed change. The only further operation on them is a deletion. */
   readonly #deletable: string[] = [];
   #lastNumber = 0;
-  #isOver = false;
+  #isStopped = false;
 
   constructor(cluster: PlacedCluster) {
     this.#cluster = cluster;
@@ -22,7 +22,7 @@ export class PlacementClients {
 
   /** Makes calls at random intervals until `readAll` is called. */
   work(): void {
-    if (this.#isOver) return;
+    if (this.#isStopped) return;
     const { random, sim } = this.#cluster;
     this.call(1);
     sim.simulator.setTimer(after(sim.simulator.now(), random.below(600)), () => this.work());
@@ -37,7 +37,7 @@ export class PlacementClients {
       if (node === undefined) return;
       const { clock } = sim.network.machine(name);
       clock.setTimer(clock.now(), () => {
-        if (!node.isStopping && !this.#isOver) void this.#act(node);
+        if (!node.isStopping && !this.#isStopped) void this.#makeRandomCall(node);
       });
     }
   }
@@ -46,25 +46,27 @@ export class PlacementClients {
   async readAll(): Promise<void> {
     const cluster = this.#cluster;
     const [node] = cluster.nodes.values();
-    this.#isOver = true;
+    this.#isStopped = true;
     cluster.expectsSuccess = true;
     if (node === undefined) return;
-    await cluster.sim.settle(Promise.all(cluster.checker.keys.map((key) => this.#use(node, key, 'read', true))));
+    await cluster.sim.settle(
+      Promise.all(cluster.checker.keys.map((key) => this.#callAndCheck(node, key, 'read', true))),
+    );
   }
 
-  async #act(node: PlacedNode): Promise<void> {
+  async #makeRandomCall(node: PlacedNode): Promise<void> {
     const { random, checker } = this.#cluster;
     this.#lastNumber += 1;
     const number = this.#lastNumber;
     const choice = random.below(10);
     if (choice < 7) {
-      await this.#use(node, `key ${random.below(6)}`, choice < 3 ? 'read' : number, random.below(2) === 0);
+      await this.#callAndCheck(node, `key ${random.below(6)}`, choice < 3 ? 'read' : number, random.below(2) === 0);
     } else if (this.#deletable.length < 4) {
-      if (await this.#use(node, `once ${number}`, number, false)) this.#deletable.push(`once ${number}`);
+      if (await this.#callAndCheck(node, `once ${number}`, number, false)) this.#deletable.push(`once ${number}`);
     } else {
       const key = this.#deletable.shift() ?? '';
-      const deleted = checker.beginDeletion(key);
-      if ((await this.#send(node, key, 'delete', false))?.length === 1) deleted();
+      const confirmDeletion = checker.beginDeletion(key);
+      if ((await this.#send(node, key, 'delete', false))?.length === 1) confirmDeletion();
     }
   }
 
@@ -72,7 +74,7 @@ export class PlacementClients {
    * Makes a call, and checks its response. With `repeat`, placement may retry a call whose outcome is unknown. Returns
    * false if the call failed.
    */
-  async #use(node: PlacedNode, key: string, operation: 'read' | number, repeat: boolean): Promise<boolean> {
+  async #callAndCheck(node: PlacedNode, key: string, operation: 'read' | number, repeat: boolean): Promise<boolean> {
     const check = this.#cluster.checker.begin(key);
     const numbers = await this.#send(node, key, operation, repeat);
     if (numbers !== undefined) check(numbers);

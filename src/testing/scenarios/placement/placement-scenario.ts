@@ -20,24 +20,24 @@ export const placementScenario: SimScenario = {
 async function run(seed: number): Promise<SimOutcome> {
   const names = Object.keys(schedules);
   const first = names[seed % names.length] ?? '';
-  const kind = chooseConfig(first, Math.floor(seed / names.length));
-  const cluster = new PlacedCluster(seed, kind);
+  const config = chooseConfig(first, Math.floor(seed / names.length));
+  const cluster = new PlacedCluster(seed, config);
   const { checker, random } = cluster;
   const clients = new PlacementClients(cluster);
-  const story = [JSON.stringify(kind)];
+  const timeline = [JSON.stringify(config)];
   try {
     for (const name of ['a', 'b', 'c', 'd'].slice(0, findRandom(random, [2, 3, 3, 4]))) await cluster.start(name);
     await cluster.awaitStable();
     clients.work();
     const chosen = random.below(3) === 0 ? [first, findRandom(random, names) ?? first] : [first];
-    if (kind.isStored && kind.isStrict && !chosen.includes('redefined')) chosen.push('restoredFolder');
-    if (kind.isStored) chosen.push(seed % 2 === 0 ? 'damagedFolder' : 'failingDisk');
+    if (config.isStored && config.isStrict && !chosen.includes('redefined')) chosen.push('restoredFolder');
+    if (config.isStored) chosen.push(seed % 2 === 0 ? 'damagedFolder' : 'failingDisk');
     for (const name of chosen) {
       clients.call(8);
       await cluster.pass(300);
       clients.call(8);
       await cluster.pass(3);
-      story.push(`${name} of ${cluster.names.join('')} at ${cluster.sim.simulator.now().toFixed(0)} ms`);
+      timeline.push(`${name} of ${cluster.names.join('')} at ${cluster.sim.simulator.now().toFixed(0)} ms`);
       cluster.count(name);
       await (schedules[name] ?? diskSchedules[name])?.(cluster, clients);
       await cluster.awaitStable();
@@ -46,7 +46,7 @@ async function run(seed: number): Promise<SimOutcome> {
   } catch (error) {
     checker.fail(String(error));
   }
-  const faults = checker.faults.length === 0 ? [] : [story.join(', '), ...checker.faults];
+  const faults = checker.faults.length === 0 ? [] : [timeline.join(', '), ...checker.faults];
   return toOutcome(cluster.sim.simulator, faults, cluster.counts);
 }
 

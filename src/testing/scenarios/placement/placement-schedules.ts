@@ -46,19 +46,19 @@ export const schedules: Readonly<Record<string, Schedule>> = {
    */
   async seedDies(cluster, clients) {
     const { faults } = cluster.sim.network;
-    // `spare` is a machine that runs no node yet.
-    const { spare } = cluster;
+    // `unusedMachine` is a machine that runs no node yet.
+    const { unusedMachine } = cluster;
     const seed = cluster.pick();
-    if (spare === undefined) return;
+    if (unusedMachine === undefined) return;
     // The new node learns of the other members, but may be unable to reach them yet.
     const isCut = cluster.random.below(2) === 0;
-    if (isCut) for (const name of cluster.names) if (name !== seed) faults.cut(name, spare);
-    await cluster.start(spare, [seed]);
+    if (isCut) for (const name of cluster.names) if (name !== seed) faults.cut(name, unusedMachine);
+    await cluster.start(unusedMachine, [seed]);
     await cluster.pass(5);
     if (cluster.random.below(2) === 0) cluster.kill(seed, 'reset');
     else await cluster.stop(seed);
     // If the seed has handed slots to the new node, their owner now cannot reach any other node, which is a partition.
-    const hasSlots = [...(cluster.nodes.get(spare)?.role.owned() ?? [])].length > 0;
+    const hasSlots = [...(cluster.nodes.get(unusedMachine)?.role.owned() ?? [])].length > 0;
     if (isCut && hasSlots && !cluster.kind.isStrict) cluster.checker.isSplit = true;
     clients.call(10);
     await cluster.pass(1500);
@@ -110,17 +110,17 @@ export const schedules: Readonly<Record<string, Schedule>> = {
    */
   async partition(cluster, clients) {
     const { faults } = cluster.sim.network;
-    const parts: string[][] = [[], [], []];
+    const sides: string[][] = [[], [], []];
     const partCount = 2 + cluster.random.below(2);
     const first = cluster.random.below(partCount);
-    for (const [index, name] of cluster.names.entries()) parts[(first + index) % partCount]?.push(name);
+    for (const [index, name] of cluster.names.entries()) sides[(first + index) % partCount]?.push(name);
     cluster.allowSplit();
-    faults.partition(...parts);
-    if (cluster.random.below(4) > 0) for (const name of parts.slice(1).flat()) cluster.registry.cutOff(name);
-    const isApart = (): boolean =>
-      parts.every((part) => part.every((name) => cluster.sim.node(name).members().length === part.length));
+    faults.partition(...sides);
+    if (cluster.random.below(4) > 0) for (const name of sides.slice(1).flat()) cluster.registry.cutOff(name);
+    const hasNoticedPartition = (): boolean =>
+      sides.every((part) => part.every((name) => cluster.sim.node(name).members().length === part.length));
     const seconds = cluster.random.below(3) === 0 ? cluster.random.below(8) : 60;
-    for (let second = 0; second < seconds && !isApart(); second += 1) await cluster.sim.pass(1000);
+    for (let second = 0; second < seconds && !hasNoticedPartition(); second += 1) await cluster.sim.pass(1000);
     clients.call(20);
     await cluster.pass(4000);
     faults.heal();
@@ -211,7 +211,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
   async twoFail(cluster, clients) {
     const { random, sim } = cluster;
     if (cluster.kind.copies < 3) return;
-    while (cluster.spare !== undefined) await join(cluster);
+    while (cluster.unusedMachine !== undefined) await join(cluster);
     await cluster.awaitStable();
     const first = cluster.pick();
     const victims = [first, cluster.pick(first)];
@@ -258,11 +258,11 @@ export const diskSchedules: Readonly<Record<string, Schedule>> = {
   /** Flips one bit in one data directory. The lost data must be restored from the other replica. */
   async damagedFolder(cluster) {
     const { names } = cluster;
-    const disk = cluster.sim.disk(cluster.pick()).names;
+    const fileSystem = cluster.sim.disk(cluster.pick()).names;
     for (const name of names) cluster.kill(name, 'power');
     const file = findRandom(
       cluster.random,
-      disk.filePaths.filter((path) => path.endsWith('.segment')).map((path) => disk.file(path)),
+      fileSystem.filePaths.filter((path) => path.endsWith('.segment')).map((path) => fileSystem.file(path)),
     );
     file?.flipBit(cluster.random.below(8 * file.size));
     for (const name of names) await cluster.start(name);
@@ -312,8 +312,8 @@ export const diskSchedules: Readonly<Record<string, Schedule>> = {
 };
 
 async function join(cluster: PlacedCluster, seeds?: readonly string[]): Promise<void> {
-  const { spare } = cluster;
-  if (spare !== undefined) await cluster.start(spare, seeds);
+  const { unusedMachine } = cluster;
+  if (unusedMachine !== undefined) await cluster.start(unusedMachine, seeds);
 }
 
 /** Pauses a node, and returns the time at which it resumes. */

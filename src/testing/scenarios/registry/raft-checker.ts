@@ -25,11 +25,11 @@ export class RaftChecker {
   /** Checks an entry that a voter applies while it is in `term`. */
   applied(voter: string, term: number, index: number, entry: RaftEntry): void {
     const formatted = entryToString(entry);
-    const known = this.committed.get(index);
-    if (known === undefined) {
+    const committedEntry = this.committed.get(index);
+    if (committedEntry === undefined) {
       this.committed.set(index, formatted);
       this.#committedIn.set(index, term);
-    } else if (known !== formatted) this.faults.push(`${voter} committed another entry ${index}`);
+    } else if (committedEntry !== formatted) this.faults.push(`${voter} committed another entry ${index}`);
   }
 
   /** Checks a vote that a voter sends, against the vote that is `stored` on its disk. */
@@ -39,15 +39,15 @@ export class RaftChecker {
   }
 
   leads(voter: string, term: number, log: CheckedLog): void {
-    const known = this.leaders.get(term);
-    if (known === undefined) this.leaders.set(term, voter);
-    else if (known !== voter) this.faults.push(`${known} and ${voter} both led in term ${term}`);
+    const earlierLeader = this.leaders.get(term);
+    if (earlierLeader === undefined) this.leaders.set(term, voter);
+    else if (earlierLeader !== voter) this.faults.push(`${earlierLeader} and ${voter} both led in term ${term}`);
     for (const [index, formatted] of this.committed) {
       // A leader that won with delayed votes of an old term may miss entries committed since then. No voter follows
       // such a leader.
       if ((this.#committedIn.get(index) ?? 0) >= term) continue;
-      const isHere = index <= log.start || formatted.startsWith(`${log.termAt(index)} `);
-      if (!isHere) this.faults.push(`${voter} leads in term ${term} without the committed entry ${index}`);
+      const isInLog = index <= log.start || formatted.startsWith(`${log.termAt(index)} `);
+      if (!isInLog) this.faults.push(`${voter} leads in term ${term} without the committed entry ${index}`);
     }
   }
 }

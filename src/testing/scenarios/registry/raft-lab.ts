@@ -33,11 +33,11 @@ export interface LabVoter extends Voter {
   machine: RaftMachine | undefined;
   cancelTimer: CancelTimer | undefined;
   /** Incremented at each crash, so that callbacks for an earlier process are dropped. */
-  life: number;
+  generation: number;
   /** A paused process receives and sends nothing. */
   isPaused: boolean;
   /** Callbacks that became due during a pause, and run when the voter resumes. */
-  missed: (() => void)[];
+  deferred: (() => void)[];
   readonly applied: Map<number, string>;
 }
 
@@ -55,7 +55,7 @@ export interface LabConditions {
  *
  * The lab replaces the production code that does the I/O (the driver). It gives each machine a disk that completes
  * writes in order after random delays, a timer, and a network that loses, duplicates and delays messages according to
- * `conditions`. Call a machine only through `use`, which then flushes it and resets its timer.
+ * `conditions`. Call a machine only through `callMachine`, which then flushes it and resets its timer.
  *
  * A voter is running, paused (its callbacks are queued until it resumes) or down (only its disk remains). A
  * `RaftChecker` sees each leader, granted vote and applied entry, and adds violations to `faults`.
@@ -85,7 +85,7 @@ export class RaftLab {
     for (const voter of this.voters) this.start(voter);
     const first = this.voters[0];
     const voters = this.voters.map(({ id, address }) => ({ id, address }));
-    this.use(first, (machine) => machine.bootstrap(votersToBytes(voters), this.simulator.now()));
+    this.callMachine(first, (machine) => machine.bootstrap(votersToBytes(voters), this.simulator.now()));
   }
 
   /** Adds a voter with an empty disk, without starting it. */
@@ -103,9 +103,9 @@ export class RaftLab {
       disk,
       machine: undefined,
       cancelTimer: undefined,
-      life: 0,
+      generation: 0,
       isPaused: false,
-      missed: [],
+      deferred: [],
       applied: new Map(),
     };
     this.voters.push(voter);
@@ -125,7 +125,7 @@ export class RaftLab {
       {
         self: voter.id,
         rules: this.#rules,
-        random: this.#random.fork(`${voter.id} ${voter.life}`),
+        random: this.#random.fork(`${voter.id} ${voter.generation}`),
         effects: this.#effects(voter),
       },
       { vote, snapshot, entries: [...entries] },
@@ -136,11 +136,11 @@ export class RaftLab {
 
   /** Kills the process of a voter. A random prefix of its pending writes reaches the disk. */
   crash(voter: LabVoter): void {
-    voter.life += 1;
+    voter.generation += 1;
     voter.machine = undefined;
     voter.cancelTimer?.();
     voter.isPaused = false;
-    voter.missed = [];
+    voter.deferred = [];
     const { waiting } = voter.disk;
     voter.disk.waiting = [];
     voter.disk.isBusy = false;
@@ -153,10 +153,10 @@ export class RaftLab {
   }
 
   resume(voter: LabVoter): void {
-    const { missed } = voter;
+    const { deferred } = voter;
     voter.isPaused = false;
-    voter.missed = [];
-    for (const run of missed) run();
+    voter.deferred = [];
+    for (const run of deferred) run();
   }
 
   /**
@@ -172,7 +172,7 @@ export class RaftLab {
   }
 
   /** Calls a voter's machine as its driver would. Does nothing while the voter is down. */
-  use<T>(voter: LabVoter | undefined, run: (machine: RaftMachine) => T): T | undefined {
+  callMachine<T>(voter: LabVoter | undefined, run: (machine: RaftMachine) => T): T | undefined {
     if (voter?.machine === undefined) return undefined;
     const result = run(voter.machine);
     this.#flushAndSchedule(voter);
@@ -181,7 +181,7 @@ export class RaftLab {
 
   /** Proposes a string at the leader. Returns the index of its entry, or `undefined` if it was not accepted. */
   propose(text: string, voter: LabVoter | undefined = this.leader): number | undefined {
-    const index = this.use(voter, (machine) => machine.propose(textToBytes(text)));
+    const index = this.callMachine(voter, (machine) => machine.propose(textToBytes(text)));
     return typeof index === 'number' ? index : undefined;
   }
 
@@ -208,20 +208,20 @@ export class RaftLab {
       disk.entries = disk.entries.slice(index - start);
       disk.snapshot = snapshot;
     };
-    this.#store(voter, store, () => this.use(voter, (one) => one.compact(snapshot, retainedEntries)));
+    this.#store(voter, store, () => this.callMachine(voter, (one) => one.compact(snapshot, retainedEntries)));
   }
 
   #effects(voter: LabVoter): RaftEffects {
     const { disk } = voter;
     const written = (): void => {
-      this.use(voter, (machine) => machine.written(this.simulator.now()));
+      this.callMachine(voter, (machine) => machine.written(this.simulator.now()));
     };
     return {
       saveVote: (vote) => {
         const store = (): void => {
           disk.vote = vote;
         };
-        this.#store(voter, store, () => this.use(voter, (machine) => machine.voteSaved(this.simulator.now())));
+        this.#store(voter, store, () => this.callMachine(voter, (machine) => machine.voteSaved(this.simulator.now())));
       },
       write: (from, entries) => {
         const store = (): void => {
@@ -250,12 +250,12 @@ export class RaftLab {
   }
 
   #runDisk(voter: LabVoter): void {
-    const { disk, life } = voter;
+    const { disk, generation } = voter;
     disk.isBusy = disk.waiting.length > 0;
     if (!disk.isBusy) return;
     const delayMs = (this.#random.below(100) / 100) * this.conditions.diskMaxMs;
     this.simulator.setTimer(after(this.simulator.now(), delayMs), () => {
-      if (voter.life !== life) return;
+      if (voter.generation !== generation) return;
       const work = disk.waiting.shift();
       work?.store();
       this.#runDisk(voter);
@@ -278,14 +278,14 @@ export class RaftLab {
       this.simulator.setTimer(after(this.simulator.now(), delayMs), () => {
         if (this.cuts.has(`${from.id}>${to}`)) return;
         this.#deliver(target, () =>
-          this.use(target, (machine) => machine.receive(from.id, message, this.simulator.now())),
+          this.callMachine(target, (machine) => machine.receive(from.id, message, this.simulator.now())),
         );
       });
     }
   }
 
   #deliver(voter: LabVoter, run: () => void): void {
-    if (voter.isPaused) voter.missed.push(run);
+    if (voter.isPaused) voter.deferred.push(run);
     else run();
   }
 
@@ -295,7 +295,7 @@ export class RaftLab {
     voter.cancelTimer?.();
     machine.flush(this.simulator.now());
     voter.cancelTimer = this.simulator.setTimer(machine.wakeAt, () => {
-      this.#deliver(voter, () => this.use(voter, (one) => one.tick(this.simulator.now())));
+      this.#deliver(voter, () => this.callMachine(voter, (one) => one.tick(this.simulator.now())));
     });
   }
 

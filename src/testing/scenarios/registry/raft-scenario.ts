@@ -55,9 +55,10 @@ function isSettled(lab: RaftLab): boolean {
   const { leader } = lab;
   if (leader?.machine?.isReady !== true) return false;
   const { commit, log } = leader.machine;
-  const present = lab.voters.filter(({ id }) => log.voters.some((voter) => voter.id === id));
+  const currentVoters = lab.voters.filter(({ id }) => log.voters.some((voter) => voter.id === id));
   return (
-    commit === log.last && present.every(({ machine }) => machine?.commit === commit && machine.leader === leader.id)
+    commit === log.last &&
+    currentVoters.every(({ machine }) => machine?.commit === commit && machine.leader === leader.id)
   );
 }
 
@@ -111,7 +112,9 @@ class RandomActions {
 
   #transfer(): void {
     const { leader, simulator } = this.#lab;
-    if (this.#lab.use(leader, (machine) => machine.transfer(simulator.now())) === true) this.#count('transfers');
+    if (this.#lab.callMachine(leader, (machine) => machine.transfer(simulator.now())) === true) {
+      this.#count('transfers');
+    }
   }
 
   #changeVoters(): void {
@@ -120,12 +123,12 @@ class RandomActions {
     const isRemoval = voters.length > 3 || (voters.length > 1 && this.#random.below(2) === 0);
     const removed = voters[this.#random.below(voters.length)];
     if (isRemoval && removed !== undefined) {
-      const refusal = this.#lab.use(leader, (machine) => machine.removeVoter(removed.id, simulator.now()));
+      const refusal = this.#lab.callMachine(leader, (machine) => machine.removeVoter(removed.id, simulator.now()));
       if (refusal === undefined) this.#count('removals');
       return;
     }
     const id = `n${(this.#newcomers += 1)}`;
-    const refusal = this.#lab.use(leader, (machine) => machine.addVoter({ id, address: id }, simulator.now()));
+    const refusal = this.#lab.callMachine(leader, (machine) => machine.addVoter({ id, address: id }, simulator.now()));
     if (leader === undefined || refusal !== undefined) return;
     this.#lab.start(this.#lab.add(id));
     this.#count('additions');

@@ -15,7 +15,7 @@ export class RegistryChecker {
   readonly #calls = new Map<string, HistoryCall<RegisterCall>[]>();
   /** The revision of each value that a client or a watch has seen. */
   readonly #revisions = new Map<string, number>();
-  readonly #guarded: { readonly revision: number; readonly token: number }[] = [];
+  readonly #guardedWrites: { readonly revision: number; readonly token: number }[] = [];
   #holder: CheckedLock | undefined;
 
   get lastRevision(): number {
@@ -29,9 +29,9 @@ export class RegistryChecker {
   }
 
   /** Records the revision of a value. Revision 0 means that the write was refused. */
-  saw(value: string, revision: number): void {
-    const known = this.#revisions.get(value) ?? revision;
-    if (known !== revision) this.faults.push(`${value} has the revisions ${known} and ${revision}`);
+  recordRevision(value: string, revision: number): void {
+    const earlierRevision = this.#revisions.get(value) ?? revision;
+    if (earlierRevision !== revision) this.faults.push(`${value} has the revisions ${earlierRevision} and ${revision}`);
     this.#revisions.set(value, revision);
   }
 
@@ -45,7 +45,7 @@ export class RegistryChecker {
 
   /** Records that the registry accepted a write under the lock with this token. */
   guarded(token: number, revision: number): void {
-    this.#guarded.push({ token, revision });
+    this.#guardedWrites.push({ token, revision });
   }
 
   /** Records that the registry refused a write under this lock. */
@@ -54,17 +54,19 @@ export class RegistryChecker {
   }
 
   /** Runs the final checks, and returns all violations. */
-  judge(watches: readonly (readonly RegistryEvent[])[]): readonly string[] {
+  findViolations(watches: readonly (readonly RegistryEvent[])[]): readonly string[] {
     for (const events of watches) this.#checkWatch(events);
     for (const [path, calls] of this.#calls) {
       // Writes without a response multiply the cost of the search. Try first without the writes that nobody observed,
       // which usually suffices.
-      const likely = calls.filter(({ call }) => call.type !== 'write' || this.#revisions.has(call.value));
-      if (checkLinearizable(registerModel, likely) === 'legal') continue;
+      const observedCalls = calls.filter(({ call }) => call.type !== 'write' || this.#revisions.has(call.value));
+      if (checkLinearizable(registerModel, observedCalls) === 'legal') continue;
       const verdict = checkLinearizable(registerModel, calls);
       if (verdict !== 'legal') this.faults.push(`the history of ${path} is ${verdict}`);
     }
-    const tokens = this.#guarded.toSorted((left, right) => left.revision - right.revision).map(({ token }) => token);
+    const tokens = this.#guardedWrites
+      .toSorted((left, right) => left.revision - right.revision)
+      .map(({ token }) => token);
     if (tokens.some((token, index) => token < (tokens[index - 1] ?? 0))) {
       this.faults.push('a stale token was accepted');
     }
@@ -82,7 +84,7 @@ export class RegistryChecker {
       const isNext = revision > before && !written.some((other) => other > before && other < revision);
       if (event.type !== 'snapshot' && !isNext) this.faults.push(`a watch went from revision ${before} to ${revision}`);
       for (const entry of event.type === 'snapshot' ? event.entries : event.changes) {
-        if ('value' in entry) this.saw(entry.value, entry.revision);
+        if ('value' in entry) this.recordRevision(entry.value, entry.revision);
       }
     }
   }

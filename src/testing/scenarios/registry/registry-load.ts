@@ -68,10 +68,10 @@ export class RegistryLoad {
   }
 
   /** Ends the watches, runs the final checks, and returns all violations. */
-  judge(): readonly string[] {
+  findViolations(): readonly string[] {
     for (const subscription of this.#subscriptions) subscription.unsubscribe();
     this.counts.snapshots = this.#watches.flat().filter(({ type }) => type === 'snapshot').length;
-    return this.#checker.judge(this.#watches);
+    return this.#checker.findViolations(this.#watches);
   }
 
   async #loop({ clock }: LoadClient, step: () => Promise<void>): Promise<void> {
@@ -96,7 +96,10 @@ export class RegistryLoad {
     const expected = entry?.value ?? '';
     const call: RegisterCall = kind === 0 ? { type: 'write', value } : { type: 'write', value, expected };
     try {
-      this.#checker.saw(value, await registry.put(path, value, kind === 0 ? {} : { ifRevision: entry?.revision ?? 0 }));
+      this.#checker.recordRevision(
+        value,
+        await registry.put(path, value, kind === 0 ? {} : { ifRevision: entry?.revision ?? 0 }),
+      );
       this.#checker.called(path, { start, end: this.#tick(), call });
       this.counts.writes += 1;
     } catch (cause) {
@@ -104,7 +107,7 @@ export class RegistryLoad {
       // A write with an unknown outcome may take effect at any later time. Revision 0 marks a value that must never
       // appear.
       if (mayHaveRun(error)) this.#checker.called(path, { start, end: Infinity, call });
-      else this.#checker.saw(value, 0);
+      else this.#checker.recordRevision(value, 0);
       if (error.code !== 'conflict') throw error;
       this.#checker.called(path, { start, end: this.#tick(), call: { type: 'refused', expected } });
       this.counts.conflicts += 1;
@@ -114,7 +117,7 @@ export class RegistryLoad {
   async #read(registry: Registry, path: string): Promise<RegistryEntry | undefined> {
     const start = this.#tick();
     const entry = await registry.get(path);
-    if (entry !== undefined) this.#checker.saw(entry.value, entry.revision);
+    if (entry !== undefined) this.#checker.recordRevision(entry.value, entry.revision);
     this.#checker.called(path, { start, end: this.#tick(), call: { type: 'read', value: entry?.value ?? '' } });
     this.counts.reads += 1;
     return entry;

@@ -32,7 +32,7 @@ class RegistryRun {
    * True if the run corrupts a log instead of changing the voters. It never does both, because with two voters, a lost
    * disk means a lost majority.
    */
-  readonly #losesDisk: boolean;
+  readonly #corruptsLog: boolean;
 
   readonly #faults: Readonly<Record<string, (voter: string) => void>> = {
     kills: (voter) => this.#kill(voter, 'process'),
@@ -66,8 +66,8 @@ class RegistryRun {
   constructor(seed: number) {
     this.#lab = new RegistryLab(seed, [3, 1, 3, 5, 3][seed % 5] ?? 3);
     this.#random = this.#lab.simulator.random.fork('run');
-    this.#losesDisk = this.#lab.firstVoters.length > 1 && this.#random.below(3) === 0;
-    this.#machines = this.#losesDisk ? this.#lab.firstVoters : [...this.#lab.firstVoters, 'spare'];
+    this.#corruptsLog = this.#lab.firstVoters.length > 1 && this.#random.below(3) === 0;
+    this.#machines = this.#corruptsLog ? this.#lab.firstVoters : [...this.#lab.firstVoters, 'spare'];
   }
 
   async run(): Promise<SimOutcome> {
@@ -75,7 +75,7 @@ class RegistryRun {
     const load = new RegistryLoad(this.#random.fork('load'), 600);
     await this.#runWithFaults(load).catch((error: unknown) => lab.faults.push(errorText(error)));
     for (const { name, error } of lab.errors) if (error !== undefined) this.#expectDiskError(name, error);
-    const faults = [...lab.faults, ...load.judge()];
+    const faults = [...lab.faults, ...load.findViolations()];
     const counts = { ...this.#counts, ...load.counts, terms: lab.leaders.size };
     return toOutcome(lab.simulator, faults, counts);
   }
@@ -85,7 +85,7 @@ class RegistryRun {
     const random = this.#random;
     lab.network.faults.setEverywhere({ delayMaxMs: 1 + random.below(40) });
     for (const name of this.#machines) lab.network.machine(name).disk.faults.delayMaxMs = 1 + random.below(30);
-    if (!this.#losesDisk) this.#start('spare');
+    if (!this.#corruptsLog) this.#start('spare');
     await lab.startAll();
     const [reader] = clients.map((name) => {
       const registry = lab.createClient(name, 2500);
@@ -118,7 +118,7 @@ class RegistryRun {
       const [name, fault] = pickRandom(this.#random, Object.entries(this.#faults));
       addCount(this.#counts, name);
       fault(voter);
-    } else if (this.#losesDisk) this.#corruptLog(voter);
+    } else if (this.#corruptsLog) this.#corruptLog(voter);
     else this.#changeVoters(pickRandom(this.#random, [voter, 'spare']));
   }
 

@@ -55,17 +55,17 @@ export class SimChannels {
     }
   }
 
-  #channel(own: ChannelEnd, other: ChannelEnd): Channel {
-    this.#open.set(own, other);
+  #channel(end: ChannelEnd, other: ChannelEnd): Channel {
+    this.#open.set(end, other);
     return {
-      send: (message) => (this.#open.has(own) ? this.#send(own, other, message) : undefined),
-      close: () => this.#close(own, other),
+      send: (message) => (this.#open.has(end) ? this.#send(end, other, message) : undefined),
+      close: () => this.#close(end, other),
     };
   }
 
-  #close(own: ChannelEnd, other: ChannelEnd): void {
-    own.listener = undefined;
-    if (this.#open.delete(own)) this.#send(own, other, 'close');
+  #close(end: ChannelEnd, other: ChannelEnd): void {
+    end.listener = undefined;
+    if (this.#open.delete(end)) this.#send(end, other, 'close');
   }
 
   #send(from: ChannelEnd, to: ChannelEnd, item: Uint8Array | 'close'): void {

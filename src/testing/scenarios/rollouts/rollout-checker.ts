@@ -22,7 +22,7 @@ export class RolloutChecker {
   openMax = 0;
   repeats = 0;
   readonly #limits: RolloutLimits;
-  readonly #ids = new Map<string, string>();
+  readonly #orderIds = new Map<string, string>();
   readonly #withProgress = new Set<string>();
   readonly #openSinceMs = new Map<string, number>();
 
@@ -32,20 +32,20 @@ export class RolloutChecker {
 
   /** The number of devices that received an order. */
   get ordered(): number {
-    return this.#ids.size;
+    return this.#orderIds.size;
   }
 
   onOrder(device: string, id: string, nowMs: number): void {
     const { atOnce, timeoutMs } = this.#limits;
-    const known = this.#ids.get(device);
+    const firstOrderId = this.#orderIds.get(device);
     if (this.#withProgress.has(device)) this.faults.push(`${device} got an order after its progress`);
-    if (known !== undefined) {
+    if (firstOrderId !== undefined) {
       this.repeats += 1;
-      if (known !== id) this.faults.push(`${device} got the order ${id} after ${known}`);
+      if (firstOrderId !== id) this.faults.push(`${device} got the order ${id} after ${firstOrderId}`);
       return;
     }
     for (const [other, sinceMs] of this.#openSinceMs) if (nowMs >= sinceMs + timeoutMs) this.#openSinceMs.delete(other);
-    this.#ids.set(device, id);
+    this.#orderIds.set(device, id);
     const { size } = this.#openSinceMs.set(device, nowMs);
     // Report only each new maximum, so that one violation is not repeated for every order.
     if (size > atOnce && size > this.openMax) {
@@ -74,10 +74,10 @@ export class RolloutChecker {
     if (rows.length > states.size) this.faults.push('a device is listed twice');
     for (const [device, outcome] of outcomes) {
       const reported = states.get(device) ?? 'missing';
-      if (outcome === 'had' && this.#ids.has(device)) {
+      if (outcome === 'had' && this.#orderIds.has(device)) {
         this.faults.push(`${device} got an order for a version that it had`);
       }
-      if (outcome !== 'had' && !this.#ids.has(device)) this.faults.push(`${device} was forgotten`);
+      if (outcome !== 'had' && !this.#orderIds.has(device)) this.faults.push(`${device} was forgotten`);
       else if (reported !== (outcome === 'failed' ? 'failed' : 'done')) {
         this.faults.push(`${device} is ${reported}, but its truth is ${outcome}`);
       }

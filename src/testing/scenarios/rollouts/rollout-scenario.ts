@@ -54,7 +54,7 @@ class RolloutRun {
   readonly #random: Random;
   readonly #options: NodeOptions;
   readonly #checker: RolloutChecker;
-  readonly #up = new Set<string>();
+  readonly #runningNodes = new Set<string>();
   readonly #devices: UpdatingDevice[] = [];
   readonly #counts: Record<string, number> = {};
 
@@ -72,34 +72,35 @@ class RolloutRun {
 
   async run(): Promise<SimOutcome> {
     const { faults } = this.#checker;
-    await this.#play().catch((error: unknown) => faults.push(errorText(error)));
+    await this.#runScenario().catch((error: unknown) => faults.push(errorText(error)));
     const { ordered, repeats, openMax } = this.#checker;
     return toOutcome(this.#cluster.simulator, faults, { ...this.#counts, ordered, repeats, openMax });
   }
 
-  async #play(): Promise<void> {
+  async #runScenario(): Promise<void> {
     const [cluster, checker] = [this.#cluster, this.#checker];
     const { devices, firstWave, isBadFirmware } = this.#plan;
     await cluster.settle(Promise.all(names.map((name) => this.#start(name))));
     await cluster.pass(2000);
-    const absent = await this.#addDevices();
-    const had = new Set(this.#devices.filter(({ version }) => version === '2'));
-    await this.#apply();
+    const offlineDevices = await this.#addDevices();
+    const alreadyUpdated = new Set(this.#devices.filter(({ version }) => version === '2'));
+    await this.#startRollout();
     for (let kill = 0; kill < 2; kill += 1) {
       await this.#killLeader(this.#random.below(Math.ceil((isBadFirmware ? firstWave / 2 : devices) / 5)));
     }
-    await this.#await(
-      ({ state, devices: counts }) => state !== 'running' || counts.done + counts.failed >= devices - absent.length,
+    await this.#waitForStatus(
+      ({ state, devices: counts }) =>
+        state !== 'running' || counts.done + counts.failed >= devices - offlineDevices.length,
     );
-    for (const device of absent) device.connect();
-    await this.#await(({ state }) => state !== 'running');
+    for (const device of offlineDevices) device.connect();
+    await this.#waitForStatus(({ state }) => state !== 'running');
     // Allow time for a wrongly repeated order to appear.
     await cluster.pass(isBadFirmware ? 40_000 : 0);
     const status = await this.#status();
     Object.assign(this.#counts, { done: status.devices.done, failed: status.devices.failed });
     if (isBadFirmware) return checker.checkHalted(status, firstWave);
     const outcomeOf = (device: UpdatingDevice): DeviceOutcome => {
-      if (had.has(device)) return 'had';
+      if (alreadyUpdated.has(device)) return 'had';
       return device.version === '2' ? 'updated' : 'failed';
     };
     const outcomes = new Map(this.#devices.map((device) => [device.name, outcomeOf(device)]));
@@ -112,7 +113,7 @@ class RolloutRun {
     const world = {
       fleet: this.#fleet,
       checker: this.#checker,
-      pickNode: () => pickRandom(this.#random, [...this.#up]),
+      pickNode: () => pickRandom(this.#random, [...this.#runningNodes]),
     };
     const unusual = ['slow', 'slow', 'slow', 'slow', 'fails', 'refuses', 'hangs', 'deaf'] as const;
     const behaviours = Array.from({ length: devices }, (_, index): UpdateBehaviour => {
@@ -120,22 +121,27 @@ class RolloutRun {
       // The first devices of every 250 are unusual. The list is shuffled below.
       return unusual[index % Math.min(devices, 250)] ?? 'quick';
     });
-    const absent: UpdatingDevice[] = [];
+    const offlineDevices: UpdatingDevice[] = [];
     shuffle(this.#random, behaviours);
-    for (const [index, habit] of behaviours.entries()) {
+    for (const [index, behaviour] of behaviours.entries()) {
       // With good firmware, one device in 20 already has the target version `2`, and one in 20 is offline at first.
-      const device = new UpdatingDevice(world, `lamp/l${index}`, habit, !isBadFirmware && index % 20 === 1 ? '2' : '1');
+      const device = new UpdatingDevice(
+        world,
+        `lamp/l${index}`,
+        behaviour,
+        !isBadFirmware && index % 20 === 1 ? '2' : '1',
+      );
       this.#devices.push(device);
-      if (!isBadFirmware && index % 20 === 2) absent.push(device);
+      if (!isBadFirmware && index % 20 === 2) offlineDevices.push(device);
       else device.connect();
       if (index % 200 === 0) await this.#cluster.pass(100);
     }
-    await this.#cluster.settle(Promise.all(absent.map(({ name }) => this.#node().devices.put(name))));
+    await this.#cluster.settle(Promise.all(offlineDevices.map(({ name }) => this.#node().devices.put(name))));
     await this.#cluster.pass(2000);
-    return absent;
+    return offlineDevices;
   }
 
-  async #apply(): Promise<void> {
+  async #startRollout(): Promise<void> {
     const { atOnce, firstWave, isBadFirmware } = this.#plan;
     const { files, resources } = this.#node();
     const fields = { kind: 'rollout', name: 'two', product: 'lamp', file: 'lamp.bin', version: '2', atOnce, timeoutMs };
@@ -158,7 +164,7 @@ class RolloutRun {
     }
     const how = pickRandom(this.#random, ['reset', 'silent', 'power', 'alone'] as const);
     addCount(this.#counts, how);
-    this.#up.delete(node);
+    this.#runningNodes.delete(node);
     if (how === 'alone') await this.#killIsolated(node);
     else if (how === 'power') cluster.failPower(node);
     else cluster.kill(node, how);
@@ -170,7 +176,7 @@ class RolloutRun {
   /** Isolates a node for a second and then kills it, so that the last messages of its devices reach no other node. */
   async #killIsolated(node: string): Promise<void> {
     const { faults } = this.#cluster.network;
-    faults.partition([node], [...this.#up]);
+    faults.partition([node], [...this.#runningNodes]);
     await this.#cluster.pass(1000);
     this.#cluster.kill(node, 'silent');
     faults.heal();
@@ -178,11 +184,11 @@ class RolloutRun {
 
   async #start(name: string): Promise<void> {
     await this.#fleet.start(name, this.#options);
-    this.#up.add(name);
+    this.#runningNodes.add(name);
   }
 
-  async #await(holds: (status: RolloutStatus) => boolean): Promise<void> {
-    for (let waitedMs = 0; waitedMs < waitMaxMs && !holds(await this.#status()); waitedMs += 5000) {
+  async #waitForStatus(condition: (status: RolloutStatus) => boolean): Promise<void> {
+    for (let waitedMs = 0; waitedMs < waitMaxMs && !condition(await this.#status()); waitedMs += 5000) {
       await this.#cluster.pass(5000);
     }
   }
@@ -200,6 +206,6 @@ class RolloutRun {
   }
 
   #node(): ClusterNode {
-    return this.#cluster.node(pickRandom(this.#random, [...this.#up]));
+    return this.#cluster.node(pickRandom(this.#random, [...this.#runningNodes]));
   }
 }

@@ -24,48 +24,48 @@ const networkMs = 5;
 
 /**
  * A simulated device for tests of firmware rollouts, which speaks the JSON device protocol. When it gets an order,
- * which is the command `firmware` with the version to install, it reacts according to its `habit` and reports to the
+ * which is the command `firmware` with the version to install, it reacts according to its `behaviour` and reports to the
  * checker. It restarts between its last progress event and reporting the new version.
  */
 export class UpdatingDevice {
   readonly name: string;
   /** The input of each order that the device has received. */
   readonly orders: unknown[] = [];
-  habit: UpdateBehaviour;
+  behaviour: UpdateBehaviour;
   version: string;
   node: string | undefined;
   readonly #world: UpdateWorld;
   #handlers: DeviceClientHandlers | undefined;
   #orderId: string | undefined;
   /** The last event, until it is acknowledged. It is resent after a reconnect, like a QoS 1 message. */
-  #event: object | undefined;
+  #unacknowledgedEvent: object | undefined;
 
-  constructor(world: UpdateWorld, name: string, habit: UpdateBehaviour = 'quick', version = '1') {
+  constructor(world: UpdateWorld, name: string, behaviour: UpdateBehaviour = 'quick', version = '1') {
     this.#world = world;
     this.name = name;
-    this.habit = habit;
+    this.behaviour = behaviour;
     this.version = version;
   }
 
   connect(node = this.#world.pickNode()): this {
     // The handlers of this connection. If `#handlers` differs, the connection has ended or was replaced.
-    let own: DeviceClientHandlers | undefined;
+    let connectionHandlers: DeviceClientHandlers | undefined;
     this.node = node;
     this.#world.fleet.accept(node, {
       clientId: this.name,
       remote: '10.0.0.1:1',
       user: undefined,
       allows: () => true,
-      listen: (handlers) => void (this.#handlers = own = handlers),
+      listen: (handlers) => void (this.#handlers = connectionHandlers = handlers),
       send: async (message) => {
-        if (own !== this.#handlers) throw new ClusterError('unavailable', 'the device has gone');
+        if (connectionHandlers !== this.#handlers) throw new ClusterError('unavailable', 'the device has gone');
         const copy = { ...message, payload: message.payload.slice() };
-        this.#later(networkMs, () => (own === this.#handlers ? this.#onCommand(copy) : undefined));
+        this.#later(networkMs, () => (connectionHandlers === this.#handlers ? this.#onCommand(copy) : undefined));
       },
       close: (reason) => {
-        if (own !== this.#handlers) return;
+        if (connectionHandlers !== this.#handlers) return;
         this.#handlers = undefined;
-        own?.onClosed(reason);
+        connectionHandlers?.onClosed(reason);
         this.onNodeLost(1000);
       },
     });
@@ -85,7 +85,7 @@ export class UpdatingDevice {
     [this.#handlers, this.node] = [undefined, undefined];
     this.#later(pauseMs, () => {
       if (this.node === undefined) this.connect();
-      if (this.#event !== undefined) void this.#sendEvent(this.#event);
+      if (this.#unacknowledgedEvent !== undefined) void this.#sendEvent(this.#unacknowledgedEvent);
     });
   }
 
@@ -98,31 +98,31 @@ export class UpdatingDevice {
     const orderId = String(readField(order, 'id'));
     this.orders.push(order);
     checker.onOrder(this.name, orderId, fleet.cluster.simulator.now());
-    if (this.habit === 'deaf') return;
-    this.#publish('reply', this.habit === 'refuses' ? { id, error: 'battery low' } : { id, output: null });
-    if (this.habit === 'refuses') checker.onEnd(this.name);
+    if (this.behaviour === 'deaf') return;
+    this.#publish('reply', this.behaviour === 'refuses' ? { id, error: 'battery low' } : { id, output: null });
+    if (this.behaviour === 'refuses') checker.onEnd(this.name);
     else if (orderId !== this.#orderId) this.#update(orderId, String(readField(order, 'version')));
   }
 
   #update(id: string, version: string): void {
     const { checker } = this.#world;
-    const { habit } = this;
+    const { behaviour } = this;
     const reportProgress = (event: object): void => {
       checker.onProgress(this.name);
       void this.#sendEvent({ id, ...event });
     };
     this.#orderId = id;
     this.#later(200, () => reportProgress({ state: 'downloading', percent: 10 }));
-    if (habit === 'hangs') return;
-    this.#later(habit === 'slow' ? slowMs : 600, () => {
-      if (habit === 'fails') {
+    if (behaviour === 'hangs') return;
+    this.#later(behaviour === 'slow' ? slowMs : 600, () => {
+      if (behaviour === 'fails') {
         checker.onEnd(this.name);
         return reportProgress({ state: 'failed', error: 'wrong checksum' });
       }
       reportProgress({ state: 'installing' });
       this.disconnect();
       this.#later(400, () => {
-        [this.version, this.#event] = [version, undefined];
+        [this.version, this.#unacknowledgedEvent] = [version, undefined];
         checker.onEnd(this.name);
         this.disconnect();
         this.connect();
@@ -132,14 +132,14 @@ export class UpdatingDevice {
 
   async #sendEvent(event: object): Promise<void> {
     const handlers = this.#handlers;
-    this.#event = event;
+    this.#unacknowledgedEvent = event;
     const outcome = await handlers?.onMessage(this.#toMessage('event/firmware', event, 1));
-    if (outcome === undefined || handlers !== this.#handlers || event !== this.#event) return;
+    if (outcome === undefined || handlers !== this.#handlers || event !== this.#unacknowledgedEvent) return;
     // The node could not store the event, so reconnect and resend it.
     if (outcome === 'retry') {
       this.disconnect();
       this.onNodeLost(1000);
-    } else this.#event = undefined;
+    } else this.#unacknowledgedEvent = undefined;
   }
 
   #publish(kind: string, value: unknown): void {

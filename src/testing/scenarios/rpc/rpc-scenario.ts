@@ -82,7 +82,7 @@ class RpcRun {
   readonly #checker = new CallChecker(() => this.#simulator.now());
   readonly #outcomes: Record<string, number> = {};
   /** Number of calls that have not settled. */
-  #open = 0;
+  #pendingCalls = 0;
   #nextJob = 1;
 
   constructor(seed: number, options: Required<RpcSeedOptions>) {
@@ -103,10 +103,10 @@ class RpcRun {
     this.#schedule(this.#options.faults, () => this.#injectRandomFault());
     await this.#simulator.runAsync(runMs);
     this.#healAll();
-    await this.#simulator.runUntil(() => this.#open === 0, 30_000);
+    await this.#simulator.runUntil(() => this.#pendingCalls === 0, 30_000);
     await this.#simulator.runAsync(5000);
     this.#checkNoLeaks();
-    await this.#checkWorks();
+    await this.#checkAllNodesReachable();
     await this.#cluster.stop();
     await this.#simulator.runAsync(100);
     return toOutcome(this.#simulator, this.#checker.faults, this.#outcomes);
@@ -129,7 +129,7 @@ class RpcRun {
         return this.#work(job);
       },
       again: (job) => this.#work(job),
-      count: (job) => this.#count(job),
+      count: (job) => this.#streamNumbers(job),
       echo: (input) => input,
       note: () => undefined,
     });
@@ -139,7 +139,7 @@ class RpcRun {
     return new Promise((resolve) => this.#later(job.workMs, () => resolve(`done ${job.id}`)));
   }
 
-  async *#count(job: Job): AsyncGenerator<number, void, undefined> {
+  async *#streamNumbers(job: Job): AsyncGenerator<number, void, undefined> {
     const count = 1 + (job.workMs % itemsMax);
     for (let value = 1; value <= count; value += 1) {
       if (value % 8 === 0) await this.#work({ id: job.id, workMs: 20 });
@@ -157,13 +157,13 @@ class RpcRun {
     switch (this.#random.below(6)) {
       case 0:
       case 1:
-        this.#watch('once', timeoutMs, client.once(job, { timeoutMs }));
+        this.#trackCall('once', timeoutMs, client.once(job, { timeoutMs }));
         return;
       case 2:
-        this.#watch('again', timeoutMs, client.again(job, { timeoutMs }));
+        this.#trackCall('again', timeoutMs, client.again(job, { timeoutMs }));
         return;
       case 3:
-        this.#watch(
+        this.#trackCall(
           'count',
           timeoutMs,
           this.#read(client.count(job, { timeoutMs, credit: 1 + this.#random.below(20) })),
@@ -171,13 +171,13 @@ class RpcRun {
         return;
       case 4: {
         const abort = new AbortController();
-        const items = client.echo(this.#count(job), { timeoutMs, signal: abort.signal });
+        const items = client.echo(this.#streamNumbers(job), { timeoutMs, signal: abort.signal });
         if (this.#random.below(3) === 0) this.#later(this.#random.below(500), () => abort.abort());
-        this.#watch('echo', timeoutMs, this.#read(items));
+        this.#trackCall('echo', timeoutMs, this.#read(items));
         return;
       }
       default:
-        this.#watch('note', timeoutMs, client.note(job, { timeoutMs }));
+        this.#trackCall('note', timeoutMs, client.note(job, { timeoutMs }));
     }
   }
 
@@ -191,11 +191,11 @@ class RpcRun {
     }
   }
 
-  #watch(kind: string, timeoutMs: number, promise: Promise<unknown>): void {
+  #trackCall(kind: string, timeoutMs: number, promise: Promise<unknown>): void {
     const startedAt = this.#simulator.now();
-    this.#open += 1;
+    this.#pendingCalls += 1;
     const settle = (outcome: string): void => {
-      this.#open -= 1;
+      this.#pendingCalls -= 1;
       const key = `${kind} ${outcome}`;
       addCount(this.#outcomes, key);
       // Mix the outcome into the fingerprint of the run, by which two runs of one seed are compared.
@@ -266,14 +266,14 @@ class RpcRun {
     const { hub } = this.#cluster;
     const nodes = Array.from(this.#cluster.nodes, ([name, { rpc }]) => ({ name, ...rpc.inFlight }));
     this.#checker.checkLeftovers({
-      open: this.#open,
+      open: this.#pendingCalls,
       nodes,
       streams: hub.streamCount(),
       itemsWithoutCredit: hub.violations,
     });
   }
 
-  async #checkWorks(): Promise<void> {
+  async #checkAllNodesReachable(): Promise<void> {
     for (const [name, client] of this.#clients) {
       for (const node of this.#names) {
         const job = { id: this.#nextJob, workMs: 1 };

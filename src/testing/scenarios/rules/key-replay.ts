@@ -55,9 +55,9 @@ type Side = 'main' | 'apart';
  * The reference model is a `RuleMachine` on a single node that never fails. A depth-first search feeds the key's events
  * and timers to the model, and looks for an execution whose outputs are exactly those of the cluster. The search may
  * deviate from a fault-free execution only as the rules guide allows:
- * - A dead node loses its last events (`#lose`).
- * - An event that was delayed is processed after a timer (`#fire`).
- * - In a partition, both sides continue (`#split`) until one state wins (`#merge`): the complete one, or else the one
+ * - A dead node loses its last events (`#skipLostEvent`).
+ * - An event that was delayed is processed after a timer (`#fireTimer`).
+ * - In a partition, both sides continue (`#startPartition`) until one state wins (`#endPartition`): the complete one, or else the one
  *   with the newest event.
  *
  * Each step returns the possible successors of an immutable `Replay`. An empty list is a dead end.
@@ -80,7 +80,7 @@ export class KeyReplay {
     this.#machine = new RuleMachine(plan, {
       join: () => undefined,
       count: () => undefined,
-      behind: () => undefined,
+      onClockReset: () => undefined,
       mayHold: () => true,
       output: (_key, { output }) => void this.#outputs.push(output),
       failed: (error) => {
@@ -95,16 +95,16 @@ export class KeyReplay {
     // A rule with a schedule (`nextAt`) has a timer from the start, without any event.
     if (this.#machine.plan.nextAt !== undefined) this.#machine.watch(state, this.#history.startMs);
     const main = { state, lastRun: -1, counted: [] };
-    const open: Replay[] = [{ next: 0, main, apart: undefined, mergedMs: undefined, explained: [] }];
+    const stack: Replay[] = [{ next: 0, main, apart: undefined, mergedMs: undefined, explained: [] }];
     const seen = new Set<string>();
-    for (let replay = open.pop(); replay !== undefined; replay = open.pop()) {
+    for (let replay = stack.pop(); replay !== undefined; replay = stack.pop()) {
       const text = JSON.stringify(replay);
       if (seen.has(text)) continue;
       seen.add(text);
-      if (this.#isComplete(replay)) return undefined;
-      open.push(...this.#split(replay), ...this.#merge(replay), ...this.#lose(replay));
+      if (this.#explainsHistory(replay)) return undefined;
+      stack.push(...this.#startPartition(replay), ...this.#endPartition(replay), ...this.#skipLostEvent(replay));
       for (const side of ['apart', 'main'] as const) {
-        open.push(...this.#fire(replay, side), ...this.#take(replay, side));
+        stack.push(...this.#fireTimer(replay, side), ...this.#feedEvent(replay, side));
       }
     }
     return this.#bestFailure.text;
@@ -114,7 +114,7 @@ export class KeyReplay {
    * True if all events are consumed, the partition is over, no timer is overdue, each sent event was processed or
    * excusably lost, and each action run is matched.
    */
-  #isComplete(replay: Replay): boolean {
+  #explainsHistory(replay: Replay): boolean {
     const { sent, taken, runs, outages, endMs } = this.#history;
     if (replay.next < taken.length || replay.apart !== undefined) return false;
     if (this.#machine.dueMs(replay.main.state) <= endMs - slackMs) return false;
@@ -122,13 +122,15 @@ export class KeyReplay {
       ({ to, sentMs }, index) => !replay.main.counted.includes(index) && !isLostWith(outages, to, sentMs),
     );
     const extra = runs.find((_run, index) => !replay.explained.includes(index));
-    if (lost !== undefined) this.#fail(replay, `the event ${this.#describe(lost.value, lost.sentMs)} is lost`);
-    else if (extra !== undefined) this.#fail(replay, `${this.#describe(extra.output, extra.atMs)} is too much`);
+    if (lost !== undefined) this.#recordDeadEnd(replay, `the event ${this.#describe(lost.value, lost.sentMs)} is lost`);
+    else if (extra !== undefined) {
+      this.#recordDeadEnd(replay, `${this.#describe(extra.output, extra.atMs)} is too much`);
+    }
     return lost === undefined && extra === undefined;
   }
 
   /** Skips the next event, if its owner died before replicating it. */
-  #lose(replay: Replay): Replay[] {
+  #skipLostEvent(replay: Replay): Replay[] {
     const taken = this.#history.taken[replay.next];
     const isLost = this.#history.outages.some(
       ({ dead, fromMs }) =>
@@ -141,7 +143,7 @@ export class KeyReplay {
   }
 
   /** Feeds the next event to one side, if it may be processed there now. */
-  #take(replay: Replay, side: Side): Replay[] {
+  #feedEvent(replay: Replay, side: Side): Replay[] {
     const taken = this.#history.taken[replay.next];
     const sideState = replay[side];
     if (taken === undefined || sideState === undefined || this.#isMergeDue(replay, taken.takenMs)) return [];
@@ -149,7 +151,7 @@ export class KeyReplay {
     const { value, sentMs } = taken.event;
     const index = this.#history.sent.indexOf(taken.event);
     if (sideState.counted.includes(index)) {
-      return this.#fail(replay, `the event ${this.#describe(value, sentMs)} counts twice`);
+      return this.#recordDeadEnd(replay, `the event ${this.#describe(value, sentMs)} counts twice`);
     }
     // `usedMs` is the time of the key's last event, and time never goes back for a key.
     const eventMs = Math.max(Math.floor(taken.arrivedMs), sideState.state.usedMs);
@@ -168,7 +170,7 @@ export class KeyReplay {
   }
 
   /** Fires the next timer of one side, if it may come before the next event. */
-  #fire(replay: Replay, side: Side): Replay[] {
+  #fireTimer(replay: Replay, side: Side): Replay[] {
     const sideState = replay[side];
     if (sideState === undefined) return [];
     // A timer cannot fire before the key's last event, although an old event can open a window that is already due.
@@ -179,10 +181,10 @@ export class KeyReplay {
       usedMs,
       ended === undefined ? 0 : (replay.mergedMs ?? 0),
     );
-    const waiting = this.#history.taken
+    const nextEvent = this.#history.taken
       .slice(replay.next)
       .find(({ owner }) => replay.apart === undefined || side === 'main' || owner === this.#partition?.apart);
-    const untilMs = waiting === undefined ? this.#history.endMs : this.#timersUntilMs(waiting, sideState.state);
+    const untilMs = nextEvent === undefined ? this.#history.endMs : this.#timersUntilMs(nextEvent, sideState.state);
     if (ended === undefined && (dueMs > untilMs || this.#isMergeDue(replay, dueMs))) return [];
     const state = copyState(sideState.state);
     this.#machine.advance(state, dueMs);
@@ -198,7 +200,7 @@ export class KeyReplay {
    * Starts the partition. The isolated node continues with what it had of the key: the state from just before the cut,
    * or nothing.
    */
-  #split(replay: Replay): Replay[] {
+  #startPartition(replay: Replay): Replay[] {
     const { taken } = this.#history;
     const fromMs = this.#partition?.fromMs;
     if (fromMs === undefined || replay.apart !== undefined || replay.mergedMs !== undefined) return [];
@@ -214,19 +216,19 @@ export class KeyReplay {
   }
 
   /** Ends the partition, with each side whose state may win. */
-  #merge(replay: Replay): Replay[] {
+  #endPartition(replay: Replay): Replay[] {
     const { main, apart } = replay;
     if (apart === undefined) return [];
     const { sent, outages } = this.#history;
     // If all events went to the main side, the merged state must include every one of them.
-    const hasBothSent = sent.some(({ to, sentMs }) => isLostWith(outages, to, sentMs));
+    const mayHaveSentToBoth = sent.some(({ to, sentMs }) => isLostWith(outages, to, sentMs));
     const mergedMs = this.#partition?.fromMs;
     const merge = (newest: SideState, other: SideState): Replay[] => {
-      if (this.#isOnlyComplete(other, newest)) return [];
-      if (!this.#isOnlyComplete(newest, other) && newest.state.usedMs < other.state.usedMs - tieMs) return [];
+      if (this.#hasOnlyCompleteState(other, newest)) return [];
+      if (!this.#hasOnlyCompleteState(newest, other) && newest.state.usedMs < other.state.usedMs - tieMs) return [];
       const state = copyState(newest.state);
       mergeAlarms(state, other.state);
-      const counted = hasBothSent ? [...new Set([...main.counted, ...apart.counted])] : newest.counted;
+      const counted = mayHaveSentToBoth ? [...new Set([...main.counted, ...apart.counted])] : newest.counted;
       return [{ ...replay, main: { ...main, state, counted }, apart: undefined, mergedMs }];
     };
     return [...merge(main, apart), ...merge(apart, main)];
@@ -235,7 +237,7 @@ export class KeyReplay {
   /**
    * True if the first side must win the merge, whichever has the newest event, because only it has the complete state.
    */
-  #isOnlyComplete({ state }: SideState, other: SideState): boolean {
+  #hasOnlyCompleteState({ state }: SideState, other: SideState): boolean {
     const isStored = !state.isBlank || this.#machine.dueMs(state) < Infinity;
     return isStored && other.isPartial === true && needsHistory(this.#machine.plan);
   }
@@ -275,10 +277,10 @@ export class KeyReplay {
     if (matches.length > 0) return matches.toReversed();
     const next = runs.find((_run, index) => !replay.explained.includes(index));
     const got = next === undefined ? 'nothing' : this.#describe(next.output, next.atMs);
-    return this.#fail(replay, `expected ${this.#describe(output, dueMs)}, got ${got}`);
+    return this.#recordDeadEnd(replay, `expected ${this.#describe(output, dueMs)}, got ${got}`);
   }
 
-  #fail({ next, explained }: Replay, text: string): Replay[] {
+  #recordDeadEnd({ next, explained }: Replay, text: string): Replay[] {
     const progress = next + explained.length;
     if (progress > this.#bestFailure.progress) this.#bestFailure = { progress, text };
     return [];

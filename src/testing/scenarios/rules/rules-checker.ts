@@ -30,13 +30,13 @@ export function findRuleErrors(plan: RulePlan, history: RuleHistory): string[] {
   // A rule with a schedule runs under one fixed key, even without events.
   if (plan.nextAt !== undefined) keys.add(singleKey);
   for (const key of keys) {
-    const own = {
+    const keyHistory = {
       ...history,
       sent: sent.filter((event) => event.key === key),
       taken: taken.filter(({ event }) => event.key === key),
       runs: runs.filter((run) => run.key === key),
     };
-    const error = findLateEvent(own) ?? new KeyReplay(plan, key, own).findError();
+    const error = findLateEvent(keyHistory) ?? new KeyReplay(plan, key, keyHistory).findError();
     if (error !== undefined) faults.push(`${key}: ${error}`);
   }
   return faults;
@@ -92,16 +92,16 @@ function findLateEvent({ taken, outages, startMs }: RuleHistory): string | undef
   const late = taken.find(({ event, takenMs }) => takenMs > latestMs(outages, event.sentMs));
   if (late !== undefined) return `${describe(late)} came too late`;
   // Timers and windows count from an event's arrival, so a late arrival would shift everything that the replay expects.
-  const held = taken.find(
+  const arrivedLate = taken.find(
     (one) =>
       one.arrivedMs > one.event.sentMs + tieMs &&
       !wasDelayed(outages, one) &&
       !isLostWith(outages, one.event.to, one.event.sentMs),
   );
-  if (held !== undefined) return `${describe(held)} arrived too late`;
-  const firsts = taken.filter(({ event }, index) => taken.findIndex((one) => one.event === event) === index);
-  const overtaken = firsts.find(({ event }, index) =>
-    firsts.slice(0, index).some((one) => one.event.to === event.to && one.event.sentMs > event.sentMs),
+  if (arrivedLate !== undefined) return `${describe(arrivedLate)} arrived too late`;
+  const firstProcessings = taken.filter(({ event }, index) => taken.findIndex((one) => one.event === event) === index);
+  const overtaken = firstProcessings.find(({ event }, index) =>
+    firstProcessings.slice(0, index).some((one) => one.event.to === event.to && one.event.sentMs > event.sentMs),
   );
   return overtaken === undefined ? undefined : `${describe(overtaken)} came after a later one`;
 }

@@ -77,7 +77,7 @@ class RulesRun {
   readonly #compiled: readonly CompiledRule[];
   readonly #sent: SentEvent[] = [];
   readonly #arrivedMs = new Map<SentEvent, number>();
-  readonly #taken: TakenEvent[] = [];
+  readonly #processed: TakenEvent[] = [];
   readonly #runs: ActionRun[] = [];
   readonly #outages: Outage[] = [];
   /**
@@ -120,7 +120,7 @@ class RulesRun {
     this.#runs.length = 0;
     this.#planEvents();
     await this.#cluster.pass(1000);
-    await this.#fail();
+    await this.#injectFailure();
     await this.#cluster.pass(2000);
     this.#sending = [];
     await this.#cluster.pass(2000);
@@ -131,7 +131,7 @@ class RulesRun {
       events: this.#sent.length,
       outputs: this.#runs.length,
       repetitions: this.#runs.length - new Set(this.#runs.map(({ id }) => id)).size,
-      'lost events': this.#sent.length - new Set(this.#taken.map(({ event }) => event)).size,
+      'lost events': this.#sent.length - new Set(this.#processed.map(({ event }) => event)).size,
     };
     return toOutcome(simulator, faults, counts);
   }
@@ -148,7 +148,7 @@ class RulesRun {
       if (outcome === 'fired') return;
       const event = must(this.#findSent(message.value), 'an event that was sent');
       const arrivedMs = must(this.#arrivedMs.get(event), 'an event that has arrived');
-      this.#taken.push({ event, owner, arrivedMs, takenMs: this.#cluster.simulator.wallMs() });
+      this.#processed.push({ event, owner, arrivedMs, takenMs: this.#cluster.simulator.wallMs() });
     });
   }
 
@@ -175,7 +175,7 @@ class RulesRun {
     };
   }
 
-  async #fail(): Promise<void> {
+  async #injectFailure(): Promise<void> {
     const victim = this.#random.below(2) === 0 ? 'a' : 'b';
     const kill = (name: string): Promise<void> =>
       this.#recordOutage(name, async () =>
@@ -185,13 +185,13 @@ class RulesRun {
       await this.#rules.start('b');
       return this.#cluster.pass(5500);
     }
-    if (!this.#failure.includes('kill')) return this.#recordOutage(victim, () => this.#disturb(victim));
+    if (!this.#failure.includes('kill')) return this.#recordOutage(victim, () => this.#injectNonKillFailure(victim));
     await kill(victim);
     if (this.#failure === 'two-kills') await kill(victim === 'a' ? 'b' : 'a');
     return undefined;
   }
 
-  async #disturb(victim: string): Promise<void> {
+  async #injectNonKillFailure(victim: string): Promise<void> {
     const cluster = this.#cluster;
     const links = names.flatMap((name) => cluster.node(name).parts.links().links());
     const forMs = 200 + this.#random.below(7000);
@@ -234,23 +234,23 @@ class RulesRun {
    */
   async #recordOutage(victim: string, fail: () => Promise<void>): Promise<void> {
     const cluster = this.#cluster;
-    const isRisky = ['power', 'cut'].includes(this.#failure) || victim === this.#findReceiver();
+    const mayLoseEvents = ['power', 'cut'].includes(this.#failure) || victim === this.#findReceiver();
     // The millisecond within a second at which the failure hits. Stop 200 ms before it, to select the devices that keep
     // sending.
     const moment = findRandom(this.#random, [0, 50, 500, 500, this.#random.below(1000)]) ?? 0;
     await this.#passUntil((moment + 800) % 1000);
-    if (isRisky) this.#sending = this.#sendingAtRisk;
+    if (mayLoseEvents) this.#sending = this.#sendingAtRisk;
     await cluster.pass(200 + this.#random.below(40) / 10);
     const fromMs = cluster.simulator.now();
     const wallMs = cluster.simulator.wallMs();
-    const leaseBackMs = this.#watchReturn();
+    const leaseRegainedMs = this.#watchRejoin();
     const wasRemoved = this.#watchRemoval();
     await fail();
     while (!this.#rules.isAgreed && cluster.simulator.now() < fromMs + 60_000) await cluster.pass(50);
     // The lease of a dead owner may outlast the detection of its failure. A node that is left alone waits a second for
     // others.
     const aloneMs = cluster.running.length === 1 ? 1000 : 0;
-    const untilMs = Math.max(cluster.simulator.now() + aloneMs, fromMs + 500, leaseBackMs());
+    const untilMs = Math.max(cluster.simulator.now() + aloneMs, fromMs + 500, leaseRegainedMs());
     this.#outages.push({
       fromMs: wallMs,
       untilMs: wallMs + untilMs - fromMs,
@@ -265,11 +265,11 @@ class RulesRun {
     const failure = this.#failure;
     const isCut = failure === 'cut' || failure === 'partition';
     const dead = failure.includes('kill') || wasRemoved ? [victim] : [];
-    const slowAlone = isCut || failure === 'stall' ? [victim] : [];
+    const slowVictim = isCut || failure === 'stall' ? [victim] : [];
     return {
       dead: failure === 'power' ? names : dead,
       // No node takes over during a short cut, so events are delayed at the healthy nodes too.
-      slow: failure === 'cut' ? names : slowAlone,
+      slow: failure === 'cut' ? names : slowVictim,
       apart: isCut && wasRemoved ? victim : undefined,
     };
   }
@@ -292,7 +292,7 @@ class RulesRun {
    * Returns a function that gives the time until which a rejoined node cannot serve its slots, or 0. A node that
    * rejoins before the others have taken its slots keeps them, but gets no lease (permission to serve them) for 2 s.
    */
-  #watchReturn(): () => number {
+  #watchRejoin(): () => number {
     const { simulator } = this.#cluster;
     let [removedMs, untilMs] = [-Infinity, 0];
     this.#cluster.node('c').members$.subscribe(({ kind }) => {
@@ -328,7 +328,7 @@ class RulesRun {
 
   async #findErrors(startMs: number): Promise<string[]> {
     const cluster = this.#cluster;
-    const seen = { sent: this.#sent, taken: this.#taken, runs: this.#runs, outages: this.#outages };
+    const seen = { sent: this.#sent, taken: this.#processed, runs: this.#runs, outages: this.#outages };
     const faults = findRuleErrors(this.#rule().plan, { ...seen, startMs, endMs: cluster.simulator.wallMs() });
     const { alarms } = await cluster.settle(clusterAlarms(cluster.node('c')).list());
     const nodes = cluster.running

@@ -136,10 +136,10 @@ class AlarmsRun {
       const stored = durablePublisher.keep(`/in/${device.name}`, isHot, { id });
       outcomes.push(stored.then(({ kind }) => (storedCount += Number(kind === 'kept'))));
     };
-    const old = device.reports.slice(-8).find(({ id }) => id !== undefined);
-    if (old !== undefined && random.below(3) === 0) {
+    const earlierReport = device.reports.slice(-8).find(({ id }) => id !== undefined);
+    if (earlierReport !== undefined && random.below(3) === 0) {
       addCount(this.#counts, 'repeated');
-      send(old);
+      send(earlierReport);
     }
     const reports: Report[] = [];
     for (let left = 1 + random.below(3); left > 0 && this.#ready.has(node); left -= 1) {
@@ -157,7 +157,7 @@ class AlarmsRun {
   async #injectFault(name: string, number: number): Promise<void> {
     const { cluster } = this.#rules;
     const kind = faultKinds[number % faultKinds.length] ?? 'reset';
-    const awayMs = pickRandom(this.#random, [1000, 7000]);
+    const outageMs = pickRandom(this.#random, [1000, 7000]);
     addCount(this.#counts, kind);
     let repair: (() => void) | undefined;
     // Devices can still reach a node that is partitioned or has no working disk.
@@ -171,10 +171,10 @@ class AlarmsRun {
     } else {
       this.#ready.delete(name);
       if (kind === 'stop') await cluster.settle(cluster.stop(name));
-      else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
+      else if (kind === 'pause') cluster.network.machine(name).loop.stall(outageMs, 'timer');
       else cluster.kill(name, kind);
     }
-    await cluster.pass(awayMs);
+    await cluster.pass(outageMs);
     repair?.();
     cluster.network.faults.heal();
     if (!cluster.running.includes(name)) await this.#start(name);

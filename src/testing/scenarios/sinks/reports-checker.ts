@@ -29,12 +29,12 @@ export interface SinkContents {
  * Checks that each acknowledged report is at every sink, that none is there more often than its device sent it, and
  * that each has at most one alarm.
  */
-export function findReportErrors(sent: readonly SentReport[], taken: SinkContents): string[] {
+export function findReportErrors(sent: readonly SentReport[], contents: SinkContents): string[] {
   const faults: string[] = [];
   const names = new Set(sent.map(({ name }) => name));
   for (const sink of ['records', 'alarms', 'tickets', 'bridged'] as const) {
     const counts = new Map<string, number>();
-    for (const name of taken[sink]) counts.set(name, (counts.get(name) ?? 0) + 1);
+    for (const name of contents[sink]) counts.set(name, (counts.get(name) ?? 0) + 1);
     for (const name of counts.keys()) if (!names.has(name)) faults.push(`${sink}: nobody has sent ${name}`);
     for (const { name, isAcknowledged, sendsMax } of sent) {
       const count = counts.get(name) ?? 0;

@@ -128,12 +128,12 @@ class ReportsRun {
     const sent = this.#reports.map(({ name, payload, client, sendsMax }) => {
       return { name, sendsMax, isAcknowledged: client.acknowledged.has(payload) };
     });
-    const taken = await cluster.settle(this.#readSinks());
+    const sinkContents = await cluster.settle(this.#readSinks());
     const acknowledged = sent.filter(({ isAcknowledged }) => isAcknowledged).length;
     if (acknowledged < sent.length / 2) faults.push(`only ${acknowledged} of ${sent.length} reports were acknowledged`);
-    const repeated = taken.records.length - new Set(taken.records).size;
+    const repeated = sinkContents.records.length - new Set(sinkContents.records).size;
     const counts = { ...this.#counts, sent: sent.length, acknowledged, repeated };
-    return toOutcome(cluster.simulator, [...faults, ...boilerErrors, ...findReportErrors(sent, taken)], counts);
+    return toOutcome(cluster.simulator, [...faults, ...boilerErrors, ...findReportErrors(sent, sinkContents)], counts);
   }
 
   async #start(missing: readonly string[]): Promise<void> {
@@ -159,7 +159,7 @@ class ReportsRun {
       const client = new SimMqttClient(cluster, {
         clientId: isSlow ? `slow-${index}` : `on-${name}`,
         protocolVersion: (this.#seed + index) % 2 === 0 ? 4 : 5,
-        onAdmitted: (own) => this.#countResends(own),
+        onAdmitted: (connectedClient) => this.#countResends(connectedClient),
       });
       client.connect(name);
       return {
@@ -210,7 +210,7 @@ class ReportsRun {
     const { cluster } = this.#brokers;
     const random = cluster.simulator.random.fork(`fault ${name}`);
     const kind = faultKinds[number % faultKinds.length] ?? 'reset';
-    const awayMs = pickRandom(random, [2000, 10_000]);
+    const outageMs = pickRandom(random, [2000, 10_000]);
     addCount(this.#counts, kind);
     // Inject the fault while reports are in flight.
     const { length } = this.#reports;
@@ -218,7 +218,7 @@ class ReportsRun {
     await cluster.pass(random.below(100) / 10);
     let repair: (() => void) | undefined;
     if (kind === 'stop' || kind === 'reset' || kind === 'silent') await this.#end(name, kind);
-    else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
+    else if (kind === 'pause') cluster.network.machine(name).loop.stall(outageMs, 'timer');
     else if (kind === 'cut') for (const other of names.filter((one) => one !== name)) this.#cut(name, other);
     else if (kind === 'skew') this.#cutAsymmetrically(name);
     else if (kind === 'clock') repair = jumpClock(cluster, name, random);
@@ -227,7 +227,7 @@ class ReportsRun {
       repair = beginGrayFailure(cluster, name, kind, random);
       await cluster.pass(10_000);
     } else repair = beginDiskOutage(cluster.disk(name), kind, random);
-    await cluster.pass(awayMs);
+    await cluster.pass(outageMs);
     repair?.();
     cluster.network.faults.heal();
     if (!cluster.running.includes(name)) await this.#start([name]);

@@ -78,7 +78,7 @@ export class LogChecker {
   }
 
   /** Appends a record through the callback, which takes the record's number and returns its sequence. */
-  append(append: (number: number) => number): void {
+  appendToLog(append: (number: number) => number): void {
     const number = this.#records.length;
     this.#records.push({ number, sequence: append(number), state: 'open', storedMs: 0 });
   }
@@ -131,9 +131,9 @@ export class LogChecker {
       this.#fail(`record ${number} was seen as ${sequence} of life ${life}, and is ${JSON.stringify(record)}`);
     }
     const identity = `${life}/${sequence}`;
-    const known = this.#identities.get(identity);
-    if (known !== undefined && known !== number && !this.#rules.isLying) {
-      this.#fail(`sequence ${sequence} of life ${life} was record ${known} and is ${number}`);
+    const earlierNumber = this.#identities.get(identity);
+    if (earlierNumber !== undefined && earlierNumber !== number && !this.#rules.isLying) {
+      this.#fail(`sequence ${sequence} of life ${life} was record ${earlierNumber} and is ${number}`);
     }
     this.#identities.set(identity, number);
   }
@@ -143,16 +143,16 @@ export class LogChecker {
    * ones must not reappear.
    */
   opened(scan: LogScan, durability: Durability): void {
-    const seen = new Set<number>();
-    let last = -1;
+    const seenNumbers = new Set<number>();
+    let previousNumber = -1;
     for (const record of scan.records) {
       this.saw(record);
-      if (record.number <= last) this.#fail(`record ${record.number} comes after ${last}`);
-      last = record.number;
-      seen.add(record.number);
+      if (record.number <= previousNumber) this.#fail(`record ${record.number} comes after ${previousNumber}`);
+      previousNumber = record.number;
+      seenNumbers.add(record.number);
     }
     for (const record of this.#records) {
-      if (seen.has(record.number)) this.#markPresent(record, durability);
+      if (seenNumbers.has(record.number)) this.#markPresent(record, durability);
       else this.#markMissing(record, scan);
     }
   }

@@ -99,7 +99,7 @@ export class LogRun {
     const processCount = 3 + this.#random.below(4);
     for (let processNumber = 0; processNumber < processCount; processNumber += 1) await this.#runProcess();
     this.#setFaults(false);
-    await this.#settle('the last opening', this.#open());
+    await this.#awaitOrReport('the last opening', this.#open());
     const faults = [
       ...this.#faults,
       ...this.#stateChecker.faults,
@@ -114,23 +114,23 @@ export class LogRun {
   async #runProcess(): Promise<void> {
     this.#setFaults(false);
     // Kills one or two processes while they open, in a third of the cases.
-    for (let failures = this.#random.below(6); failures > 3; failures -= 1) await this.#failToOpen();
-    const directory = await this.#settle('opening', this.#open());
+    for (let failures = this.#random.below(6); failures > 3; failures -= 1) await this.#killWhileOpening();
+    const directory = await this.#awaitOrReport('opening', this.#open());
     if (directory === undefined) return;
     this.#endedMs = Number.POSITIVE_INFINITY;
     this.#setFaults(true);
     const steps = 3 + this.#random.below(12);
     for (let step = 0; step < steps; step += 1) {
-      for (const one of this.#logs) this.#work(one);
-      this.#change(directory.state);
+      for (const runLog of this.#logs) this.#appendRandomRecords(runLog);
+      this.#writeRandomChanges(directory.state);
       if (this.#random.below(4) === 0) void this.#clean(this.#logs[this.#random.below(this.#logs.length)]);
       await this.#simulator.runAsync(this.#random.below(30) / 10);
     }
-    await this.#end(directory);
+    await this.#endProcess(directory);
   }
 
   /** Kills a process while it is opening. An interrupted recovery must not harm logs that were not closed. */
-  async #failToOpen(): Promise<void> {
+  async #killWhileOpening(): Promise<void> {
     const opened = this.#open();
     opened.catch((error: unknown) => this.#faults.push(`opening: ${String(error)}`));
     await this.#simulator.runAsync(this.#random.below(200) / 10);
@@ -166,12 +166,12 @@ export class LogRun {
     const isTrusted = this.#faultMode !== 'lying-disk' && this.#faultMode !== 'damage';
     if (isTrusted) this.#stateChecker.opened(directory.state);
     else this.#stateChecker.resetBaseline(directory.state);
-    for (const one of this.#logs) {
-      one.log = await directory.logs.open(one.name, one.options);
-      one.isCleaning = false;
+    for (const runLog of this.#logs) {
+      runLog.log = await directory.logs.open(runLog.name, runLog.options);
+      runLog.isCleaning = false;
       // A hold stops retention from deleting records, here all from sequence 1 on.
-      if (one.options.retention !== undefined) one.log.hold(1);
-      one.checker.opened(await this.#scan(one.log), one.options.durability ?? 'synced');
+      if (runLog.options.retention !== undefined) runLog.log.hold(1);
+      runLog.checker.opened(await this.#scan(runLog.log), runLog.options.durability ?? 'synced');
     }
     return directory;
   }
@@ -205,13 +205,15 @@ export class LogRun {
     }
   }
 
-  #work(one: RunLog): void {
-    const { log, checker, options } = one;
+  #appendRandomRecords(runLog: RunLog): void {
+    const { log, checker, options } = runLog;
     if (log === undefined) return;
     const count = this.#random.below(4) === 0 ? this.#random.below(100) : this.#random.below(4);
     try {
       for (let index = 0; index < count; index += 1) {
-        checker.append((number) => log.append({ topic: `/t/${number % 7}`, value: makeValue(number, this.#random) }));
+        checker.appendToLog((number) =>
+          log.append({ topic: `/t/${number % 7}`, value: makeValue(number, this.#random) }),
+        );
         this.#counts.records += 1;
       }
     } catch (error) {
@@ -219,39 +221,39 @@ export class LogRun {
       this.#counts.refused += 1;
     }
     const durability = this.#random.below(4) === 0 ? 'synced' : (options.durability ?? 'synced');
-    void this.#watch(checker, log.stored(durability), durability);
+    void this.#trackLogDurability(checker, log.stored(durability), durability);
   }
 
   /** Deletes the records of one topic from the middle of a log, concurrently with the other work. */
-  async #clean(one: RunLog | undefined): Promise<void> {
-    if (one?.log?.clean === undefined || one.isCleaning) return;
-    const { log, checker } = one;
-    one.isCleaning = true;
+  async #clean(runLog: RunLog | undefined): Promise<void> {
+    if (runLog?.log?.clean === undefined || runLog.isCleaning) return;
+    const { log, checker } = runLog;
+    runLog.isCleaning = true;
     const isNeeded = (topic: string, sequence: number): boolean => {
       if (topic === '/t/0') checker.unneeded(sequence);
       return topic !== '/t/0';
     };
     const processNumber = this.#processNumber;
     try {
-      for (let at: number | undefined = 1; at !== undefined;) {
-        const cleaned: CleanedRecords | undefined = await log.clean?.(at, isNeeded);
+      for (let fromSequence: number | undefined = 1; fromSequence !== undefined;) {
+        const cleaned: CleanedRecords | undefined = await log.clean?.(fromSequence, isNeeded);
         this.#counts.removed += cleaned?.removed ?? 0;
-        at = cleaned?.next;
+        fromSequence = cleaned?.next;
       }
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error;
     }
     // If a new process has started in the meantime, the flag belongs to that process.
-    if (processNumber === this.#processNumber) one.isCleaning = false;
+    if (processNumber === this.#processNumber) runLog.isCleaning = false;
   }
 
   /** Writes a random batch of changes to a small set of keys. */
-  #change(state: StateStore): void {
+  #writeRandomChanges(state: StateStore): void {
     const checker = this.#stateChecker;
     const changes = Array.from({ length: 1 + this.#random.below(4) }, () => {
-      const place = { table: `t${this.#random.below(2)}`, key: `k${this.#random.below(10)}` };
+      const tableAndKey = { table: `t${this.#random.below(2)}`, key: `k${this.#random.below(10)}` };
       const value = Uint8Array.of(checker.count, checker.count >> 8);
-      return this.#random.below(4) === 0 ? place : { ...place, value };
+      return this.#random.below(4) === 0 ? tableAndKey : { ...tableAndKey, value };
     });
     try {
       state.write(changes);
@@ -262,10 +264,10 @@ export class LogRun {
     }
     checker.wrote(changes);
     this.#counts.changes += 1;
-    void this.#watchState(state, this.#random.below(2) === 0 ? 'written' : 'synced');
+    void this.#trackStateDurability(state, this.#random.below(2) === 0 ? 'written' : 'synced');
   }
 
-  async #watchState(state: StateStore, durability: 'written' | 'synced'): Promise<void> {
+  async #trackStateDurability(state: StateStore, durability: 'written' | 'synced'): Promise<void> {
     const { count } = this.#stateChecker;
     try {
       await state.stored(durability);
@@ -279,7 +281,7 @@ export class LogRun {
    * Reports to the checker whether the records appended so far were stored. In a killed process, `stored` never
    * settles.
    */
-  async #watch(checker: LogChecker, stored: Promise<void>, durability: Durability): Promise<void> {
+  async #trackLogDurability(checker: LogChecker, stored: Promise<void>, durability: Durability): Promise<void> {
     const before = checker.count;
     try {
       await stored;
@@ -290,14 +292,14 @@ export class LogRun {
   }
 
   /** Ends the process at random: by a clean close (1 in 5), a kill (1 in 5) or a power failure. */
-  async #end(directory: DataDirectory): Promise<void> {
-    const way = this.#random.below(5);
-    if (way === 0) {
+  async #endProcess(directory: DataDirectory): Promise<void> {
+    const ending = this.#random.below(5);
+    if (ending === 0) {
       this.#counts.closes += 1;
       this.#setFaults(false);
-      await this.#settle('closing', directory.close().catch(ignoreDiskError));
+      await this.#awaitOrReport('closing', directory.close().catch(ignoreDiskError));
     } else {
-      this.#kill(way > 1);
+      this.#kill(ending > 1);
     }
     if (this.#faultMode === 'damage') this.#flipBits();
   }
@@ -336,7 +338,7 @@ export class LogRun {
    * Advances simulated time until the promise settles. A rejection or a timeout is recorded as a violation, and yields
    * `undefined`.
    */
-  async #settle<T>(what: string, promise: Promise<T>): Promise<T | undefined> {
+  async #awaitOrReport<T>(what: string, promise: Promise<T>): Promise<T | undefined> {
     try {
       return await this.#simulator.settle(promise, 60_000);
     } catch (error) {
@@ -360,12 +362,12 @@ const faultModes: readonly FaultMode[] = ['crashes', 'disk-errors', 'crashes', '
  * Small files, so that a short run creates several. The log with a retention limit must not delete any records either,
  * because `#open` pins them all with `hold`.
  */
-const small = { fileBytes: 0x4000 };
+const smallFiles = { fileBytes: 0x4000 };
 const logKinds: readonly LogOptions[] = [
-  { durability: 'synced', ...small },
+  { durability: 'synced', ...smallFiles },
   { durability: 'synced', retention: { bytes: 0x2_0000 }, damage: 'cut' },
-  { durability: 'interval', syncIntervalMs: 20, ...small },
-  { durability: 'written', ...small },
+  { durability: 'interval', syncIntervalMs: 20, ...smallFiles },
+  { durability: 'written', ...smallFiles },
 ];
 
 /** Creates a value that encodes its record number, and whose every byte can be verified. */

@@ -51,7 +51,7 @@ export class StateChecker {
    */
   resetBaseline(store: CheckedStore): void {
     this.#batches = [Array.from(contentOf(store), ([name, value]) => toChange(name, value))];
-    this.#promise(1);
+    this.#markDurable(1);
   }
 
   /** Checks a store that was just opened, and determines how many of the batches it holds. */
@@ -62,7 +62,7 @@ export class StateChecker {
       if (count > 0) apply(expected, this.#batches[count - 1] ?? []);
       if (count < this.#promised.written || !isEqual(seen, expected)) continue;
       this.#batches = this.#batches.slice(0, count);
-      this.#promise(count);
+      this.#markDurable(count);
       return;
     }
     const { written } = this.#promised;
@@ -73,7 +73,7 @@ export class StateChecker {
   }
 
   /** Marks the first `count` batches as durable, because whatever is visible after opening must stay. */
-  #promise(count: number): void {
+  #markDurable(count: number): void {
     this.#promised.written = count;
     this.#promised.synced = count;
   }

@@ -6,12 +6,12 @@ import type { StreamEvent } from '../../../state/streams/api.js';
  */
 export class ReplicationChecker {
   /** The sequence of each value that was acknowledged or handled. */
-  readonly #promised = new Map<unknown, number | undefined>();
+  readonly #confirmedSequences = new Map<unknown, number | undefined>();
   readonly #handled = new Set<unknown>();
 
   /** The number of values that the stream must contain. */
   get promised(): number {
-    return this.#promised.size;
+    return this.#confirmedSequences.size;
   }
 
   /**
@@ -19,7 +19,7 @@ export class ReplicationChecker {
    * remote node that forwards its records later.
    */
   acknowledge(value: unknown, sequence?: number): void {
-    this.#promised.set(value, this.#promised.get(value) ?? sequence);
+    this.#confirmedSequences.set(value, this.#confirmedSequences.get(value) ?? sequence);
   }
 
   handle({ value, sequence }: StreamEvent): void {
@@ -34,17 +34,17 @@ export class ReplicationChecker {
   judge(events: readonly StreamEvent[], keepsSequences: boolean): readonly string[] {
     const faults: string[] = [];
     const found = new Map<unknown, number>();
-    let lastOfEdge = -1;
+    let lastEdgeValue = -1;
     for (const { value, sequence, edge } of events) {
       if (found.has(value)) faults.push(`${String(value)} is there twice`);
       if (!this.#handled.has(value)) faults.push(`${String(value)} was never handled`);
       found.set(value, sequence);
       // `edge` is set on records that the edge forwarded. It appends increasing values, which must stay in order.
       if (edge === undefined || !keepsSequences) continue;
-      if (Number(value) < lastOfEdge) faults.push(`${String(value)} of the edge came after ${lastOfEdge}`);
-      lastOfEdge = Number(value);
+      if (Number(value) < lastEdgeValue) faults.push(`${String(value)} of the edge came after ${lastEdgeValue}`);
+      lastEdgeValue = Number(value);
     }
-    for (const [value, sequence] of this.#promised) {
+    for (const [value, sequence] of this.#confirmedSequences) {
       const actual = found.get(value);
       if (actual === undefined) faults.push(`${String(value)} was confirmed and is missing`);
       else if (keepsSequences && actual !== (sequence ?? actual)) {

@@ -123,12 +123,12 @@ class ReplicationRun {
 
   async run(): Promise<SimOutcome> {
     try {
-      await this.#begin();
+      await this.#setUp();
       const { losses } = this.#plan;
-      if (losses !== undefined) for (let step = 0; step < 3; step += 1) await this.#lose(losses);
+      if (losses !== undefined) for (let step = 0; step < 3; step += 1) await this.#loseReplicas(losses);
       else for (let step = 0; step < 6; step += 1) await this.#injectFault();
-      await this.#repair();
-      await this.#until(() => this.#check());
+      await this.#healAndStartNodes();
+      await this.#waitForNoViolations(() => this.#check());
       if (losses !== undefined) await this.#flipBit();
       await this.#run.stopAll();
     } catch (error) {
@@ -137,9 +137,9 @@ class ReplicationRun {
     return this.#run.outcome({ appended: this.#appended, confirmed: this.#checker.promised });
   }
 
-  async #begin(): Promise<void> {
+  async #setUp(): Promise<void> {
     const { cluster } = this.#run;
-    await this.#repair();
+    await this.#healAndStartNodes();
     const { settings, losses } = this.#plan;
     const fixed = losses === undefined ? fixedSettings : { sources };
     await cluster.settle(cluster.node('a').streams.define('jobs', { ...settings, ...fixed }));
@@ -149,7 +149,7 @@ class ReplicationRun {
     await cluster.pass(1000);
   }
 
-  async #repair(): Promise<void> {
+  async #healAndStartNodes(): Promise<void> {
     const { cluster } = this.#run;
     cluster.network.faults.heal();
     this.#endGrayFailure?.();
@@ -160,13 +160,13 @@ class ReplicationRun {
   }
 
   #options(): NodeOptions {
-    const count = (message: string): void => {
+    const countLogMessage = (message: string): void => {
       if (message.startsWith('this node is the leader')) this.#run.count('takeOvers');
       if (message.startsWith('a stream had two leaders')) this.#run.count('merges');
       if (message.startsWith('records that never got')) this.#run.count('takenBack');
       if (message.startsWith('this node is degraded')) this.#run.count('degraded');
     };
-    const logger = { error: count, warn: count, info: count, debug: () => undefined };
+    const logger = { error: countLogMessage, warn: countLogMessage, info: countLogMessage, debug: () => undefined };
     const nodeDefaults = this.#plan.settings === undefined && ({ copies: 3 } as const);
     return { data: 'data', accounts: { edge: key }, logger, registry: this.#registry, ...nodeDefaults };
   }
@@ -175,11 +175,11 @@ class ReplicationRun {
    * Waits until the stream has all its replicas, takes `count` of them down while records are in flight, and restarts
    * them.
    */
-  async #lose(count: number): Promise<void> {
+  async #loseReplicas(count: number): Promise<void> {
     const { cluster, random } = this.#run;
     let replicas: readonly string[] = [];
     this.#endGrayFailure?.();
-    await this.#until(async () => {
+    await this.#waitForNoViolations(async () => {
       await (await cluster.node('a').streams.open('jobs')).append(this.#nextValue());
       const info = await this.#info();
       replicas = replicasOf(info);
@@ -191,26 +191,26 @@ class ReplicationRun {
     const grayKinds = count === 1 && this.#plan.settings === undefined ? grayFailures : (['slowDisk'] as const);
     if (random.below(2) === 0) await this.#degrade(pickRandom(random, replicas), pickRandom(random, grayKinds));
     for (let lost = 0; lost < count; lost += 1) {
-      await this.#load();
-      const left = replicas.filter((name) => cluster.running.includes(name));
+      await this.#appendOnAllNodes();
+      const runningReplicas = replicas.filter((name) => cluster.running.includes(name));
       // The first replica, normally the leader, is listed twice so that it is picked more often.
-      const name = pickRandom(random, [...left.slice(0, 1), ...left]);
+      const name = pickRandom(random, [...runningReplicas.slice(0, 1), ...runningReplicas]);
       if (count === 1 && random.below(4) === 0) return this.#blockDisk(name);
       if (random.below(4) === 0) await this.#removeFiles(name);
       cluster.kill(name, random.below(3) === 0 ? 'silent' : 'reset');
-      const fate = random.below(3);
-      if (fate === 0) {
+      const diskOutcome = random.below(3);
+      if (diskOutcome === 0) {
         this.#run.count('lostDisks');
         cluster.disk(name).erase();
-      } else if (fate === 1 && this.#plan.settings === undefined) {
+      } else if (diskOutcome === 1 && this.#plan.settings === undefined) {
         this.#run.count('restores');
         cluster.disk(name).restore(must(backups.get(name), 'a backup'));
       }
-      await this.#load();
+      await this.#appendOnAllNodes();
       await cluster.pass(random.below(3000));
     }
     if (this.#plan.settings === undefined && random.below(2) === 0) await this.#restartSlowly();
-    await this.#repair();
+    await this.#healAndStartNodes();
   }
 
   /**
@@ -223,7 +223,7 @@ class ReplicationRun {
     this.#endGrayFailure?.();
     this.#endGrayFailure = beginGrayFailure(cluster, name, kind, random);
     for (let rounds = random.below(30); rounds > 0; rounds -= 1) {
-      await this.#load();
+      await this.#appendOnAllNodes();
       await cluster.pass(random.below(800));
     }
   }
@@ -235,7 +235,7 @@ class ReplicationRun {
     // Deletes all files, those of the stream, or those of the state store (`$state`, URL-encoded).
     cluster.disk(name).remove(pickRandom(random, [/./, /jobs/, /%24state/]));
     for (let round = 0; round < 3; round += 1) {
-      await this.#load();
+      await this.#appendOnAllNodes();
       await cluster.pass(random.below(4000));
     }
   }
@@ -250,28 +250,28 @@ class ReplicationRun {
     this.#run.count(outage);
     const repair = beginDiskOutage(cluster.disk(name), outage, random);
     for (let round = 0; round < 3; round += 1) {
-      await this.#load();
+      await this.#appendOnAllNodes();
       await cluster.pass(random.below(5000));
     }
-    await this.#load();
+    await this.#appendOnAllNodes();
     repair();
   }
 
   /** Takes all nodes down, by a power failure or by graceful stops in turn, and restarts them one at a time. */
   async #restartSlowly(): Promise<void> {
     const { cluster, random } = this.#run;
-    await this.#load();
+    await this.#appendOnAllNodes();
     const findRunning = (): readonly string[] => this.#names.filter((name) => cluster.running.includes(name));
     if (random.below(2) === 0) cluster.failPower(...findRunning());
     while (findRunning().length > 0) {
       this.#run.count('gracefulStops');
       await cluster.settle(cluster.stop(pickRandom(random, findRunning())));
-      await this.#load();
+      await this.#appendOnAllNodes();
     }
     // `missing` lists the nodes that are not running.
     for (let { missing } = this.#run; missing.length > 0; { missing } = this.#run) {
       await cluster.settle(cluster.start(pickRandom(random, missing), this.#options()));
-      await this.#load();
+      await this.#appendOnAllNodes();
       await cluster.pass(random.below(13_000));
     }
   }
@@ -310,8 +310,8 @@ class ReplicationRun {
     this.#run.count('wrongBits');
     await cluster.settle(cluster.stop(intact));
     await cluster.pass(3000);
-    await this.#repair();
-    await this.#until(() => this.#check());
+    await this.#healAndStartNodes();
+    await this.#waitForNoViolations(() => this.#check());
   }
 
   /**
@@ -322,7 +322,7 @@ class ReplicationRun {
     const { cluster, random } = this.#run;
     const names = this.#names;
     if (this.#plan.changes !== undefined) await this.#change(pickRandom(random, this.#plan.changes));
-    await this.#load();
+    await this.#appendOnAllNodes();
     const name = pickRandom(random, names);
     const fault = random.below(13);
     if (!cluster.running.includes(name)) await cluster.settle(cluster.start(name, this.#options()));
@@ -332,7 +332,7 @@ class ReplicationRun {
     else if (fault === 1) cluster.failPower(...(random.below(3) === 0 ? names : [name]));
     else if (fault === 2) cluster.network.machine(name).loop.stall(random.below(12_000), 'timer');
     else if (fault === 3) await cluster.settle(cluster.stop(name));
-    else if (fault === 4) await this.#repair();
+    else if (fault === 4) await this.#healAndStartNodes();
     else if (fault === 8) {
       this.#run.count('linkless');
       cluster.network.faults.cutStreams(name);
@@ -348,7 +348,7 @@ class ReplicationRun {
   }
 
   /** Makes every node append, and returns while the last records are in flight. */
-  async #load(): Promise<void> {
+  async #appendOnAllNodes(): Promise<void> {
     for (let round = 0; round < 2; round += 1) {
       for (const name of this.#run.cluster.running) void this.#append(name);
       await this.#run.cluster.pass(this.#run.random.below(60) / 10);
@@ -407,10 +407,10 @@ class ReplicationRun {
   /**
    * Advances simulated time until `check` finds no violation. Throws with the remaining violations after `recoveryMaxMs`.
    */
-  async #until(check: () => Promise<readonly string[]>): Promise<void> {
-    const settled = (): Promise<readonly string[]> =>
+  async #waitForNoViolations(check: () => Promise<readonly string[]>): Promise<void> {
+    const runCheck = (): Promise<readonly string[]> =>
       this.#run.cluster.settle(check().catch((error: unknown) => [String(error)]));
-    const faults = await this.#run.untilNoViolations(1000, recoveryMaxMs, settled);
+    const faults = await this.#run.untilNoViolations(1000, recoveryMaxMs, runCheck);
     if (faults.length > 0) throw new ClusterError('deadline-exceeded', faults.join('; '));
   }
 }

@@ -6,10 +6,10 @@ export class StreamChecker {
   /** Records whose append was acknowledged. */
   readonly #acknowledged = new Set<number>();
   readonly #handled = new Set<unknown>();
-  #last = -1;
+  #lastValue = -1;
 
   get appended(): number {
-    return this.#last + 1;
+    return this.#lastValue + 1;
   }
 
   get acknowledged(): number {
@@ -18,7 +18,7 @@ export class StreamChecker {
 
   /** Returns the value for the next record: 0, 1, 2 and so on. */
   next(): number {
-    return (this.#last += 1);
+    return (this.#lastValue += 1);
   }
 
   acknowledge(number: number): void {

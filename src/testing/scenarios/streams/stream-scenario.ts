@@ -19,7 +19,7 @@ export const streamScenario: SimScenario = {
 
 const names = ['a', 'b', 'c'] as const;
 const twoLeaders = 'two nodes defined the same stream';
-const strikes = ['kills', 'powerFailures', 'partitions', 'losses', 'stalls'] as const;
+const injectedFaultKinds = ['kills', 'powerFailures', 'partitions', 'losses', 'stalls'] as const;
 const chaosSteps = 14;
 /** Longest time after the last fault until all records are handled. It allows for the backoff between deliveries. */
 const recoveryMaxMs = 300_000;
@@ -35,7 +35,7 @@ class StreamRun {
   readonly #consuming = new WeakSet<EventStream>();
 
   constructor(seed: number) {
-    this.#run = new ChaosRun(seed, names, [...strikes, ...grayFailures, 'twoLeaders', 'failedHandlers']);
+    this.#run = new ChaosRun(seed, names, [...injectedFaultKinds, ...grayFailures, 'twoLeaders', 'failedHandlers']);
   }
 
   async run(): Promise<SimOutcome> {
@@ -45,7 +45,7 @@ class StreamRun {
     await this.#run.cluster.pass(this.#run.random.below(30_000));
     for (let step = 0; step < chaosSteps; step += 1) await this.#injectFault();
     await this.#run.heal((name) => this.#start(name));
-    for (const name of names) this.#use(name, 1);
+    for (const name of names) this.#consumeAndAppend(name, 1);
     this.#run.violations.push(...(await this.#run.untilNoViolations(5000, recoveryMaxMs, () => this.#check())));
     await this.#run.stopAll();
     const { appended, acknowledged } = this.#checker;
@@ -62,15 +62,15 @@ class StreamRun {
 
   async #injectFault(): Promise<void> {
     const { cluster, random } = this.#run;
-    for (const name of cluster.running) this.#use(name, random.below(20));
+    for (const name of cluster.running) this.#consumeAndAppend(name, random.below(20));
     await cluster.pass(random.below(3000));
     const name = pickRandom(random, names);
-    const kind = pickRandom(random, ['start', 'start', ...strikes, ...grayFailures] as const);
+    const kind = pickRandom(random, ['start', 'start', ...injectedFaultKinds, ...grayFailures] as const);
     let repair: (() => void) | undefined;
     if (kind === 'slowDisk' || kind === 'flapping') {
       this.#run.count(kind);
       repair = beginGrayFailure(cluster, name, kind, random);
-      for (const running of cluster.running) this.#use(running, random.below(20));
+      for (const running of cluster.running) this.#consumeAndAppend(running, random.below(20));
     } else if (kind !== 'start') this.#run.inject(kind, name);
     else if (!cluster.running.includes(name)) await this.#start(name);
     await cluster.pass(200 + random.below(20_000));
@@ -80,10 +80,10 @@ class StreamRun {
   /**
    * Joins the consumer and appends without waiting, so that concurrent faults decide which appends are acknowledged.
    */
-  #use(name: string, count: number): void {
+  #consumeAndAppend(name: string, count: number): void {
     if (!this.#run.cluster.running.includes(name)) return;
     const { streams } = this.#run.cluster.node(name);
-    const use = async (): Promise<void> => {
+    const consumeAndAppend = async (): Promise<void> => {
       const stream: EventStream = await streams.define('jobs');
       this.#consume(stream);
       for (let index = 0; index < count; index += 1) {
@@ -95,7 +95,7 @@ class StreamRun {
         );
       }
     };
-    use().catch(() => undefined);
+    consumeAndAppend().catch(() => undefined);
   }
 
   #consume(stream: EventStream): void {

@@ -99,7 +99,7 @@ class Capacity {
   send(lane: TestLane): void {
     lane.allowed -= 1;
     for (let count = 0; count < this.batchMax; count += 1) this.#offer(true);
-    this.#feed.taken(lane);
+    this.#feed.onFrameReceived(lane);
   }
 
   /** This node's own programs publish, as long as there is capacity for them. */

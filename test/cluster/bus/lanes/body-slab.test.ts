@@ -14,10 +14,10 @@ describe('the memory of queued events', () => {
 
   it('is reused only after its last holder has released it', () => {
     const slab = new BodySlab();
-    const open = slab.take();
+    const open = slab.borrow();
     open.writer.bytes(new Uint8Array(100).fill(1));
     const { buffer } = open.writer;
-    const chunk = slab.give(open, 100);
+    const chunk = slab.giveBack(open, 100);
     chunk.hold();
     write(slab, 100, 500, false);
     chunk.release();
@@ -29,10 +29,10 @@ describe('the memory of queued events', () => {
 
   it('is freed by a full garbage collection when nobody holds it', async () => {
     const slab = new BodySlab();
-    const { chunk } = slab.take();
+    const { chunk } = slab.borrow();
     chunk.release();
     await collectGarbage();
-    assert.notEqual(slab.take().chunk, chunk);
+    assert.notEqual(slab.borrow().chunk, chunk);
   });
 
   it('is not cached beyond 8 MiB without holders, even within one turn', () => {
@@ -84,22 +84,22 @@ describe('the memory of queued events', () => {
 
   it('provides a new writer if the previous one was not returned', () => {
     const slab = new BodySlab();
-    const first = slab.take();
-    assert.notEqual(slab.take(), first);
+    const first = slab.borrow();
+    assert.notEqual(slab.borrow(), first);
   });
 });
 
 function releaseAll(slab: BodySlab, count: number): void {
-  for (const { chunk } of Array.from({ length: count }, () => slab.take())) chunk.release();
+  for (const { chunk } of Array.from({ length: count }, () => slab.borrow())) chunk.release();
 }
 
 /** Writes events and returns the chunks that contain them. */
 function write(slab: BodySlab, eventBytes: number, count: number, isHeld = true): Set<Uint8Array> {
   const chunks = new Set<Uint8Array>();
   for (let index = 0; index < count; index += 1) {
-    const open = slab.take();
+    const open = slab.borrow();
     open.writer.bytes(new Uint8Array(eventBytes));
-    const chunk = slab.give(open, eventBytes);
+    const chunk = slab.giveBack(open, eventBytes);
     chunks.add(chunk.bytes);
     if (!isHeld) chunk.release();
   }

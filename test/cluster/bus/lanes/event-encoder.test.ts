@@ -94,8 +94,8 @@ function countEncoder(encoder: LaneEncoder, encoded: unknown[]): LaneEncoder {
     get definitionCount() {
       return encoder.definitionCount;
     },
-    get needed() {
-      return encoder.needed;
+    get definitionsNeeded() {
+      return encoder.definitionsNeeded;
     },
     definition: (index) => encoder.definition(index),
     encode: (value) => {

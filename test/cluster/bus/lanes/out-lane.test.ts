@@ -142,7 +142,7 @@ class World {
 
   #record(kind: number, body: ByteReader): boolean {
     if (kind === recordKind.base) {
-      const range = this.#window.base(body.varint());
+      const range = this.#window.handleBase(body.varint());
       if (range !== undefined) this.missing.push(range);
     }
     if (kind !== recordKind.event) return true;

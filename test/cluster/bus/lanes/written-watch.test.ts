@@ -7,7 +7,7 @@ import { Simulator } from '../../../../src/testing/simulator.js';
 describe('bus/written-watch', () => {
   it('confirms at the end of the turn what the link has written by then', () => {
     const { sim, watch, link, told } = begin();
-    watch.handedOver(link, 2);
+    watch.recordSent(link, 2);
     assert.deepEqual(told, []);
     sim.run(0);
     assert.deepEqual(told, [1, 2]);
@@ -16,7 +16,7 @@ describe('bus/written-watch', () => {
   it('waits while the link holds bytes, or has ended', () => {
     const { sim, watch, link, told } = begin();
     link.bufferedBytes = 10;
-    watch.handedOver(link, 3);
+    watch.recordSent(link, 3);
     sim.run(20);
     assert.deepEqual(told, []);
     link.bufferedBytes = 0;
@@ -31,7 +31,7 @@ describe('bus/written-watch', () => {
   it('stops polling once its link is gone', () => {
     const { sim, watch, link, told } = begin();
     link.bufferedBytes = 10;
-    watch.handedOver(link, 3);
+    watch.recordSent(link, 3);
     sim.run(5);
     link.bufferedBytes = 0;
     watch.end();

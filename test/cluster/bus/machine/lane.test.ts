@@ -41,7 +41,7 @@ describe('protocol/bus windows', () => {
           if (item === undefined) return;
           const number = sender.nextNumber;
           sender.advance();
-          tell(receiver.base(number));
+          tell(receiver.handleBase(number));
           if (receiver.event() !== undefined) got.push(item);
         };
         const tell = (range: { from: number; to: number } | undefined): void => {
@@ -59,7 +59,7 @@ describe('protocol/bus windows', () => {
         }
         tell(sender.resume(receiver.last));
         while (sender.peek() !== undefined) send();
-        tell(receiver.final(sender.last));
+        tell(receiver.handleFinal(sender.last));
         assert.deepEqual(
           got,
           [...new Set(got)].toSorted((left, right) => left - right),

@@ -17,9 +17,9 @@ describe('local health', () => {
 
   it('worsens by one for any stall long enough to cause suspicion, and ignores a shorter one', () => {
     const bench = Bench.up(others);
-    bench.machine.slip(bench.now, 900);
+    bench.machine.onStall(bench.now, 900);
     assert.equal(bench.machine.view.healthScore, 0);
-    bench.machine.slip(bench.now, 5000);
+    bench.machine.onStall(bench.now, 5000);
     assert.equal(bench.machine.view.healthScore, 1);
     assert.equal(bench.machine.counts.stalled, 2);
   });

@@ -24,8 +24,8 @@ describe('the ring', () => {
       return seen.toSorted((left, right) => left - right);
     };
     assert.deepEqual(walk(0), slots);
-    table.mark(3, 'failed', 0, now);
-    table.mark(4, 'left', 0, now);
+    table.setStatus(3, 'failed', 0, now);
+    table.setStatus(4, 'left', 0, now);
     assert.deepEqual(
       walk(0),
       slots.filter((slot) => slot !== 3 && slot !== 4),
@@ -53,7 +53,7 @@ describe('the member table', () => {
           const slot = table.findSlot(name);
           if (change === 'put') table.put(life(name), incarnation);
           else if (slot >= 0 && change === 'forget') table.forget(slot);
-          else if (slot >= 0 && change !== 'forget') table.mark(slot, change, incarnation, now);
+          else if (slot >= 0 && change !== 'forget') table.setStatus(slot, change, incarnation, now);
         }
         const fresh = new MemberTable(new MemberCatalogue());
         for (const name of names) {
@@ -79,7 +79,7 @@ describe('the member table', () => {
     const table = new MemberTable(catalogue);
     for (let round = 0; round < 1000; round += 1) {
       const slot = table.put(life(`pod-${round}`), 0);
-      table.mark(slot, 'failed', 0, now);
+      table.setStatus(slot, 'failed', 0, now);
       table.forget(slot);
     }
     assert.equal(catalogue.capacity, 1);
@@ -97,7 +97,7 @@ describe('the member table', () => {
     const copy = new MemberTable(catalogue);
     copy.copyFrom(right);
     assert.equal(copy.hash, right.hash);
-    copy.mark(copy.findSlot('a'), 'failed', 4, now);
+    copy.setStatus(copy.findSlot('a'), 'failed', 4, now);
     copy.forget(copy.findSlot('a'));
     assert.equal(right.generationOf(right.findSlot('a')).epoch, 200);
   });

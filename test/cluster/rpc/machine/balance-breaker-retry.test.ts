@@ -81,7 +81,7 @@ describe('retry policy', () => {
     assert.notEqual(one.decide(again), undefined);
     assert.notEqual(one.decide(again), undefined);
     assert.equal(one.decide(again), undefined);
-    for (let call = 0; call < 5; call += 1) one.earn();
+    for (let call = 0; call < 5; call += 1) one.refillBudget();
     assert.notEqual(one.decide(again), undefined);
   });
 });

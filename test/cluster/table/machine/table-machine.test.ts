@@ -289,7 +289,7 @@ class Pair {
   connect(): void {
     this.writer.linkUp(link, { ...readerId, wireVersion }, this.fromWriter);
     this.reader.linkUp(link, { ...writerId, wireVersion }, this.fromReader);
-    this.reader.readable(link, this.fromReader);
+    this.reader.peerChannelOpened(link, this.fromReader);
   }
 
   disconnect(isMember: boolean): void {

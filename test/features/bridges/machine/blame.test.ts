@@ -24,7 +24,7 @@ class Bench {
 
   add(key: string, count = 1, route = 0): void {
     for (let left = count; left > 0; left -= 1) {
-      const sequence = this.window.wanted;
+      const sequence = this.window.expectedSequence;
       this.window.add(this.nowMs, { sequence, key, route, bytes: 1, attempts: 0, stage: 'new' }, true);
     }
   }
@@ -87,7 +87,7 @@ describe('the attribution of an ambiguous failure', () => {
     for (let key = 0; key < 100; key += 1) bench.add(String(key));
     const sequences: number[] = [];
     for (let round = 0; round < 50; round += 1) {
-      sequences.push(bench.window.wanted, bench.window.wanted + 1);
+      sequences.push(bench.window.expectedSequence, bench.window.expectedSequence + 1);
       bench.add('good', 2);
       bench.pass(200);
       assert.deepEqual(
@@ -117,7 +117,7 @@ describe('the attribution of an ambiguous failure', () => {
       bench.bury(bench.window.takeStuck());
       const { waiting, inFlight } = bench.window.counters(4);
       assert.deepEqual([bench.dead, waiting, inFlight], [[1], 2, 0]);
-      if (ending === 'is recalled') bench.window.recall();
+      if (ending === 'is recalled') bench.window.requeueInFlight();
       else if (ending === 'fails') bench.answer(batch);
       else bench.window.settle(bench.nowMs, batch, []);
       bench.pass(1000);
@@ -145,8 +145,8 @@ describe('the attribution of an ambiguous failure', () => {
         bench.nowMs += drawUnit(random) * 200;
         const batch = bench.window.take(bench.nowMs);
         if (drawUnit(random) < 0.05) bench.bury(bench.window.takeStuck());
-        if (drawUnit(random) < 0.1) bench.window.recall();
-        else if (batch?.some(({ sequence }) => bench.dead.includes(sequence)) === true) bench.window.recall();
+        if (drawUnit(random) < 0.1) bench.window.requeueInFlight();
+        else if (batch?.some(({ sequence }) => bench.dead.includes(sequence)) === true) bench.window.requeueInFlight();
         else if (batch !== undefined) bench.answer(batch);
       }
       bench.isBad = () => false;

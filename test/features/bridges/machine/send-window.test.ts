@@ -41,10 +41,10 @@ function runSeed(seed: number, kind: 'retry' | 'wait' = 'retry', stepMs = 1): vo
   };
   for (let nowMs = 0; nowMs < 2000 * stepMs; nowMs += stepMs) {
     const step = random.below(40);
-    const sequence = window.wanted;
+    const sequence = window.expectedSequence;
     if (step === 0) {
       window = new SendWindow(rules, bytesToProgress(progressToBytes({ ...initialProgress, ...window.progress() })));
-    } else if (step === 1) window.recall();
+    } else if (step === 1) window.requeueInFlight();
     else if (step === 2) window.skip(Math.min(end, sequence + 2), 'queue-limit');
     else if (step < 20 && sequence < end) {
       window.add(nowMs, { sequence, key: `${sequence % 3}`, bytes: step, attempts: 0, stage: 'new' }, true);
@@ -62,7 +62,7 @@ describe('the send window of a bridge', function () {
   it('reports no error for a key that is expected to wait, until its messages fill the window', () => {
     const window = new SendWindow<WindowItem>({ ...rules, isWaitingNormal: true }, initialProgress);
     const add = (key: string, bytes: number): void =>
-      window.add(0, { sequence: window.wanted, key, bytes, attempts: 0, stage: 'new' }, true);
+      window.add(0, { sequence: window.expectedSequence, key, bytes, attempts: 0, stage: 'new' }, true);
     for (const key of ['removed', 'other']) add(key, 1);
     window.settle(10, window.take(10) ?? [], [{ index: 0, kind: 'wait', reason: 'a removal' }]);
     assert.deepEqual([window.trouble, [...window.waitingKeys]], [undefined, ['removed']]);
@@ -82,7 +82,7 @@ describe('the send window of a bridge', function () {
   it('holds back a key that waits for its server, and counts no attempt while others are delivered', () => {
     const window = new SendWindow<WindowItem>(rules, initialProgress);
     const add = (key: string): void =>
-      window.add(0, { sequence: window.wanted, key, bytes: 1, attempts: 0, stage: 'new' }, true);
+      window.add(0, { sequence: window.expectedSequence, key, bytes: 1, attempts: 0, stage: 'new' }, true);
     add('away');
     for (let round = 1; round <= 3 * rules.attempts; round += 1) {
       add('here');
@@ -97,7 +97,7 @@ describe('the send window of a bridge', function () {
   it('probes each unavailable part of a server with one key at a time, and releases its keys on success', () => {
     const window = new SendWindow<WindowItem>({ ...rules, batchMessages: 10 }, initialProgress);
     for (const key of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3']) {
-      window.add(0, { sequence: window.wanted, key, bytes: 1, attempts: 0, stage: 'new' }, true);
+      window.add(0, { sequence: window.expectedSequence, key, bytes: 1, attempts: 0, stage: 'new' }, true);
     }
     const send = (nowMs: number, away: string): string => {
       const batch = window.take(nowMs) ?? [];
@@ -120,7 +120,7 @@ describe('the send window of a bridge', function () {
   it('reads progress of version 1, even after its log has lost its tail', () => {
     const stored = bytesToProgress(readFileSync(new URL('progress-1.json', import.meta.url)));
     const window = new SendWindow(rules, stored);
-    assert.deepEqual([window.wanted, window.counters(12).waiting], [4, 5]);
+    assert.deepEqual([window.expectedSequence, window.counters(12).waiting], [4, 5]);
     const counters = new SendWindow(rules, fitProgress(stored, 9)).counters(9);
     assert.deepEqual([counters.waiting, counters.dropped.damaged, addsUp(counters)], [2, 2, true]);
     assert.throws(() => bytesToProgress(Buffer.from('{"version":2}')), { code: 'incompatible' });

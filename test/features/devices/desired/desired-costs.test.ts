@@ -85,7 +85,7 @@ describe('the cost of desired state', function costs() {
     );
     for (let second = 0; second < 3 * 3600; second += 20) {
       await cluster.pass(20_000);
-      for (const thing of things) thing.say('report', { on: false });
+      for (const thing of things) thing.publish('report', { on: false });
     }
     // The pauses reach their end after 9 writes, and are then from half an hour to an hour.
     for (const { clientId, writes } of things) {

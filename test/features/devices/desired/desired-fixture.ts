@@ -32,9 +32,9 @@ export class Thing extends SimDevice {
     this.writes.push(input);
     clock.setTimer(after(clock.now(), this.answerMs), () => {
       if (manner !== 'ignore') {
-        this.say('reply', manner === 'refuse' ? { id, error: 'too hot' } : { id, output: input });
+        this.publish('reply', manner === 'refuse' ? { id, error: 'too hot' } : { id, output: input });
       }
-      if (manner === 'obey') this.say('report', input);
+      if (manner === 'obey') this.publish('report', input);
     });
   }
 }

@@ -12,7 +12,7 @@ const limit = { type: 'number', max: 100, write: true } as const;
 describe('desired state', () => {
   it('sends the values that differ, and resends them when the device reports another value', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
-    const thing = Thing.connect(fleet, 'n2', 'p/a').say('report', { limit: 50, mode: 'eco' });
+    const thing = Thing.connect(fleet, 'n2', 'p/a').publish('report', { limit: 50, mode: 'eco' });
     assert.equal(await stateOf(cluster, 'p/a'), undefined);
     const roles = (await cluster.settle(placementOf(node))).info().map(({ role }) => role);
     assert.deepEqual([roles, await devices.wanted(), await devices.unwant('p/*')], [['devices'], [], false]);
@@ -22,7 +22,7 @@ describe('desired state', () => {
     const { wanted } = await cluster.settle(devices.get('p/a'));
     assert.deepEqual(wanted, { version: wanted?.version, values: { limit: 80, mode: 'eco' }, state: 'in-sync' });
     await cluster.settle(devices.want('p/*', { limit: 80 }));
-    thing.say('report', { mode: 'boost' });
+    thing.publish('report', { mode: 'boost' });
     assert.equal(await stateOf(cluster, 'p/a', 15_000), 'in-sync');
     assert.deepEqual(thing.writes, [{ limit: 80 }, { mode: 'eco' }]);
     assert.equal(await cluster.settle(devices.unwant('p/*')), true);
@@ -85,7 +85,7 @@ describe('desired state', () => {
 
   it('trusts the last report of a device that reconnects, and reverts nothing when it is removed', async () => {
     const { fleet, cluster, devices } = await startFleet();
-    const first = Thing.connect(fleet, 'n2', 'p/a').say('report', { limit: 50 });
+    const first = Thing.connect(fleet, 'n2', 'p/a').publish('report', { limit: 50 });
     await cluster.settle(devices.want('p/*', { limit: 80 }));
     assert.equal(await stateOf(cluster, 'p/a'), 'in-sync');
     first.close('lost');
@@ -102,7 +102,7 @@ describe('desired state', () => {
     await cluster.settle(devices.command('p/a', 'write', { limit: 80 }, { ifOffline: 'keep' }));
     const thing = Thing.connect(fleet, 'n2', 'p/a');
     await cluster.pass(2000);
-    thing.say('report', { limit: 60 });
+    thing.publish('report', { limit: 60 });
     assert.deepEqual([await stateOf(cluster, 'p/a', 15_000), thing.writes], [undefined, [{ limit: 80 }]]);
   });
 
@@ -174,7 +174,7 @@ describe('desired state', () => {
     const second = Thing.connect(fleet, 'n3', 'p/a', 'forget');
     await cluster.pass(500);
     assert.deepEqual([first.writes, second.writes], [[{ on: true }], [{ on: true }]]);
-    const late = fleet.connect('n1', 'p/b').say('report', {});
+    const late = fleet.connect('n1', 'p/b').publish('report', {});
     await cluster.pass(1000);
     late.subscribe();
     await cluster.pass(2500);
@@ -183,7 +183,7 @@ describe('desired state', () => {
 
   it('has one write in flight at a time, and converges on the last change', async () => {
     const { fleet, cluster, devices } = await startFleet();
-    const thing = Thing.connect(fleet, 'n2', 'p/a', 'refuse').say('report', { limit: 1 });
+    const thing = Thing.connect(fleet, 'n2', 'p/a', 'refuse').publish('report', { limit: 1 });
     thing.answerMs = 3000;
     await cluster.pass(2000);
     await cluster.settle(devices.want('p/*', { limit: 2 }));

@@ -11,7 +11,7 @@ describe('commands from any node', () => {
     const send = (name: string, options = {}): Promise<unknown> =>
       cluster.settle(endOf(devices.command('p/a', name, 'x', options)));
     assert.equal(await send('fan'), 'offline');
-    const device = fleet.connect('n2', 'p/a').say('report', {});
+    const device = fleet.connect('n2', 'p/a').publish('report', {});
     assert.equal(await send('fan'), 'unreachable');
     device.subscribe();
     assert.equal(await send('ignore', { wait: 'sent' }), 'sent');
@@ -76,7 +76,7 @@ describe('commands from any node', () => {
           (error: unknown) => readField(error, 'code'),
         ),
       );
-    const device = fleet.connect('n2', 'p/a').say('report', {});
+    const device = fleet.connect('n2', 'p/a').publish('report', {});
     await cluster.pass(100);
     const unsubscribed = await codeOf('fan');
     device.subscribe();
@@ -152,10 +152,10 @@ describe('commands from any node', () => {
     const device = fleet.connect('n2', 'p/a').subscribe();
     let id: unknown;
     device.send = async ({ payload }) => void (id = readField(JSON.parse(Buffer.from(payload).toString()), 'id'));
-    const ask = async (from: Pick<typeof device, 'say'>, ...parts: object[]): Promise<unknown> => {
+    const ask = async (from: Pick<typeof device, 'publish'>, ...parts: object[]): Promise<unknown> => {
       const result = devices.command('p/a', 'log').then((one) => readField(one, 'output'), String);
       await cluster.pass(500);
-      for (const part of parts) from.say('reply', { id, ...part });
+      for (const part of parts) from.publish('reply', { id, ...part });
       return cluster.settle(result);
     };
     const first = { output: 'a', more: true };
@@ -190,7 +190,7 @@ describe('commands from any node', () => {
       const device = fleet.connect('n2', 'p/a').subscribe();
       device.send = async ({ payload }) => {
         const id = readField(JSON.parse(Buffer.from(payload).toString()), 'id');
-        device.say('reply', { id, output: 'page 1', more: true });
+        device.publish('reply', { id, output: 'page 1', more: true });
       };
       const ask = (): Promise<unknown> =>
         devices.command('p/a', 'log').then(
@@ -280,7 +280,7 @@ describe('commands from any node', () => {
     }
     cluster.kill('n3', 'reset');
     await cluster.pass(10_000);
-    const device = fleet.connect('n2', 'p/a').say('report', {});
+    const device = fleet.connect('n2', 'p/a').publish('report', {});
     await cluster.pass(300);
     device.subscribe();
     const ends = await cluster.settle(Promise.all(ids.map((id) => endOf(devices.result('p/a', id)))));

@@ -88,13 +88,13 @@ describe('the device directory', () => {
     const warn = (_text: string, fields?: LogFields): void => void reasons.push(fields?.['reason']);
     const options = { logger: { ...silentLogger, warn } };
     const { fleet, cluster, devices } = await startFleet({ policy: { ifUnknown: 'refuse' }, options });
-    fleet.connect('n2', 'p/a').say('report', { t: 1 });
+    fleet.connect('n2', 'p/a').publish('report', { t: 1 });
     await cluster.pass(2000);
     const { registered, node, kept } = await cluster.settle(devices.get('p/a'));
     assert.deepEqual([registered, node, kept], [false, undefined, undefined]);
     assert.ok(reasons.includes('the device directory refuses p/a'));
     await cluster.settle(devices.put('p/a'));
-    fleet.connect('n2', 'p/a').say('report', { t: 1 });
+    fleet.connect('n2', 'p/a').publish('report', { t: 1 });
     await cluster.pass(2000);
     assert.equal((await cluster.settle(devices.get('p/a'))).state, 'online');
   });
@@ -103,9 +103,9 @@ describe('the device directory', () => {
     const { fleet, cluster, node } = await startFleet();
     const reports = watchTopics(node, '/device/p/a/message/property/report');
     await cluster.pass(100);
-    const device = fleet.connect('n2', 'p/a').say('report', { t: 1 });
+    const device = fleet.connect('n2', 'p/a').publish('report', { t: 1 });
     await cluster.pass(3000);
-    device.say('report', { t: 1 });
+    device.publish('report', { t: 1 });
     await cluster.pass(3000);
     assert.deepEqual(
       reports.map((report) => report['properties']),
@@ -116,9 +116,9 @@ describe('the device directory', () => {
   it('reports when a state began, and when each value arrived', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
     const startMs = node.parts.clock.wallMs();
-    const device = fleet.connect('n2', 'p/a').say('report', { a: 1 });
+    const device = fleet.connect('n2', 'p/a').publish('report', { a: 1 });
     await cluster.pass(5000);
-    device.say('report', { b: 1 });
+    device.publish('report', { b: 1 });
     await cluster.pass(5000);
     const [{ sinceMs = 0 }, { timesMs }] = await cluster.settle(Promise.all([devices.get('p/a'), devices.read('p/a')]));
     assert.deepEqual(
@@ -153,7 +153,7 @@ describe('the device directory', () => {
       const registered = watchTopics(node, '/device/*/*/registered');
       for (const name of ['p/known', 'p/new']) {
         await cluster.pass(100);
-        fleet.connect('n2', name).subscribe().say('report', { n: 1 }).say('report', { n: 2 }).close('left');
+        fleet.connect('n2', name).subscribe().publish('report', { n: 1 }).publish('report', { n: 2 }).close('left');
       }
       await cluster.pass(3000);
       const isNew = ifUnknown === 'register';
@@ -182,7 +182,7 @@ describe('the device directory', () => {
       ['p/large', 'x'.repeat(10_000), 128],
     ] as const) {
       const device = fleet.connect('n1', name);
-      for (let count = 0; count < 200; count += 1) device.say('report', { text });
+      for (let count = 0; count < 200; count += 1) device.publish('report', { text });
       await cluster.pass(1000);
       assert.equal(reports.splice(0).length, kept);
     }
@@ -214,12 +214,12 @@ describe('the device directory', () => {
     const { fleet, cluster, devices } = await startFleet();
     const device = fleet
       .connect('n2', 'p/a')
-      .say('report', { t: 1, on: true, big: 'x' })
-      .say('report', { t: 2, big: 'x'.repeat(5000) });
+      .publish('report', { t: 1, on: true, big: 'x' })
+      .publish('report', { t: 2, big: 'x'.repeat(5000) });
     assert.deepEqual((await cluster.settle(devices.read('p/a'))).properties, { t: 2, on: true });
     await cluster.pass(1500);
     for (let index = 0; index < 400; index += 1) {
-      device.say('report', { [`p${index}`]: 1, t: index }).say('report', 'no object');
+      device.publish('report', { [`p${index}`]: 1, t: index }).publish('report', 'no object');
     }
     await cluster.pass(2000);
     cluster.kill('n2', 'reset');
@@ -243,8 +243,8 @@ describe('the device directory', () => {
     await cluster.pass(2100 - (node.parts.clock.wallMs() % 2000));
     const [one, other] = [fleet.connect('n2', 'p/a'), fleet.connect('n2', 'p/b')];
     for (const t of [1, 2, 3, 5]) {
-      one.say('report', { t, text: `${t}` });
-      other.say('report', { t: 99 });
+      one.publish('report', { t, text: `${t}` });
+      other.publish('report', { t: 99 });
       await cluster.pass(1000);
     }
     const read = async (options: object): Promise<unknown> =>

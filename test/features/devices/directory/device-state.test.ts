@@ -105,7 +105,7 @@ describe('the state of a device', () => {
     const seen = watchStates(node);
     const raw = watchTopics(node, '/device/p/a/*');
     for (let round = 0; round < 3; round += 1) {
-      fleet.connect('n2', 'p/a').say('report', {}).close('left');
+      fleet.connect('n2', 'p/a').publish('report', {}).close('left');
       await cluster.pass(4900);
     }
     assert.deepEqual([seen, raw.length], [['p/a online'], 1]);
@@ -119,7 +119,7 @@ describe('the state of a device', () => {
     const seen = watchStates(node);
     const device = fleet.connect('n2', 'p/a').subscribe();
     await cluster.pass(2100);
-    device.say('report', {});
+    device.publish('report', {});
     await cluster.pass(100);
     assert.deepEqual(seen, ['p/a online', 'p/a silent', 'p/a online']);
   });
@@ -148,7 +148,7 @@ describe('the state of a device', () => {
     };
     const { fleet, cluster, node } = await startFleet({ protocol });
     const seen = watchStates(node, { parent: 'p/hub' });
-    const hub = fleet.connect('n2', 'p/hub').say('report', {});
+    const hub = fleet.connect('n2', 'p/hub').publish('report', {});
     await cluster.until(() => seen.length === 2);
     hub.close('lost');
     await cluster.pass(10_000);
@@ -173,7 +173,7 @@ describe('the state of a device', () => {
     assert.equal(await cluster.settle(endOf(devices.command('p/child', 'fan', 2, { ifOffline: 'keep' }))), 'kept');
     await cluster.pass(3000);
     assert.equal(fleet.received.length, 0);
-    hub.say('child', {});
+    hub.publish('child', {});
     await cluster.pass(3000);
     assert.deepEqual(fleet.received, [2]);
   });
@@ -190,7 +190,7 @@ describe('the state of a device', () => {
     const device = fleet.connect('edge', 'p/a').subscribe();
     fleet.connect('edge', 'private/b').subscribe();
     await cluster.until(() => seen.length === 1);
-    device.say('report', { t: 1 });
+    device.publish('report', { t: 1 });
     assert.deepEqual(await pair.settle(devices.command('p/hall/a', 'fan', 2)), { status: 'replied', output: 2 });
     assert.equal(await pair.settle(endOf(devices.command('p/hall/a', 'refuse', 2))), 'refused');
     assert.equal((await pair.settle(devices.get('p/hall/a'))).edge, 'edge1');

@@ -67,10 +67,10 @@ describe('device records that fill the memory @slow', () => {
     const kept = await cluster.settle(devices.command('p/a', 'one', long, keep));
     assert.ok(kept.status === 'kept');
     await fill(0.65);
-    const device = fleet.connect('a', 'p/a').say('report', { t: 1, note: 'short' });
+    const device = fleet.connect('a', 'p/a').publish('report', { t: 1, note: 'short' });
     await cluster.pass(2000);
     await fill(0.9);
-    device.subscribe().say('report', { t: 2.5, note: long, further: 1 });
+    device.subscribe().publish('report', { t: 2.5, note: long, further: 1 });
     assert.deepEqual(await cluster.settle(devices.result('p/a', kept.id)), { status: 'replied', output: long });
     device.close('lost');
     await cluster.pass(3000);

@@ -53,7 +53,7 @@ describe('devices whose queued commands make their records large', () => {
       return write.apply(this, given);
     }
     mock.method(DirectoryWire.prototype, 'writeRecord', count);
-    const connected = names.map((name) => fleet.connect('a', name).say('report', { t: 1 }));
+    const connected = names.map((name) => fleet.connect('a', name).publish('report', { t: 1 }));
     await cluster.pass(1000);
     assert.equal((await cluster.settle(devices.count())).online, 12);
     for (const device of connected) device.close('lost');
@@ -101,7 +101,7 @@ describe('devices whose queued commands make their records large', () => {
       const kept = await cluster.settle(devices.command('p/d', name, name.repeat(16_000), { ifOffline: 'keep' }));
       if (kept.status === 'kept') inputs.set(kept.id, name.repeat(16_000));
     }
-    fleet.connect('a', 'p/d').subscribe().say('report', { t: 1 });
+    fleet.connect('a', 'p/d').subscribe().publish('report', { t: 1 });
     await cluster.pass(1000);
     assert.deepEqual(fleet.received, [...inputs.values()]);
     for (const [id, output] of inputs) {

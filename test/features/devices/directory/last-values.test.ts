@@ -5,9 +5,9 @@ describe('the latest values of many devices that report often', () => {
   it('are stored after a second, so they survive the loss of their node @slow', async () => {
     const { fleet, cluster, devices } = await startFleet();
     const names = Array.from({ length: 100 }, (_, at) => `p/${at}`);
-    const all = names.map((name) => fleet.connect('n2', name).say('report', { t: 1 }));
+    const all = names.map((name) => fleet.connect('n2', name).publish('report', { t: 1 }));
     await cluster.pass(2000);
-    for (const device of all) device.say('report', { t: 2 });
+    for (const device of all) device.publish('report', { t: 2 });
     await cluster.pass(1500);
     cluster.kill('n2', 'reset');
     await cluster.pass(8000);

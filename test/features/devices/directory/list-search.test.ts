@@ -77,7 +77,7 @@ describe('the search of a node for a page of devices', function search() {
       const things = names
         .filter((name) => name.startsWith('p-2/'))
         .map((name) => Thing.connect(fleet, 'n1', name, pickRandom(random, ['obey', 'refuse'] as const)));
-      for (const thing of things) thing.say('report', { on: 0 });
+      for (const thing of things) thing.publish('report', { on: 0 });
       const ofOldNode = (await loadDevices(cluster.node('n2'))).queries;
       for (let round = 0; round < 6; round += 1) {
         await cluster.settle(devices.want(pickRandom(random, ['p-2/*', 'site=1', 'site=10']), { on: round }));

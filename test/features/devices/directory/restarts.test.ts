@@ -41,7 +41,7 @@ async function start(names: readonly string[], rule?: string) {
   };
   for (const name of names) await startNode(name);
   await cluster.pass(7000);
-  const report = (name: string, node = 'n1') => fleet.connect(node, name).say('report', { t: 1 });
+  const report = (name: string, node = 'n1') => fleet.connect(node, name).publish('report', { t: 1 });
   const reader = () => cluster.node(names.at(-1) ?? '');
   await cluster.settle(reader().devices.put('p/new'));
   for (const name of ['p/child', 'quiet/a', 'brief/a', 'timed/a']) report(name);
@@ -54,7 +54,7 @@ async function start(names: readonly string[], rule?: string) {
   left.close('left');
   cut.close('silent');
   sleeper.close('left');
-  bye.say('event/bye', 0);
+  bye.publish('event/bye', 0);
   await cluster.pass(4500);
   const list = async (): Promise<Record<string, string>> => {
     const { devices } = await cluster.settle(reader().devices.list());

@@ -25,7 +25,7 @@ describe('the latest values that the last node of a cluster has saved at shutdow
 
   /** Node b gets the reports when it is alone, and stops. */
   async function save(ids: readonly string[], report: object): Promise<void> {
-    for (const id of ids) fleet.connect('b', `p/${id}`).say('report', report);
+    for (const id of ids) fleet.connect('b', `p/${id}`).publish('report', report);
     await cluster.pass(100);
     await cluster.settle(cluster.stop('b'));
   }

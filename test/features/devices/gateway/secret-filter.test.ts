@@ -20,8 +20,8 @@ describe('the secret that a device has logged in with', () => {
       const device = Object.assign(new SimDevice(fleet, node, 'p/a'), { pass: admission.pass });
       fleet.accept('n1', device);
       const seen = watchTopics(node, '/device/p/a/message/**');
-      device.say('report', { token: secret, t: 71, net: { url: `/api/${secret}/x`, ip: 'a' }, all: [secret, 1] });
-      device.say('event/boot', { secret, why: 'power' });
+      device.publish('report', { token: secret, t: 71, net: { url: `/api/${secret}/x`, ip: 'a' }, all: [secret, 1] });
+      device.publish('event/boot', { secret, why: 'power' });
       await cluster.pass(2000);
       const properties = { t: 71, net: { ip: 'a' }, all: [null, 1] };
       assert.deepEqual(

@@ -7,7 +7,7 @@ import { bytesToProgress, progressToBytes } from '../../../../src/features/bridg
 import type { BridgeInfo } from '../../../../src/features/bridges/api.js';
 import type { HistoryEntry } from '../../../../src/features/history/api.js';
 import type { HistoryDatabase, Reading } from '../../../../src/features/history/databases/history-database.js';
-import { systems } from '../../../../src/features/history/databases/run-database-store.js';
+import { databaseTypes } from '../../../../src/features/history/databases/run-database-store.js';
 import { healthOf } from '../../../../src/host/node-health.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { ClusterNode } from '../../../../src/node/cluster-node.js';
@@ -39,7 +39,7 @@ class Plant extends SimCluster {
   /** Ends before that removal. */
   static async create(names: readonly string[], queue: object, options?: NodeOptions): Promise<Plant> {
     const plant = new Plant(1, names);
-    systems.postgresql.load = async () => () => plant.#database();
+    databaseTypes.postgresql.load = async () => () => plant.#database();
     const logger = { ...silentLogger, warn: (text: string) => void plant.warnings.push(text) };
     plant.options = { ...(options ?? plant.options), logger };
     await plant.settle(Promise.all(names.map((name) => plant.start(name, plant.options))));
@@ -151,8 +151,8 @@ class Plant extends SimCluster {
 
 describe('a removal that the database of a history rejects @slow', function refused() {
   this.timeout(120_000);
-  const { load } = systems.postgresql;
-  afterEach(() => void (systems.postgresql.load = load));
+  const { load } = databaseTypes.postgresql;
+  afterEach(() => void (databaseTypes.postgresql.load = load));
 
   it('is moved out of the queue with the later messages of its device, which are written in order afterwards', async () => {
     const plant = await Plant.open();

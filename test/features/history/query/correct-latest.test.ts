@@ -13,7 +13,7 @@ describe('a deleted reading', () => {
     await settleLoading(plant.simulator, fleet.open(node));
     const device = fleet.connect('a', 'p/a');
     const report = async (values: object) => {
-      device.say('report', { ...values });
+      device.publish('report', { ...values });
       await plant.pass(100);
       return settle(node.devices.read('p/a'));
     };

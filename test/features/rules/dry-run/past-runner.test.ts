@@ -154,7 +154,7 @@ describe('a rule that runs over the history', () => {
       );
       const from = past.nowMs;
       for (const [id, values, pauseMs] of steps) {
-        devices.get(id)?.say('report', values);
+        devices.get(id)?.publish('report', values);
         await plant.pass(pauseMs);
       }
       await plant.pass(20_000);

@@ -89,7 +89,7 @@ describe('a report without the field of an alarm', () => {
 
   it('names the field in the hint, even if the rule has only evaluated latest values', async () => {
     const { fleet, cluster, node } = await startFleet();
-    fleet.connect('n1', 'p/a').say('report', { wet: true });
+    fleet.connect('n1', 'p/a').publish('report', { wet: true });
     await cluster.pass(1000);
     const from = 'from: /device/p/{device}/message/property/report';
     await cluster.settle(runRuleText(node, `name: r\n${from}\neach: device\nalarm: { raise: value.properties.wett }`));

@@ -27,7 +27,9 @@ describe('a rule that starts', () => {
   it('raises the alarms of offline devices with their own times, and not again after a manual clear', async () => {
     const { fleet, cluster, node } = await startFleet();
     await cluster.settle(node.devices.put('p/slow', { settings: { delay: '1m' } }));
-    const [, ...gone] = ['here', 'gone', 'slow'].map((id) => fleet.connect('n2', `p/${id}`).say('report', { t: 1 }));
+    const [, ...gone] = ['here', 'gone', 'slow'].map((id) =>
+      fleet.connect('n2', `p/${id}`).publish('report', { t: 1 }),
+    );
     await cluster.pass(1000);
     for (const device of gone) device.close('left');
     await cluster.pass(10_000);
@@ -44,7 +46,7 @@ describe('a rule that starts', () => {
     await startOnAll(cluster, `${reports}alarm: { raise: value.properties.t > settings.limit }`);
     await cluster.pass(40_000);
     const device = fleet.connect('n2', 'p/a');
-    for (let count = 0; count < 3; count += 1) device.say('report', { t: 95 });
+    for (let count = 0; count < 3; count += 1) device.publish('report', { t: 95 });
     const listConcerns = (): string[] =>
       cluster.running
         .flatMap((name) => healthOf(cluster.node(name)).examine())
@@ -82,7 +84,7 @@ describe('a rule that starts', () => {
   it('initializes the keys that a node takes over after its first scan', async () => {
     const { fleet, cluster } = await startFleet();
     const ids = Array.from({ length: 12 }, (_, at) => `p/d${at.toString(16)}`);
-    for (const id of ids) fleet.connect('n1', id).say('report', { t: 95 });
+    for (const id of ids) fleet.connect('n1', id).publish('report', { t: 95 });
     await cluster.pass(3000);
     await startOnAll(cluster, `${reports}alarm: { raise: value.properties.t > 80 }`);
     await cluster.pass(800);
@@ -92,22 +94,24 @@ describe('a rule that starts', () => {
 
   it('gives the devices of a dead node time to reconnect', async () => {
     const { fleet, cluster } = await startFleet();
-    for (const id of ['back', 'gone']) fleet.connect('n2', `p/${id}`).say('report', { t: 1 });
+    for (const id of ['back', 'gone']) fleet.connect('n2', `p/${id}`).publish('report', { t: 1 });
     await cluster.pass(1000);
     cluster.kill('n2', 'reset');
     await cluster.pass(60_000);
     await startOnAll(cluster, `${states}alarm: { raise: value.state != "online" }`);
     assert.deepEqual(await alarmsAfter(cluster, 5000), []);
-    fleet.connect('n3', 'p/back').say('report', { t: 1 });
+    fleet.connect('n3', 'p/back').publish('report', { t: 1 });
     assert.deepEqual(await alarmsAfter(cluster, 30_000), ['p/gone']);
   });
 
   it('evaluates the newest relevant values, fills its joins, and repeats no other action', async () => {
     const { fleet, cluster, node } = await startFleet();
     const [hot, mended] = [fleet.connect('n2', 'p/hot'), fleet.connect('n3', 'p/mended')];
-    for (const report of [() => hot.say('report', { t: 95 }), () => mended.say('report', { fault: 1 })]) report();
+    for (const report of [() => hot.publish('report', { t: 95 }), () => mended.publish('report', { fault: 1 })]) {
+      report();
+    }
     await cluster.pass(1000);
-    for (const device of [hot, mended]) device.say('report', { pressure: 2 });
+    for (const device of [hot, mended]) device.publish('report', { pressure: 2 });
     await cluster.pass(3000);
     const got: unknown[] = [];
     node.bus.subscribe('/out', ({ value }) => void got.push(value));
@@ -118,7 +122,7 @@ describe('a rule that starts', () => {
     ];
     await startOnAll(cluster, rules.join('\n---\n'));
     assert.deepEqual([await alarmsAfter(cluster, 40_000), got], [['p/hot'], []]);
-    mended.say('report', { pressure: 3 });
+    mended.publish('report', { pressure: 3 });
     await cluster.pass(1000);
     assert.deepEqual(got, [95]);
   });
@@ -138,11 +142,11 @@ describe('a rule that starts', () => {
       const running = await startOnAll(cluster, text.replace('r\n', 'running\n'));
       await cluster.pass(3000);
       const [hot, cooled] = [fleet.connect('n2', 'p/hot'), fleet.connect('n3', 'p/cooled')];
-      for (const device of [hot, cooled]) device.say('report', { t: 95, fault: 1 });
+      for (const device of [hot, cooled]) device.publish('report', { t: 95, fault: 1 });
       await cluster.pass(1000);
-      cooled.say('report', { t: 20 });
+      cooled.publish('report', { t: 20 });
       await cluster.pass(1000);
-      for (const device of [hot, cooled]) device.say('report', { p: 1 });
+      for (const device of [hot, cooled]) device.publish('report', { p: 1 });
       assert.deepEqual(await alarmsAfter(cluster, 3000), expected);
       await cluster.settle(Promise.all(running.map((one) => one.stop('deleted'))));
       assert.deepEqual(await alarmsAfter(cluster, 0), []);
@@ -154,9 +158,9 @@ describe('a rule that starts', () => {
   it('evaluates the last value before a null, as a running rule did', async () => {
     const { fleet, cluster } = await startFleet();
     const [hot, broken] = [fleet.connect('n2', 'p/hot'), fleet.connect('n2', 'p/broken')];
-    for (const device of [hot, broken]) device.say('report', { t: 95 });
+    for (const device of [hot, broken]) device.publish('report', { t: 95 });
     await cluster.pass(1000);
-    broken.say('report', { t: null });
+    broken.publish('report', { t: null });
     await cluster.pass(3000);
     await startOnAll(cluster, `${reports}alarm: { raise: value.properties.t > 80 }`);
     assert.deepEqual(await alarmsAfter(cluster, 5000), ['p/broken', 'p/hot']);
@@ -187,11 +191,11 @@ describe('a rule that starts', () => {
   it('raises nothing for a field that later reports omit, or for a key that devices share', async () => {
     const { fleet, cluster } = await startFleet();
     const [first, second] = [fleet.connect('n2', 'p/a'), fleet.connect('n3', 'p/b')];
-    first.say('report', { t: 20, fault: 3, test: true });
+    first.publish('report', { t: 20, fault: 3, test: true });
     await cluster.pass(1000);
-    first.say('report', { t: 21, u: 99, test: true });
+    first.publish('report', { t: 21, u: 99, test: true });
     await cluster.pass(1000);
-    second.say('report', { u: 1 });
+    second.publish('report', { u: 1 });
     await cluster.pass(3000);
     const rules = [
       `${reports}alarm: { raise: value.properties.?fault.orValue(0) != 0 }`,

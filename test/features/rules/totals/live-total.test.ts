@@ -48,7 +48,7 @@ async function startMeters() {
   for (const [id, site] of Object.entries({ a: 'north', b: 'north', c: 'south' })) {
     await cluster.settle(devices.put(`p/${id}`, { labels: { site } }));
   }
-  const meters = ['a', 'b', 'c'].map((id, at) => fleet.connect('n1', `p/${id}`).say('report', { w: 2 ** at }));
+  const meters = ['a', 'b', 'c'].map((id, at) => fleet.connect('n1', `p/${id}`).publish('report', { w: 2 ** at }));
   await cluster.pass(1000);
   return { ...started, meters };
 }
@@ -134,7 +134,7 @@ describe('a total', () => {
     const { cluster, node, devices, meters } = await startMeters();
     await startOn(cluster, published);
     assert.deepEqual(await totalsAfter(cluster, node, 3000), ['north 3/2', 'south 4/1']);
-    meters[0]?.say('report', { w: 8 });
+    meters[0]?.publish('report', { w: 8 });
     node.bus.publish(topicOf('b'), { timeMs: node.parts.clock.wallMs() - 60_000, properties: { w: 99 } });
     assert.deepEqual(await totalsAfter(cluster, node, 0), ['north 10/2', 'south 4/1']);
     await cluster.settle(devices.put('p/c', { labels: { site: 'north' } }));

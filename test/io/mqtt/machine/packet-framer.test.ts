@@ -32,9 +32,9 @@ describe('a packet framer', () => {
         const got: Uint8Array[] = [];
         const take = keep(got, 'wait');
         for (const piece of cut(join(packets), cuts)) {
-          if (framer.push(piece, take) === 'waiting' && got.length % 2 === 0) framer.proceed(take);
+          if (framer.push(piece, take) === 'waiting' && got.length % 2 === 0) framer.resume(take);
         }
-        for (let round = 0; round < 10; round += 1) framer.proceed(take);
+        for (let round = 0; round < 10; round += 1) framer.resume(take);
         assert.deepEqual(got, packets);
       }),
       fuzzRuns(),

@@ -7,7 +7,7 @@ describe('the index of a segment', () => {
     const [batchBytes, batches] = [1024, 65_536];
     const placeOf = (sequence: number): number => segmentStart + sequence * batchBytes;
     const index = new SeekIndex();
-    for (let sequence = 0; sequence < batches; sequence += 1) index.note(sequence, placeOf(sequence));
+    for (let sequence = 0; sequence < batches; sequence += 1) index.record(sequence, placeOf(sequence));
     const starts = new Set<number>();
     for (let sequence = 0; sequence < batches; sequence += 1) {
       const start = index.find(sequence)?.at ?? segmentStart;

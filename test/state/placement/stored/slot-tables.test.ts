@@ -20,7 +20,7 @@ describe('the tables of a large slot', () => {
       const number = format.writeNumber(contents.number, contents.checksum);
       const state = { table: () => new Map() } as unknown as StateStore;
       new SlotTables(state, format, () => false).save(0, { contents, keys, hasNewHistory: true }, plan);
-      const [work] = plan.rest;
+      const [work] = plan.deferredWork;
       assert.ok(work !== undefined && plan.count === 0 && work.next().done === false);
       contents.change(`k${length - 1}`, Uint8Array.of(2), memory);
       contents.change(`k${length - 2}`, undefined, memory);

@@ -97,10 +97,10 @@ describe('registry/embedded: nine voters', () => {
     assert.equal(leader.machine.log.voters.length, 8);
     lab.kill(leader.status.node, 'process');
     const server = must(lab.servers.get(wiped[0] ?? ''), 'the wiped voter');
-    assert.equal(server.awaitsVote([leader.status.voters]), true);
+    assert.equal(server.awaitsReadmission([leader.status.voters]), true);
     await lab.settle(lab.start(leader.status.node));
     await lab.until(() => lab.isSettled && lab.leader?.status.voters.length === 9);
-    assert.equal(server.awaitsVote([lab.firstVoters]), false);
+    assert.equal(server.awaitsReadmission([lab.firstVoters]), false);
   });
 
   it('readmit one after the leader dies, although another one takes the free seat first', async () => {

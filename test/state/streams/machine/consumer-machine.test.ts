@@ -35,13 +35,13 @@ describe('ConsumerMachine', () => {
   it('delivers to members round-robin, as many events as they requested', () => {
     const out = new Effects();
     const machine = new ConsumerMachine(rules, 1);
-    assert.equal(machine.wanted, 0);
+    assert.equal(machine.offerCapacity, 0);
     machine.addCredit(1, 2);
     machine.addCredit(2, 1);
     for (let sequence = 1; sequence <= 4; sequence += 1) machine.offer(sequence, `key ${sequence}`);
     machine.deliver(0, out);
     assert.deepEqual(out.take(), ['1#1 to 1', '2#1 to 2', '3#1 to 1']);
-    assert.deepEqual([machine.inFlight, machine.open, machine.position, machine.wanted], [3, 4, 1, 4]);
+    assert.deepEqual([machine.inFlight, machine.open, machine.position, machine.offerCapacity], [3, 4, 1, 4]);
   });
 
   it('takes an event back only from the member that has it, only once, and keeps the order of its key', () => {
@@ -220,7 +220,7 @@ describe('ConsumerMachine', () => {
           },
         ];
         for (const [kind, seed, member] of steps) {
-          const wanted = kind < 5 ? machine.wanted : 0;
+          const wanted = kind < 5 ? machine.offerCapacity : 0;
           for (let count = 0; count < wanted; count += 1) machine.offer(next, keyOf(next++));
           act[kind % act.length]?.(seed, member);
           machine.deliver(now, out);

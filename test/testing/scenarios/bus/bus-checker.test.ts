@@ -128,5 +128,5 @@ function publish(checker: BusChecker, number: number, { life = home, dropped = 0
 }
 
 function take(subscription: CheckedSubscription, number: number): void {
-  subscription.got({ topic: '/a', value: { life: home, number }, headers: {}, source: 'a', captures: {} });
+  subscription.onEvent({ topic: '/a', value: { life: home, number }, headers: {}, source: 'a', captures: {} });
 }

@@ -3,14 +3,16 @@ import { type CheckedMember, GroupChecker } from '../../../../src/testing/scenar
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 describe('testing/scenarios/bus/group-checker', () => {
-  itAccepts('an event that one member got', () => judge(['a@1'], (group) => group.got(member(), event('a@1'))));
+  itAccepts('an event that one member got', () =>
+    judge(['a@1'], (group) => group.recordDelivery(member(), event('a@1'))),
+  );
   itRefuses('an event that two members got', /at b@1 and c@1/, () =>
     judge(['a@1'], (group) => {
-      for (const life of ['b@1', 'c@1']) group.got(member({ life }), event('a@1'));
+      for (const life of ['b@1', 'c@1']) group.recordDelivery(member({ life }), event('a@1'));
     }),
   );
   itRefuses('an event that nobody published', /never published/, () =>
-    judge([], (group) => group.got(member(), event('a@1'))),
+    judge([], (group) => group.recordDelivery(member(), event('a@1'))),
   );
   itRefuses('a loss without a report', /lacks 1 events of a@1 at b@1/, () => judge(['a@1'], () => undefined));
   itAccepts('a loss that the publisher reported', () => judge(['a@1'], () => undefined, 'b@1'));
@@ -53,7 +55,7 @@ describe('testing/scenarios/bus/group-checker', () => {
     );
     itRefuses(`a loss that a later event has passed before the death of its ${whose}`, /lacks 1/, () =>
       judge(['a@1', 'a@1'], (group) => {
-        group.got(member(), event('a@1', 1));
+        group.recordDelivery(member(), event('a@1', 1));
         die(group);
       }),
     );
@@ -80,7 +82,7 @@ function judge(
     group.promised({ life, number }, 'b@1');
   }
   play(group, clock);
-  group.judge((_from, to) => (to === toldAbout ? 1 : 0));
+  group.checkLosses((_from, to) => (to === toldAbout ? 1 : 0));
   return group.faults;
 }
 

@@ -41,7 +41,7 @@ function judge(...values: number[]): readonly string[] {
   checker.acknowledge(checker.next());
   checker.acknowledge(checker.next());
   checker.next();
-  return checker.judge(values.map(event));
+  return checker.findViolations(values.map(event));
 }
 
 /** Record 0 is in the backup, 1 is taken by the restore, and 2 comes after it. */
@@ -52,7 +52,7 @@ function judgeRestored(...values: number[]): readonly string[] {
   checker.acknowledge(checker.next());
   restore();
   checker.acknowledge(checker.next());
-  return checker.judge(values.map(event));
+  return checker.findViolations(values.map(event));
 }
 
 /** The records 0 and 1 come after the backup of the edge, and `play` before its restore. */
@@ -63,7 +63,7 @@ function judgeTail(play: (checker: EdgeChecker) => void, ...values: number[]): r
   checker.acknowledge(checker.next());
   play(checker);
   restore();
-  return checker.judge(values.map(event));
+  return checker.findViolations(values.map(event));
 }
 
 function event(value: number): StreamEvent {

@@ -17,11 +17,13 @@ describe('testing/scenarios/registry/registry-checker', () => {
   itRefuses('a stale read', /is illegal/, () =>
     judge((checker) => checker.called('/k', { start: 5, end: 6, call: { type: 'read', value: 'a' } })),
   );
-  itRefuses('a value with two revisions', /revisions 1 and 3/, () => judge((checker) => checker.saw('a', 3)));
+  itRefuses('a value with two revisions', /revisions 1 and 3/, () =>
+    judge((checker) => checker.recordRevision('a', 3)),
+  );
   itRefuses('a refused write that is there', /revisions 0 and 3/, () =>
     judge((checker) => {
-      checker.saw('c', 0);
-      checker.saw('c', 3);
+      checker.recordRevision('c', 0);
+      checker.recordRevision('c', 3);
     }),
   );
   itRefuses('two holders of a lock', /both held/, () =>
@@ -53,8 +55,8 @@ function judge(play: (checker: RegistryChecker) => void, watched: readonly numbe
   const checker = new RegistryChecker();
   for (const [index, value] of ['a', 'b'].entries()) {
     checker.called('/k', { start: 2 * index + 1, end: 2 * index + 2, call: { type: 'write', value } });
-    checker.saw(value, index + 1);
+    checker.recordRevision(value, index + 1);
   }
   play(checker);
-  return checker.judge([watched.map((revision) => ({ type: 'changes', revision, changes: [] }))]);
+  return checker.findViolations([watched.map((revision) => ({ type: 'changes', revision, changes: [] }))]);
 }

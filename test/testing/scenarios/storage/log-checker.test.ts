@@ -76,7 +76,7 @@ describe('testing/scenarios/storage/log-checker', () => {
     judge((checker) => {
       open(checker, [0, 1, 2]);
       checker.cut(2, true);
-      checker.append(() => 2);
+      checker.appendToLog(() => 2);
       checker.saw({ number: 3, sequence: 2, life: 1 });
     }),
   );
@@ -91,7 +91,7 @@ describe('testing/scenarios/storage/log-checker', () => {
 /** Before `play`, record 0 is synced, record 1 is written at 10 ms, and record 2 is on its way. */
 function judge(play: (checker: LogChecker) => void, rules: Partial<CheckerRules> = {}): readonly string[] {
   const checker = new LogChecker('log', { isCorrupt: false, isLying: false, keepsSafe: true, ...rules });
-  while (checker.count < 3) checker.append((number) => number);
+  while (checker.count < 3) checker.appendToLog((number) => number);
   checker.stored(1, 'synced', 0);
   checker.stored(2, 'written', 10);
   play(checker);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { countMinutes, findRange, findTop, toDayLine, toRuns } from '../../../../web/views/overview/day-lines.js';
+import { countMinutes, findRange, findAxisMax, toDayLine, toRuns } from '../../../../web/views/overview/day-lines.js';
 
 describe('the lines of the Overview', () => {
   const columns = { bridges: [null, 1, null, 0, null], edges: [null, 2, null, 0, 5] };
@@ -19,6 +19,6 @@ describe('the lines of the Overview', () => {
   });
 
   it('stay below a rounded axis maximum', () => {
-    assert.deepEqual([0, 1, 4, 99, 100_000].map(findTop), [2, 2, 6, 120, 200_000]);
+    assert.deepEqual([0, 1, 4, 99, 100_000].map(findAxisMax), [2, 2, 6, 120, 200_000]);
   });
 });

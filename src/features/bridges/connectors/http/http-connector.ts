@@ -82,9 +82,9 @@ function readSettings(plan: BridgePlan): HttpSettings {
   requireOneHost(plan);
   requireNoSubscriptions(plan);
   const { format, headers = {}, secret, proxy, compression, healthPath } = take(settings, httpFields);
-  const wrong = Object.keys(headers).find((name) => !/^[\w!#$%&'*+.^`|~-]+$/.test(name));
-  if (wrong !== undefined) {
-    throw (settings.group('headers') ?? settings).fault(wrong, 'give the name of an HTTP header');
+  const invalidName = Object.keys(headers).find((name) => !/^[\w!#$%&'*+.^`|~-]+$/.test(name));
+  if (invalidName !== undefined) {
+    throw (settings.group('headers') ?? settings).fault(invalidName, 'give the name of an HTTP header');
   }
   return {
     format: formats[format](plan),
@@ -119,9 +119,10 @@ async function readEndpoint(settings: HttpSettings, server: BridgeServer): Promi
   const { tls } = server;
   const address = firstHost(server, tls === undefined ? 80 : 443);
   // `false` disables the proxy. Without the field, the environment variables decide.
-  const given = settings.proxy === false ? false : await settings.proxy?.();
-  if (given === false) return { ...address, tls, proxy: false };
-  const proxy = given === undefined ? findProxy(address, tls !== undefined, process.env) : urlToProxy(given, 'proxy');
+  const proxyUrl = settings.proxy === false ? false : await settings.proxy?.();
+  if (proxyUrl === false) return { ...address, tls, proxy: false };
+  const proxy =
+    proxyUrl === undefined ? findProxy(address, tls !== undefined, process.env) : urlToProxy(proxyUrl, 'proxy');
   return { ...address, tls, proxy: proxy ?? false };
 }
 
@@ -131,8 +132,8 @@ async function readEndpoint(settings: HttpSettings, server: BridgeServer): Promi
  */
 async function checkPort(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<void> {
   const { proxy, port } = await readEndpoint(settings, server);
-  const first = proxy === false ? server : { ...server, hosts: [proxy], tls: undefined };
-  (await context.dial(first, port)).destroy();
+  const firstHop = proxy === false ? server : { ...server, hosts: [proxy], tls: undefined };
+  (await context.dial(firstHop, port)).destroy();
 }
 
 async function checkHealth(
@@ -163,8 +164,8 @@ async function checkHealth(
  * query, requests are sent as configured.
  */
 async function supportsToken(client: HttpClient, request: Omit<HttpRequest, 'method'>): Promise<boolean> {
-  const [root, given] = request.path.split('?');
-  const query = new URLSearchParams(given);
+  const [root, queryString] = request.path.split('?');
+  const query = new URLSearchParams(queryString);
   if (!/^\s*INSERT\s+INTO\b/i.test(query.get('query') ?? '') || query.has(clickHouseToken.setting)) return false;
   query.set('query', `${clickHouseToken.findSql} FORMAT TabSeparated`);
   const { text } = await client.request({ ...request, method: 'GET', path: `${root}?${query.toString()}` });
@@ -182,27 +183,30 @@ function withToken(path: string, ids: readonly string[], body: Uint8Array): stri
 async function openLink(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<BridgeLink> {
   const { format, isCompressed } = settings;
   const encoding = isCompressed ? { 'content-encoding': 'gzip' } : {};
-  const given = await readHeaders(settings, server);
-  const headers = { 'content-type': format.contentType, ...encoding, ...given };
+  const configuredHeaders = await readHeaders(settings, server);
+  const headers = { 'content-type': format.contentType, ...encoding, ...configuredHeaders };
   const secret = await settings.secret?.();
   const endpoint = await readEndpoint(settings, server);
-  const typed = escapePath(server.path);
-  const query = new URLSearchParams(typed.split('?')[1]);
-  const path = format.toPath?.(typed, query) ?? typed;
+  const configuredPath = escapePath(server.path);
+  const query = new URLSearchParams(configuredPath.split('?')[1]);
+  const path = format.toPath?.(configuredPath, query) ?? configuredPath;
   const client = openClient(context);
-  const hasToken = await supportsToken(client, { ...endpoint, path, headers: given });
+  const hasToken = await supportsToken(client, { ...endpoint, path, headers: configuredHeaders });
   const toPath = (ids: readonly string[], body: Uint8Array): string => (hasToken ? withToken(path, ids, body) : path);
   const log = new LimitedLog(context.logger, context.clock);
 
   const post = async (items: readonly Item<string>[], outcome: Outcome, round = 1): Promise<Refusal | undefined> => {
-    const plain = await finishSoon(context.clock, textToBytesInSlices(format.join(items.map(({ data }) => data))));
+    const uncompressed = await finishSoon(
+      context.clock,
+      textToBytesInSlices(format.join(items.map(({ data }) => data))),
+    );
     const ids = items.map(({ message }) => message.id);
-    const signature = secret === undefined ? {} : signWebhook(plain, ids, secret, context.clock.wallMs());
-    const body = isCompressed ? await compress(plain) : plain;
+    const signature = secret === undefined ? {} : signWebhook(uncompressed, ids, secret, context.clock.wallMs());
+    const body = isCompressed ? await compress(uncompressed) : uncompressed;
     const response = await client.request({
       ...endpoint,
       method: 'POST',
-      path: toPath(ids, plain),
+      path: toPath(ids, uncompressed),
       headers: { ...headers, ...signature },
       body,
     });
@@ -233,15 +237,15 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
     async send(batch) {
       const outcome = new Outcome(batch, context);
       const items = await outcome.encodeInSlices((message) => format.encode(message, query));
-      let passes = 0;
-      await outcome.send(items, async (some) => {
-        const refusal = await post(some, outcome).catch(dropToRefusal);
-        if (refusal === undefined) passes += 1;
+      let acceptedRequests = 0;
+      await outcome.send(items, async (subset) => {
+        const refusal = await post(subset, outcome).catch(dropToRefusal);
+        if (refusal === undefined) acceptedRequests += 1;
         return refusal;
       });
       // If nothing of the previous batch succeeded, the server may only have recovered in the middle of this one.
-      const isTrusted = isServerHealthy && passes > 0;
-      if (items.length > 0) isServerHealthy = passes > 0;
+      const isTrusted = isServerHealthy && acceptedRequests > 0;
+      if (items.length > 0) isServerHealthy = acceptedRequests > 0;
       return isTrusted ? outcome.failures() : requireWitnesses(outcome.failures(), items);
     },
     close: () => Promise.resolve(client.close()),

@@ -59,8 +59,8 @@ export function readBulkItem(item: unknown): Refusal | undefined {
   if (status === 429 || status >= 500) throw new ClusterError('unavailable', reason);
   if (status === 409) return { kind: 'retry', reason };
   const type = readField(error, 'type');
-  const isDocument = status === 400 && (typeof type !== 'string' || documentError.test(type));
-  return { kind: isDocument ? 'refused' : 'unclear', reason };
+  const isDocumentError = status === 400 && (typeof type !== 'string' || documentError.test(type));
+  return { kind: isDocumentError ? 'refused' : 'unclear', reason };
 }
 
 function describe({ status, text }: HttpResponse): string {

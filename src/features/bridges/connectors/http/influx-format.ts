@@ -49,8 +49,8 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
   // Otherwise times are sent as nanoseconds, which every version reads by default. Microseconds are unsafe, because
   // versions 1 and 2 have different names for them, and version 1 treats an unknown name as nanoseconds. The default
   // timestamp needs nanoseconds too, because its last digits keep two points apart.
-  const hasOwnTimes = routes.every(({ time }) => time !== undefined);
-  const keepsPrecision = (query: URLSearchParams): boolean => hasOwnTimes && unitOf(query) >= 1_000_000n;
+  const hasExplicitTimes = routes.every(({ time }) => time !== undefined);
+  const keepsPrecision = (query: URLSearchParams): boolean => hasExplicitTimes && unitOf(query) >= 1_000_000n;
   // Field types that the server has reported in type conflicts, by measurement and field.
   const types = new BoundedMap<string, string>(10_000);
   return {
@@ -91,53 +91,59 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
 
 /** Writes the field set of a point. `types` has the types that the server has reported, by measurement and field. */
 function* writeFields(
-  { topic, value: whole }: BridgeMessage,
+  { topic, value: messageValue }: BridgeMessage,
   { integers, paths }: { readonly integers: ReadonlySet<string>; readonly paths: boolean },
   types: BoundedMap<string, string>,
 ): Sliced<string> {
-  const isFull = countSteps(charactersPerSlice);
-  const given: readonly Field[] = typeof whole === 'object' ? fieldsOf(whole, 'the value') : [['value', whole]];
+  const isSliceUsedUp = countSteps(charactersPerSlice);
+  const topLevelFields: readonly Field[] =
+    typeof messageValue === 'object' ? fieldsOf(messageValue, 'the value') : [['value', messageValue]];
   const fields: string[] = [];
-  let written = '';
-  for (const [name, value] of paths ? yield* withPaths(given, isFull) : given) {
-    if (isFull(charactersPerPart + name.length)) {
+  let joinedFields = '';
+  for (const [name, value] of paths ? yield* withPaths(topLevelFields, isSliceUsedUp) : topLevelFields) {
+    if (isSliceUsedUp(charactersPerPart + name.length)) {
       // Join the fields incrementally, because joining all of them at the end would take too long.
-      if (fields.length > 1) written += `${fields.splice(0, fields.length - 1).join()},`;
+      if (fields.length > 1) joinedFields += `${fields.splice(0, fields.length - 1).join()},`;
       yield;
     }
     if (!hasValue(value)) continue;
     const encoded = isLongJson(value) ? yield* toLongField(value) : toField(value, integers.has(name));
-    if (isFull(encoded.length)) yield;
+    if (isSliceUsedUp(encoded.length)) yield;
     const type = types.size === 0 ? undefined : types.get(`${topic}\n${name}`);
-    const text = type === undefined ? encoded : adaptField([name, value], encoded, type, given);
+    const text = type === undefined ? encoded : adaptField([name, value], encoded, type, topLevelFields);
     if (text === undefined) continue;
     fields.push(`${name.length > charactersPerSlice ? yield* escapeLongName(name) : escapeName(name)}=${text}`);
   }
   if (fields.length === 0) throw new ClusterError('invalid-value', 'a point needs at least one field');
-  return written + fields.join();
+  return joinedFields + fields.join();
 }
 
 /**
- * Adapts an encoded field (`text`) to the type that the server has reported. `given` has the top-level fields of the
+ * Adapts an encoded field (`text`) to the type that the server has reported. `topLevelFields` has the top-level fields of the
  * value. Returns `undefined` if the field should be omitted.
  */
-function adaptField([name, value]: Field, text: string, type: string, given: readonly Field[]): string | undefined {
+function adaptField(
+  [name, value]: Field,
+  text: string,
+  type: string,
+  topLevelFields: readonly Field[],
+): string | undefined {
   if (type === typeOf(text)) return text;
   // Messages carry integers above 2^53 as strings. In a float field, write such a string as a number.
   if (type === 'float' && typeof value === 'string' && isLongInteger(value)) return value;
   // A nested path can be omitted, because its value is still in the JSON of its parent object.
-  return given.some(([own]) => own === name) ? text : undefined;
+  return topLevelFields.some(([fieldName]) => fieldName === name) ? text : undefined;
 }
 
 /** Removes the query parameter `precision`, without changing the encoding of the others. */
 function withoutPrecision(path: string): string {
   const start = path.indexOf('?') + 1;
   if (start === 0) return path;
-  const rest = path
+  const otherParameters = path
     .slice(start)
     .split('&')
     .filter((part) => !new URLSearchParams(part).has('precision'));
-  return rest.length === 0 ? path.slice(0, start - 1) : path.slice(0, start) + rest.join('&');
+  return otherParameters.length === 0 ? path.slice(0, start - 1) : path.slice(0, start) + otherParameters.join('&');
 }
 
 const typeConflict = /input field "([^"]+)" on measurement "([^"]+)" is type \w+, already exists as type (\w+)/;
@@ -152,15 +158,15 @@ function typeOf(field: string): string {
 /**
  * Adds a field for the path of each nested value, such as `ENERGY.Power`. The JSON of an object remains a field too,
  * because queries may read it. A path that collides with a field name, or is not a valid name, appears only in that
- * JSON. `isFull` counts characters, and returns true when it is time to pause.
+ * JSON. `isSliceUsedUp` counts characters, and returns true when it is time to pause.
  */
-function* withPaths(fields: readonly Field[], isFull: IsFull): Sliced<Iterable<Field>> {
+function* withPaths(fields: readonly Field[], isSliceUsedUp: IsFull): Sliced<Iterable<Field>> {
   if (fields.every(([, value]) => typeof value !== 'object')) return fields;
   const all = new Map(fields);
   let characters = 0;
   for (const [name, value] of fields) {
     for (const [path, leaf] of leavesOf(name, value)) {
-      if (isFull(charactersPerPart + path.length)) yield;
+      if (isSliceUsedUp(charactersPerPart + path.length)) yield;
       if (typeof leaf === 'object') continue;
       characters += charactersPerPart + path.length;
       if (characters > pathCharactersMax) return fields;

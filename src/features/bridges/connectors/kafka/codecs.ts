@@ -17,7 +17,7 @@ const decoders: Partial<Record<'gunzip' | 'zstdDecompress', typeof zlib.gunzip>>
  * The magic bytes of snappy-java's framing. They are followed by its version, and the oldest version that can read the
  * blocks.
  */
-const snappyMark = Buffer.from('\x82SNAPPY\0', 'latin1');
+const snappyMagic = Buffer.from('\x82SNAPPY\0', 'latin1');
 const snappyHeadBytes = 16;
 
 /**
@@ -54,7 +54,7 @@ function decodeLz4(packed: Buffer, bytesMax: number): Buffer {
 }
 
 function decodeSnappy(kafka: Kafka, packed: Buffer, bytesMax: number): Buffer {
-  const blocks = hasSnappyMark(packed, 0) ? findSnappyBlocks(packed) : [packed];
+  const blocks = hasSnappyMagic(packed, 0) ? findSnappyBlocks(packed) : [packed];
   // A block begins with its decoded size, which the decoder enforces.
   const size = blocks.reduce((sum, block) => sum + new ByteReader(block).varint(), 0);
   if (size > bytesMax) throw tooLarge(bytesMax);
@@ -71,15 +71,15 @@ function findSnappyBlocks(packed: Buffer): Buffer[] {
   const reader = new ByteReader(packed);
   while (reader.ok && reader.remaining > 0) {
     // Several streams may be concatenated, each with its own header.
-    if (hasSnappyMark(packed, reader.offset)) reader.skip(snappyHeadBytes);
+    if (hasSnappyMagic(packed, reader.offset)) reader.skip(snappyHeadBytes);
     else blocks.push(toBuffer(reader.bytes(reader.u32())));
   }
   if (!reader.ok) throw new ClusterError('protocol', 'a block is cut off');
   return blocks;
 }
 
-function hasSnappyMark(packed: Buffer, at: number): boolean {
-  return snappyMark.equals(packed.subarray(at, at + snappyMark.length));
+function hasSnappyMagic(packed: Buffer, at: number): boolean {
+  return snappyMagic.equals(packed.subarray(at, at + snappyMagic.length));
 }
 
 function tooLarge(bytesMax: number): ClusterError {

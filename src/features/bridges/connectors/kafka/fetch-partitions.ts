@@ -25,7 +25,7 @@ export interface FetchedPartition {
 const [fetchKey, fetchVersion] = [1, 11];
 const fetchBytesMax = 1_048_576;
 const readCommitted = 1;
-const none = -1;
+const unset = -1;
 
 /**
  * Sends one Kafka Fetch request for `KafkaReader`, without decoding the records. The broker waits up to `waitMs` for
@@ -56,13 +56,13 @@ export async function fetchPartitions(
  * The `false` arguments of the library's writer and reader select the non-compact encoding of this protocol version.
  */
 function writeRequest(writer: Writer, positions: readonly Position[], waitMs: number): Writer {
-  const [replica, bytesMin, session, sessionEpoch, leaderEpoch] = [none, 1, 0, none, none];
+  const [replica, bytesMin, session, sessionEpoch, leaderEpoch] = [unset, 1, 0, unset, unset];
   writer.appendInt32(replica).appendInt32(waitMs).appendInt32(bytesMin).appendInt32(fetchBytesMax);
   writer.appendInt8(readCommitted).appendInt32(session).appendInt32(sessionEpoch).appendInt32(positions.length);
   // Positions are not grouped by topic, because their order decides which ones get a share of a full response.
   for (const { topic, partition, offset } of positions) {
     writer.appendString(topic, false).appendInt32(1).appendInt32(partition).appendInt32(leaderEpoch);
-    writer.appendInt64(offset).appendInt64(BigInt(none)).appendInt32(fetchBytesMax);
+    writer.appendInt64(offset).appendInt64(BigInt(unset)).appendInt32(fetchBytesMax);
   }
   const [forgottenTopics, rack] = [0, ''];
   return writer.appendInt32(forgottenTopics).appendString(rack, false);
@@ -72,7 +72,7 @@ function readResponse(kafka: Kafka, reader: Reader): FetchedPartition[] {
   const list = <Item>(read: () => Item): Item[] => reader.readArray(read, false, false);
   // Sizes of the skipped fields: the throttle time, the session id, three offsets (high watermark, last stable and log
   // start), and the preferred read replica.
-  const [throttleBytes, sessionBytes, marksBytes, replicaBytes] = [4, 4, 24, 4];
+  const [throttleBytes, sessionBytes, offsetsBytes, replicaBytes] = [4, 4, 24, 4];
   const code = reader.skip(throttleBytes).readInt16();
   if (code !== 0) throw new ClusterError('unavailable', describeCode(kafka, code).reason);
   reader.skip(sessionBytes);
@@ -81,7 +81,7 @@ function readResponse(kafka: Kafka, reader: Reader): FetchedPartition[] {
     return list(() => {
       const partition = reader.readInt32();
       const errorCode = reader.readInt16();
-      reader.skip(marksBytes);
+      reader.skip(offsetsBytes);
       const aborted = list(() => ({ producerId: reader.readInt64(), firstOffset: reader.readInt64() }));
       const length = reader.skip(replicaBytes).readInt32();
       const bytes = length > 0 ? reader.buffer.slice(reader.position, reader.position + length) : Buffer.alloc(0);

@@ -23,8 +23,8 @@ export function isKafkaTopic(name: string): boolean {
 /** Returns Kafka's name and message for an error code. `isPassing` is true if Kafka marks the error as retriable. */
 export function describeCode(kafka: Kafka, code: number): { id: string; reason: string; isPassing: boolean } {
   const id = kafka.protocolErrorsCodesById[code] ?? `error ${code}`;
-  const known = kafka.protocolErrors[id];
-  return { id, reason: `Kafka: ${known?.message ?? id}`, isPassing: known?.canRetry === true };
+  const protocolError = kafka.protocolErrors[id];
+  return { id, reason: `Kafka: ${protocolError?.message ?? id}`, isPassing: protocolError?.canRetry === true };
 }
 
 /** Lists an error and all its nested errors, outermost first. */

@@ -12,16 +12,16 @@ import type { Resolved } from '../../../../config/field.js';
 
 const topicHint = 'give the name of a Kafka topic: letters, digits, ".", "_" and "-"';
 
-type Given = Resolved<typeof kafkaFields>;
+type KafkaOptions = Resolved<typeof kafkaFields>;
 
 /** The connector for Kafka. It writes records, and reads them as a consumer group. */
 export const kafkaConnector: BridgeEnd = {
   async configure(plan) {
     const kafka = await loadPeer('kafka', 'this bridge');
-    const given = take(plan.settings, kafkaFields);
-    const { clientId = `scalebus-${plan.name}`, sasl: mechanism } = given;
-    const writing = readWriter(given, plan, kafka);
-    const reading = readReader(given, plan);
+    const fieldValues = take(plan.settings, kafkaFields);
+    const { clientId = `scalebus-${plan.name}`, sasl: mechanism } = fieldValues;
+    const writerSettings = readWriter(fieldValues, plan, kafka);
+    const readerSettings = readReader(fieldValues, plan);
     return {
       async connect(server, context) {
         const options: BaseOptions = {
@@ -34,16 +34,16 @@ export const kafkaConnector: BridgeEnd = {
           // After these retries, the bridge's failover chooses the server.
           retries: 3,
           retryDelay: 100,
-          ...security(server, mechanism),
+          ...toSecurityOptions(server, mechanism),
         };
         const client = { kafka, options, context };
-        const writer = new KafkaWriter(client, writing);
+        const writer = new KafkaWriter(client, writerSettings);
         let reader: KafkaReader | undefined;
         await writer.open().catch(rethrow);
         return {
           send: (batch) => writer.send(batch).catch(rethrow),
           receive(deliver) {
-            reader = new KafkaReader(client, reading);
+            reader = new KafkaReader(client, readerSettings);
             return reader.start(deliver).catch(rethrow);
           },
           async close() {
@@ -59,19 +59,19 @@ function rethrow(error: unknown): never {
   throw explain(error);
 }
 
-function security(server: BridgeServer, mechanism: SASLOptions['mechanism']): Partial<BaseOptions> {
+function toSecurityOptions(server: BridgeServer, mechanism: SASLOptions['mechanism']): Partial<BaseOptions> {
   const { tls, username = '', password } = server;
-  const secure =
+  const tlsOptions =
     tls === undefined ? {} : { tls, tlsServerName: tls.servername ?? isIP(firstHost(server, 0).host) === 0 };
-  if (password === undefined) return secure;
+  if (password === undefined) return tlsOptions;
   return {
-    ...secure,
+    ...tlsOptions,
     sasl: mechanism === 'OAUTHBEARER' ? { mechanism, token: password } : { mechanism, username, password },
   };
 }
 
-function readWriter(given: Given, { settings, forwards }: BridgePlan, kafka: Kafka): WriterSettings {
-  const { compression, idempotent, createTopics, partitioner } = given;
+function readWriter(fieldValues: KafkaOptions, { settings, forwards }: BridgePlan, kafka: Kafka): WriterSettings {
+  const { compression, idempotent, createTopics, partitioner } = fieldValues;
   if (!kafka.compressionsAlgorithms[compression].available) {
     throw settings.fault('compression', 'use lz4, snappy or gzip: zstd needs Node.js 22.15');
   }
@@ -89,8 +89,8 @@ function readWriter(given: Given, { settings, forwards }: BridgePlan, kafka: Kaf
   };
 }
 
-function readReader(given: Given, { name, subscriptions }: BridgePlan): ReaderSettings {
-  const { group, start, sessionTimeoutMs, decodedMax } = given;
+function readReader(fieldValues: KafkaOptions, { name, subscriptions }: BridgePlan): ReaderSettings {
+  const { group, start, sessionTimeoutMs, decodedMax } = fieldValues;
   return {
     group: group ?? `scalebus-${name}`,
     start,

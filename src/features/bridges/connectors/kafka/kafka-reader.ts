@@ -118,7 +118,7 @@ export class KafkaReader {
         await sleep(clock, idleWaitMs);
       }
       const errors: (ClusterError | undefined)[] = [];
-      const moved = await Promise.all(
+      const positionsWithData = await Promise.all(
         Array.from(byLeader, async ([leader, positions]) => {
           const responses = await this.#fetch(brokers.get(leader), positions, waitMs);
           for (const [position, response] of responses) {
@@ -127,14 +127,14 @@ export class KafkaReader {
           return responses.map(([position]) => position);
         }),
       );
-      const served = new Set(moved.flat());
+      const advanced = new Set(positionsWithData.flat());
       // Commit what was delivered before reporting a batch that could not be read.
-      await this.#commit([...served]);
+      await this.#commit([...advanced]);
       const readError = errors.find((one) => one !== undefined);
       if (readError !== undefined) throw readError;
       // Kafka fills a fetch in the order of the request, so the partitions that got nothing go first.
-      this.#positions.sort((one, other) => Number(served.has(one)) - Number(served.has(other)));
-      waitMs = served.size === 0 ? idleWaitMs : 0;
+      this.#positions.sort((one, other) => Number(advanced.has(one)) - Number(advanced.has(other)));
+      waitMs = advanced.size === 0 ? idleWaitMs : 0;
     }
   }
 

@@ -29,17 +29,17 @@ export interface WriterSettings {
 }
 
 /** A message with its encoded key and its partition. */
-type Placed = Item<{ readonly key: Buffer; readonly partition: number }>;
+type PartitionedItem = Item<{ readonly key: Buffer; readonly partition: number }>;
 
 /** The records of one partition. */
-interface Group {
+interface PartitionItems {
   readonly topic: string;
   readonly partition: number;
-  readonly items: readonly Placed[];
+  readonly items: readonly PartitionedItem[];
 }
 
 /** The encoded batch for one partition. `result` is undefined until Kafka has stored or finally rejected it. */
-interface Request extends Group, PartitionBatch {
+interface Request extends PartitionItems, PartitionBatch {
   result?: 'stored' | Refusal;
 }
 
@@ -87,14 +87,14 @@ export class KafkaWriter {
    * one partition rejects a request.
    */
   readonly #producer: Producer;
-  /** The next sequence number for each `topic:partition`, under the current `#identity`. */
+  /** The next sequence number for each `topic:partition`, under the current `#producerId`. */
   readonly #sequences = new Map<string, number>();
-  #identity: ProducerInfo | undefined;
+  #producerId: ProducerInfo | undefined;
   /**
    * True if a failed request may have been stored, so that a new producer id is needed. Kafka would drop other records
    * with the same sequence numbers as duplicates.
    */
-  #needsNewIdentity = false;
+  #needsNewProducerId = false;
 
   constructor(client: KafkaClient, settings: WriterSettings) {
     this.#client = client;
@@ -114,13 +114,13 @@ export class KafkaWriter {
 
   async send(batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
     const outcome = new Outcome(batch, this.#client.context);
-    const { counts, missing } = await this.#lookUp(batch);
-    const placed = outcome.encode((message) => {
+    const { counts, missing } = await this.#fetchPartitionCounts(batch);
+    const partitioned = outcome.encode((message) => {
       const key = Buffer.from(message.key);
       const count = counts.get(message.topic);
       return { key, partition: count === undefined ? 0 : this.#choosePartition(message, key, count) };
     });
-    const groups = [...groupBy(placed, ({ message }) => message.topic)].flatMap(([topic, ofTopic]) => {
+    const groups = [...groupBy(partitioned, ({ message }) => message.topic)].flatMap(([topic, ofTopic]) => {
       const refusal = missing.get(topic);
       if (refusal === undefined) {
         return Array.from(
@@ -149,7 +149,7 @@ export class KafkaWriter {
    * Fetches the partition count of each topic separately, so that a missing topic does not block the others. The client
    * caches the responses for a few seconds.
    */
-  async #lookUp(
+  async #fetchPartitionCounts(
     batch: readonly BridgeMessage[],
   ): Promise<{ counts: Map<string, number>; missing: Map<string, Refusal> }> {
     const counts = new Map<string, number>();
@@ -188,24 +188,24 @@ export class KafkaWriter {
     return (partitioner === 'crc32' ? crc32(key) : murmur2(key)) % count;
   }
 
-  async #ensureIdentity(): Promise<void> {
-    if (!this.#settings.idempotent || (this.#identity !== undefined && !this.#needsNewIdentity)) return;
-    this.#identity = await this.#producer.initIdempotentProducer({ producerId: -1n, producerEpoch: -1 });
+  async #ensureProducerId(): Promise<void> {
+    if (!this.#settings.idempotent || (this.#producerId !== undefined && !this.#needsNewProducerId)) return;
+    this.#producerId = await this.#producer.initIdempotentProducer({ producerId: -1n, producerEpoch: -1 });
     this.#sequences.clear();
-    this.#needsNewIdentity = false;
+    this.#needsNewProducerId = false;
   }
 
   /**
    * Produces the groups, and resolves with the refusal of each one that was not stored. A retry has the same bytes, so
    * Kafka recognises it.
    */
-  async #store(groups: readonly Group[]): Promise<(Refusal | undefined)[]> {
+  async #store(groups: readonly PartitionItems[]): Promise<(Refusal | undefined)[]> {
     const { kafka, context } = this.#client;
     if (groups.length === 0) return [];
-    await this.#ensureIdentity();
+    await this.#ensureProducerId();
     const head = {
       compression: this.#settings.compression,
-      producer: this.#identity,
+      producer: this.#producerId,
       positionPrefix: positionPrefixOf(context),
     };
     const requests = groups.map((group): Request => {
@@ -221,16 +221,16 @@ export class KafkaWriter {
       };
     });
     for (let attempt = 1; ; attempt += 1) {
-      const open = requests.filter(({ result }) => result === undefined);
+      const unresolved = requests.filter(({ result }) => result === undefined);
       const { topics, brokers } = await this.#producer.metadata({
-        topics: [...new Set(open.map(({ topic }) => topic))],
+        topics: [...new Set(unresolved.map(({ topic }) => topic))],
         forceUpdate: attempt > 1,
       });
-      const byLeader = groupBy(open, ({ topic, partition }) =>
+      const byLeader = groupBy(unresolved, ({ topic, partition }) =>
         brokers.get(topics.get(topic)?.partitions[partition]?.leader ?? -1),
       );
       const results = await Promise.allSettled(
-        Array.from(byLeader, ([leader, some]) => this.#sendTo(leader, some, attempt === 1)),
+        Array.from(byLeader, ([leader, leaderRequests]) => this.#sendTo(leader, leaderRequests, attempt === 1)),
       );
       const failed = results.find((result) => result.status === 'rejected');
       if (failed === undefined) return requests.map(({ result }) => (result === 'stored' ? undefined : result));
@@ -257,13 +257,13 @@ export class KafkaWriter {
       }
       // `isPassing` is true if Kafka marks the error as retriable.
       const { id, reason, isPassing } = describeCode(this.#client.kafka, codes[at] ?? -1);
-      const known = refusalKinds.get(id);
-      const isLinkError = known === undefined && (isPassing || producerError.test(id));
+      const knownRefusal = refusalKinds.get(id);
+      const isLinkError = knownRefusal === undefined && (isPassing || producerError.test(id));
       // An earlier attempt may have been stored, so its sequence numbers must not be reused for other records.
       if (isLinkError || !isFirst) failure = reason;
-      else request.result = { kind: 'unclear', ...known, reason };
+      else request.result = { kind: 'unclear', ...knownRefusal, reason };
       // After an unknown error, the batch may have been stored all the same.
-      if (known === undefined && request.result !== undefined) this.#needsNewIdentity = true;
+      if (knownRefusal === undefined && request.result !== undefined) this.#needsNewProducerId = true;
     }
     if (failure !== undefined) throw new ClusterError('unavailable', failure);
   }
@@ -277,11 +277,11 @@ function toTopicRefusal(topic: string, error: unknown): Refusal {
       reason: `Kafka has no topic ${topic}: create it, or set create_topics`,
     };
   }
-  const known = refusalKinds.get(readField(nestedErrors(error).at(-1), 'apiId'));
-  if (known === undefined) throw error;
-  return { ...known, reason: `${withoutCode(explain(error).message)} (${topic})` };
+  const knownRefusal = refusalKinds.get(readField(nestedErrors(error).at(-1), 'apiId'));
+  if (knownRefusal === undefined) throw error;
+  return { ...knownRefusal, reason: `${withoutCode(explain(error).message)} (${topic})` };
 }
 
-function partitionKeyOf({ topic, partition }: Group): string {
+function partitionKeyOf({ topic, partition }: PartitionItems): string {
   return `${topic}:${partition}`;
 }

@@ -55,9 +55,9 @@ export class PartitionReading {
 
   #explain(cause: unknown, batch: FetchedBatch | undefined): ClusterError {
     const { topic, partition } = this.#response;
-    const place = batch === undefined ? '' : `, offset ${batch.firstOffset} (compression: ${batch.codec ?? '?'})`;
-    const todo = readField(cause, 'code') === 'too-large' ? '; raise decodedMax' : '';
-    const text = `Kafka: cannot read ${topic}, partition ${partition}${place}: ${withoutCode(errorText(cause))}${todo}`;
+    const location = batch === undefined ? '' : `, offset ${batch.firstOffset} (compression: ${batch.codec ?? '?'})`;
+    const advice = readField(cause, 'code') === 'too-large' ? '; raise decodedMax' : '';
+    const text = `Kafka: cannot read ${topic}, partition ${partition}${location}: ${withoutCode(errorText(cause))}${advice}`;
     return new ClusterError('protocol', text, { cause });
   }
 }
@@ -67,16 +67,20 @@ export class PartitionReading {
  * order.
  */
 function createCommitFilter({ aborted }: FetchedPartition): (batch: FetchedBatch) => boolean {
-  const ahead = aborted.toSorted((one, other) => Number(other.firstOffset - one.firstOffset));
-  const aborting = new Set<bigint>();
+  const upcomingAborts = aborted.toSorted((one, other) => Number(other.firstOffset - one.firstOffset));
+  const abortedProducers = new Set<bigint>();
   return ({ isControl, isTransactional, producerId, nextOffset }) => {
-    for (let next = ahead.at(-1); next !== undefined && next.firstOffset < nextOffset; next = ahead.at(-1)) {
-      aborting.add(next.producerId);
-      ahead.pop();
+    for (
+      let next = upcomingAborts.at(-1);
+      next !== undefined && next.firstOffset < nextOffset;
+      next = upcomingAborts.at(-1)
+    ) {
+      abortedProducers.add(next.producerId);
+      upcomingAborts.pop();
     }
     // A control batch ends its producer's transaction, so later batches of that producer count again.
-    if (!isControl) return !isTransactional || !aborting.has(producerId);
-    aborting.delete(producerId);
+    if (!isControl) return !isTransactional || !abortedProducers.has(producerId);
+    abortedProducers.delete(producerId);
     return false;
   };
 }

@@ -59,11 +59,11 @@ function readHead(kafka: Kafka, bytes: Buffer): FetchedBatch {
   if ((bytes[versionAt] ?? 2) < 2) {
     throw new ClusterError('protocol', `offset ${firstOffset} has the format of Kafka 0.10 or earlier`);
   }
-  const isWhole =
+  const isIntact =
     bytes.length >= batchHeadBytes &&
     bytes[versionAt] === 2 &&
     bytes.readUInt32BE(17) === kafka.crc32c(bytes.subarray(21)) >>> 0;
-  if (!isWhole) throw new ClusterError('protocol', `the batch at offset ${firstOffset} is damaged`);
+  if (!isIntact) throw new ClusterError('protocol', `the batch at offset ${firstOffset} is damaged`);
   const attributes = bytes.readUInt16BE(21);
   return {
     firstOffset,

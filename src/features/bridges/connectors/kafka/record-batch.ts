@@ -38,22 +38,25 @@ const positionName = Buffer.from(positionHeader);
 export function recordsToBatch(kafka: Kafka, records: readonly KafkaRecord[], head: BatchHead): Buffer {
   const firstMs = records.reduce((min, { message }) => Math.min(min, Math.floor(message.timeMs)), Infinity);
   const lastMs = records.reduce((max, { message }) => Math.max(max, Math.floor(message.timeMs)), 0);
-  const all = new ByteWriter(records.length * 320);
-  const one = new ByteWriter();
+  const recordsWriter = new ByteWriter(records.length * 320);
+  const recordWriter = new ByteWriter();
   let index = 0;
   for (const { message, data } of records) {
     // Kafka uses zigzag varints, in which a non-negative number is encoded as twice its value.
-    one.reset();
-    one.u8(0);
-    one.varint(2 * (Math.floor(message.timeMs) - firstMs));
-    one.varint(2 * index);
-    writeBytes(one, data.key);
-    writeBytes(one, message.payload);
-    writeHeaders(one, message, head.positionPrefix);
-    writeBytes(all, one.view());
+    recordWriter.reset();
+    recordWriter.u8(0);
+    recordWriter.varint(2 * (Math.floor(message.timeMs) - firstMs));
+    recordWriter.varint(2 * index);
+    writeBytes(recordWriter, data.key);
+    writeBytes(recordWriter, message.payload);
+    writeHeaders(recordWriter, message, head.positionPrefix);
+    writeBytes(recordsWriter, recordWriter.view());
     index += 1;
   }
-  const batch = Buffer.concat([Buffer.alloc(batchHeadBytes), compress(kafka, head.compression, toBuffer(all.view()))]);
+  const batch = Buffer.concat([
+    Buffer.alloc(batchHeadBytes),
+    compress(kafka, head.compression, toBuffer(recordsWriter.view())),
+  ]);
   const [leaderEpoch, version] = [-1, 2];
   batch.writeInt32BE(batch.length - 12, 8);
   batch.writeInt32BE(leaderEpoch, 12);
@@ -75,7 +78,7 @@ function writeHeaders(
   { id, sequence, headers }: KafkaRecord['message'],
   positionPrefix: string,
 ): void {
-  const names = Object.keys(headers).filter(isForeign);
+  const names = Object.keys(headers).filter(isUserHeader);
   writer.varint(2 * (names.length + 2));
   for (const name of names) {
     writeString(writer, name);
@@ -87,7 +90,7 @@ function writeHeaders(
   writeString(writer, `${positionPrefix}${sequence}`);
 }
 
-function isForeign(name: string): boolean {
+function isUserHeader(name: string): boolean {
   return name !== idHeader && name !== positionHeader;
 }
 
@@ -101,15 +104,15 @@ function writeString(writer: ByteWriter, text: string): void {
   if (text.length < 64) {
     const start = writer.open(text.length + 1);
     const { buffer } = writer;
-    let bits = 0;
+    let combinedBits = 0;
     buffer[start] = 2 * text.length;
     for (let at = 0; at < text.length; at += 1) {
       const code = text.charCodeAt(at);
-      bits |= code;
+      combinedBits |= code;
       buffer[start + 1 + at] = code;
     }
     // If the string is not ASCII, the reserved bytes are not committed, and it is written again below.
-    if (bits < 0x80) {
+    if (combinedBits < 0x80) {
       writer.close(start + 1 + text.length);
       return;
     }

@@ -23,10 +23,12 @@ export class GrpcConnection {
 
   constructor(address: { host: string; port: number }, tls: BridgeTls | undefined, clock: Clock) {
     this.#clock = clock;
-    const name = isIP(address.host) === 0 ? { servername: address.host } : {};
+    const serverName = isIP(address.host) === 0 ? { servername: address.host } : {};
     const createConnection = (): Socket => {
       const socket: Socket =
-        tls === undefined ? connectTcp(address) : connectTls({ ...address, ...name, ...tls, ALPNProtocols: ['h2'] });
+        tls === undefined
+          ? connectTcp(address)
+          : connectTls({ ...address, ...serverName, ...tls, ALPNProtocols: ['h2'] });
       this.#sockets.add(socket);
       return socket.once('close', () => this.#sockets.delete(socket));
     };
@@ -51,8 +53,8 @@ export class GrpcConnection {
       const chunks: Buffer[] = [];
       let size = 0;
       let status: IncomingHttpHeaders = {};
-      const keep = (headers: IncomingHttpHeaders): void => void (status = headers);
-      stream.on('response', keep).on('trailers', keep);
+      const storeStatus = (headers: IncomingHttpHeaders): void => void (status = headers);
+      stream.on('response', storeStatus).on('trailers', storeStatus);
       stream.on('data', (chunk: Buffer) => {
         size += chunk.length;
         if (size <= responseBytesMax) chunks.push(chunk);
@@ -61,9 +63,9 @@ export class GrpcConnection {
       stream.on('error', (error) => fail(errorText(readField(error, 'cause') ?? error)));
       stream.on('close', () => {
         const response = Buffer.concat(chunks);
-        const isWhole =
+        const isComplete =
           response.length >= prefixBytes && response[0] === 0 && response.readUInt32BE(1) === size - prefixBytes;
-        if (status['grpc-status'] === '0' && isWhole) resolve(new Uint8Array(response.subarray(prefixBytes)));
+        if (status['grpc-status'] === '0' && isComplete) resolve(new Uint8Array(response.subarray(prefixBytes)));
         else fail(String(status['grpc-message'] ?? 'no complete answer; check that this is the port for gRPC'));
       });
       const frame = Buffer.concat([Buffer.alloc(prefixBytes), request]);

@@ -63,7 +63,7 @@ export const proxyConnector: BridgeEnd = {
                 isFifo: fifoTopics.has(item.message.topic),
               });
               const kind = refusalKinds.get(status.code);
-              if (kind === undefined) check(status, item.message.topic);
+              if (kind === undefined) throwIfFailed(status, item.message.topic);
               else outcome.fail([item], toRefusal(kind, status));
             }
           }
@@ -91,7 +91,7 @@ async function findFifoTopics(proxy: RocketmqProxy, topics: Iterable<string>): P
   try {
     for (const topic of topics) {
       const route = await proxy.queryRoute(topic);
-      check(route, topic);
+      throwIfFailed(route, topic);
       if (route.isFifo) found.add(topic);
     }
     return found;
@@ -101,7 +101,7 @@ async function findFifoTopics(proxy: RocketmqProxy, topics: Iterable<string>): P
   }
 }
 
-function check({ code, message }: RocketmqStatus, topic: string): void {
+function throwIfFailed({ code, message }: RocketmqStatus, topic: string): void {
   if (code === ok) return;
   if (code === topicNotFound) {
     throw new ClusterError('unavailable', `RocketMQ has no topic ${topic}: create it, or start its broker`);

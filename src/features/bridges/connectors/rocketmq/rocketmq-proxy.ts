@@ -73,12 +73,12 @@ export class RocketmqProxy {
     system.setBornTimestamp(this.#libraries.times.Timestamp.fromDate(new Date(message.timeMs)));
     if (extra.isFifo) system.setMessageGroup(toGroup(key));
     if (extra.tag !== '') system.setTag(extra.tag);
-    const sent = new Message()
+    const outgoing = new Message()
       .setTopic(this.#resource(message.topic))
       .setSystemProperties(system)
       .setBody(message.payload);
-    for (const [name, value] of headersOf(message, this.#context)) sent.getUserPropertiesMap().set(name, value);
-    const request = new SendMessageRequest().setMessagesList([sent]);
+    for (const [name, value] of headersOf(message, this.#context)) outgoing.getUserPropertiesMap().set(name, value);
+    const request = new SendMessageRequest().setMessagesList([outgoing]);
     const response = SendMessageResponse.deserializeBinary(await this.#call('SendMessage', request.serializeBinary()));
     return toStatus(response.getEntriesList()[0]?.getStatus() ?? response.getStatus());
   }

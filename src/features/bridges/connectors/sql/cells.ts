@@ -61,10 +61,10 @@ function* toLongScalar(value: unknown, type: ColumnType | undefined, dialect: Di
 function* writeArray(items: readonly unknown[], type: ColumnType, parts: CellParts): Sliced<string> {
   const { dialect, isFull } = parts;
   const literals: string[] = [];
-  let written = '';
+  let joinedLiterals = '';
   for (const item of items) {
     if (isFull(charactersPerPart + (literals.at(-1)?.length ?? 0))) {
-      if (literals.length > 0) written += `${literals.splice(0).join()},`;
+      if (literals.length > 0) joinedLiterals += `${literals.splice(0).join()},`;
       yield;
     }
     if (Array.isArray(item) && type.kind !== 'json') {
@@ -76,7 +76,7 @@ function* writeArray(items: readonly unknown[], type: ColumnType, parts: CellPar
     const escaped = text.length > charactersPerSlice ? yield* escapeInSlices(text, escapeItem) : escapeItem(text);
     literals.push(cell === null ? 'NULL' : `"${escaped}"`);
   }
-  return `{${written}${literals.join()}}`;
+  return `{${joinedLiterals}${literals.join()}}`;
 }
 
 function escapeItem(text: string): string {

@@ -9,7 +9,7 @@ import type { Cell } from './database.js';
  * which also puts quotes around a string.
  */
 export function* fillStatement(sql: string, cells: readonly Cell[], escape: (cell: Cell) => string): Sliced<string> {
-  const isFull = countSteps(charactersPerSlice);
+  const isSliceUsedUp = countSteps(charactersPerSlice);
   const parts: string[] = [];
   let filled = '';
   let from = 0;
@@ -19,7 +19,7 @@ export function* fillStatement(sql: string, cells: readonly Cell[], escape: (cel
     from = to + 1;
     if (typeof cell !== 'string' || cell.length <= charactersPerSlice) parts.push(escape(cell));
     else parts.push("'", yield* escapeInSlices(cell, (chunk) => escape(chunk).slice(1, -1)), "'");
-    if (!isFull(weighCell(cell))) continue;
+    if (!isSliceUsedUp(weighCell(cell))) continue;
     // Join now, because the driver's result holds an object for each escaped character until it is flattened.
     filled += parts.splice(0).join('');
     yield;

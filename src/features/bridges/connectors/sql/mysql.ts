@@ -104,13 +104,15 @@ const indexCharactersMax = 750;
 
 async function create(query: Database['query'], { table, types, key, index }: TablePlan): Promise<void> {
   const sql = 'SELECT collation_name FROM information_schema.collations WHERE collation_name IN (?, ?)';
-  const known = new Set((await query(sql, exactCollations)).rows.flat());
-  const collation = exactCollations.find((name) => known.has(name)) ?? 'utf8mb4_bin';
+  const availableCollations = new Set((await query(sql, exactCollations)).rows.flat());
+  const collation = exactCollations.find((name) => availableCollations.has(name)) ?? 'utf8mb4_bin';
   // MySQL cannot index a long text or blob in full, so indexed ones get a limited length.
-  const short = [...new Set([...key, ...index])].filter((name) => ['text', 'bytes'].includes(types.get(name) ?? ''));
-  const length = Math.min(255, Math.floor(indexCharactersMax / short.length));
+  const indexedStringColumns = [...new Set([...key, ...index])].filter((name) =>
+    ['text', 'bytes'].includes(types.get(name) ?? ''),
+  );
+  const length = Math.min(255, Math.floor(indexCharactersMax / indexedStringColumns.length));
   const parts = Array.from(types, ([name, type]) => {
-    if (!short.includes(name)) return `${quote(name)} ${typeNames[type] ?? 'json'}`;
+    if (!indexedStringColumns.includes(name)) return `${quote(name)} ${typeNames[type] ?? 'json'}`;
     return `${quote(name)} ${type === 'text' ? 'varchar' : 'varbinary'}(${length})`;
   });
   if (key.length > 0) parts.push(`PRIMARY KEY (${key.map(quote).join()})`);

@@ -78,8 +78,8 @@ export async function loadPostgresql(): Promise<Dialect> {
       if (state === '22001' || state === '54000') return 'too-large';
       // A new NOT NULL column or a missing partition may reject every row.
       const column = readField(error, 'column');
-      const isUnfilled = state === '23502' && typeof column === 'string' && !columns.includes(column);
-      if (isUnfilled || readField(error, 'routine') === 'ExecFindPartition') return 'unclear';
+      const isUnmappedRequiredColumn = state === '23502' && typeof column === 'string' && !columns.includes(column);
+      if (isUnmappedRequiredColumn || readField(error, 'routine') === 'ExecFindPartition') return 'unclear';
       // A duplicate key in one statement, an invalid value, a constraint violation, or an exception from a trigger.
       if (/^(?:2[123]...|P0001)$/.test(state)) return 'refused';
       // Only an error from the server has a severity.
@@ -99,10 +99,12 @@ const itemTypeSql = `SELECT COALESCE(NULLIF(item.typbasetype, 0), item.oid) AS i
  */
 function createTypeReader(client: PostgresqlClient): (type: number, modifier: number) => Promise<ColumnType> {
   // The item type of each known OID, or `undefined` if it is not an array.
-  const items = new Map<number, unknown>(Array.from(kinds.keys(), (type) => [type, undefined]));
+  const itemTypes = new Map<number, unknown>(Array.from(kinds.keys(), (type) => [type, undefined]));
   return async (type, modifier) => {
-    if (!items.has(type)) items.set(type, readField((await client.query(`${itemTypeSql} ${type}`)).rows[0], 'item'));
-    const item = items.get(type);
+    if (!itemTypes.has(type)) {
+      itemTypes.set(type, readField((await client.query(`${itemTypeSql} ${type}`)).rows[0], 'item'));
+    }
+    const item = itemTypes.get(type);
     const base = Number(item ?? type);
     const found = { kind: kinds.get(base) ?? 'other', isArray: item !== undefined };
     // A time without a modifier has microsecond precision.

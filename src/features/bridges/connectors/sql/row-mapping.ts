@@ -19,7 +19,7 @@ export interface RowMapping {
   /** The time column of an upsert. A row is not replaced by one with an earlier value in it. */
   readonly upsertTime: string | undefined;
   /** True if the file sets `upsertTime`, and false if it is the default. */
-  readonly namesUpsertTime: boolean;
+  readonly isUpsertTimeExplicit: boolean;
   /** The table to create if it is missing. Undefined without `createTable`. */
   readonly plan: TablePlan | undefined;
   readonly history: HistoryColumns | undefined;
@@ -56,48 +56,52 @@ export function readRowMappings(forwards: readonly BridgeSettings[]): RowMapping
     // The bridge never alters a table, so a column that the first `createTable` omits would block it forever.
     const missing = mapping.columns.find((name) => !plan.types.has(name));
     if (missing !== undefined) throw forward.fault('table', `add ${missing} to the first createTable of this table`);
-    const empty = plan.key.find((name) => !mapping.columns.includes(name));
-    if (empty !== undefined) throw forward.fault('columns', `fill ${empty}, which is in the key of the created table`);
+    const unfilledKeyColumn = plan.key.find((name) => !mapping.columns.includes(name));
+    if (unfilledKeyColumn !== undefined) {
+      throw forward.fault('columns', `fill ${unfilledKeyColumn}, which is in the key of the created table`);
+    }
   }
   return all.map(({ mapping }) => mapping);
 }
 
 function readRowMapping(forward: BridgeSettings): RowMapping {
-  const given = take(forward, rowFields);
-  const { each, upsert = [], history } = given;
+  const options = take(forward, rowFields);
+  const { each, upsert = [], history } = options;
   const table = requireString(forward, 'table', 'give the name of the table');
   if (!table.split('.').every((part) => plainName.test(part))) {
     throw forward.fault('table', 'give a name without quotes, such as plant.readings');
   }
-  const sources = Object.entries(given.columns ?? {}).map(([name, expression]) => ({
+  const sources = Object.entries(options.columns ?? {}).map(([name, expression]) => ({
     name,
     read: ({ event }: BridgeMessage) => expression(event),
   }));
-  const mapped = sources.map(({ name }) => name);
+  const expressionColumns = sources.map(({ name }) => name);
   for (const [name, part] of [
-    [given.idColumn, 'id'],
-    [given.timeColumn, 'timeMs'],
-    [given.valueColumn, 'value'],
+    [options.idColumn, 'id'],
+    [options.timeColumn, 'timeMs'],
+    [options.valueColumn, 'value'],
   ] as const) {
     if (name !== undefined) sources.push({ name, read: (message) => message[part] });
   }
   const columns = [...sources.map(({ name }) => name), ...(each === undefined ? [] : [each.name, each.value])];
   if (columns.length === 0) throw forward.fault('columns', 'give an expression for each column');
-  const wrong = columns.find((name, at) => !plainName.test(name) || columns.indexOf(name) !== at);
-  if (wrong !== undefined) throw forward.fault('columns', `name the column ${wrong} once, with letters, digits and _`);
+  const invalidColumn = columns.find((name, at) => !plainName.test(name) || columns.indexOf(name) !== at);
+  if (invalidColumn !== undefined) {
+    throw forward.fault('columns', `name the column ${invalidColumn} once, with letters, digits and _`);
+  }
   if (!upsert.every((name) => columns.includes(name))) {
     throw forward.fault('upsert', `give some of ${columns.join(', ')}`);
   }
   checkHistory(forward, history ?? {}, columns);
-  const time = findTimeColumn(forward, given, columns);
+  const time = findTimeColumn(forward, options, columns);
   return {
     table,
     columns,
     upsert,
-    upsertTime: comparesTime(given, time) ? time : undefined,
-    namesUpsertTime: typeof given.upsertTime === 'string',
-    plan: findTablePlan(forward, given, { table, columns, time }),
-    history: history && toHistory(history, mapped, each && [each.name, each.value]),
+    upsertTime: comparesTime(options, time) ? time : undefined,
+    isUpsertTimeExplicit: typeof options.upsertTime === 'string',
+    plan: findTablePlan(forward, options, { table, columns, time }),
+    history: history && toHistory(history, expressionColumns, each && [each.name, each.value]),
     toRows(message) {
       const row = sources.map(({ read }) => read(message));
       return each === undefined ? [row] : fieldsOf(each.of(message.event), 'each.of').map((field) => row.concat(field));
@@ -126,18 +130,22 @@ function checkHistory(
   history: Readonly<Record<string, string>>,
   columns: readonly string[],
 ): void {
-  const [stray] = Object.entries(history).find(([, name]) => !columns.includes(name)) ?? [];
-  if (stray === undefined) return;
-  throw (forward.group('history') ?? forward).fault(stray, `give one of ${columns.join(', ')}`);
+  const [invalidField] = Object.entries(history).find(([, name]) => !columns.includes(name)) ?? [];
+  if (invalidField === undefined) return;
+  throw (forward.group('history') ?? forward).fault(invalidField, `give one of ${columns.join(', ')}`);
 }
 
 function toHistory(
   { device, product, time, properties: json }: NonNullable<Resolved<typeof rowFields>['history']>,
-  mapped: readonly string[],
-  pair: readonly string[] | undefined,
+  expressionColumns: readonly string[],
+  nameAndValueColumns: readonly string[] | undefined,
 ): HistoryColumns {
   const keys = { device, product, time };
   if (json !== undefined) return { ...keys, layout: 'json', values: [json] };
-  if (pair !== undefined) return { ...keys, layout: 'pairs', values: pair };
-  return { ...keys, layout: 'columns', values: mapped.filter((name) => ![device, product, time].includes(name)) };
+  if (nameAndValueColumns !== undefined) return { ...keys, layout: 'pairs', values: nameAndValueColumns };
+  return {
+    ...keys,
+    layout: 'columns',
+    values: expressionColumns.filter((name) => ![device, product, time].includes(name)),
+  };
 }

@@ -16,16 +16,16 @@ export async function serverToLogin(
 ): Promise<DatabaseLogin> {
   const [path = '', query] = server.path.split('?');
   // If the bridge configures TLS, `{}` makes TLS the default for the URL's parameters too.
-  const read = readDatabaseParameters(new URLSearchParams(query), server.tls && {});
-  if (read.unused.length > 0) logger?.warn(unusedWarning, { parameters: read.unused.join(', ') });
+  const parameters = readDatabaseParameters(new URLSearchParams(query), server.tls && {});
+  if (parameters.unused.length > 0) logger?.warn(unusedWarning, { parameters: parameters.unused.join(', ') });
   return {
-    ...read,
+    ...parameters,
     ...firstHost(server, defaultPort),
     database: decodeURIComponent(path.slice(1)),
-    user: server.username ?? read.user ?? '',
-    password: server.password ?? read.password ?? '',
+    user: server.username ?? parameters.user ?? '',
+    password: server.password ?? parameters.password ?? '',
     // `false` stops the driver from using this machine's environment.
-    tls: read.tls ? await joinTls(read.tls, server.tls) : false,
+    tls: parameters.tls ? await mergeTls(parameters.tls, server.tls) : false,
   };
 }
 
@@ -33,11 +33,11 @@ export async function serverToLogin(
  * Merges the TLS options of the URL with those of the bridge. A bridge's author may only use its own secrets, so the
  * URL may not name a key file. CA files are allowed, because they never leave the node.
  */
-async function joinTls(ofAddress: ClientTls, own: BridgeServer['tls']): Promise<ConnectTls> {
-  if ((ofAddress.cert ?? ofAddress.key) !== undefined && own?.cert === undefined) {
+async function mergeTls(urlTls: ClientTls, bridgeTls: BridgeServer['tls']): Promise<ConnectTls> {
+  if ((urlTls.cert ?? urlTls.key) !== undefined && bridgeTls?.cert === undefined) {
     throw new ClusterError('invalid-options', 'a bridge does not read sslcert and sslkey: give cert and key in tls');
   }
-  const ca = own?.ca === undefined ? ofAddress.ca : undefined;
-  const files = await readCertificates(withoutUndefined({ ca, crl: ofAddress.crl, passphrase: ofAddress.passphrase }));
-  return { ...files, rejectUnauthorized: ofAddress.verify ?? true, ...own };
+  const ca = bridgeTls?.ca === undefined ? urlTls.ca : undefined;
+  const files = await readCertificates(withoutUndefined({ ca, crl: urlTls.crl, passphrase: urlTls.passphrase }));
+  return { ...files, rejectUnauthorized: urlTls.verify ?? true, ...bridgeTls };
 }

@@ -42,14 +42,14 @@ function createSqlConnector(load: () => Promise<Dialect>): BridgeEnd {
       }
       const mappings = readRowMappings(plan.forwards);
       const dialect = await load();
-      const refused = new RefusedKeys();
+      const refusedKeys = new RefusedKeys();
       const connect: BridgeConnector['connect'] = async (server, context) => {
         const { database, tables } = await open(dialect, mappings, server, context);
         let isWriting = false;
         return {
           send: async (batch) => {
             isWriting = true;
-            return refused.classify(batch, await write(tables, batch, context).finally(() => (isWriting = false)));
+            return refusedKeys.classify(batch, await write(tables, batch, context).finally(() => (isWriting = false)));
           },
           // During a write, the driver's `close` would drop its socket and leave the statement waiting at the server.
           // The `cancel` that follows ends both.
@@ -57,8 +57,8 @@ function createSqlConnector(load: () => Promise<Dialect>): BridgeEnd {
         };
       };
       const test: BridgeConnector['test'] = (server, context) => testTables(dialect, mappings, server, context);
-      const [mapping, another] = mappings.filter(({ history }) => history !== undefined);
-      if (another !== undefined) throw plan.settings.fault('forwards', 'give history in one forward only');
+      const [mapping, secondMapping] = mappings.filter(({ history }) => history !== undefined);
+      if (secondMapping !== undefined) throw plan.settings.fault('forwards', 'give history in one forward only');
       if (mapping?.history === undefined) return { connect, test };
       const columns = mapping.history;
       return {
@@ -66,8 +66,11 @@ function createSqlConnector(load: () => Promise<Dialect>): BridgeEnd {
         test,
         async history(server, cancel) {
           // A read creates no table. A broken connection is reported by the query.
-          const reading = [{ ...mapping, plan: undefined }];
-          const { database, tables } = await open(dialect, reading, server, { cancel, onLost: () => undefined });
+          const readOnlyMappings = [{ ...mapping, plan: undefined }];
+          const { database, tables } = await open(dialect, readOnlyMappings, server, {
+            cancel,
+            onLost: () => undefined,
+          });
           return async function* read(device, range) {
             for (const table of tables) yield* table.history(columns, device, range);
             await database.close();
@@ -156,7 +159,7 @@ async function write(
       if (items[at + 1]?.message.route === message.route) continue;
       const table = routeOf(tables, message);
       context.onWait?.(describeWait(table));
-      await outcome.send(items.slice(start, at + 1), (some) => table.insert(some, nowMs, context.clock));
+      await outcome.send(items.slice(start, at + 1), (subset) => table.insert(subset, nowMs, context.clock));
       start = at + 1;
     }
   }

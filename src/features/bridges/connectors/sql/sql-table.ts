@@ -41,7 +41,7 @@ export class SqlTable {
   readonly #dialect: Dialect;
   readonly #quote: Dialect['quote'];
   /** The index of `upsertTime` in a row, or -1. */
-  readonly #timeAt: number;
+  readonly #timeIndex: number;
   /** The column types. The array is only replaced when a type changes, so it can be compared by identity. */
   #types: readonly ColumnType[] = [];
 
@@ -50,7 +50,7 @@ export class SqlTable {
     this.#database = database;
     this.#dialect = dialect;
     this.#quote = dialect.quote;
-    this.#timeAt = mapping.columns.findIndex((name) => name === mapping.upsertTime);
+    this.#timeIndex = mapping.columns.findIndex((name) => name === mapping.upsertTime);
   }
 
   /**
@@ -85,26 +85,29 @@ export class SqlTable {
 
   /** Converts a message to rows, and pauses only within a large one. Throws if a value does not fit its column. */
   *toRows(message: BridgeMessage): Sliced<Rows> {
-    const [types, dialect, isFull] = [this.#types, this.#dialect, countSteps(charactersPerSlice)];
+    const [types, dialect, isSliceUsedUp] = [this.#types, this.#dialect, countSteps(charactersPerSlice)];
     const cells: Cell[][] = [];
-    let before: readonly unknown[] = [];
+    let previousValues: readonly unknown[] = [];
     for (const values of this.mapping.toRows(message)) {
       const row: Cell[] = [];
       for (const [at, value] of values.entries()) {
         // With the field `each`, a message becomes many rows that repeat the values of most columns. Reuse the cell of
         // the previous row, so that they share its memory.
-        let cell = Object.is(value, before[at]) ? cells.at(-1)?.[at] : undefined;
+        let cell = Object.is(value, previousValues[at]) ? cells.at(-1)?.[at] : undefined;
         cell ??= isLongJson(value)
-          ? yield* toLongCell(value, types[at], { dialect, isFull })
+          ? yield* toLongCell(value, types[at], { dialect, isFull: isSliceUsedUp })
           : toCell(value, types[at], dialect);
         row.push(cell);
-        if (isFull(weighCell(cell))) yield;
+        if (isSliceUsedUp(weighCell(cell))) yield;
       }
       cells.push(row);
-      before = values;
+      previousValues = values;
     }
     // PostgreSQL sorts NaN above all numbers, so no row would ever replace this one.
-    if (types[this.#timeAt]?.kind === 'number' && !cells.every((row) => Number.isFinite(Number(row[this.#timeAt])))) {
+    if (
+      types[this.#timeIndex]?.kind === 'number' &&
+      !cells.every((row) => Number.isFinite(Number(row[this.#timeIndex])))
+    ) {
       throw new ClusterError('invalid-value', `the column ${this.mapping.upsertTime} needs a number`);
     }
     return { cells, types };
@@ -146,11 +149,11 @@ export class SqlTable {
     const rows = this.#newestOfEachKey(all, time?.order);
     const cells = rows.flat();
     const columns = this.mapping.columns.map(this.#quote);
-    const places = `(${columns.map(() => '?').join()})`;
+    const placeholders = `(${columns.map(() => '?').join()})`;
     const table = this.#quote(this.mapping.table);
     const keys = this.mapping.upsert.map(this.#quote);
     const conflict = this.#dialect.onConflict({ table, columns, keys, time });
-    const sql = `INSERT INTO ${table} (${columns.join()}) VALUES ${rows.map(() => places).join()} ${conflict}`;
+    const sql = `INSERT INTO ${table} (${columns.join()}) VALUES ${rows.map(() => placeholders).join()} ${conflict}`;
     let bytesLeft = this.#database.statementBytesMax - sql.length;
     if (cells.length > cellCountMax || cells.some((cell) => (bytesLeft -= escapedBytesMax(cell)) < 0)) {
       return { kind: 'too-large', reason: 'the rows of this message do not fit into one statement' };
@@ -190,13 +193,13 @@ export class SqlTable {
         toCell(kind === 'time' ? timeToDate(Math.ceil(timeMs)) : Math.ceil(timeMs), type, this.#dialect),
       );
       const { rows, types } = await this.#database.query(sql, [...keys.values(), ...range]);
-      const moments = [...groupBy(rows, ([timeMs]) => Number(timeMs))];
+      const rowsByTime = [...groupBy(rows, ([timeMs]) => Number(timeMs))];
       // The last millisecond of a full page may continue on the next one.
-      startMs = rows.length === pageRows ? moments.pop()?.[0] : undefined;
-      if (startMs !== undefined && moments.length === 0) {
+      startMs = rows.length === pageRows ? rowsByTime.pop()?.[0] : undefined;
+      if (startMs !== undefined && rowsByTime.length === 0) {
         throw new ClusterError('too-large', `a device has ${pageRows} or more rows with one time`);
       }
-      for (const [timeMs, group] of moments) {
+      for (const [timeMs, group] of rowsByTime) {
         const values = group.map((row) => row.map((cell, at) => cellToValue(cell, types[at])).slice(1));
         for (const fields of toReports(columns, values)) {
           yield { timeMs, properties: Object.fromEntries(fields.filter(([, value]) => value !== null)) };
@@ -210,10 +213,10 @@ export class SqlTable {
    * number are only compared if `upsertTime` is explicit.
    */
   #findTime(nowMs: number): { column: string; order: UpsertOrder } | undefined {
-    const { upsertTime, namesUpsertTime } = this.mapping;
-    const type = this.#types[this.#timeAt];
+    const { upsertTime, isUpsertTimeExplicit } = this.mapping;
+    const type = this.#types[this.#timeIndex];
     if (upsertTime === undefined || type === undefined) return undefined;
-    if (!namesUpsertTime && type.kind !== 'time' && type.kind !== 'number') return undefined;
+    if (!isUpsertTimeExplicit && type.kind !== 'time' && type.kind !== 'number') return undefined;
     return { column: this.#quote(upsertTime), order: new UpsertOrder(type, this.#dialect, nowMs) };
   }
 
@@ -222,12 +225,12 @@ export class SqlTable {
    * same time, the last one wins.
    */
   #newestOfEachKey(rows: readonly Cell[][], order: UpsertOrder | undefined): readonly Cell[][] {
-    const places = this.mapping.upsert.map((name) => this.mapping.columns.indexOf(name));
-    if (places.length === 0) return rows;
-    const at = this.#timeAt;
+    const keyIndexes = this.mapping.upsert.map((name) => this.mapping.columns.indexOf(name));
+    if (keyIndexes.length === 0) return rows;
+    const at = this.#timeIndex;
     const newest = new Map<string, Cell[]>();
     for (const row of rows) {
-      const key = toJson(places.map((place) => row[place]));
+      const key = toJson(keyIndexes.map((keyIndex) => row[keyIndex]));
       if (order?.replaces(row[at] ?? null, newest.get(key)?.[at] ?? null) !== false) newest.set(key, row);
     }
     return [...newest.values()];

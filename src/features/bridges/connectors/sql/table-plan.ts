@@ -25,16 +25,16 @@ export interface TablePlan {
  */
 export function findTablePlan(
   forward: BridgeSettings,
-  given: RowFields,
+  options: RowFields,
   { table, columns, time }: { table: string; columns: readonly string[]; time: string | undefined },
 ): TablePlan | undefined {
-  const { createTable = false, upsert = [], idColumn, history, each } = given;
+  const { createTable = false, upsert = [], idColumn, history, each } = options;
   if (createTable === false) return undefined;
-  const named = new Map(createTable === true ? [] : Object.entries(createTable));
-  const implied = impliedTypes(given, time);
+  const explicitTypes = new Map(createTable === true ? [] : Object.entries(createTable));
+  const implied = impliedTypes(options, time);
   const types = new Map<string, PlannedType>();
-  for (const name of [...columns, ...named.keys()]) {
-    const type = named.get(name) ?? implied.get(name);
+  for (const name of [...columns, ...explicitTypes.keys()]) {
+    const type = explicitTypes.get(name) ?? implied.get(name);
     if (type === undefined) {
       throw forward.fault('createTable', `give the type of the column ${name}, as in { ${name}: number }`);
     }
@@ -42,21 +42,21 @@ export function findTablePlan(
   }
   // Without `upsert`, the key only serves to drop a message that is sent twice. It includes the message id, because
   // otherwise two reports in one millisecond would count as duplicates.
-  const byId = idColumn === undefined ? [] : [history?.device, time, idColumn, each?.name];
-  const key = [...new Set(upsert.length > 0 ? upsert : byId)].filter((name) => name !== undefined);
+  const keyWithId = idColumn === undefined ? [] : [history?.device, time, idColumn, each?.name];
+  const key = [...new Set(upsert.length > 0 ? upsert : keyWithId)].filter((name) => name !== undefined);
   const index = history === undefined || key[0] === history.device ? [] : [history.device, history.time];
-  const wrong = [...key, ...index].find((name) => /json|list/.test(types.get(name) ?? ''));
-  if (wrong !== undefined) {
-    throw forward.fault('createTable', `give ${wrong} a type that a key can have, such as text or integer`);
+  const unindexableColumn = [...key, ...index].find((name) => /json|list/.test(types.get(name) ?? ''));
+  if (unindexableColumn !== undefined) {
+    throw forward.fault('createTable', `give ${unindexableColumn} a type that a key can have, such as text or integer`);
   }
   return { table, types, key, index, time };
 }
 
-function impliedTypes(given: RowFields, time: string | undefined): Map<string | undefined, PlannedType> {
-  const { history } = given;
+function impliedTypes(options: RowFields, time: string | undefined): Map<string | undefined, PlannedType> {
+  const { history } = options;
   return new Map([
-    ...[given.valueColumn, history?.properties].map((name) => [name, 'json'] as const),
-    ...[given.idColumn, given.each?.name, history?.device, history?.product].map((name) => [name, 'text'] as const),
-    ...[time, given.timeColumn, history?.time].map((name) => [name, 'time'] as const),
+    ...[options.valueColumn, history?.properties].map((name) => [name, 'json'] as const),
+    ...[options.idColumn, options.each?.name, history?.device, history?.product].map((name) => [name, 'text'] as const),
+    ...[time, options.timeColumn, history?.time].map((name) => [name, 'time'] as const),
   ]);
 }

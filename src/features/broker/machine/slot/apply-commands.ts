@@ -32,13 +32,13 @@ export function applyCommands(
 ): SlotResponse[] {
   const served = { all: slots, keeping: [...slots.values()].filter(({ gaps }) => gaps.state !== 'closed') };
   const responses: SlotResponse[] = [];
-  let endBytes = host.writtenBytes + workBytes;
+  let budgetEndBytes = host.writtenBytes + workBytes;
   for (const { number, slot, command } of commands) {
-    if (host.writtenBytes >= endBytes) break;
+    if (host.writtenBytes >= budgetEndBytes) break;
     if (command.kind === 'publish') responses.push(done(publish(command, { source, number }, served, host)));
     else if (command.kind === 'probe') responses.push(probe(command.filter, slots, host));
     else responses.push(slots.get(slot)?.apply(command, { source, number }, node) ?? done(codes.busy));
-    endBytes -= command.kind === 'retain' ? retainBytes : commandBytes;
+    budgetEndBytes -= command.kind === 'retain' ? retainBytes : commandBytes;
   }
   const last = { source, number: commands[responses.length - 1]?.number ?? 0 };
   // Record the last command as seen in each changed slot, so that a resend is recognized as a duplicate.
@@ -95,9 +95,9 @@ function publish({ message: bytes, job }: CarriedMessage, serial: Serial, slots:
   let code: number = codes.noSubscribers;
   for (const matching of host.subscribers.find(message.topic)) {
     const slot = slots.all.get(matching.slot);
-    const own = slot === undefined ? codes.noSubscribers : deliver(publication, slot, matching);
+    const sessionCode = slot === undefined ? codes.noSubscribers : deliver(publication, slot, matching);
     // `busy` from any session wins, then `success`.
-    if (code !== codes.busy && own !== codes.noSubscribers) code = own;
+    if (code !== codes.busy && sessionCode !== codes.noSubscribers) code = sessionCode;
   }
   for (const slot of slots.keeping) bufferForMissing(publication, slot);
   if (job !== undefined) for (const { journal } of changed ?? []) journal.markSeen(job);

@@ -71,24 +71,24 @@ export class BrokerSlot {
   }
 
   /**
-   * Loads the slot from its records, and yields whenever `isFull` returns true. Until it has finished, only `unload`
+   * Loads the slot from its records, and yields whenever `isSliceUsedUp` returns true. Until it has finished, only `unload`
    * may be called.
    */
-  *load({ records: all, absence }: SlotStart, isFull: IsFull = countSteps(loadStepsPerSlice)): Sliced<void> {
-    const records = yield* SlotRecords.read(all, isFull);
+  *load({ records: all, absence }: SlotStart, isSliceUsedUp: IsFull = countSteps(loadStepsPerSlice)): Sliced<void> {
+    const records = yield* SlotRecords.read(all, isSliceUsedUp);
     const messages = yield* records.index(keyPrefixes.message);
     yield* this.journal.load(records);
     yield* this.gaps.load(records, messages);
     yield* this.clients.load(records, messages);
-    yield* this.gaps.start({ messages, isFull }, absence);
+    yield* this.gaps.start({ messages, isFull: isSliceUsedUp }, absence);
     const retained = records.of(keyPrefixes.retained);
     yield* this.retained.load(
       retained.filter(([key]) => !key.startsWith(delayedKeyPrefix)),
-      isFull,
+      isSliceUsedUp,
     );
     yield* this.delayed.load(
       retained.filter(([key]) => key.startsWith(delayedKeyPrefix)),
-      isFull,
+      isSliceUsedUp,
     );
   }
 
@@ -259,19 +259,19 @@ export class BrokerSlot {
   }
 
   /** Delivers a message to one client. Its terms are the QoS and flags with which the client gets it. */
-  #give({ clientId, message: bytes, terms: given }: GiveCommand, message: Message, serial: Serial): number {
+  #give({ clientId, message: bytes, terms: requestedTerms }: GiveCommand, message: Message, serial: Serial): number {
     const { clients, journal } = this;
     const client = clients.all.get(clientId);
-    let terms = given;
-    if (given.shared !== undefined) {
-      const subscription = client?.session?.subscriptions.get(given.shared);
+    let terms = requestedTerms;
+    if (requestedTerms.shared !== undefined) {
+      const subscription = client?.session?.subscriptions.get(requestedTerms.shared);
       if (subscription === undefined) {
         // The client has left the shared subscription, so another member gets the message.
-        clients.share(given.shared, message, clientId);
+        clients.share(requestedTerms.shared, message, clientId);
         return codes.success;
       }
       terms = memberTerms(subscription, message);
-    } else if (given.retain && this.newSubscribers.isReplaced(clientId, message.topic)) return codes.success;
+    } else if (requestedTerms.retain && this.newSubscribers.isReplaced(clientId, message.topic)) return codes.success;
     if (client === undefined) {
       // The session may be on an absent node, so buffer the message if the slot is waiting for one.
       if (terms.qos > 0) this.gaps.buffer(message, { id: serialToText(serial), bytes }, clientId);

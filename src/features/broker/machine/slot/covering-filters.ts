@@ -13,11 +13,13 @@ export const coveringFiltersMax = 16;
  * `car/2/door` become `car/+/door`. Here a wildcard also matches a leading `$`.
  */
 export function cover(filters: readonly string[], filter: string): readonly string[] {
-  if (filters.some((known) => covers(known, filter))) return filters;
-  const joined = filters.map((known) => join(known, filter));
+  if (filters.some((existing) => covers(existing, filter))) return filters;
+  const joined = filters.map((existing) => join(existing, filter));
   const isFull = filters.length >= coveringFiltersMax;
-  const added = isFull ? joined.reduce((best, one) => (precision(one) > precision(best) ? one : best)) : filter;
-  return [...filters.filter((known) => !covers(added, known)), added];
+  const added = isFull
+    ? joined.reduce((best, candidate) => (precision(candidate) > precision(best) ? candidate : best))
+    : filter;
+  return [...filters.filter((existing) => !covers(added, existing)), added];
 }
 
 /**

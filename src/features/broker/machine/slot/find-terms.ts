@@ -12,23 +12,29 @@ import type { DeliveryTerms } from './records.js';
  */
 export function findTerms(session: Session, subscriptions: readonly Subscription[], message: Message): DeliveryTerms {
   let qos: Qos = 0;
-  let seesRetain = false;
+  let keepsRetainFlag = false;
   let ids: number[] | undefined;
-  for (const one of subscriptions) {
-    if (one.qos > qos) qos = one.qos;
-    seesRetain ||= one.retainAsPublished;
-    if (one.id !== undefined) (ids ??= []).push(one.id);
+  for (const subscription of subscriptions) {
+    if (subscription.qos > qos) qos = subscription.qos;
+    keepsRetainFlag ||= subscription.retainAsPublished;
+    if (subscription.id !== undefined) (ids ??= []).push(subscription.id);
   }
   // Add the identifiers of matching QoS 0 subscriptions. `subscriptions` includes those only with the broker option
   // `queueQos0`.
-  for (const one of session.subscriptions.values()) {
-    if (one.id === undefined || !matchesAtQos0(one, message) || subscriptions.includes(one)) continue;
-    seesRetain ||= one.retainAsPublished;
-    (ids ??= []).push(one.id);
+  for (const subscription of session.subscriptions.values()) {
+    if (
+      subscription.id === undefined ||
+      !matchesAtQos0(subscription, message) ||
+      subscriptions.includes(subscription)
+    ) {
+      continue;
+    }
+    keepsRetainFlag ||= subscription.retainAsPublished;
+    (ids ??= []).push(subscription.id);
   }
   return {
     qos: lesserQos(qos, message.qos),
-    retain: message.retain && seesRetain,
+    retain: message.retain && keepsRetainFlag,
     subscriptionIds: ids?.toSorted((left, right) => left - right),
     shared: undefined,
   };

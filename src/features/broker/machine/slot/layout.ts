@@ -98,12 +98,12 @@ export function kinds<T extends { readonly kind: string }>(layouts: {
     | Layout<Extract<T, { readonly kind: Kind }>>;
 }): Layout<T> {
   const names = Object.keys(layouts);
-  const all = Object.entries<object>(layouts).map(([kind, own]) =>
-    isLayout<T>(own)
-      ? own
-      : anyFields<T>([['kind', { write: () => undefined, read: () => kind }], ...Object.entries(own)]),
+  const all = Object.entries<object>(layouts).map(([kind, kindLayout]) =>
+    isLayout<T>(kindLayout)
+      ? kindLayout
+      : anyFields<T>([['kind', { write: () => undefined, read: () => kind }], ...Object.entries(kindLayout)]),
   );
-  const unknown = anyFields<T>([]);
+  const emptyLayout = anyFields<T>([]);
   return {
     write: (writer, value) => {
       const index = names.indexOf(value.kind);
@@ -113,7 +113,7 @@ export function kinds<T extends { readonly kind: string }>(layouts: {
     read: (reader) => {
       const layout = all[reader.u8()];
       if (layout === undefined) reader.fail();
-      return (layout ?? unknown).read(reader);
+      return (layout ?? emptyLayout).read(reader);
     },
   };
 }

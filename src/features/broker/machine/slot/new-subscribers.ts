@@ -10,24 +10,24 @@ import { BoundedMap } from '../../../../base/collections/bounded-map.js';
  * matters only while both messages are in flight.
  */
 export class NewSubscribers {
-  readonly #all = new Map<string, { readonly at: number; topics: BoundedMap<string, true> | undefined }>();
+  readonly #byClient = new Map<string, { readonly at: number; topics: BoundedMap<string, true> | undefined }>();
 
   onSubscribe(clientId: string, now: number): void {
-    this.#all.set(clientId, { at: now, topics: undefined });
+    this.#byClient.set(clientId, { at: now, topics: undefined });
   }
 
   /** Records that the session has received a message that replaces the retained one of its topic. */
   onReplaced(clientId: string, topic: string): void {
-    const found = this.#all.get(clientId);
+    const found = this.#byClient.get(clientId);
     if (found !== undefined) (found.topics ??= new BoundedMap(topicsMax)).set(topic, true);
   }
 
   isReplaced(clientId: string, topic: string): boolean {
-    return this.#all.get(clientId)?.topics?.has(topic) === true;
+    return this.#byClient.get(clientId)?.topics?.has(topic) === true;
   }
 
   sweep(now: number): void {
-    for (const [clientId, { at }] of this.#all) if (now - at >= trackingMs) this.#all.delete(clientId);
+    for (const [clientId, { at }] of this.#byClient) if (now - at >= trackingMs) this.#byClient.delete(clientId);
   }
 }
 

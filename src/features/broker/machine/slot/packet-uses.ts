@@ -37,7 +37,7 @@ export function nameMessage({ session, counts }: PacketUses, packetId: number): 
  */
 export class SlotPacketUses {
   readonly #journal: SlotJournal;
-  readonly #all = new Map<string, PacketUses>();
+  readonly #byClient = new Map<string, PacketUses>();
 
   constructor(journal: SlotJournal) {
     this.#journal = journal;
@@ -45,7 +45,7 @@ export class SlotPacketUses {
 
   load(records: SlotRecords, isStored: (clientId: string) => boolean): Sliced<void> {
     return this.#journal.read(records, 'uses', recordLayouts.uses, (uses, clientId) => {
-      if (isStored(clientId)) this.#all.set(clientId, uses);
+      if (isStored(clientId)) this.#byClient.set(clientId, uses);
       else this.#journal.write(keyPrefixes.uses + clientId, undefined);
     });
   }
@@ -57,21 +57,21 @@ export class SlotPacketUses {
   open(clientId: string, connection: string): PacketUses | undefined {
     if (this.#journal.host.isStrict?.() !== true) return undefined;
     // The id of the first connection identifies the session from then on.
-    if (!this.#all.has(clientId)) this.#save(clientId, { session: connection, counts: [] });
-    return this.#all.get(clientId);
+    if (!this.#byClient.has(clientId)) this.#save(clientId, { session: connection, counts: [] });
+    return this.#byClient.get(clientId);
   }
 
   onRelease(clientId: string, packetId: number): void {
-    const uses = this.#all.get(clientId);
+    const uses = this.#byClient.get(clientId);
     if (uses !== undefined) this.#save(clientId, countRelease(uses, packetId));
   }
 
   end(clientId: string): void {
-    if (this.#all.delete(clientId)) this.#journal.write(keyPrefixes.uses + clientId, undefined);
+    if (this.#byClient.delete(clientId)) this.#journal.write(keyPrefixes.uses + clientId, undefined);
   }
 
   #save(clientId: string, uses: PacketUses): void {
-    this.#all.set(clientId, uses);
+    this.#byClient.set(clientId, uses);
     this.#journal.write(keyPrefixes.uses + clientId, encode(recordLayouts.uses, uses));
   }
 }

@@ -322,14 +322,18 @@ export const recordLayouts: FieldLayouts<{
 };
 
 /**
- * Resolves a record that both sides of a partition have changed. Calls `dropped` if that discards a retained message
+ * Resolves a record that both sides of a partition have changed. Calls `onDropped` if that discards a retained message
  * with another payload. Queues need no rule, because each message has its own record under its id.
  */
-export function mergeRecords(key: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
+export function mergeRecords(
+  key: string,
+  sides: readonly RecordSide[],
+  onDropped?: () => void,
+): Uint8Array | undefined {
   const values = sides.map(({ value }) => value).toSorted((left, right) => rank(key, right) - rank(key, left));
   // A retained message does not depend on earlier ones. So the later one wins, as it would on a single broker, even if
   // its side began without the slot's earlier records.
-  if (key.startsWith(keyPrefixes.retained) && !haveSamePayload(values)) dropped?.();
+  if (key.startsWith(keyPrefixes.retained) && !haveSamePayload(values)) onDropped?.();
   return (key.startsWith(keyPrefixes.client) ? findLostClient(values) : undefined) ?? values[0];
 }
 

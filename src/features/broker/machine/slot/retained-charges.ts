@@ -51,16 +51,16 @@ export class RetainedCharges {
   allows(key: string, charge: Charge | undefined): boolean {
     if (charge === undefined || this.#users === undefined) return true;
     const { user, tenant, bytes } = charge;
-    const earlier = this.#byKey.get(key);
+    const replaced = this.#byKey.get(key);
     const payer = this.#users.payerOf(user, tenant);
-    const growthOf = (isSamePayer: boolean): number => bytes - (isSamePayer ? (earlier?.bytes ?? 0) : 0);
-    const hasCapacity = (one: Payer, growth: number): boolean =>
-      growth <= 0 || this.#users?.usage.findRefusal(one, 'retained', growth) === undefined;
-    const ownGrowth = growthOf(earlier?.account.name === nameOf(charge));
-    if (tenant === undefined) return hasCapacity(payer, ownGrowth);
+    const growthOf = (isSamePayer: boolean): number => bytes - (isSamePayer ? (replaced?.bytes ?? 0) : 0);
+    const hasCapacity = (quotaPayer: Payer, growth: number): boolean =>
+      growth <= 0 || this.#users?.usage.findRefusal(quotaPayer, 'retained', growth) === undefined;
+    const loginGrowth = growthOf(replaced?.account.name === nameOf(charge));
+    if (tenant === undefined) return hasCapacity(payer, loginGrowth);
     // The earlier message on this topic was also charged to the tenant, whichever login retained it.
-    const { part, ...whole } = payer;
-    return hasCapacity(whole, growthOf(true)) && (part === undefined || hasCapacity(part, ownGrowth));
+    const { part, ...tenantPayer } = payer;
+    return hasCapacity(tenantPayer, growthOf(true)) && (part === undefined || hasCapacity(part, loginGrowth));
   }
 
   /** Replaces the charge for this key. `undefined` removes it. */

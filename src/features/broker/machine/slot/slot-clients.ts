@@ -77,17 +77,17 @@ export class SlotClients {
       recordLayouts.client,
       (record, clientId) => void this.#add(clientId, record),
     );
-    yield* journal.read(records, 'subscription', recordLayouts.subscription, (found, key) => {
-      const client = findClientOf(this.all, found);
-      const isShared = found.subscription.group !== undefined && client?.record.state === 'connected';
+    yield* journal.read(records, 'subscription', recordLayouts.subscription, (record, key) => {
+      const client = findClientOf(this.all, record);
+      const isShared = record.subscription.group !== undefined && client?.record.state === 'connected';
       if (client !== undefined && (client.record.isStored || isShared)) {
-        this.subscriptions.restore(client, this.sessionOf(client), found.subscription);
+        this.subscriptions.restore(client, this.sessionOf(client), record.subscription);
       } else journal.write(keyPrefixes.subscription + key, undefined);
     });
     yield* this.queues.load(records, messages);
     yield* this.uses.load(records, (clientId) => this.all.get(clientId)?.record.isStored === true);
     // The route tells the brokers which filters this slot needs messages for.
-    if (!records.hasOnly(keyPrefixes.retained)) this.subscriptions.renewRoute();
+    if (!records.hasOnly(keyPrefixes.retained)) this.subscriptions.invalidateRoute();
     for (const { job } of journal.waitingJobs) {
       this.#checkWill(job);
       // The time slice of the load is used up.
@@ -113,7 +113,7 @@ export class SlotClients {
   unload(): void {
     for (const client of this.all.values()) {
       if (client.session !== undefined) this.subscriptions.forgetAll(client, client.session);
-      this.#count(client, -1);
+      this.#adjustCounts(client, -1);
       client.holding?.close();
     }
   }
@@ -165,8 +165,8 @@ export class SlotClients {
   /** Ends the session of a client that is not connected. */
   end(client: SlotClient): void {
     if (this.all.get(client.clientId) !== client) return;
-    this.#clear(client);
-    this.#count(client, -1);
+    this.#clearSession(client);
+    this.#adjustCounts(client, -1);
     client.holding?.close();
     this.all.delete(client.clientId);
     this.uses.end(client.clientId);
@@ -261,8 +261,8 @@ export class SlotClients {
   /** Returns the reason code with which an `open` is refused, if any. */
   #findRefusal({ clientId, account, start, expiryMs }: OpenCommand): number | undefined {
     const { counters, limits, users } = this.#journal.host;
-    const known = this.all.get(clientId);
-    if (known !== undefined) this.#expire(known);
+    const existing = this.all.get(clientId);
+    if (existing !== undefined) this.#expire(existing);
     const record = this.all.get(clientId)?.record;
     // `again` registers a connection that the slot has forgotten. It must not take over a newer one.
     if (start === 'again') return record === undefined ? undefined : codes.takenOver;
@@ -287,12 +287,12 @@ export class SlotClients {
   }
 
   #open({ clientId, connection, account, start, expiryMs, will }: OpenCommand): void {
-    const earlier = this.all.get(clientId);
+    const previous = this.all.get(clientId);
     // Node clocks differ, but a merge must still see which connection was later.
-    const at = Math.max(connection.at, (earlier?.record.connection.at ?? 0) + 1);
-    if (earlier !== undefined) {
-      this.disconnect(earlier, 'taken-over');
-      if (start === 'clean' || !earlier.record.isStored) this.end(earlier);
+    const at = Math.max(connection.at, (previous?.record.connection.at ?? 0) + 1);
+    if (previous !== undefined) {
+      this.disconnect(previous, 'taken-over');
+      if (start === 'clean' || !previous.record.isStored) this.end(previous);
     }
     const resumed = this.all.get(clientId);
     const isPresent = resumed !== undefined;
@@ -322,7 +322,7 @@ export class SlotClients {
     const { state, leftAt, will, expiryMs, isStored } = client.record;
     if (state === 'connected') return;
     if (will !== undefined && now >= leftAt + will.delayMs) this.#publishWill(client);
-    if (!isStored) this.#clear(client);
+    if (!isStored) this.#clearSession(client);
     if (!this.#journal.isOver(leftAt, expiryTimeOf(client.record))) this.#scheduleDeadline(client.record);
     else {
       const { sentCount = 0, queuedCount = 0 } = client.session ?? {};
@@ -332,7 +332,7 @@ export class SlotClients {
   }
 
   /** Publishes a pending will, passes shared messages to other members, and deletes the subscriptions and the queue. */
-  #clear(client: SlotClient): void {
+  #clearSession(client: SlotClient): void {
     const { session } = client;
     this.#publishWill(client);
     if (session === undefined) return;
@@ -346,12 +346,12 @@ export class SlotClients {
     const { will, connection, state } = client.record;
     if (will === undefined) return;
     this.#update(client, { will: undefined });
-    const plain = bytesToMessage(will.message, 0);
-    if (plain === undefined) return;
+    const original = bytesToMessage(will.message, 0);
+    if (original === undefined) return;
     // A retained will is charged to the quota of its user.
-    const retainer = plain.retain ? findRetainer(client.holding?.payer, client.record.account) : undefined;
+    const retainer = original.retain ? findRetainer(client.holding?.payer, client.record.account) : undefined;
     // Both sides of a partition may publish the will of a lost connection, so it gets an id for deduplication.
-    const message: MessageFields = state === 'lost' ? withUserProperty(plain, 'will-id', connection.id) : plain;
+    const message: MessageFields = state === 'lost' ? withUserProperty(original, 'will-id', connection.id) : original;
     this.#journal.addJob({
       kind: 'publish',
       message: messageToBytes({ ...message, retainer }, this.#journal.now),
@@ -372,15 +372,15 @@ export class SlotClients {
     const client: SlotClient = { clientId, record, session: undefined, holding };
     if (record.isStored) this.sessionOf(client);
     this.all.set(clientId, client);
-    this.#count(client, 1);
+    this.#adjustCounts(client, 1);
     if (record.state !== 'connected') this.#scheduleDeadline(record);
     return client;
   }
 
   #update(client: SlotClient, changes: Partial<ClientRecord>): void {
-    this.#count(client, -1);
+    this.#adjustCounts(client, -1);
     client.record = { ...client.record, ...changes };
-    this.#count(client, 1);
+    this.#adjustCounts(client, 1);
     this.#journal.write(keyPrefixes.client + client.clientId, encode(recordLayouts.client, client.record));
   }
 
@@ -394,7 +394,7 @@ export class SlotClients {
   }
 
   /** Adds a client to, or removes it from, the session counters and `#byNode`. */
-  #count(client: SlotClient, sign: 1 | -1): void {
+  #adjustCounts(client: SlotClient, sign: 1 | -1): void {
     const { counters } = this.#journal.host;
     const { state, connection } = client.record;
     if (!hasSession(client.record)) return;

@@ -71,21 +71,21 @@ export class SlotDelayed {
     this.#charges = new RetainedCharges(journal.host.users);
   }
 
-  *load(records: readonly (readonly [string, Uint8Array])[], isFull: IsFull): Sliced<void> {
+  *load(records: readonly (readonly [string, Uint8Array])[], isSliceUsedUp: IsFull): Sliced<void> {
     for (const [key, value] of records) {
       const record = decode(recordLayouts.retained, value);
       const envelope = record && findEnvelope(record.message);
       this.#loading.push({ key, value, account: envelope?.retainer, at: record?.at ?? 0 });
-      this.#count(value, 1);
+      this.#adjustCounts(value, 1);
       this.#charges.set(key, findDelayedCharge(envelope?.payload));
-      if (isFull(2 * recordSteps)) yield;
+      if (isSliceUsedUp(2 * recordSteps)) yield;
     }
-    this.#records = new SortedRecords(yield* sortInSlices(this.#loading, compareKeys, isFull));
+    this.#records = new SortedRecords(yield* sortInSlices(this.#loading, compareKeys, isSliceUsedUp));
     this.#loading = [];
   }
 
   unload(): void {
-    for (const { value } of [...this.#loading, ...this.#records.from('')]) this.#count(value, -1);
+    for (const { value } of [...this.#loading, ...this.#records.from('')]) this.#adjustCounts(value, -1);
     this.#holding?.close();
     this.#charges.clear();
   }
@@ -121,7 +121,7 @@ export class SlotDelayed {
     if (!this.#charges.allows(key, charge)) return codes.quota;
     this.#charges.set(key, charge);
     this.#records.set({ key, value, account: retainer, at: now });
-    this.#count(value, 1);
+    this.#adjustCounts(value, 1);
     this.#journal.write(key, value);
     return codes.success;
   }
@@ -171,12 +171,12 @@ export class SlotDelayed {
 
   #remove(key: string, value: Uint8Array): void {
     this.#records.delete(key);
-    this.#count(value, -1);
+    this.#adjustCounts(value, -1);
     this.#journal.write(key, undefined);
     this.#charges.set(key, undefined);
   }
 
-  #count({ length }: Uint8Array, sign: 1 | -1): void {
+  #adjustCounts({ length }: Uint8Array, sign: 1 | -1): void {
     const { counters } = this.#journal.host;
     counters.delayed += sign;
     counters.delayedBytes += sign * length;

@@ -50,7 +50,7 @@ interface Gap {
  * buffered messages, and `start` delivers them.
  *
  * `tick` derives the `GapState` from the time and from the nodes that are back. The state is `closed` once all are back
- * for `mergedMs`. The buffer is deleted after they are back for `forgetMs`, or when the gap is older than `gapMsMax`.
+ * for `mergedMs`. The buffer is deleted after they are back for `bufferRetentionMs`, or when the gap is older than `gapMsMax`.
  *
  * A slot has several gaps only if several sides of a merge had one. New messages go only to `#current`.
  */
@@ -180,13 +180,15 @@ export class SlotGaps {
     // The gap's age is included, because the list of brokers may still contain the missing nodes when a gap opens.
     const awaited = [...new Set(this.nodes)].filter((node) => !host.isLost(node));
     const presentMs = awaited.map((node) => host.findPresentMs(node));
-    const backMs = Math.min(ageMs, ...presentMs);
+    const allPresentMs = Math.min(ageMs, ...presentMs);
     const mayMissReplicas = host.mayMissAllReplicas(presentMs.filter((ms) => ms < mergedMs).length);
-    const isOver = backMs >= forgetMs || ageMs >= gapMsMax;
+    const canDeleteBuffer = allPresentMs >= bufferRetentionMs || ageMs >= gapMsMax;
     // The nodes never returned, so the buffered messages are lost. Report each one.
-    if (isOver && backMs < mergedMs) for (let left = this.#count; left > 0; left -= 1) host.onDropped('expired', '');
-    if (isOver) this.#close();
-    if (isOver || backMs >= mergedMs) this.state = 'closed';
+    if (canDeleteBuffer && allPresentMs < mergedMs) {
+      for (let left = this.#count; left > 0; left -= 1) host.onDropped('expired', '');
+    }
+    if (canDeleteBuffer) this.#close();
+    if (canDeleteBuffer || allPresentMs >= mergedMs) this.state = 'closed';
     else if (mayMissReplicas && records.some(({ waitsUntil }) => now < waitsUntil)) this.state = 'waiting';
     else this.state = this.hasOverflowed ? 'full' : 'keeping';
     // While it buffers, the slot must be sent every message, whatever its topic.
@@ -227,7 +229,7 @@ export class SlotGaps {
   #close(): void {
     const journal = this.#journal;
     for (const gap of this.#gaps.values()) {
-      for (const id of gap.kept.keys()) this.#forget(gap, id);
+      for (const id of gap.kept.keys()) this.#removeBuffered(gap, id);
       for (const key of gap.known) journal.write(`${keyPrefixes.known}${gap.id}\0${key}`, undefined);
       journal.write(keyPrefixes.gap + gap.id, undefined);
     }
@@ -241,10 +243,10 @@ export class SlotGaps {
     const returned: ReturnedSession[] = [];
     for (const session of this.#sessions()) {
       const [missed, served]: [Subscription[], Subscription[]] = [[], []];
-      for (const one of session.subscriptions.values()) {
-        if (one.qos === 0) continue;
-        if (!gap.known.has(subscriptionKey(session.clientId, one.text))) missed.push(one);
-        else if (one.group === undefined) served.push(one);
+      for (const subscription of session.subscriptions.values()) {
+        if (subscription.qos === 0) continue;
+        if (!gap.known.has(subscriptionKey(session.clientId, subscription.text))) missed.push(subscription);
+        else if (subscription.group === undefined) served.push(subscription);
         if (isFull()) yield;
       }
       if (missed.length === 0) continue;
@@ -268,20 +270,25 @@ export class SlotGaps {
       const sinceMs = record.place / 1000;
       if (journal.hasExpired(message) || journal.isOver(sinceMs, sinceMs + journal.host.limits.queueAgeMaxMs)) continue;
       const buffered = { message, stored: { id, bytes } };
-      if (record.recipient === undefined) yield* this.#giveToAll(gap, buffered, returned, isFull);
-      else this.#giveToRecipient(gap, buffered, record.recipient);
+      if (record.recipient === undefined) yield* this.#deliverToAll(gap, buffered, returned, isFull);
+      else this.#deliverToRecipient(gap, buffered, record.recipient);
       if (isFull(recordSteps)) yield;
     }
   }
 
-  *#giveToAll(gap: Gap, buffered: BufferedMessage, returned: readonly ReturnedSession[], isFull: IsFull): Sliced<void> {
-    for (const one of returned) {
-      this.#giveToSession(gap, buffered, one);
-      if (isFull(one.missed.length + one.served.length)) yield;
+  *#deliverToAll(
+    gap: Gap,
+    buffered: BufferedMessage,
+    returned: readonly ReturnedSession[],
+    isFull: IsFull,
+  ): Sliced<void> {
+    for (const returnedSession of returned) {
+      this.#deliverToSession(gap, buffered, returnedSession);
+      if (isFull(returnedSession.missed.length + returnedSession.served.length)) yield;
     }
   }
 
-  #giveToSession(
+  #deliverToSession(
     gap: Gap,
     { message, stored }: BufferedMessage,
     { session, missed, served, queued }: ReturnedSession,
@@ -290,9 +297,9 @@ export class SlotGaps {
     const matches = ({ filter, noLocal }: Subscription): boolean =>
       matchesFilter(filter, message.topic) && !(noLocal && session.clientId === message.publisher);
     const matching = missed.filter(matches);
-    const plain = matching.filter(({ group }) => group === undefined);
-    if (plain.length > 0 && !queued.has(stored.id) && !served.some(matches)) {
-      queues.deliver(session, message, stored, findTerms(session, plain, message));
+    const unshared = matching.filter(({ group }) => group === undefined);
+    if (unshared.length > 0 && !queued.has(stored.id) && !served.some(matches)) {
+      queues.deliver(session, message, stored, findTerms(session, unshared, message));
     }
     // A shared subscription gets the message once, so record each group that has received it.
     for (const member of matching) {
@@ -306,7 +313,7 @@ export class SlotGaps {
     }
   }
 
-  #giveToRecipient(gap: Gap, { message, stored }: BufferedMessage, clientId: string): void {
+  #deliverToRecipient(gap: Gap, { message, stored }: BufferedMessage, clientId: string): void {
     const client = this.#clients.all.get(clientId);
     if (client?.record.isStored !== true) return;
     const session = this.#clients.sessionOf(client);
@@ -314,7 +321,7 @@ export class SlotGaps {
       const terms = { qos: message.qos, retain: false, subscriptionIds: undefined, shared: undefined };
       this.#clients.queues.deliver(session, message, stored, terms);
     }
-    this.#forget(gap, stored.id);
+    this.#removeBuffered(gap, stored.id);
     this.#count -= 1;
     this.#bytes -= stored.bytes.length;
   }
@@ -340,7 +347,7 @@ export class SlotGaps {
     this.#bytes += bytes.length;
   }
 
-  #forget(gap: Gap, id: string): void {
+  #removeBuffered(gap: Gap, id: string): void {
     gap.kept.delete(id);
     this.#journal.write(bufferedKey(gap, id), undefined);
     this.#clients.queues.release(id);
@@ -398,7 +405,7 @@ export const mergedMs = 10_000;
  * Time after the return of the nodes at which the buffer is deleted. It exceeds `mergedMs`, because a large merge is
  * slow.
  */
-const forgetMs = 60_000;
+const bufferRetentionMs = 60_000;
 const bufferedBytesMax = 16 * 1024 * 1024;
 /**
  * Factor by which the buffer may exceed its limits while publishers are held back. It makes room for messages in

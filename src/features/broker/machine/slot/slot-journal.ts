@@ -106,7 +106,7 @@ export class SlotJournal {
       // recognised as duplicates.
       this.#progress.set(source, { number, at: Math.max(at, this.now - progressRetentionMs / 2) });
     });
-    yield* this.readInOrder(records, 'job', recordLayouts.job, (job) => this.#run(job));
+    yield* this.readInOrder(records, 'job', recordLayouts.job, (job) => this.#scheduleJob(job));
   }
 
   /**
@@ -183,7 +183,7 @@ export class SlotJournal {
   addJob(job: Job): void {
     const record = { serial: this.host.nameJob(this.slot), place: this.nextStamp(), job };
     this.write(keyPrefixes.job + serialToText(record.serial), encode(recordLayouts.job, record));
-    this.#run(record);
+    this.#scheduleJob(record);
   }
 
   finishJob({ serial, job }: JobRecord): void {
@@ -241,7 +241,7 @@ export class SlotJournal {
     if (this.#progress.delete(source)) this.write(keyPrefixes.progress + source, undefined);
   }
 
-  #run(record: JobRecord): void {
+  #scheduleJob(record: JobRecord): void {
     const { job } = record;
     this.#jobCount += 1;
     if (job.kind !== 'offline') this.#jobBytes += job.message.length;

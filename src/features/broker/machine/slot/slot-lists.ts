@@ -16,10 +16,10 @@ export function readSlots(slots: readonly BrokerSlot[], request: ListRequest): P
 }
 
 function readSessions(slots: readonly BrokerSlot[], after: string): SlotResponse {
-  const first = findFirstIds(slots, after);
+  const firstIds = findFirstIds(slots, after);
   const clients: ClientSummary[] = [];
   let size = 0;
-  for (const [index, [clientId, slot]] of first.entries()) {
+  for (const [index, [clientId, slot]] of firstIds.entries()) {
     for (const client of slot.list(clientId)) {
       clients.push(client);
       size += client.subscriptions.reduce((sum, { length }) => sum + length, clientId.length);
@@ -34,20 +34,20 @@ function readSessions(slots: readonly BrokerSlot[], after: string): SlotResponse
  * ids that may still be among the first.
  */
 function findFirstIds(slots: readonly BrokerSlot[], after: string): readonly (readonly [string, BrokerSlot])[] {
-  let first: (readonly [string, BrokerSlot])[] = [];
-  let end: string | undefined;
-  const shorten = (): void => {
-    first = first.toSorted(([one], [other]) => (one < other ? -1 : 1)).slice(0, itemsMax);
-    end = first[itemsMax - 1]?.[0];
+  let candidates: (readonly [string, BrokerSlot])[] = [];
+  let cutoffId: string | undefined;
+  const sortAndTruncate = (): void => {
+    candidates = candidates.toSorted(([one], [other]) => (one < other ? -1 : 1)).slice(0, itemsMax);
+    cutoffId = candidates[itemsMax - 1]?.[0];
   };
   for (const slot of slots) {
     for (const clientId of slot.clients.all.keys()) {
-      if (clientId <= after || (end !== undefined && clientId > end)) continue;
-      if (first.push([clientId, slot]) === 2 * itemsMax) shorten();
+      if (clientId <= after || (cutoffId !== undefined && clientId > cutoffId)) continue;
+      if (candidates.push([clientId, slot]) === 2 * itemsMax) sortAndTruncate();
     }
   }
-  shorten();
-  return first;
+  sortAndTruncate();
+  return candidates;
 }
 
 function readMessages(

@@ -101,7 +101,7 @@ export class SlotQueues implements SessionObserver {
     const journal = this.#journal;
     if (journal.hasSeen(serial)) return journal.hasSeen(toWithheld(serial));
     const holding = this.#clients.get(clientId)?.holding;
-    if (holding?.usage.hasUsedUp(holding.payer.owner) !== true) return false;
+    if (holding?.usage.hasExhaustedReserve(holding.payer.owner) !== true) return false;
     journal.markSeen(toWithheld(serial));
     return true;
   }
@@ -208,11 +208,11 @@ export class SlotQueues implements SessionObserver {
   dropOld(session: Session): void {
     const journal = this.#journal;
     const { now, host } = journal;
-    const oldest = (now - host.limits.queueAgeMaxMs) * 1000;
+    const oldestStampAllowed = (now - host.limits.queueAgeMaxMs) * 1000;
     session.dropWaiting(({ place, message }) => {
       const sinceMs = place / 1000;
       // `isOver` confirms that the age limit has passed even when the uncertainty of the clock is allowed for.
-      if (place < oldest && journal.isOver(sinceMs, sinceMs + host.limits.queueAgeMaxMs)) return true;
+      if (place < oldestStampAllowed && journal.isOver(sinceMs, sinceMs + host.limits.queueAgeMaxMs)) return true;
       return journal.hasExpired(message);
     });
   }

@@ -35,7 +35,7 @@ export class SlotRetained {
   /** False if no message has an expiry, so that a sweep has nothing to do. */
   #mayExpire = true;
   /** What this slot has added to the node's counters, which `unload` subtracts again. */
-  readonly #counted = { count: 0, bytes: 0 };
+  readonly #totals = { count: 0, bytes: 0 };
   /** Reports the memory of the messages to the heap guard, which keeps MQTT users from filling the node's heap. */
   readonly #holding: Holding | undefined;
   /** Accounts the messages that name their user to that user's quota. */
@@ -53,7 +53,7 @@ export class SlotRetained {
     for (const [key, value] of records) {
       const message = valueToMessage(value);
       all.push({ key, value, expiresAt: message?.expiresAt });
-      this.#count(value, 1);
+      this.#adjustCounters(value, 1);
       this.#charges.set(key, findCharge(message));
       if (isFull(recordSteps)) yield;
     }
@@ -62,8 +62,8 @@ export class SlotRetained {
 
   unload(): void {
     const { counters } = this.#journal.host;
-    counters.retained -= this.#counted.count;
-    counters.retainedBytes -= this.#counted.bytes;
+    counters.retained -= this.#totals.count;
+    counters.retainedBytes -= this.#totals.bytes;
     this.#holding?.close();
     this.#charges.clear();
   }
@@ -78,25 +78,25 @@ export class SlotRetained {
     const message = bytesToMessage(bytes, 0);
     if (message === undefined) return codes.unspecified;
     const key = keyPrefixes.retained + message.topic;
-    const known = this.#records.get(key);
-    const earlier = known?.value;
+    const existing = this.#records.get(key);
+    const oldValue = existing?.value;
     if (message.payload.length === 0) {
-      if (known !== undefined && !isDuplicate) this.#remove(known);
+      if (existing !== undefined && !isDuplicate) this.#remove(existing);
       return codes.success;
     }
     const value = encode(recordLayouts.retained, { at: now, message: bytes });
     const charge = findCharge(message);
-    if (!this.#hasSpace(value, earlier) || !this.#charges.allows(key, charge)) {
+    if (!this.#hasSpace(value, oldValue) || !this.#charges.allows(key, charge)) {
       host.onRetainRefused(message);
       return codes.quota;
     }
     // Return `busy`, which withholds the acknowledgement. MQTT 3.1.1 has no negative acknowledgement, so with any other
     // refusal its client would believe that the message was stored.
-    if (refusable !== undefined && this.#mustWithhold(refusable, isDuplicate, value, earlier)) return codes.busy;
+    if (refusable !== undefined && this.#mustWithhold(refusable, isDuplicate, value, oldValue)) return codes.busy;
     if (isDuplicate) return codes.success;
-    if (earlier !== undefined) this.#count(earlier, -1);
+    if (oldValue !== undefined) this.#adjustCounters(oldValue, -1);
     this.#records.set({ key, value, expiresAt: message.expiresAt });
-    this.#count(value, 1);
+    this.#adjustCounters(value, 1);
     this.#charges.set(key, charge);
     this.#journal.write(key, value);
     if (message.expiresAt !== undefined) this.#mayExpire = true;
@@ -173,10 +173,10 @@ export class SlotRetained {
    * True if the message must be refused because the node's state store is full. The refusal is recorded, because a
    * resent command is never applied, and so must be refused again even if the store has capacity by then.
    */
-  #mustWithhold(serial: Serial, isDuplicate: boolean, value: Uint8Array, earlier: Uint8Array | undefined): boolean {
+  #mustWithhold(serial: Serial, isDuplicate: boolean, value: Uint8Array, oldValue: Uint8Array | undefined): boolean {
     const journal = this.#journal;
     if (isDuplicate) return journal.hasSeen(serialToRefusal(serial));
-    if (value.length <= (earlier?.length ?? 0) || !journal.isStoreFull) return false;
+    if (value.length <= (oldValue?.length ?? 0) || !journal.isStoreFull) return false;
     journal.markSeen(serialToRefusal(serial));
     return true;
   }
@@ -184,25 +184,25 @@ export class SlotRetained {
   /**
    * Checks the node's limits. A node that has taken over slots may exceed them, but its messages can still be replaced.
    */
-  #hasSpace(value: Uint8Array, earlier: Uint8Array | undefined): boolean {
+  #hasSpace(value: Uint8Array, oldValue: Uint8Array | undefined): boolean {
     const { counters, limits } = this.#journal.host;
-    if (earlier === undefined && counters.retained >= limits.retainedMax) return false;
-    if (earlier === undefined && this.#holding?.findRefusal('retained') !== undefined) return false;
-    const growth = value.length - (earlier?.length ?? 0);
+    if (oldValue === undefined && counters.retained >= limits.retainedMax) return false;
+    if (oldValue === undefined && this.#holding?.findRefusal('retained') !== undefined) return false;
+    const growth = value.length - (oldValue?.length ?? 0);
     return growth <= 0 || counters.retainedBytes + growth <= limits.retainedBytesMax;
   }
 
   #remove({ key, value }: RetainedRecord): void {
     this.#records.delete(key);
-    this.#count(value, -1);
+    this.#adjustCounters(value, -1);
     this.#charges.set(key, undefined);
     this.#journal.write(key, undefined);
   }
 
-  #count(value: Uint8Array, sign: 1 | -1): void {
+  #adjustCounters(value: Uint8Array, sign: 1 | -1): void {
     const { counters } = this.#journal.host;
-    this.#counted.count += sign;
-    this.#counted.bytes += sign * value.length;
+    this.#totals.count += sign;
+    this.#totals.bytes += sign * value.length;
     counters.retained += sign;
     this.#holding?.add('retained', 0, sign * heapCosts.message);
     counters.retainedBytes += sign * value.length;

@@ -43,8 +43,8 @@ export class SlotRoutes {
    * owner's stamps may be lower after a partition.
    */
   markUncertain(slot: number): void {
-    const known = this.#routes.get(slot);
-    if (known !== undefined) this.#routes.set(slot, { ...known, stamp: 0 });
+    const current = this.#routes.get(slot);
+    if (current !== undefined) this.#routes.set(slot, { ...current, stamp: 0 });
     this.#uncertain.add(slot);
     this.#uncertainList = undefined;
     this.#slotsOfTopic.clear();
@@ -58,9 +58,9 @@ export class SlotRoutes {
 
   /** Stores a route, unless a later one is known. */
   set(route: SlotRoute): void {
-    const known = this.#routes.get(route.slot);
-    if (known !== undefined && known.stamp > route.stamp) return;
-    if (known !== undefined) this.#remove(known);
+    const current = this.#routes.get(route.slot);
+    if (current !== undefined && current.stamp > route.stamp) return;
+    if (current !== undefined) this.#remove(current);
     this.#routes.set(route.slot, route);
     this.#slotsOfTopic.clear();
     this.#filterCount += route.filters.length;

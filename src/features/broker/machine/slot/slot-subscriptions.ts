@@ -45,7 +45,7 @@ export class SlotSubscriptions {
       this.#filters = [];
       for (const { filter } of this.#subscribers.keys()) this.#filters = cover(this.#filters, filter);
       this.#removedCount = 0;
-      this.renewRoute();
+      this.invalidateRoute();
     }
     return (this.#route ??= {
       slot: this.#journal.slot,
@@ -60,11 +60,11 @@ export class SlotSubscriptions {
    * nodes, because their subscriptions are unknown.
    */
   setMatchAll(matchesAll: boolean): void {
-    if (matchesAll !== this.#matchesAll) this.renewRoute();
+    if (matchesAll !== this.#matchesAll) this.invalidateRoute();
     this.#matchesAll = matchesAll;
   }
 
-  renewRoute(): void {
+  invalidateRoute(): void {
     this.#route = undefined;
   }
 
@@ -72,7 +72,7 @@ export class SlotSubscriptions {
    * Called when a client connects or disconnects. That changes the route if it is a member of a shared subscription.
    */
   onConnection({ session }: SlotClient): void {
-    for (const { group } of session?.subscriptions.values() ?? []) if (group !== undefined) this.renewRoute();
+    for (const { group } of session?.subscriptions.values() ?? []) if (group !== undefined) this.invalidateRoute();
   }
 
   /** Adds or replaces a subscription. Its `text` is the filter as the client sent it, including any `$share/name/`. */
@@ -107,8 +107,8 @@ export class SlotSubscriptions {
    * Deletes all subscriptions of a session. It updates the counters only once, because a session can have very many.
    */
   deleteAll(client: SlotClient, session: Session): void {
-    const start = subscriptionKey(client.clientId, '');
-    for (const text of session.subscriptions.keys()) this.#journal.write(start + text, undefined);
+    const keyPrefix = subscriptionKey(client.clientId, '');
+    for (const text of session.subscriptions.keys()) this.#journal.write(keyPrefix + text, undefined);
     this.forgetAll(client, session);
   }
 
@@ -138,13 +138,13 @@ export class SlotSubscriptions {
     client.holding?.add('filters', client.record.isStored ? 1 : 0, findFilterCost(plain.text));
     if (plain.group !== undefined) {
       this.members.set(subscription, client);
-      this.renewRoute();
+      this.invalidateRoute();
     } else if (plain.qos > 0 || host.limits.queueQos0) {
       const subscriber = { slot, session, subscription, isEnded: false };
       this.#subscribers.set(subscription, subscriber);
       host.subscribers.add(plain.filter, subscriber);
       const filters = cover(this.#filters, plain.filter);
-      if (filters !== this.#filters) this.renewRoute();
+      if (filters !== this.#filters) this.invalidateRoute();
       this.#filters = filters;
     }
   }
@@ -161,7 +161,7 @@ export class SlotSubscriptions {
   }
 
   #stopMatching(subscription: Subscription): void {
-    if (subscription.group !== undefined && this.members.delete(subscription)) this.renewRoute();
+    if (subscription.group !== undefined && this.members.delete(subscription)) this.invalidateRoute();
     const subscriber = this.#subscribers.get(subscription);
     if (subscriber === undefined) return;
     this.#subscribers.delete(subscription);

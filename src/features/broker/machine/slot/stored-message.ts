@@ -34,14 +34,15 @@ const layout: Layout<MessageFields> = {
     const qos = qosLayout.read(reader);
     const retain = flag.read(reader);
     const publisher = text.read(reader);
-    const at = time.read(reader);
+    const expiryMs = time.read(reader);
     // `readProperties` returns a string if the properties are invalid. That can happen when a program has published the
     // message with headers that MQTT forbids. Such a message is delivered without its properties.
-    const read = readProperties(reader, 'publish');
-    const retainer = typeof read === 'string' || reader.remaining === 0 ? undefined : text.read(reader);
+    const parsedProperties = readProperties(reader, 'publish');
+    const retainer = typeof parsedProperties === 'string' || reader.remaining === 0 ? undefined : text.read(reader);
     // Skip any fields that a later release has appended.
     reader.rest();
-    const properties = typeof read === 'string' || read === noProperties ? undefined : read;
+    const properties =
+      typeof parsedProperties === 'string' || parsedProperties === noProperties ? undefined : parsedProperties;
     return {
       topic,
       payload,
@@ -50,7 +51,7 @@ const layout: Layout<MessageFields> = {
       publisher,
       retainer,
       properties,
-      expiresAt: at === undefined ? at : toMonotonicMs(at),
+      expiresAt: expiryMs === undefined ? expiryMs : toMonotonicMs(expiryMs),
     };
   },
 };
@@ -60,13 +61,13 @@ const layout: Layout<MessageFields> = {
  * time minus the time of the clock that `expiresAt` uses, so it is 0 if that is already wall time.
  */
 export function messageToBytes(message: MessageFields, offsetMs: number): Uint8Array {
-  return encode(layout, shift(message, offsetMs));
+  return encode(layout, shiftExpiry(message, offsetMs));
 }
 
 /** The reverse of `messageToBytes`; `undefined` if the bytes are malformed. The payload shares their memory. */
 export function bytesToMessage(bytes: Uint8Array, offsetMs: number): Message | undefined {
   const fields = decode(layout, bytes);
-  return fields === undefined ? undefined : new Message(shift(fields, -offsetMs));
+  return fields === undefined ? undefined : new Message(shiftExpiry(fields, -offsetMs));
 }
 
 const publisherLayout: Layout<string> = {
@@ -95,7 +96,7 @@ export function withUserProperty(message: MessageFields, name: string, value: st
   return new Message({ ...message, properties: { ...message.properties, userProperties: [...others, [name, value]] } });
 }
 
-function shift(message: MessageFields, byMs: number): MessageFields {
+function shiftExpiry(message: MessageFields, byMs: number): MessageFields {
   if (message.expiresAt === undefined) return message;
   return { ...message, expiresAt: toMonotonicMs(Math.max(0, Math.floor(message.expiresAt + byMs))) };
 }

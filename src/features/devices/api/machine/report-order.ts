@@ -47,8 +47,8 @@ export const liveLagMs = 2000;
  * its later reports, or the node's clock is behind.
  */
 export function createOrder(connection: number, arrival: number, nowMs: number, ownMs?: number): ReportOrder {
-  const isOwn = ownMs !== undefined && ownMs <= nowMs + skewMsMax;
-  return isOwn ? [connection, arrival, nowMs, ownMs] : [connection, arrival, nowMs];
+  const hasPlausibleTimestamp = ownMs !== undefined && ownMs <= nowMs + skewMsMax;
+  return hasPlausibleTimestamp ? [connection, arrival, nowMs, ownMs] : [connection, arrival, nowMs];
 }
 
 /**
@@ -85,8 +85,8 @@ function wasReceivedFirst(one: ReportOrder, other: ReportOrder): boolean {
  * has an inflated number, and `low` has a normal one from after the arrival of `high`.
  */
 function hasNumberingRestarted(low: ReportOrder, high: ReportOrder): boolean {
-  const limit = 1000 * (low[2] + skewMsMax);
-  return high[0] > limit && low[0] <= limit && low[0] > 1000 * high[2];
+  const plausibleConnectionMax = 1000 * (low[2] + skewMsMax);
+  return high[0] > plausibleConnectionMax && low[0] <= plausibleConnectionMax && low[0] > 1000 * high[2];
 }
 
 /** True if the device's clock was set back between two reports, so that the later report has the earlier timestamp. */
@@ -136,15 +136,15 @@ export interface OrderedEvent {
 export function findOrder({ topic, value, headers }: OrderedEvent, nowMs: number): ReportOrder | undefined {
   const timeMs = readField(value, 'timeMs');
   if (typeof timeMs !== 'number' || !(timeMs >= 0) || !topic.includes('/message/')) return undefined;
-  const found = headerForm.exec(headers[orderHeader] ?? '');
-  if (found === null) return createOrder(0, 0, nowMs, findEpochMs(timeMs) === timeMs ? timeMs : undefined);
+  const headerMatch = headerForm.exec(headers[orderHeader] ?? '');
+  if (headerMatch === null) return createOrder(0, 0, nowMs, findEpochMs(timeMs) === timeMs ? timeMs : undefined);
   // The connections of an edge are numbered by another cluster, so they cannot be compared with local ones.
   const isLocal = headers['via'] === undefined;
-  const connection = isLocal ? Number(found[1]) : 0;
-  const arrival = isLocal ? Number(found[2]) : 0;
-  if (found[3] === undefined) return [connection, arrival, Math.min(timeMs, nowMs)];
-  const ownMs = timeMs + Number(found[3]);
-  return isLocal && found[4] !== undefined
+  const connection = isLocal ? Number(headerMatch[1]) : 0;
+  const arrival = isLocal ? Number(headerMatch[2]) : 0;
+  if (headerMatch[3] === undefined) return [connection, arrival, Math.min(timeMs, nowMs)];
+  const ownMs = timeMs + Number(headerMatch[3]);
+  return isLocal && headerMatch[4] !== undefined
     ? [connection, arrival, nowMs, ownMs, true]
     : [connection, arrival, nowMs, ownMs];
 }

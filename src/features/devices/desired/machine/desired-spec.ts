@@ -36,18 +36,20 @@ export function optionsOf({ options = {} }: Pick<DesiredSpec, 'options'>, name: 
 
 /** Applies a change. Returns `current` itself if nothing changes. */
 export function applyDesiredChange(current: DesiredSpec, change: DesiredChange, nowMs: number): DesiredSpec {
-  const { values: given, tolerance, confirm } = change;
+  const { values: changedValues, tolerance, confirm } = change;
   // Options with their default value are not stored.
-  const own = withoutUndefined({
+  const changeOptions = withoutUndefined({
     tolerance: tolerance === 0 ? undefined : tolerance,
     confirm: confirm === 'report' ? undefined : confirm,
   });
-  const values = Object.entries(given === undefined ? {} : { ...current.values, ...given }).filter(
+  const values = Object.entries(changedValues === undefined ? {} : { ...current.values, ...changedValues }).filter(
     ([, value]) => value !== null,
   );
   const options = values.flatMap(([name]) => {
-    const one = Object.hasOwn(given ?? {}, name) ? own : optionsOf(current, name);
-    return one === undefined || Object.keys(one).length === 0 ? [] : [[name, one] as const];
+    const propertyOptions = Object.hasOwn(changedValues ?? {}, name) ? changeOptions : optionsOf(current, name);
+    return propertyOptions === undefined || Object.keys(propertyOptions).length === 0
+      ? []
+      : [[name, propertyOptions] as const];
   });
   const next = {
     values: Object.fromEntries(values),

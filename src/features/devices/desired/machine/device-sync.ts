@@ -88,7 +88,7 @@ const stableMs = 600_000;
  * Number of tries for which a new connection gets a write immediately. After that it gets one only once per
  * `reconnectWriteIntervalMs`, because the write may be what restarts the device.
  */
-const promptTriesMax = 3;
+const immediateTriesMax = 3;
 const reconnectWriteIntervalMs = 60_000;
 
 /**
@@ -100,9 +100,9 @@ export function reviewSync(stored: Sync | undefined, input: SyncInput): Review {
   if (goal === undefined) {
     return { sync: stored === undefined || stored.digest === 0 ? stored : beginVersion(stored, 0, nowMs) };
   }
-  const present = stored?.digest === goal.digest ? stored : beginVersion(stored, goal.digest, nowMs);
-  const differing = listDiffering(present, goal, input);
-  const sync = withState(present, goal, differing.length > 0, nowMs);
+  const current = stored?.digest === goal.digest ? stored : beginVersion(stored, goal.digest, nowMs);
+  const differing = listDiffering(current, goal, input);
+  const sync = withState(current, goal, differing.length > 0, nowMs);
   if (differing.length === 0 || !input.isOnline) return { sync };
   return { sync, write: { values: Object.fromEntries(differing), dueMs: findDueMs(sync, input) } };
 }
@@ -130,17 +130,17 @@ export function beginWrite(sync: Sync, session: number, nowMs: number, random: P
 export function endWrite(
   sync: Sync,
   begun: Sync,
-  end: WriteResult,
+  result: WriteResult,
   { nowMs, random }: { readonly nowMs: number; readonly random: Pick<Random, 'below'> },
 ): Sync {
   if (sync.version !== begun.version || sync.triedMs !== begun.triedMs) return sync;
   const { tries = 1, misses = 0 } = sync;
-  if (end.kind === 'refused') return change(sync, { misses: undefined, refusal: end.why });
-  if (end.kind === 'taken') {
-    const deliveredTo = end.countsAsDelivery ? begun.session : sync.deliveredTo;
-    return change(sync, { misses: undefined, refusal: undefined, deliveredTo });
+  if (result.kind === 'refused') return withFields(sync, { misses: undefined, refusal: result.why });
+  if (result.kind === 'taken') {
+    const deliveredTo = result.countsAsDelivery ? begun.session : sync.deliveredTo;
+    return withFields(sync, { misses: undefined, refusal: undefined, deliveredTo });
   }
-  if (end.kind === 'unknown') return change(sync, { misses: undefined });
+  if (result.kind === 'unknown') return withFields(sync, { misses: undefined });
   // The write was not sent, so it counts as a miss and no longer as a try.
   const dueMs = Math.floor(nowMs + retryDelayMs(missBackoff, misses, random));
   return { ...sync, tries: tries - 1, misses: misses + 1, dueMs };
@@ -171,20 +171,20 @@ function listDiffering({ deliveredTo }: Sync, goal: Goal, { reported, session }:
 }
 
 function withState(sync: Sync, { fault }: Goal, differs: boolean, nowMs: number): Sync {
-  if (!differs) return change(sync, { state: fault === undefined ? 'in-sync' : 'refused', refusal: undefined });
+  if (!differs) return withFields(sync, { state: fault === undefined ? 'in-sync' : 'refused', refusal: undefined });
   const state = (fault ?? sync.refusal) === undefined ? 'pending' : 'refused';
   const wasStable = sync.state === 'in-sync' && nowMs - (sync.triedMs ?? 0) >= stableMs;
-  return change(sync, wasStable ? { state, tries: undefined, misses: undefined, dueMs: undefined } : { state });
+  return withFields(sync, wasStable ? { state, tries: undefined, misses: undefined, dueMs: undefined } : { state });
 }
 
 function findDueMs({ tries = 0, triedMs = 0, dueMs = 0, session }: Sync, input: SyncInput): number {
   // Ignore a due time that comes from an earlier owner whose clock was far ahead.
   if (dueMs > input.nowMs + 2 * pauseMsMax) return 0;
   if (session === input.session) return dueMs;
-  return tries < promptTriesMax ? 0 : Math.min(dueMs, triedMs + reconnectWriteIntervalMs);
+  return tries < immediateTriesMax ? 0 : Math.min(dueMs, triedMs + reconnectWriteIntervalMs);
 }
 
-function change(sync: Sync, fields: Partial<Sync>): Sync {
+function withFields(sync: Sync, fields: Partial<Sync>): Sync {
   const isSame = Object.entries(fields).every(([name, value]) => Reflect.get(sync, name) === value);
   return isSame ? sync : withoutUndefined({ ...sync, ...fields });
 }

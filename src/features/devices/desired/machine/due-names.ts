@@ -54,7 +54,7 @@ export class DueNames {
   delete(name: string): void {
     this.#ready.delete(name);
     if (this.#waiting.delete(name) && this.#queue.size > 2 * this.#waiting.size) {
-      this.#queue.keep((one) => this.#waiting.get(one.name) === one);
+      this.#queue.keep((entry) => this.#waiting.get(entry.name) === entry);
     }
   }
 
@@ -64,8 +64,8 @@ export class DueNames {
    */
   take(nowMs: number): string | undefined {
     for (const name of this.#ready) if (this.#ready.delete(name)) return name;
-    for (let one = this.#queue.take(nowMs); one !== undefined; one = this.#queue.take(nowMs)) {
-      if (this.#waiting.get(one.name) === one && this.#waiting.delete(one.name)) return one.name;
+    for (let entry = this.#queue.take(nowMs); entry !== undefined; entry = this.#queue.take(nowMs)) {
+      if (this.#waiting.get(entry.name) === entry && this.#waiting.delete(entry.name)) return entry.name;
     }
     return undefined;
   }

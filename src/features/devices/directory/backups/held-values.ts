@@ -28,14 +28,14 @@ export interface BackupUpdates<Updates = EncodedUpdates> {
 }
 
 /** Updates that may still be missing from their records, by device name. */
-interface Waiting {
+interface PendingUpdates {
   keys(): Iterable<string>;
   get(name: string): DirectoryUpdate | readonly DirectoryUpdate[] | undefined;
   delete(name: string): void;
 }
 
 /** The updates that this node holds as the backup of one node. */
-interface Held {
+interface NodeBackup {
   readonly epoch: number;
   readonly updates: HeldUpdates;
   /** For each device, the sender's round in which its update arrived. */
@@ -59,7 +59,7 @@ const ownWriteMsMax = 50;
  * such a backup, or has recovered from before its start. It serves them to readers, and writes them to their records if
  * their node is gone.
  *
- * The updates of a node are in `#held` while that node is a member and has not restarted, which would change its epoch.
+ * The updates of a node are in `#backupsByNode` while that node is a member and has not restarted, which would change its epoch.
  * After that they are orphans, and are retried until their records have them. Every change also goes to the `ValueLog`
  * on disk, whose contents become orphans after a crash. On stop, what is left goes to `SavedValues`.
  */
@@ -70,10 +70,10 @@ export class HeldValues {
   readonly #saved: SavedValues;
   readonly #log: ValueLog;
   /** Backups by node name. Each is bounded, because its sender limits how many updates it has pending. */
-  readonly #held = new Map<string, Held>();
+  readonly #backupsByNode = new Map<string, NodeBackup>();
   /** Updates of nodes that are gone, and from before a crash of this node, until their records have them. */
   readonly #orphans = new Set<HeldUpdates>();
-  readonly #storing = new Set<Promise<unknown>>();
+  readonly #runningStores = new Set<Promise<unknown>>();
   #isStopped = false;
 
   constructor(context: DirectoryContext, owners: Owners, saved: SavedValues, log: ValueLog) {
@@ -82,7 +82,7 @@ export class HeldValues {
     this.#owners = owners;
     this.#saved = saved;
     this.#log = log;
-    log.listNeeded = () => [...this.#orphans, ...Array.from(this.#held.values(), ({ updates }) => updates)];
+    log.listNeeded = () => [...this.#orphans, ...Array.from(this.#backupsByNode.values(), ({ updates }) => updates)];
     void this.#store(saved);
     for (const updates of log.takeFound()) void this.#adopt({ updates });
   }
@@ -94,11 +94,11 @@ export class HeldValues {
   async hold({ node, epoch, news: updates, stored, round, endsEarlier, skipsSync }: BackupUpdates): Promise<void> {
     // Nothing more can be saved after the stop. This refusal makes the sender choose another backup.
     if (this.#isStopped) throw new ClusterError('unavailable', `node ${this.#context.self.name} stops`);
-    const earlier = this.#held.get(node);
-    if (earlier !== undefined && earlier.epoch !== epoch) void this.#adopt(earlier);
-    const held: Held =
-      earlier?.epoch === epoch ? earlier : { epoch, updates: new HeldUpdates(this.wire), rounds: new Map() };
-    this.#held.set(node, held);
+    const existing = this.#backupsByNode.get(node);
+    if (existing !== undefined && existing.epoch !== epoch) void this.#adopt(existing);
+    const held: NodeBackup =
+      existing?.epoch === epoch ? existing : { epoch, updates: new HeldUpdates(this.wire), rounds: new Map() };
+    this.#backupsByNode.set(node, held);
     const dropped = stored.filter((name) => drop(held, name));
     held.updates.setEncoded(updates);
     for (const name of updates.names) held.rounds.set(name, round);
@@ -122,8 +122,8 @@ export class HeldValues {
    */
   activityOf(name: string, marks: DeviceMarks): Activity {
     const wallMs = this.#context.clock.wallMs();
-    return this.#all
-      .flatMap((waiting) => waiting.get(name) ?? [])
+    return this.#allSources
+      .flatMap((source) => source.get(name) ?? [])
       .filter((update) => judgeOrigin(update, marks, wallMs) === 'present')
       .reduce((sum, { activity = noActivity }) => mergeActivity(sum, activity), noActivity);
   }
@@ -133,16 +133,16 @@ export class HeldValues {
    * learn of a removal late, and already hold values of a new device with the same name.
    */
   forget(name: string, removed: number): void {
-    for (const waiting of this.#all) {
+    for (const source of this.#allSources) {
       // `since` is a time at which the device of the update is known to have existed.
-      if ([waiting.get(name) ?? []].flat().every(({ since = 0 }) => since < removed)) waiting.delete(name);
+      if ([source.get(name) ?? []].flat().every(({ since = 0 }) => since < removed)) source.delete(name);
     }
   }
 
   onMembersChanged(): void {
-    for (const [node, held] of this.#held) {
+    for (const [node, held] of this.#backupsByNode) {
       if (this.#context.members.get(node) === held.epoch) continue;
-      this.#held.delete(node);
+      this.#backupsByNode.delete(node);
       void this.#adopt(held);
     }
   }
@@ -152,28 +152,30 @@ export class HeldValues {
    * because afterwards the remaining nodes may be too few to store anything.
    */
   async storeAll(): Promise<void> {
-    for (const updates of this.#ofOthers) if (updates.size > 0) void this.#store(updates);
-    if (this.#storing.size > 0) await endsInTime(this.#context.clock, stopMsMax, Promise.all(this.#storing));
+    for (const updates of this.#updatesOfOtherNodes) if (updates.size > 0) void this.#store(updates);
+    if (this.#runningStores.size > 0) {
+      await endsInTime(this.#context.clock, stopMsMax, Promise.all(this.#runningStores));
+    }
   }
 
-  /** Saves `own`, and the values that possibly no other node has, in the data directory. Never rejects. */
-  async stop(own: readonly DirectoryUpdate[]): Promise<void> {
+  /** Saves `localUpdates`, and the values that possibly no other node has, in the data directory. Never rejects. */
+  async stop(localUpdates: readonly DirectoryUpdate[]): Promise<void> {
     this.#isStopped = true;
     // Include the updates of current members, because a node that still counts as a member may have died.
-    const held = [...this.#orphans, ...this.#ofOthers];
-    const left = [
+    const held = [...this.#orphans, ...this.#updatesOfOtherNodes];
+    const unsaved = [
       ...held.flatMap((updates) => [...updates.keys()].flatMap((name) => updates.get(name) ?? [])),
-      ...own,
+      ...localUpdates,
     ].filter(({ activity }) => (activity?.values.length ?? 0) > 0);
-    const isSaved = left.length === 0 || (await this.#save(left));
+    const isSaved = unsaved.length === 0 || (await this.#save(unsaved));
     await this.#log.close(!isSaved);
   }
 
-  async #save(left: readonly DirectoryUpdate[]): Promise<boolean> {
+  async #save(unsaved: readonly DirectoryUpdate[]): Promise<boolean> {
     const { logger, count } = this.#context;
-    const fields = { devices: left.length };
+    const fields = { devices: unsaved.length };
     try {
-      await this.#saved.add(left);
+      await this.#saved.add(unsaved);
       logger.info('last values of devices wait in the data directory for the next start of this node', fields);
       return true;
     } catch (error) {
@@ -187,17 +189,19 @@ export class HeldValues {
    * The updates held for other nodes. This node can also be its own backup, but those updates are omitted, because it
    * has newer ones in its queue of pending record writes.
    */
-  get #ofOthers(): readonly HeldUpdates[] {
-    return [...this.#held].flatMap(([node, { updates }]) => (node === this.#context.self.name ? [] : [updates]));
+  get #updatesOfOtherNodes(): readonly HeldUpdates[] {
+    return [...this.#backupsByNode].flatMap(([node, { updates }]) =>
+      node === this.#context.self.name ? [] : [updates],
+    );
   }
 
   /** All sources of updates, oldest first, because the later of two values with the same timestamp wins a merge. */
-  get #all(): readonly Waiting[] {
-    return [this.#saved, ...this.#orphans, ...this.#ofOthers];
+  get #allSources(): readonly PendingUpdates[] {
+    return [this.#saved, ...this.#orphans, ...this.#updatesOfOtherNodes];
   }
 
   /** Makes updates orphans, and writes them to their records on behalf of their node. */
-  async #adopt({ updates }: Pick<Held, 'updates'>): Promise<void> {
+  async #adopt({ updates }: Pick<NodeBackup, 'updates'>): Promise<void> {
     this.#orphans.add(updates);
     await this.#store(updates);
     if (!this.#isStopped) this.#orphans.delete(updates);
@@ -207,27 +211,27 @@ export class HeldValues {
    * Writes updates to their records. Values are merged by time, so it is harmless if their own node has stored them
    * too.
    */
-  async #store(waiting: Waiting): Promise<void> {
+  async #store(source: PendingUpdates): Promise<void> {
     const bySlot = new Map<number, string[]>();
-    for (const name of waiting.keys()) {
+    for (const name of source.keys()) {
       const slot = this.#owners.slotOf(name);
       if (bySlot.get(slot)?.push(name) === undefined) bySlot.set(slot, [name]);
     }
     const queue = [...bySlot];
-    const storing = Promise.all(Array.from({ length: concurrentStoresMax }, () => this.#storeFrom(waiting, queue)));
-    this.#storing.add(storing);
+    const storing = Promise.all(Array.from({ length: concurrentStoresMax }, () => this.#storeFrom(source, queue)));
+    this.#runningStores.add(storing);
     await storing;
-    this.#storing.delete(storing);
+    this.#runningStores.delete(storing);
   }
 
-  #onStored(waiting: Waiting, updates: readonly DirectoryUpdate[]): void {
+  #onStored(source: PendingUpdates, updates: readonly DirectoryUpdate[]): void {
     // Do not delete newer values, which a stop may have saved in the meantime, or a running node may have sent.
     if (this.#isStopped) return;
-    for (const one of updates) if (waiting === this.#saved || waiting.get(one.name) === one) waiting.delete(one.name);
+    for (const one of updates) if (source === this.#saved || source.get(one.name) === one) source.delete(one.name);
   }
 
   /** Works through the queue of slots. A slot that fails moves to the end, so that it blocks no other. */
-  async #storeFrom(waiting: Waiting, queue: [slot: number, names: string[]][]): Promise<void> {
+  async #storeFrom(source: PendingUpdates, queue: [slot: number, names: string[]][]): Promise<void> {
     const { throttle, clock } = this.#context;
     for (let next = queue.shift(); next !== undefined && !this.#isStopped; next = queue.shift()) {
       const [slot, names] = next;
@@ -235,10 +239,10 @@ export class HeldValues {
       await throttle.awaitTurn(part.length);
       try {
         // A node that is still running may have stored or removed some of these updates in the meantime.
-        const updates = part.flatMap((name) => waiting.get(name) ?? []);
+        const updates = part.flatMap((name) => source.get(name) ?? []);
         // `tell` applies the updates on the node that owns the slot.
         if (updates.length > 0) await this.#owners.call(slot, 'tell', updates);
-        this.#onStored(waiting, updates);
+        this.#onStored(source, updates);
         if (names.length > part.length) queue.push([slot, names.slice(part.length)]);
       } catch (error) {
         reportRetry(this.#context, error);
@@ -253,7 +257,7 @@ export class HeldValues {
  * Drops the update of a device, and returns whether the log may have one. That is decided from `rounds`, because
  * `forget` deletes from `updates` without writing to the log.
  */
-function drop({ updates, rounds }: Held, name: string): boolean {
+function drop({ updates, rounds }: NodeBackup, name: string): boolean {
   updates.delete(name);
   return rounds.delete(name);
 }

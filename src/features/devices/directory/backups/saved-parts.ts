@@ -46,8 +46,8 @@ export function findNeededParts(
     const isOlder = since <= (next.since ?? Infinity);
     const values = isOlder ? activity.values.filter((value) => !isReplaced(value)) : activity.values;
     // A part without values is still needed if it has a claim and the next newer part has none.
-    const makesRecord = claim !== undefined && (parts.at(-1) ?? next).claim === undefined;
-    if (values.length === 0 && !makesRecord) continue;
+    const isNeededForClaim = claim !== undefined && (parts.at(-1) ?? next).claim === undefined;
+    if (values.length === 0 && !isNeededForClaim) continue;
     const needed = { ...part, activity: { values, log: activity.log } };
     bytes += wire.encode(needed).length;
     if (bytes > earlierBytesMax) break;

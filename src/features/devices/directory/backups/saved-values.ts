@@ -55,7 +55,7 @@ export class SavedValues {
   /** Saves updates, and resolves when they are on disk. Rejects like `StateStore.stored`. */
   async add(updates: readonly DirectoryUpdate[]): Promise<void> {
     const { throttle, clock, count, logger } = this.#context;
-    const cut: string[] = [];
+    const truncatedNames: string[] = [];
     for (const { name, claim, activity = noActivity, since, savedMs } of updates) {
       // Charge the directory's CPU budget with a tenth of the typical work on a device.
       await throttle.awaitTurn(0.1);
@@ -64,7 +64,7 @@ export class SavedValues {
       const { parts, isCut } = findNeededParts(this.#partsOf(name), next, this.#wire);
       if (isCut) {
         count('dropped');
-        cut.push(name);
+        truncatedNames.push(name);
       }
       const body = this.#wire.encode({ ...next, earlier: parts } satisfies Row);
       const row = new Uint8Array(1 + body.length);
@@ -72,8 +72,8 @@ export class SavedValues {
       row.set(body, 1);
       this.#table.put(name, row);
     }
-    const fields = { devices: cut.length, first: cut[0], reason: tooManyValuesMessage };
-    if (cut.length > 0) logger.warn('the oldest saved values of devices were dropped', fields);
+    const fields = { devices: truncatedNames.length, first: truncatedNames[0], reason: tooManyValuesMessage };
+    if (truncatedNames.length > 0) logger.warn('the oldest saved values of devices were dropped', fields);
     await this.#store.stored();
   }
 

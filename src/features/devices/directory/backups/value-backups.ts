@@ -81,7 +81,7 @@ interface Request extends Backup {
  * docs/decisions/0124-latest-values-in-a-log.md.
  *
  * The outbox, which buffers the writes to the records, calls `cover` for each report. Changes are sent in rounds: a
- * round is scheduled (`#next`), becomes due with the node's next batch of reports (`#isDue`), and is then sent
+ * round is scheduled (`#nextRoundResult`), becomes due with the node's next batch of reports (`#isDue`), and is then sent
  * (`#isSending`). If a backup fails, the round tries other nodes.
  *
  * Invariants:
@@ -105,8 +105,8 @@ export class ValueBackups {
    * The current backups, each as its name and epoch, which identifies one run of a node. They have everything except
    * `#changed`.
    */
-  #backups: readonly string[] = [];
-  /** The members of `#backups` that have also synced everything to disk. */
+  #currentBackups: readonly string[] = [];
+  /** The members of `#currentBackups` that have also synced everything to disk. */
   #synced: readonly string[] = [];
   /**
    * The nodes that may hold updates, keyed by name and epoch. Stale updates must not stay there, because they would
@@ -126,9 +126,9 @@ export class ValueBackups {
   /** The devices that have changed since the last round began. */
   #changed = new Set<string>();
   /** The result of the next round, if one is scheduled. */
-  #next: Pending<boolean> | undefined;
+  #nextRoundResult: Pending<boolean> | undefined;
   /** True if nothing that waits for the next round is urgent, so that the round may wait for a larger batch. */
-  #lingers = false;
+  #mayLinger = false;
   /** True if the next round is due. */
   #isDue = false;
   #isSending = false;
@@ -148,8 +148,8 @@ export class ValueBackups {
       backupContract,
       {
         // An earlier release times out after a second and has no log of its own, so it must not wait for this disk.
-        hold: (given) => held.hold({ ...given, news: encodeUpdates(held.wire, given.news), skipsSync: true }),
-        holdEncoded: (given) => held.hold(given),
+        hold: (message) => held.hold({ ...message, news: encodeUpdates(held.wire, message.news), skipsSync: true }),
+        holdEncoded: (message) => held.hold(message),
         activity: (requested) => held.activityOf(requested.name, requested),
       },
       { id: 'node' },
@@ -176,16 +176,17 @@ export class ValueBackups {
   }
 
   /**
-   * Merges the values of a device from all backups, including this node. The node `silent` is not queried. Never
+   * Merges the values of a device from all backups, including this node. The node `skippedNode` is not queried. Never
    * rejects.
    */
-  async findActivity(name: string, { removed, entryRevision }: DeviceMarks, silent?: string): Promise<Activity> {
+  async findActivity(name: string, { removed, entryRevision }: DeviceMarks, skippedNode?: string): Promise<Activity> {
     const query = { name, removed, entryRevision };
-    const own = this.held.activityOf(name, query);
-    const requested = this.#rpc
+    const localActivity = this.held.activityOf(name, query);
+    const responses = this.#rpc
       .instances(backupContract)
       .filter(
-        ({ node, service }) => node !== this.#context.self.name && node !== silent && 'activity' in service.methods,
+        ({ node, service }) =>
+          node !== this.#context.self.name && node !== skippedNode && 'activity' in service.methods,
       )
       .map(({ node }) =>
         this.#client.activity(query, { node, timeoutMs: responseTimeoutMs }).catch((error: unknown) => {
@@ -193,7 +194,7 @@ export class ValueBackups {
           return noActivity;
         }),
       );
-    return (await Promise.all(requested)).reduce((sum, one) => mergeActivity(sum, one), own);
+    return (await Promise.all(responses)).reduce((sum, one) => mergeActivity(sum, one), localActivity);
   }
 
   stop(): void {
@@ -202,33 +203,33 @@ export class ValueBackups {
 
   /** Schedules the next round. It is sent with the node's reports, so that it needs no network write of its own. */
   #scheduleRound(lingers = false): Promise<boolean> {
-    if (this.#next === undefined || (this.#lingers && !lingers)) {
-      this.#next ??= new Pending();
-      this.#lingers = lingers;
+    if (this.#nextRoundResult === undefined || (this.#mayLinger && !lingers)) {
+      this.#nextRoundResult ??= new Pending();
+      this.#mayLinger = lingers;
       this.#durablePublisher.withReports(this.#onDue, lingers);
     }
-    return this.#next.promise;
+    return this.#nextRoundResult.promise;
   }
 
   readonly #onDue = (): void => {
     // No round may be scheduled any more: one that was waiting for a larger batch can have been sent early, with an
     // urgent report.
-    this.#isDue = this.#next !== undefined;
+    this.#isDue = this.#nextRoundResult !== undefined;
     if (!this.#isSending) void this.#sendAll();
   };
 
   /** Sends the due rounds, one at a time. Reports that arrive in the meantime share the next round. */
   async #sendAll(): Promise<void> {
     this.#isSending = true;
-    for (let round = this.#next; round !== undefined; round = this.#next) {
+    for (let round = this.#nextRoundResult; round !== undefined; round = this.#nextRoundResult) {
       if (!this.#isDue) break;
       const names = this.#changed;
       this.#isDue = false;
-      this.#next = undefined;
+      this.#nextRoundResult = undefined;
       this.#changed = new Set();
-      const isCovered = await this.#send(names);
-      round.resolve(isCovered);
-      if (isCovered) this.#dismissOthers();
+      const isReplicated = await this.#send(names);
+      round.resolve(isReplicated);
+      if (isReplicated) this.#dismissOthers();
       else this.#retrySoon();
     }
     this.#isSending = false;
@@ -263,25 +264,30 @@ export class ValueBackups {
       const nodes = requests.map(({ node }) => node);
       this.#round += 1;
       if (nodes.length === 0) break;
-      const backups = nodes.map((node) => this.#nameOf(node));
+      const backups = nodes.map((node) => this.#toNameAndEpoch(node));
       // A backup needs all values if it is new, or if it must now sync and has not synced the earlier ones.
-      const isNew = requests.some(
-        ({ node, skipsSync }) => !(skipsSync ? this.#backups : this.#synced).includes(this.#nameOf(node)),
+      const needsAllValues = requests.some(
+        ({ node, skipsSync }) =>
+          !(skipsSync ? this.#currentBackups : this.#synced).includes(this.#toNameAndEpoch(node)),
       );
-      const names = [...(isNew ? new Set([...this.#sent, ...changed]) : changed)];
-      const calls = Math.max(Math.ceil(names.length / devicesPerBatch), isNew ? 1 : 0);
+      const names = [...(needsAllValues ? new Set([...this.#sent, ...changed]) : changed)];
+      const calls = Math.max(Math.ceil(names.length / devicesPerBatch), needsAllValues ? 1 : 0);
       const collect = (at: number): Changes =>
         this.#collect(names.slice(at * devicesPerBatch, (at + 1) * devicesPerBatch));
       // The first batch goes to all backups at the same moment, and is the only one in most rounds, so it is collected
       // once and shared.
       let first: Changes | undefined;
-      const batches = { calls, isWhole: isNew, get: (at: number) => (at === 0 ? (first ??= collect(0)) : collect(at)) };
+      const batches = {
+        calls,
+        isWhole: needsAllValues,
+        get: (at: number) => (at === 0 ? (first ??= collect(0)) : collect(at)),
+      };
       const succeeded = await Promise.all(requests.map((request) => this.#sendTo(request, batches)));
-      const isCovered = !succeeded.includes(false);
-      this.#backups = backups.filter((_, at) => succeeded[at]);
+      const isReplicated = !succeeded.includes(false);
+      this.#currentBackups = backups.filter((_, at) => succeeded[at]);
       this.#synced = backups.filter((_, at) => succeeded[at] === true && requests[at]?.skipsSync === false);
-      this.hasBackup = isCovered && (nodes[0] !== self.name || members.size <= 1);
-      if (isCovered) return true;
+      this.hasBackup = isReplicated && (nodes[0] !== self.name || members.size <= 1);
+      if (isReplicated) return true;
       for (const node of nodes.filter((_, at) => !succeeded[at])) failed.add(node);
     }
     return false;
@@ -290,9 +296,9 @@ export class ValueBackups {
   /** Notifies the nodes that are no longer backups to drop what they hold. No report waits for this. */
   #dismissOthers(): void {
     for (const [name, node] of this.#possibleBackups) {
-      if (this.#backups.includes(name)) continue;
+      if (this.#currentBackups.includes(name)) continue;
       this.#possibleBackups.delete(name);
-      if (this.#context.members.has(node) && name === this.#nameOf(node)) void this.#dismiss(name, node);
+      if (this.#context.members.has(node) && name === this.#toNameAndEpoch(node)) void this.#dismiss(name, node);
     }
   }
 
@@ -315,7 +321,7 @@ export class ValueBackups {
     });
   }
 
-  #nameOf(node: string): string {
+  #toNameAndEpoch(node: string): string {
     return `${node} ${this.#context.members.get(node)}`;
   }
 
@@ -323,12 +329,12 @@ export class ValueBackups {
   #call({ node, skipsSync, timeoutMs }: Request, updates: Changes, endsEarlier: boolean): Promise<void> {
     const { self, clock } = this.#context;
     const { news, stored } = updates;
-    const given = { node: self.name, epoch: self.epoch, news, stored, round: this.#round, endsEarlier, skipsSync };
-    const isEarlier = this.#rpc
+    const message = { node: self.name, epoch: self.epoch, news, stored, round: this.#round, endsEarlier, skipsSync };
+    const isEarlierRelease = this.#rpc
       .instances(backupContract)
       .some((one) => one.node === node && !('holdEncoded' in one.service.methods));
-    if (isEarlier) return this.#client.hold(given, { node, timeoutMs });
-    const encoded = { ...given, news: (updates.encoded ??= encodeUpdates(this.held.wire, news)) };
+    if (isEarlierRelease) return this.#client.hold(message, { node, timeoutMs });
+    const encoded = { ...message, news: (updates.encoded ??= encodeUpdates(this.held.wire, news)) };
     if (node !== self.name) return this.#client.holdEncoded(encoded, { node, timeoutMs });
     return within(clock, timeoutMs, this.held.hold(encoded), 'no sync of latest values');
   }
@@ -336,7 +342,7 @@ export class ValueBackups {
   async #sendTo(request: Request, { calls, isWhole, get }: Batches): Promise<boolean> {
     const { clock } = this.#context;
     const { node, skipsSync } = request;
-    this.#possibleBackups.set(this.#nameOf(node), node);
+    this.#possibleBackups.set(this.#toNameAndEpoch(node), node);
     try {
       for (let at = 1; at <= calls; at += 1) {
         const updates = get(at - 1);
@@ -393,14 +399,14 @@ export class ValueBackups {
       .filter((node) => !failed.has(node))
       .toSorted((one, other) => rank(one) - rank(other) || (one < other ? -1 : 1));
     if (ranked.length === 0) return [];
-    const needed = ranked.slice(0, others.length >= 3 ? 2 : 1);
-    const disks = [...needed, self.name, ...ranked.slice(needed.length)]
+    const requiredPeers = ranked.slice(0, others.length >= 3 ? 2 : 1);
+    const healthyDiskNodes = [...requiredPeers, self.name, ...ranked.slice(requiredPeers.length)]
       .filter((node) => rank(node) < 2 && !failed.has(node))
       .slice(0, 2);
     // If another replica is synced, this node only writes its log. A second sync for each batch would add a fifth to
     // all syncs.
-    const synced = disks.filter((node, at) => at === 0 || node !== self.name);
-    return Array.from(new Set([...needed, ...disks]), (node) => ({
+    const synced = healthyDiskNodes.filter((node, at) => at === 0 || node !== self.name);
+    return Array.from(new Set([...requiredPeers, ...healthyDiskNodes]), (node) => ({
       node,
       skipsSync: synced.length > 0 && !synced.includes(node),
     }));

@@ -20,7 +20,7 @@ const logName = 'latest-values';
 /** Format version, which is stored as the topic of each record. See docs/reference/formats.md. */
 const format = '1';
 /** Compaction delay. It is longer than values usually wait for their records, so most are written only once. */
-const compactMs = 60_000;
+const compactionDelayMs = 60_000;
 const readBytes = 0x4_0000;
 
 /**
@@ -38,9 +38,9 @@ export class ValueLog {
   readonly #log: Log;
   readonly #alarm: Alarm;
   /** The updates that the replay at startup has recovered, by source id. */
-  readonly #found = new Map<number, HeldUpdates>();
+  readonly #recovered = new Map<number, HeldUpdates>();
   /** The id by which the log refers to each set of updates. */
-  readonly #sources = new WeakMap<HeldUpdates, number>();
+  readonly #sourceIds = new WeakMap<HeldUpdates, number>();
   #lastSource = 0;
   #isCompacting = false;
 
@@ -77,10 +77,10 @@ export class ValueLog {
    * `listNeeded`. A second call returns nothing.
    */
   takeFound(): readonly HeldUpdates[] {
-    const found = [...this.#found.values()];
-    this.#found.clear();
-    if (found.length > 0) this.#scheduleCompaction();
-    return found;
+    const recovered = [...this.#recovered.values()];
+    this.#recovered.clear();
+    if (recovered.length > 0) this.#scheduleCompaction();
+    return recovered;
   }
 
   /**
@@ -93,8 +93,8 @@ export class ValueLog {
     updates: Uint8Array,
     durability: Durability = 'synced',
   ): Promise<void> {
-    let source = this.#sources.get(changed);
-    if (source === undefined) this.#sources.set(changed, (source = this.#lastSource += 1));
+    let source = this.#sourceIds.get(changed);
+    if (source === undefined) this.#sourceIds.set(changed, (source = this.#lastSource += 1));
     this.#scheduleCompaction();
     await this.#append([source, dropped, updates], durability);
   }
@@ -123,19 +123,19 @@ export class ValueLog {
         throw new ClusterError('incompatible', `the log ${logName} has format ${cursor.topic}: update this node`);
       }
       const [source, dropped, updates] = this.wire.decode<Change>(cursor.value);
-      const found: HeldUpdates = this.#found.get(source) ?? new HeldUpdates(this.wire);
-      this.#found.set(source, found);
-      this.#sources.set(found, source);
+      const recovered: HeldUpdates = this.#recovered.get(source) ?? new HeldUpdates(this.wire);
+      this.#recovered.set(source, recovered);
+      this.#sourceIds.set(recovered, source);
       this.#lastSource = Math.max(this.#lastSource, source);
-      for (const name of dropped) found.delete(name);
+      for (const name of dropped) recovered.delete(name);
       for (const one of this.wire.decode<readonly DirectoryUpdate[]>(updates)) {
-        found.set({ ...one, savedMs: one.savedMs ?? cursor.timeMs });
+        recovered.set({ ...one, savedMs: one.savedMs ?? cursor.timeMs });
       }
     }
   }
 
   #scheduleCompaction(): void {
-    this.#alarm.set(this.#context.clock.now() + compactMs);
+    this.#alarm.set(this.#context.clock.now() + compactionDelayMs);
   }
 
   async #compact(): Promise<void> {
@@ -147,7 +147,7 @@ export class ValueLog {
       this.#log.endFile?.();
       // The last file of a log is never deleted, so start a new one even if no updates are needed.
       await this.#append([0, [], this.wire.encode([])], 'synced');
-      for (const needed of this.listNeeded()) await this.#writeAgain(needed);
+      for (const needed of this.listNeeded()) await this.#rewrite(needed);
       this.#log.trim(next);
     } catch (error) {
       reportRetry(this.#context, error);
@@ -156,7 +156,7 @@ export class ValueLog {
     this.#isCompacting = false;
   }
 
-  async #writeAgain(needed: HeldUpdates): Promise<void> {
+  async #rewrite(needed: HeldUpdates): Promise<void> {
     const names = [...needed.keys()];
     for (let at = 0; at < names.length; at += devicesPerBatch) {
       // Read each update just before writing it, or a stale one could replace a newer one in the log.

@@ -34,16 +34,16 @@ export class FirstNames {
 
   /** Adds a name, for which `isInRange` MUST be true. */
   add(name: string): void {
-    if (this.#names.push(name) >= 2 * this.#count) this.#cut();
+    if (this.#names.push(name) >= 2 * this.#count) this.#trimToCount();
   }
 
   toPage(): SortedPage<string> {
-    this.#cut();
+    this.#trimToCount();
     // Deduplicate, because a scan sees a name twice if its record is deleted and rewritten in the meantime.
     return { items: [...new Set(this.#names)], next: this.#names[this.#count - 1] };
   }
 
-  #cut(): void {
+  #trimToCount(): void {
     this.#names = this.#names.toSorted().slice(0, this.#count);
     this.#end = this.#names[this.#count - 1] ?? this.#end;
   }

@@ -45,20 +45,20 @@ export class NameSearch {
   async findFirst(after: string, count: number): Promise<SortedPage<string>> {
     const { names } = this.#records;
     const sieve = this.#sieve;
-    const first = new FirstNames(after, sieve.prefix, count);
+    const smallest = new FirstNames(after, sieve.prefix, count);
     let sortsLeft = Math.ceil(this.#tokens.size / sortingSearches);
     for (const slot of this.#tokens.keys()) {
       if (sieve.shouldYield) await this.#throttle.awaitTurn(sieve.takeWork());
       if (!this.#isStillOwned(slot)) continue;
-      const candidates = this.#findCandidates(slot, first);
-      if (candidates === undefined) await this.#walk(slot, first);
-      else if (candidates.length > 0) await this.#lookUp(slot, candidates, first);
+      const candidates = this.#findCandidates(slot, smallest);
+      if (candidates === undefined) await this.#scanSlot(slot, smallest);
+      else if (candidates.length > 0) await this.#lookUp(slot, candidates, smallest);
       // Sorting saves work only for a search that fills its page.
-      if (sortsLeft === 0 || !first.isFull || names.find(slot) !== undefined || !this.#isStillOwned(slot)) continue;
+      if (sortsLeft === 0 || !smallest.isFull || names.find(slot) !== undefined || !this.#isStillOwned(slot)) continue;
       sortsLeft -= 1;
       sieve.addWork(names.prepare(slot) / sortedPerDevice);
     }
-    return first.toPage();
+    return smallest.toPage();
   }
 
   /**
@@ -73,9 +73,9 @@ export class NameSearch {
     return this.#sieve.needsRecords && lookUpCost * (to - from) > sorted.length ? undefined : sorted.slice(from, to);
   }
 
-  async #walk(slot: number, first: FirstNames): Promise<void> {
+  async #scanSlot(slot: number, first: FirstNames): Promise<void> {
     const sieve = this.#sieve;
-    const isCurrent = this.#isCurrent(slot);
+    const isCurrent = this.#hasCurrentDesiredState(slot);
     const visit = (name: string, value: ValuePlace): boolean => {
       if (!first.isInRange(name)) sieve.skipName();
       else if (sieve.passesName(name) && sieve.passesRecord(name, value, isCurrent)) this.#add(first, name);
@@ -87,7 +87,7 @@ export class NameSearch {
 
   async #lookUp(slot: number, names: readonly string[], first: FirstNames): Promise<void> {
     const sieve = this.#sieve;
-    const isCurrent = this.#isCurrent(slot);
+    const isCurrent = this.#hasCurrentDesiredState(slot);
     for (const name of names) {
       if (!first.isInRange(name)) return;
       if (sieve.passesName(name) && this.#passesRecord(name, isCurrent)) this.#add(first, name);
@@ -110,7 +110,7 @@ export class NameSearch {
    * True if the query filters by desired state and the slot's records have it up to date, so that the sieve may rely on
    * them.
    */
-  #isCurrent(slot: number): boolean {
+  #hasCurrentDesiredState(slot: number): boolean {
     return this.#sieve.query.wanted !== undefined && this.#records.reviewer?.isCurrent(slot) === true;
   }
 

@@ -29,7 +29,7 @@ const lowerCaseBit = 0x20;
 const irregularLetter = /[ik\p{Mn}\p{Cs}]|(?![a-z])\p{Cased}/u;
 
 /** A byte string to search for, with its Horspool shift table (`steps`). */
-interface Pattern {
+interface BytePattern {
   readonly text: Uint8Array;
   readonly steps: Uint8Array;
   /** Bits that are set in each byte before it is compared, to ignore letter case. */
@@ -51,19 +51,19 @@ export class RecordSieve {
   readonly prefix: string;
   /** False if the name alone decides, so that records need not be read. */
   readonly needsRecords: boolean;
-  readonly #search: { readonly text: string; readonly pattern: Pattern } | undefined;
+  readonly #search: { readonly text: string; readonly pattern: BytePattern } | undefined;
   readonly #isOfTenant: boolean;
   readonly #hasScope: boolean;
   readonly #state: ScopedQuery['state'];
   readonly #devices: ReadonlySet<string> | undefined;
   /** Strings that a record must contain: the values of labels, and the parent. */
-  readonly #values: readonly Pattern[];
+  readonly #requiredValues: readonly BytePattern[];
   /** The requested status of the desired state, such as `pending`. */
-  readonly #desiredPattern: Pattern | undefined;
+  readonly #desiredPattern: BytePattern | undefined;
   /** The scope, split into exact names, name prefixes, and the values of its label selectors. */
   readonly #scopeNames: ReadonlySet<string>;
   readonly #scopePrefixes: readonly string[];
-  readonly #scopeValues: readonly Pattern[];
+  readonly #scopeValues: readonly BytePattern[];
   #work: number;
 
   constructor(query: ScopedQuery) {
@@ -78,12 +78,14 @@ export class RecordSieve {
     this.#hasScope = query.scope !== undefined;
     this.#state = state;
     this.#devices = devices && new Set(devices);
-    this.#values = [...Object.values(labels), ...(parent === undefined ? [] : [parent])].map(toPattern);
+    this.#requiredValues = [...Object.values(labels), ...(parent === undefined ? [] : [parent])].map(toPattern);
     this.#desiredPattern = wanted && toPattern(wanted);
     this.#scopeNames = new Set(names);
     this.#scopePrefixes = names.filter((name) => name.endsWith('*')).map((name) => name.slice(0, -1));
-    this.#scopeValues = scope.filter(isLabelSelector).map((one) => toPattern(one.slice(one.indexOf('=') + 1)));
-    const patterns = this.#values.length + this.#scopeValues.length;
+    this.#scopeValues = scope
+      .filter(isLabelSelector)
+      .map((selector) => toPattern(selector.slice(selector.indexOf('=') + 1)));
+    const patterns = this.#requiredValues.length + this.#scopeValues.length;
     this.needsRecords = patterns > 0 || (state ?? wanted ?? search) !== undefined;
     // The cost of this constructor.
     this.#work = patterns / 16 + (scope.length + (devices?.length ?? 0)) / namesPerDevice;
@@ -106,9 +108,9 @@ export class RecordSieve {
     const state = this.#state;
     // A header without a state cannot rule the record out.
     if (state !== undefined && (readState(bytes.block, bytes.start) ?? state) !== state) return false;
-    if (bytes.length * (1 + this.#values.length + this.#scopeValues.length) > searchedBytesMax) return true;
-    if (isCurrent && this.#desiredPattern !== undefined && !this.#has(bytes, this.#desiredPattern)) return false;
-    for (const value of this.#values) if (!this.#has(bytes, value)) return false;
+    if (bytes.length * (1 + this.#requiredValues.length + this.#scopeValues.length) > searchedBytesMax) return true;
+    if (isCurrent && this.#desiredPattern !== undefined && !this.#contains(bytes, this.#desiredPattern)) return false;
+    for (const value of this.#requiredValues) if (!this.#contains(bytes, value)) return false;
     return this.#passesSearch(name, bytes) && this.#passesScope(name, bytes);
   }
 
@@ -132,12 +134,12 @@ export class RecordSieve {
   #passesSearch(name: string, bytes: ValuePlace): boolean {
     if (this.#search === undefined) return true;
     const { text, pattern } = this.#search;
-    return (this.#isOfTenant ? toOwnName(name) : name).toLowerCase().includes(text) || this.#has(bytes, pattern);
+    return (this.#isOfTenant ? toOwnName(name) : name).toLowerCase().includes(text) || this.#contains(bytes, pattern);
   }
 
   #passesScope(name: string, bytes: ValuePlace): boolean {
     if (this.#scopeValues.length === 0 || this.#isNamedByScope(name)) return true;
-    for (const value of this.#scopeValues) if (this.#has(bytes, value)) return true;
+    for (const value of this.#scopeValues) if (this.#contains(bytes, value)) return true;
     return false;
   }
 
@@ -149,24 +151,26 @@ export class RecordSieve {
   }
 
   /** Boyer-Moore-Horspool search, which reads only a few bytes of a record. */
-  #has({ block: bytes, start, length }: ValuePlace, { text, steps, mask }: Pattern): boolean {
+  #contains({ block: bytes, start, length }: ValuePlace, { text, steps, mask }: BytePattern): boolean {
     const last = text.length - 1;
     if (last < 0) return true;
     const lastByte = text[last];
     const stop = start + length;
     let compared = 0;
-    let same = 0;
-    for (let end = start + last; end < stop && same <= last; compared += 1) {
+    let matchedLength = 0;
+    for (let end = start + last; end < stop && matchedLength <= last; compared += 1) {
       const byte = (bytes[end] ?? 0) | mask;
       if (byte === lastByte) {
-        same = 1;
-        while (same <= last && ((bytes[end - same] ?? 0) | mask) === text[last - same]) same += 1;
-        compared += same;
+        matchedLength = 1;
+        while (matchedLength <= last && ((bytes[end - matchedLength] ?? 0) | mask) === text[last - matchedLength]) {
+          matchedLength += 1;
+        }
+        compared += matchedLength;
       }
       end += steps[byte] ?? 1;
     }
     this.#work += compared / comparedPerDevice;
-    return same > last;
+    return matchedLength > last;
   }
 }
 
@@ -181,14 +185,14 @@ function findPrefix({ product, scope = [] }: ScopedQuery): string {
  * length byte, so that `1` does not match every record. For a long one, the last bytes are selective enough and bound
  * the search time. A string with a lone surrogate has no definite encoding, so its pattern matches everything.
  */
-function toPattern(value: string): Pattern {
+function toPattern(value: string): BytePattern {
   const bytes = textToBytes(isWellFormed(value) ? value : '');
   const isShort = bytes.length === value.length && bytes.length < patternBytesMax;
   return bytesToPattern(isShort ? Uint8Array.of(shortStringByte + bytes.length, ...bytes) : bytes, 0);
 }
 
 /** Creates a case-insensitive pattern from the longest part of a search string that has no irregular letter. */
-function toSearchPattern(search: string): Pattern {
+function toSearchPattern(search: string): BytePattern {
   const parts = search
     .slice(0, 4 * patternBytesMax)
     .toLowerCase()
@@ -197,7 +201,7 @@ function toSearchPattern(search: string): Pattern {
   return bytesToPattern(textToBytes(longest), lowerCaseBit);
 }
 
-function bytesToPattern(bytes: Uint8Array, mask: number): Pattern {
+function bytesToPattern(bytes: Uint8Array, mask: number): BytePattern {
   const text = bytes.subarray(-patternBytesMax).map((byte) => byte | mask);
   const steps = new Uint8Array(256).fill(text.length);
   for (const [at, byte] of text.subarray(0, -1).entries()) steps[byte] = text.length - 1 - at;

@@ -27,8 +27,8 @@ export class SortedNames {
   add(slot: number, name: string): void {
     const names = this.#bySlot.get(slot);
     if (names === undefined) return;
-    const place = findIndexAfter(names, name);
-    if (names[place - 1] !== name) names.splice(place, 0, name);
+    const index = findIndexAfter(names, name);
+    if (names[index - 1] !== name) names.splice(index, 0, name);
   }
 
   /** Invalidates a slot that was loaded or released, or has lost a record. */

@@ -23,14 +23,14 @@ const failureBytes = 128;
 const cancelled = failure('cancelled', 'the command was cancelled before it was sent');
 
 /**
- * The state of the loop that works through one device's queue. `pauses` counts the attempts that could not be sent, for
+ * The state of the loop that works through one device's queue. `unsentAttempts` counts the attempts that could not be sent, for
  * the backoff.
  */
 interface Delivery {
   isRunning: boolean;
   /** True if the record has changed while a step was running. */
   isDue: boolean;
-  pauses: number;
+  unsentAttempts: number;
   cancel?: CancelTimer;
 }
 
@@ -85,17 +85,17 @@ export class CommandQueue {
     const command = this.#records.read(name).kept?.find((one) => one.id === id);
     if (command === undefined) return;
     // Also set `untilMs`, because an owner of an earlier release does not know `isCancelled`.
-    if (command.isSending === true) await this.#mark(name, command, { isCancelled: true, untilMs: 0 });
+    if (command.isSending === true) await this.#updateCommand(name, command, { isCancelled: true, untilMs: 0 });
     else await this.#end(name, command, cancelled);
     this.wake(name);
   }
 
   /** Rechecks the queue of a device, because something may have changed. */
   wake(name: string): void {
-    const delivery = this.#deliveries.get(name) ?? { isRunning: false, isDue: false, pauses: 0 };
+    const delivery = this.#deliveries.get(name) ?? { isRunning: false, isDue: false, unsentAttempts: 0 };
     this.#deliveries.set(name, delivery);
     delivery.isDue = true;
-    delivery.pauses = 0;
+    delivery.unsentAttempts = 0;
     if (!delivery.isRunning) void this.#run(name, delivery);
   }
 
@@ -136,22 +136,22 @@ export class CommandQueue {
     // Check again when the next command expires, and at least once an hour.
     const expiryMs = Math.min(3_600_000, ...kept.map(({ untilMs }) => untilMs - nowMs));
     if (claim?.session === undefined || claim.state !== 'online') return expiryMs;
-    await this.#mark(name, first, { isSending: true });
+    await this.#updateCommand(name, first, { isSending: true });
     const outcome = await this.#sender.send(name, claim, this.#unpack(first));
     // Wait for the CPU budget, because many devices can reply or fail in one turn.
     const weight = this.#records.weigh(name);
     if (weight > 0) await this.#context.throttle.awaitTurn(weight);
     if (!canBeQueued(outcome)) return this.#end(name, first, outcome);
     // Retry, because a device often reports before it subscribes to its commands.
-    await this.#mark(name, first, { isSending: false });
-    const pauseMs = retryDelayMs(backoff, delivery.pauses, this.#context.random);
-    delivery.pauses += 1;
+    await this.#updateCommand(name, first, { isSending: false });
+    const pauseMs = retryDelayMs(backoff, delivery.unsentAttempts, this.#context.random);
+    delivery.unsentAttempts += 1;
     // Do not pause after an attempt that has already waited for the device to poll, because the next poll may be brief.
     const waitedMs = dueNowMs(this.#context.clock) - nowMs;
     return waitedMs >= longAttemptMs ? 0 : Math.min(pauseMs, expiryMs);
   }
 
-  #mark(name: string, command: QueuedCommand, marks: Partial<QueuedCommand>): Promise<void> {
+  #updateCommand(name: string, command: QueuedCommand, marks: Partial<QueuedCommand>): Promise<void> {
     const before = this.#records.read(name);
     const queued = before.kept?.map((one) => (one.id === command.id ? { ...one, ...marks } : one));
     return this.#records.write([{ name, before, after: { ...before, kept: queued } }]);
@@ -165,7 +165,7 @@ export class CommandQueue {
     const { id, name: command, input } = this.#unpack(ending);
     const before = this.#records.read(name);
     const queued = before.kept?.filter((one) => one.id !== id);
-    const stored = this.#fit(name, input, outcome);
+    const stored = this.#toStoredOutcome(name, input, outcome);
     const ended = [...(before.ended ?? []), [id, stored] as const].slice(-endedMax);
     await this.#records.write([{ name, before, after: { ...before, kept: queued, ended } }]);
     this.#records.announce(name, 'command-result', { id, command, ...outcome });
@@ -174,7 +174,7 @@ export class CommandQueue {
   }
 
   /** Returns the outcome to store in place of the command's input, or a failure if it is too large. */
-  #fit(name: string, input: unknown, outcome: DeviceCommandOutcome): DeviceCommandOutcome {
+  #toStoredOutcome(name: string, input: unknown, outcome: DeviceCommandOutcome): DeviceCommandOutcome {
     const bytes = this.#sizeOf(outcome);
     if (bytes > bytesMax) {
       return failure('unknown-answer', `the answer has more than ${bytesMax} bytes and was not kept`);

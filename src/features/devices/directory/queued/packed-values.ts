@@ -26,10 +26,13 @@ export class PackedValue {
 }
 
 /**
- * Replaces each input and reply in an encoded record of the plain format. `place` identifies the value, such as
+ * Replaces each input and reply in an encoded record of the plain format. `location` identifies the value, such as
  * `kept 0` or `ended 3`. Throws `invalid-value`.
  */
-export function replaceValues(body: Uint8Array, replace: (place: string, bytes: Uint8Array) => Uint8Array): Uint8Array {
+export function replaceValues(
+  body: Uint8Array,
+  replace: (location: string, bytes: Uint8Array) => Uint8Array,
+): Uint8Array {
   const cursor = new MsgpackCursor(body, 1);
   const writer = new ByteWriter();
   let copiedEnd = 0;

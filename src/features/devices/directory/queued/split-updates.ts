@@ -25,17 +25,17 @@ export function splitUpdates(
   let last: UpdatePart = { updates: [], weight: 0 };
   const parts = [last];
   const byName = new Map<string, UpdatePart>();
-  for (const one of updates) {
-    if (!byName.has(one.name)) {
-      const weight = weigh(one.name);
+  for (const update of updates) {
+    if (!byName.has(update.name)) {
+      const weight = weigh(update.name);
       if (weight > 0 && last.weight > 0 && last.weight + weight > partWeightMax) {
         last = { updates: [], weight: 0 };
         parts.push(last);
       }
       last.weight += weight;
-      byName.set(one.name, last);
+      byName.set(update.name, last);
     }
-    byName.get(one.name)?.updates.push(one);
+    byName.get(update.name)?.updates.push(update);
   }
   return parts;
 }

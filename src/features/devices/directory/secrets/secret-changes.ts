@@ -80,14 +80,14 @@ export class SecretChanges {
     // had a clock that was ahead.
     const overlap = { sinceMs: Math.max(nowMs, Math.floor(entryRevision / 1000) + 1), untilMs: nowMs + overlapMs };
     const change = { kind: 'rotate', name, secret, overlap, nowMs } as const;
-    const refuse = (why: unknown): void => {
+    const throwIfRefused = (why: unknown): void => {
       if (typeof why === 'string') throw new ClusterError('conflict', `device ${device}: ${why}`);
     };
     // A dry run, so that a refused rotation broadcasts nothing.
-    refuse(changeSecrets({ entry }, change));
+    throwIfRefused(changeSecrets({ entry }, change));
     // Broadcast the overlap first, so that a crash cannot leave a rotated secret whose connections never end.
     await holders.broadcastOverlap({ device, ...overlap });
-    refuse(await this.#change(device, change));
+    throwIfRefused(await this.#change(device, change));
     // Broadcast again if the overlap may have expired before the change, because the old secret may have logged in
     // again.
     if (context.clock.wallMs() + clockErrorMs >= overlap.untilMs) {

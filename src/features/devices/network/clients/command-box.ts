@@ -31,7 +31,7 @@ export class CommandBox {
   put(message: TransportMessage): Promise<void> {
     return new Promise((resolve, reject) => {
       const command = { message, resolve, reject };
-      const paths = pathsAbove(message.topic);
+      const paths = topicAndPrefixes(message.topic);
       for (const path of paths) this.#byPath.set(path, (this.#byPath.get(path) ?? new Map()).set(message, command));
       // A watcher may take the command synchronously, so check for each path that a command is still queued.
       for (const path of paths) if (this.#byPath.has(path)) this.#watchers.get(path)?.onCommand();
@@ -66,7 +66,7 @@ export class CommandBox {
   }
 
   #remove(message: TransportMessage): void {
-    for (const path of pathsAbove(message.topic)) {
+    for (const path of topicAndPrefixes(message.topic)) {
       const commands = this.#byPath.get(path);
       commands?.delete(message);
       if (commands?.size === 0) this.#byPath.delete(path);
@@ -75,7 +75,7 @@ export class CommandBox {
 }
 
 /** Returns the topic and all its prefixes, longest first. */
-function pathsAbove(topic: string): readonly string[] {
+function topicAndPrefixes(topic: string): readonly string[] {
   const levels = topic.split('/');
   return levels.map((_, cut) => levels.slice(0, levels.length - cut).join('/'));
 }

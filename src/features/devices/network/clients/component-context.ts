@@ -163,7 +163,7 @@ export class ComponentContext {
     try {
       const pending = Promise.resolve(authenticate(attempt));
       const admission = await within(this.clock, connectTimeoutMs, pending, () => new Error('it took too long'));
-      if (admission.kind === 'admitted') return { ...admission, allows: this.#guard(admission.allows, attempt) };
+      if (admission.kind === 'admitted') return { ...admission, allows: this.#guardAllows(admission.allows, attempt) };
       this.report('notAuthorized', attempt.remote, admission.reason);
       return { kind: 'refused', reason: admission.reason };
     } catch (error) {
@@ -173,7 +173,7 @@ export class ComponentContext {
   }
 
   /** Wraps the user's `allows` function, so that an exception or any result other than `true` refuses the device. */
-  #guard(allows: DeviceClient['allows'], { remote }: ConnectAttempt): DeviceClient['allows'] {
+  #guardAllows(allows: DeviceClient['allows'], { remote }: ConnectAttempt): DeviceClient['allows'] {
     return (device) => {
       try {
         // A function that is async by mistake returns a promise, which must not count as true.

@@ -64,12 +64,12 @@ export class FrameClient implements DeviceClient {
   #isBusy = true;
   #isReading = true;
   /** The gateway has accepted a message or a subscription of this client. */
-  #isKnown = false;
+  #hasBeenAccepted = false;
   /** A message was accepted since the last `proceed`, so the idle timeout must be reset. */
   #hasNewActivity = false;
   #isClosed = false;
   /** Set when the transport has ended. The client closes once the backlog is delivered. */
-  #end: DisconnectReason | undefined;
+  #endReason: DisconnectReason | undefined;
 
   constructor(context: ComponentContext, wire: FrameWire) {
     this.#context = context;
@@ -109,7 +109,7 @@ export class FrameClient implements DeviceClient {
    * anything.
    */
   subscribe(filter: string): void {
-    this.#isKnown ||= this.#handlers?.onSubscribe(filter) === 'granted';
+    this.#hasBeenAccepted ||= this.#handlers?.onSubscribe(filter) === 'granted';
     this.onAlive();
   }
 
@@ -118,12 +118,12 @@ export class FrameClient implements DeviceClient {
   }
 
   async send(message: TransportMessage): Promise<void> {
-    if (this.#isClosed || this.#end !== undefined) {
+    if (this.#isClosed || this.#endReason !== undefined) {
       throw new ClusterError('unavailable', `${this.remote} has disconnected`);
     }
     const isEncoded = message.isBytes === true && this.#wire.hasDelimiter === true;
-    const sent = isEncoded ? { ...message, payload: textToBytes(bytesToBase64(message.payload)) } : message;
-    this.#wire.write(this.#context.settings.hasTopics ? messageToLine(sent) : sent.payload);
+    const outgoing = isEncoded ? { ...message, payload: textToBytes(bytesToBase64(message.payload)) } : message;
+    this.#wire.write(this.#context.settings.hasTopics ? messageToLine(outgoing) : outgoing.payload);
     this.#context.counters.sent += 1;
   }
 
@@ -159,7 +159,7 @@ export class FrameClient implements DeviceClient {
 
   /** Resets the idle timeout for a keep-alive that is not a message. It does not count as the first message. */
   onAlive(): void {
-    if (this.#isKnown) this.#idle.allow(this.#context.settings.idleMs);
+    if (this.#hasBeenAccepted) this.#idle.allow(this.#context.settings.idleMs);
   }
 
   /**
@@ -167,7 +167,7 @@ export class FrameClient implements DeviceClient {
    * delivered.
    */
   onEnd(end: DisconnectReason): void {
-    this.#end ??= end;
+    this.#endReason ??= end;
     this.proceed();
   }
 
@@ -182,7 +182,7 @@ export class FrameClient implements DeviceClient {
     const isReading = this.#backlog.length <= bufferedBytesMax;
     if (isReading !== this.#isReading) this.#wire.setReading?.(isReading);
     this.#isReading = isReading;
-    if (this.#end !== undefined && !this.#isBusy && this.#backlogCount === 0) this.close(this.#end);
+    if (this.#endReason !== undefined && !this.#isBusy && this.#backlogCount === 0) this.close(this.#endReason);
   }
 
   #deliverBacklog(): void {
@@ -201,10 +201,10 @@ export class FrameClient implements DeviceClient {
       hasTopics ? lineToMessage(payload) : { topic: '', payload, qos: 1, headers: noHeaders },
     );
     if (typeof outcome === 'string') this.#onOutcome(outcome);
-    else if (outcome !== undefined) void this.#await(outcome);
+    else if (outcome !== undefined) void this.#awaitOutcome(outcome);
   }
 
-  async #await(outcome: Promise<MessageOutcome>): Promise<void> {
+  async #awaitOutcome(outcome: Promise<MessageOutcome>): Promise<void> {
     this.#isBusy = true;
     this.#onOutcome(await outcome);
     this.#isBusy = false;
@@ -217,19 +217,19 @@ export class FrameClient implements DeviceClient {
    */
   #onOutcome(outcome: MessageOutcome): void {
     if (isAccepted(outcome)) {
-      if (!this.#isKnown) this.#wire.stranger?.leave();
-      this.#isKnown = true;
+      if (!this.#hasBeenAccepted) this.#wire.stranger?.leave();
+      this.#hasBeenAccepted = true;
       this.#hasNewActivity = true;
     } else if (this.onlineForMs === undefined) {
       if (outcome === 'retry') this.close('overloaded');
       // Otherwise stray datagrams would fill the listener's table of UDP clients.
-    } else if (!this.#isKnown && this.#backlogCount === 0) this.close('protocol');
+    } else if (!this.#hasBeenAccepted && this.#backlogCount === 0) this.close('protocol');
   }
 
   #onIdle(): void {
     const { paused, idleMs, firstMessageMs } = this.#context.settings;
     if (paused) return this.#idle.allow(idleMs);
-    if (!this.#isKnown) {
+    if (!this.#hasBeenAccepted) {
       this.#context.report(
         'timedOut',
         this.remote,

@@ -7,7 +7,11 @@ import type { DisconnectReason, NetworkComponent } from '../../api/device.js';
 import type { Accept, ComponentContext } from './component-context.js';
 
 /** Runs a protocol on a new connection. It must call `onEnd` once, with the reason, when the connection has ended. */
-export type ConnectionHandler = (connection: Connection, accept: Accept, onEnd: (why: string) => void) => Conversation;
+export type ConnectionHandler = (
+  connection: Connection,
+  accept: Accept,
+  onEnd: (reason: string) => void,
+) => Conversation;
 
 /** The protocol session on one connection. */
 export interface Conversation {
@@ -81,10 +85,10 @@ export class Redialer implements NetworkComponent {
     this.#isDialing = false;
     if (typeof connection === 'string') return this.#retry(connection);
     if (this.#accept === undefined || !this.#shouldConnect()) return connection.destroy();
-    const since = clock.now();
+    const connectedAt = clock.now();
     this.#conversation = converse(connection, this.#accept, (why) => {
       this.#conversation = undefined;
-      if (clock.now() - since >= backoff.backoffMaxMs) this.#retries = 0;
+      if (clock.now() - connectedAt >= backoff.backoffMaxMs) this.#retries = 0;
       this.#retry(why);
     });
   }

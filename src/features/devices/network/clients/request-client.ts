@@ -42,7 +42,7 @@ export class RequestClient implements DeviceClient {
   readonly #budget: TurnBudget;
   readonly #idle: IdleTimer;
   /** Removes this client from the listener's table. */
-  readonly #forget: () => void;
+  readonly #unregister: () => void;
   #handlers: DeviceClientHandlers | undefined;
 
   constructor(context: ComponentContext, budget: TurnBudget, user: string | undefined, forget: () => void) {
@@ -50,7 +50,7 @@ export class RequestClient implements DeviceClient {
     this.user = user;
     this.#context = context;
     this.#budget = budget;
-    this.#forget = forget;
+    this.#unregister = forget;
     this.#idle = new IdleTimer(context.clock, () => this.end('silent'));
   }
 
@@ -95,13 +95,13 @@ export class RequestClient implements DeviceClient {
   onMessage(message: TransportMessage): MessageOutcome | Promise<MessageOutcome> {
     this.#context.counters.received += 1;
     const cost = messageOverheadBytes + message.payload.length;
-    if (this.#budget.take(cost)) return this.#handOver(message);
-    if (this.#budget.waitingCost < waitingBytesMax) return this.#budget.runLater(cost, () => this.#handOver(message));
+    if (this.#budget.take(cost)) return this.#deliver(message);
+    if (this.#budget.waitingCost < waitingBytesMax) return this.#budget.runLater(cost, () => this.#deliver(message));
     this.#context.reportDrop(this.remote, 'too many messages wait to be read; send them more slowly');
     return 'retry';
   }
 
-  #handOver(message: TransportMessage): MessageOutcome | Promise<MessageOutcome> {
+  #deliver(message: TransportMessage): MessageOutcome | Promise<MessageOutcome> {
     return this.#handlers?.onMessage(message) ?? 'retry';
   }
 
@@ -117,7 +117,7 @@ export class RequestClient implements DeviceClient {
     const handlers = this.#handlers;
     this.#handlers = undefined;
     this.#idle.stop();
-    this.#forget();
+    this.#unregister();
     if (end === 'not-authorized') this.box.dismissWatchers();
     handlers?.onClosed(end);
   }

@@ -56,8 +56,8 @@ export class RequestClients {
     // proved nothing yet and may control a whole address range, so it is keyed by that range.
     const host = credentials.isEnrolling === true ? [remoteToSource(remote)] : remote.slice(0, remote.lastIndexOf(':'));
     const key = JSON.stringify([user, password, isToken, certificate, host]);
-    const known = this.#clients.get(key);
-    if (known !== undefined && clock.now() < known.admittedUntil) return known.onRequest(remote);
+    const cached = this.#clients.get(key);
+    if (cached !== undefined && clock.now() < cached.admittedUntil) return cached.onRequest(remote);
     return this.#context.hasCapacity(this.#pendingAdmissions, remote) ? this.#admit(key, credentials) : 'overloaded';
   }
 
@@ -87,8 +87,8 @@ export class RequestClients {
 
   /** Returns the client for `key`, and creates it if necessary. `pass` holds the details of its login. */
   #open(key: string, { user, remote }: Credentials, pass?: RequestClient['pass']): FoundClient {
-    const known = this.#clients.get(key);
-    if (known !== undefined) return known.onRequest(remote);
+    const existing = this.#clients.get(key);
+    if (existing !== undefined) return existing.onRequest(remote);
     if (this.#isStopped) return 'retry';
     if (!this.#context.hasCapacity(this.#clients.size, remote)) return 'overloaded';
     const { counters } = this.#context;

@@ -64,9 +64,9 @@ export class CoapEndpoint {
         this.#unconfirmed.delete(key);
         resolve(confirmation);
       };
-      const send = (left: number, waitMs: number): void => {
-        if (left === 0) return finish('silent');
-        cancel = clock.setTimer(after(clock.now(), waitMs), () => send(left - 1, 2 * waitMs));
+      const send = (attemptsLeft: number, waitMs: number): void => {
+        if (attemptsLeft === 0) return finish('silent');
+        cancel = clock.setTimer(after(clock.now(), waitMs), () => send(attemptsLeft - 1, 2 * waitMs));
         this.#socket.send(to, bytes);
       };
       this.#unconfirmed.set(key, finish);
@@ -83,14 +83,14 @@ export class CoapEndpoint {
   #onRequest(from: string, request: ParsedPacket): void {
     // The key includes the token, because a device that restarts may reuse a message id.
     const key = `${from} ${request.messageId} ${request.token.toString('latin1')}`;
-    const known = this.#responses.get(key);
-    if (known !== undefined) {
+    const cached = this.#responses.get(key);
+    if (cached !== undefined) {
       this.#context.counters.repeated += 1;
-      if (known !== 'open' && request.confirmable) this.#respond(from, request, known);
+      if (cached !== 'open' && request.confirmable) this.#respond(from, request, cached);
       return;
     }
     const finish = (response: CoapResponse): void => {
-      if (this.#withholds(request, response)) return this.#responses.delete(key);
+      if (this.#shouldWithholdResponse(request, response)) return this.#responses.delete(key);
       this.#responses.set(key, response);
       return this.#respond(from, request, response);
     };
@@ -107,9 +107,9 @@ export class CoapEndpoint {
       onResponse = (late) => this.#respondSeparately(from, request, late);
       finish(emptyAck);
     });
-    void response.then((given) => {
+    void response.then((resolved) => {
       cancel();
-      return onResponse(given);
+      return onResponse(resolved);
     });
   }
 
@@ -137,7 +137,7 @@ export class CoapEndpoint {
    * Whether to suppress a 5.03 response, so that the device retransmits its report instead of taking the ACK for
    * success. This excludes block-wise uploads, whose last block cannot be repeated alone.
    */
-  #withholds(request: ParsedPacket, { code }: CoapResponse): boolean {
+  #shouldWithholdResponse(request: ParsedPacket, { code }: CoapResponse): boolean {
     const isReport = request.confirmable && findBlock(request, 'Block1') === undefined;
     return code === '5.03' && isReport && this.#mustStoreBeforeAck(request);
   }

@@ -13,7 +13,7 @@ import { messageToLine } from '../framing/topic-line.js';
 export const octets = 42;
 const [text, json, cbor] = [0, 50, 60];
 
-const converted: ReadonlyMap<number, TransportMessage['format']> = new Map([
+const convertedFormats: ReadonlyMap<number, TransportMessage['format']> = new Map([
   [cbor, 'cbor'],
   [110, 'senml+json'],
   [112, 'senml+cbor'],
@@ -28,12 +28,12 @@ export interface BodyKind {
 
 /** Returns the format of a request body that must be converted to JSON, or `undefined` if it needs no conversion. */
 export function findFormat(contentFormat: number | undefined): TransportMessage['format'] {
-  return contentFormat === undefined ? undefined : converted.get(contentFormat);
+  return contentFormat === undefined ? undefined : convertedFormats.get(contentFormat);
 }
 
 /** Whether a body in this format can be read as JSON. */
 export function isReadable(contentFormat: number = json): boolean {
-  return [text, octets, json].includes(contentFormat) || converted.has(contentFormat);
+  return [text, octets, json].includes(contentFormat) || convertedFormats.has(contentFormat);
 }
 
 /**
@@ -52,7 +52,7 @@ export function writeBody(message: TransportMessage, format: number, { isJson, h
   const { topic, payload } = message;
   if (!isJson || (format !== json && format !== cbor)) return hasTopic ? messageToLine(message) : payload;
   if (format === json && !hasTopic) return payload;
-  const given = findJsonBody(payload) ?? null;
-  const value = hasTopic ? { topic, ...(isRecord(given) ? given : { input: given }) } : given;
+  const body = findJsonBody(payload) ?? null;
+  const value = hasTopic ? { topic, ...(isRecord(body) ? body : { input: body }) } : body;
   return format === json ? textToBytes(JSON.stringify(value)) : valueToCbor(value);
 }

@@ -58,18 +58,18 @@ export class CoapObserver implements CommandWatcher {
   async #send(command: WaitingCommand): Promise<void> {
     this.#isBusy = true;
     this.#idle.allow(transferPauseMs);
-    let steps = 2;
+    let stepsLeft = 2;
     // A command is delivered after two steps, which can come in either order: the device acknowledges the notification,
     // and it fetches the last block.
-    const step = (): void => {
-      steps -= 1;
-      if (steps > 0) return;
+    const completeStep = (): void => {
+      stepsLeft -= 1;
+      if (stepsLeft > 0) return;
       command.resolve();
       this.#idle.allow(2 * this.#context.settings.onlineForMs);
       this.#proceedLater();
     };
-    const confirmation = await this.#deps.notify(command, step);
-    if (confirmation === 'acknowledged') return step();
+    const confirmation = await this.#deps.notify(command, completeStep);
+    if (confirmation === 'acknowledged') return completeStep();
     this.end();
     command.reject(
       confirmation === 'reset'

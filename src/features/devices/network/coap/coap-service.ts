@@ -35,7 +35,7 @@ interface Request {
 }
 
 /** Passed along with a message. The gateway leaves the response body in it, or the reason for a refusal (`why`). */
-type Response = NonNullable<TransportMessage['response']>;
+type ResponseSlot = NonNullable<TransportMessage['response']>;
 
 /**
  * Max bytes of a file chunk in one response. It is small because each client's body stays in memory until its last
@@ -86,14 +86,17 @@ export class CoapService implements DatagramService {
   #serve(from: string, packet: ParsedPacket): CoapResponse | Promise<CoapResponse> {
     if (hasUnknownOption(packet)) return { code: '4.02' };
     // The method codes are GET 0.01, POST 0.02 and PUT 0.03, so this refuses all other methods.
-    if (packet.code > put) return { code: '4.05' };
+    if (packet.code > putCode) return { code: '4.05' };
     const query = readStrings(packet, 'Uri-Query');
-    const find = (name: string): string | undefined => query.find((one) => one.startsWith(name))?.slice(name.length);
+    const findQueryValue = (name: string): string | undefined =>
+      query.find((one) => one.startsWith(name))?.slice(name.length);
     const { settings } = this.#context;
     const path = readStrings(packet, 'Uri-Path').join('/');
-    const fetch = findNumber(packet, 'Observe') === undefined ? 'fetch' : 'observe';
-    const method = packet.code === get ? fetch : 'send';
-    const route = settings.findRoute?.({ path, method, findQuery: (name) => find(`${name}=`) }) ?? { topic: path };
+    const getMethod = findNumber(packet, 'Observe') === undefined ? 'fetch' : 'observe';
+    const method = packet.code === getCode ? getMethod : 'send';
+    const route = settings.findRoute?.({ path, method, findQuery: (name) => findQueryValue(`${name}=`) }) ?? {
+      topic: path,
+    };
     const serve = (client: FoundClient): CoapResponse | Promise<CoapResponse> => {
       if (typeof client === 'string') return refuse(client);
       const key = `${from} ${path}?${query.join('&')}`;
@@ -101,15 +104,20 @@ export class CoapService implements DatagramService {
       if (block !== undefined && block.index > 0) return this.#blocks.download(key, block);
       const request = { from, packet, client, route, key, size: block?.size ?? blockBytesMax };
       // A route with a `payload` turns a GET into a message, such as a request for attributes.
-      return method === 'send' || route.payload !== undefined ? this.#push(request) : this.#poll(request);
+      return method === 'send' || route.payload !== undefined ? this.#forwardMessage(request) : this.#poll(request);
     };
-    const credentials = { remote: from, user: find('user='), password: find('password='), certificate: undefined };
+    const credentials = {
+      remote: from,
+      user: findQueryValue('user='),
+      password: findQueryValue('password='),
+      certificate: undefined,
+    };
     const found = this.#clients.find(withRouteLogin(credentials, route, settings));
     return found instanceof Promise ? found.then(serve) : serve(found);
   }
 
   /** Passes a message of a device to the gateway, and converts the outcome to a response. */
-  #push(request: Request): CoapResponse | Promise<CoapResponse> {
+  #forwardMessage(request: Request): CoapResponse | Promise<CoapResponse> {
     const { packet, client, route } = request;
     const { topic } = route;
     const format = findNumber(packet, 'Content-Format');
@@ -118,7 +126,7 @@ export class CoapService implements DatagramService {
     const payload = block === undefined ? bytes : this.#blocks.upload(request, block, bytes);
     if ('code' in payload) return payload;
     if (payload.length > this.#context.settings.messageBytesMax) return this.#blocks.refuseSize(request.from);
-    const response: Response = { bytesMax: partBytesMax };
+    const response: ResponseSlot = { bytesMax: partBytesMax };
     const finish = (outcome: MessageOutcome): CoapResponse => {
       if (!isAccepted(outcome)) {
         // The sender's address can be spoofed, so an error response is never much larger than its request.
@@ -141,8 +149,8 @@ export class CoapService implements DatagramService {
     return typeof outcome === 'string' ? finish(outcome) : outcome.then(finish);
   }
 
-  #toResponse(request: Request, { body: payload, isBytes }: Response): CoapResponse {
-    const code = request.packet.code === get ? content : '2.04';
+  #toResponse(request: Request, { body: payload, isBytes }: ResponseSlot): CoapResponse {
+    const code = request.packet.code === getCode ? contentCode : '2.04';
     if (payload === undefined || payload.length === 0) return { code };
     if (isBytes === true) {
       // Copy the bytes, so that a larger underlying buffer is not retained while the client fetches the blocks.
@@ -203,7 +211,7 @@ export class CoapService implements DatagramService {
     });
     this.#observers.set(key, observer);
     // All notifications have the format of the first response (RFC 7641, section 4.2).
-    return this.#toNotification({ code: content, options: [numberOption('Content-Format', encoding.format)] });
+    return this.#toNotification({ code: contentCode, options: [numberOption('Content-Format', encoding.format)] });
   }
 
   #toCommandResponse(
@@ -211,7 +219,11 @@ export class CoapService implements DatagramService {
     { message }: WaitingCommand,
     onFetched: () => void,
   ): CoapResponse {
-    return this.#blocks.offer(key, { code: content, body: writeBody(message, format, kind), format, onFetched }, size);
+    return this.#blocks.offer(
+      key,
+      { code: contentCode, body: writeBody(message, format, kind), format, onFetched },
+      size,
+    );
   }
 
   /**
@@ -221,20 +233,20 @@ export class CoapService implements DatagramService {
   #toNotification(result: CoapResponse): CoapResponse {
     this.#sequence = (this.#sequence + 1) & 0xff_ff_ff;
     // Half of `onlineForMs`, in seconds.
-    const age = Math.ceil(this.#context.settings.onlineForMs / 2000);
-    return withOptions(result, numberOption('Observe', this.#sequence), numberOption('Max-Age', age));
+    const maxAgeSeconds = Math.ceil(this.#context.settings.onlineForMs / 2000);
+    return withOptions(result, numberOption('Observe', this.#sequence), numberOption('Max-Age', maxAgeSeconds));
   }
 }
 
-const [get, put, content] = ['0.01', '0.03', '2.05'];
+const [getCode, putCode, contentCode] = ['0.01', '0.03', '2.05'];
 const notAcceptable: CoapResponse = { code: '4.06' };
 const notCached = numberOption('Max-Age', 0);
-const noCommand: CoapResponse = { code: content, options: [notCached] };
+const noCommand: CoapResponse = { code: contentCode, options: [notCached] };
 /**
  * The CoAP codes of refusals: Bad Request, Unauthorized, Forbidden and Not Found. Any other refusal is 5.03, Service
  * Unavailable.
  */
-const codes: Readonly<Record<string, string>> = {
+const refusalCodes: Readonly<Record<string, string>> = {
   'payload-invalid': '4.00',
   'bad-credentials': '4.01',
   'not-authorized': '4.03',
@@ -242,7 +254,7 @@ const codes: Readonly<Record<string, string>> = {
 };
 
 function refuse(outcome: string, why?: string): CoapResponse {
-  return { code: codes[outcome] ?? '5.03', payload: why };
+  return { code: refusalCodes[outcome] ?? '5.03', payload: why };
 }
 
 function withOptions(result: CoapResponse, ...more: readonly NamedOption[]): CoapResponse {

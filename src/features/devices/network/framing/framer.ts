@@ -13,10 +13,10 @@ export class Framer {
   /** The number of bytes that were skipped before the `start` marker of a frame. */
   skippedBytes = 0;
   readonly #framing: Framing;
-  readonly #max: number;
+  readonly #frameBytesMax: number;
   readonly #delimiter: Uint8Array;
-  readonly #start: Uint8Array;
-  readonly #rest = new ByteWindow();
+  readonly #startMarker: Uint8Array;
+  readonly #buffered = new ByteWindow();
   /** How many buffered bytes were already searched for the delimiter. */
   #searched = 0;
 
@@ -24,36 +24,38 @@ export class Framer {
   constructor(framing: Framing, max = 65_536) {
     const { delimiter = emptyBytes, start = emptyBytes } = framing;
     this.#framing = framing;
-    this.#max = framing.max ?? framing.size ?? max;
+    this.#frameBytesMax = framing.max ?? framing.size ?? max;
     this.#delimiter = typeof delimiter === 'string' ? textToBytes(delimiter) : Uint8Array.from(delimiter);
-    this.#start = typeof start === 'string' ? textToBytes(start) : Uint8Array.from(start);
+    this.#startMarker = typeof start === 'string' ? textToBytes(start) : Uint8Array.from(start);
   }
 
   /** The number of buffered bytes of an incomplete frame. */
   get waitingBytes(): number {
-    return this.#rest.length;
+    return this.#buffered.length;
   }
 
-  /** Calls `take` with each complete frame, which is valid during the call. Returns a reason if the connection must end. */
-  push(chunk: Uint8Array, take: (frame: Uint8Array) => void): string | undefined {
-    const hasRest = this.#rest.length > 0;
-    if (hasRest) this.#rest.add(chunk);
-    const bytes = hasRest ? this.#rest.view() : chunk;
-    const trailer = this.#delimiter.length;
+  /** Calls `onFrame` with each complete frame, which is valid during the call. Returns a reason if the connection must end. */
+  push(chunk: Uint8Array, onFrame: (frame: Uint8Array) => void): string | undefined {
+    const hasBuffered = this.#buffered.length > 0;
+    if (hasBuffered) this.#buffered.add(chunk);
+    const bytes = hasBuffered ? this.#buffered.view() : chunk;
+    const delimiterBytes = this.#delimiter.length;
     let start = 0;
     while (start < bytes.length) {
-      if (this.#start.length > 0) start = this.#skip(bytes, start);
-      if (bytes.length - start < this.#start.length) break;
+      if (this.#startMarker.length > 0) start = this.#skipToStartMarker(bytes, start);
+      if (bytes.length - start < this.#startMarker.length) break;
       const size = this.#measure(bytes, start);
       if (typeof size === 'string') return size;
       // If the size is still unknown, the frame is at least one byte longer than what has arrived.
-      if ((size ?? bytes.length - start + 1) - trailer > this.#max) return `a frame has more than ${this.#max} bytes`;
+      if ((size ?? bytes.length - start + 1) - delimiterBytes > this.#frameBytesMax) {
+        return `a frame has more than ${this.#frameBytesMax} bytes`;
+      }
       if (size === undefined || start + size > bytes.length) break;
-      if (size > trailer) take(bytes.subarray(start, start + size - trailer));
+      if (size > delimiterBytes) onFrame(bytes.subarray(start, start + size - delimiterBytes));
       start += size;
     }
-    if (hasRest) this.#rest.drop(start);
-    else if (start < bytes.length) this.#rest.add(bytes.subarray(start));
+    if (hasBuffered) this.#buffered.drop(start);
+    else if (start < bytes.length) this.#buffered.add(bytes.subarray(start));
     return undefined;
   }
 
@@ -67,10 +69,15 @@ export class Framer {
   }
 
   /** Returns the offset of the next start marker. A partial marker at the end of the bytes counts too. */
-  #skip(bytes: Uint8Array, from: number): number {
-    const whole = findEnd(bytes, this.#start, from);
-    let at = whole === undefined ? Math.max(from, bytes.length - this.#start.length + 1) : whole - this.#start.length;
-    if (whole === undefined) while (!sameBytes(bytes.subarray(at), this.#start.subarray(0, bytes.length - at))) at += 1;
+  #skipToStartMarker(bytes: Uint8Array, from: number): number {
+    const markerEnd = findEnd(bytes, this.#startMarker, from);
+    let at =
+      markerEnd === undefined
+        ? Math.max(from, bytes.length - this.#startMarker.length + 1)
+        : markerEnd - this.#startMarker.length;
+    if (markerEnd === undefined) {
+      while (!sameBytes(bytes.subarray(at), this.#startMarker.subarray(0, bytes.length - at))) at += 1;
+    }
     this.skippedBytes += at - from;
     return at;
   }
@@ -83,7 +90,7 @@ export class Framer {
     const { size, length, measure } = this.#framing;
     if (size !== undefined) return size;
     if (length !== undefined) return readLength(length, bytes, start);
-    if (measure !== undefined) return measureByCode(measure, bytes.subarray(start));
+    if (measure !== undefined) return measureWithCallback(measure, bytes.subarray(start));
     const end = findEnd(bytes, this.#delimiter, start + this.#searched);
     this.#searched = end === undefined ? Math.max(0, bytes.length - start - this.#delimiter.length + 1) : 0;
     return end === undefined ? undefined : end - start;
@@ -94,9 +101,9 @@ export class Framer {
 function findEnd(bytes: Uint8Array, delimiter: Uint8Array, from: number): number | undefined {
   const first = delimiter[0] ?? 0;
   for (let at = bytes.indexOf(first, from); at >= 0; at = bytes.indexOf(first, at + 1)) {
-    let same = 1;
-    while (same < delimiter.length && bytes[at + same] === delimiter[same]) same += 1;
-    if (same === delimiter.length) return at + same;
+    let matched = 1;
+    while (matched < delimiter.length && bytes[at + matched] === delimiter[matched]) matched += 1;
+    if (matched === delimiter.length) return at + matched;
   }
   return undefined;
 }
@@ -135,7 +142,7 @@ function readDigits(bytes: Uint8Array, start: number, end: number): number | und
   return value;
 }
 
-function measureByCode(measure: NonNullable<Framing['measure']>, bytes: Uint8Array): number | string | undefined {
+function measureWithCallback(measure: NonNullable<Framing['measure']>, bytes: Uint8Array): number | string | undefined {
   try {
     const size = measure(bytes);
     if (size === undefined || (Number.isInteger(size) && size > 0)) return size;

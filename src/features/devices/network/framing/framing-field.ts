@@ -22,15 +22,15 @@ export const textOrBytes = either([text(), list(count({ min: 0, max: 255 })), by
   expected: String.raw`a string or bytes, such as "\r\n" or [0x7e]`,
 });
 
-const delimiter = converted(textOrBytes, (given, { value }) => {
+const delimiter = converted(textOrBytes, (parsed, { value }) => {
   // Reject a bare number: in a file, `0x7e` would be read as a string of four characters.
-  const isTyped = typeof value === 'string' || Array.isArray(value) || isBytes(value);
-  if (!isTyped || given.length === 0 || given.length > 16) {
+  const isStringOrBytes = typeof value === 'string' || Array.isArray(value) || isBytes(value);
+  if (!isStringOrBytes || parsed.length === 0 || parsed.length > 16) {
     throw new Error(String.raw`give 1 to 16 characters or bytes, such as "\r\n" or [0x7e]`);
   }
   // A literal backslash means that an escape was written without the double quotes that YAML needs for it.
-  if (typeof given === 'string' && /\\[nrtx0]/.test(given)) throw new Error('put an escape into double quotes');
-  return given;
+  if (typeof parsed === 'string' && /\\[nrtx0]/.test(parsed)) throw new Error('put an escape into double quotes');
+  return parsed;
 });
 
 const lengthFields = fields({
@@ -50,8 +50,8 @@ const lengthFields = fields({
   adds: count({ min: -1034, max: 65_536, takesNull: true }),
 });
 
-const length = converted(lengthFields, (given) => {
-  if ((given.bytes === undefined) !== (given.digits === undefined)) return given;
+const length = converted(lengthFields, (parsed) => {
+  if ((parsed.bytes === undefined) !== (parsed.digits === undefined)) return parsed;
   throw new Error('give either bytes or digits, such as { at: 4, bytes: 2 }');
 });
 
@@ -71,11 +71,11 @@ const framingFields = fields({
 });
 
 /** How a stream of bytes is cut into frames. */
-export const framingField = converted(framingFields, (given): Framing => {
-  const { max, ...ways } = given;
-  if (Object.keys(ways).filter((way) => way !== 'start').length !== 1) {
+export const framingField = converted(framingFields, (parsed): Framing => {
+  const { max, ...methods } = parsed;
+  if (Object.keys(methods).filter((method) => method !== 'start').length !== 1) {
     throw new Error('give exactly one of size, delimiter, length and measure, such as { size: 12 }');
   }
-  if (max === undefined || max >= (given.size ?? 1)) return given;
+  if (max === undefined || max >= (parsed.size ?? 1)) return parsed;
   throw optionError('frame.max', 'give at least the size', max);
 });

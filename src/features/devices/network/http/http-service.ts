@@ -121,10 +121,10 @@ export class HttpService implements ConnectionService {
     if (route.payloadAt !== undefined) return this.#download(exchange, login, route.topic, route.payloadAt);
     if (method === 'GET' && route.payload === undefined) return this.#poll(exchange, client, route);
     const format = findFormat(request);
-    return this.#push(response, client, { topic: route.topic, payload: route.payload ?? payload, format });
+    return this.#forwardMessage(response, client, { topic: route.topic, payload: route.payload ?? payload, format });
   }
 
-  async #push(
+  async #forwardMessage(
     response: ServerResponse,
     client: RequestClient,
     { topic, payload, format }: Pick<TransportMessage, 'topic' | 'payload' | 'format'>,
@@ -235,7 +235,7 @@ function writeAll(stream: ConnectionStream, response: ServerResponse, bytes: Uin
 }
 
 function refuse(response: ServerResponse, outcome: MessageOutcome | 'bad-credentials', why?: string): void {
-  response.statusCode = statuses[outcome] ?? 503;
+  response.statusCode = statusByOutcome[outcome] ?? 503;
   response.setHeader('content-type', 'text/plain; charset=utf-8');
   if (response.statusCode === 401) response.setHeader('www-authenticate', 'Basic realm="devices"');
   if (response.statusCode === 503) response.setHeader('retry-after', '5');
@@ -281,7 +281,7 @@ const formats = new Map<string | undefined, TransportMessage['format']>([
   ['application/senml+json', 'senml+json'],
   ['application/senml+cbor', 'senml+cbor'],
 ]);
-const statuses: Readonly<Record<string, number>> = {
+const statusByOutcome: Readonly<Record<string, number>> = {
   'payload-invalid': 400,
   'bad-credentials': 401,
   'not-authorized': 403,

@@ -24,7 +24,7 @@ export class WebSocketService implements ConnectionService {
   readonly #accept: Accept;
   readonly #origins: readonly string[];
   readonly #front: HttpFront;
-  readonly #reading: ReadTimeSlice;
+  readonly #readTimeSlice: ReadTimeSlice;
   readonly #upgrades = new WebSocketServer({ noServer: true, clientTracking: false, autoPong: false });
   readonly #clients = new Set<FrameClient>();
 
@@ -32,7 +32,7 @@ export class WebSocketService implements ConnectionService {
     this.#context = context;
     this.#accept = accept;
     this.#origins = origins;
-    this.#reading = new ReadTimeSlice(context.clock, deviceReading.readingMsMax);
+    this.#readTimeSlice = new ReadTimeSlice(context.clock, deviceReading.readingMsMax);
     this.#front = new HttpFront(context);
     this.#front.server.on('request', (_request, response) => {
       response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('connect with WebSocket\n');
@@ -73,7 +73,7 @@ export class WebSocketService implements ConnectionService {
     this.#upgrades.options.maxPayload = context.settings.messageBytesMax;
     this.#upgrades.handleUpgrade(request, stream, head, (socket) => {
       stream.deadline.stop();
-      limitFrames(socket, this.#reading);
+      limitFrames(socket, this.#readTimeSlice);
       respondToPings(socket);
       const client = this.#createClient(socket, stream, { ...credentials, user: admission.user ?? credentials.user });
       this.#clients.add(client);

@@ -23,7 +23,7 @@ export interface LinePlan {
   readonly gapMs: number;
 }
 
-interface OpenRequest extends ModbusRequest {
+interface PendingRequest extends ModbusRequest {
   readonly finish: (result: Uint8Array | ModbusFailure) => void;
   /** The most recent bytes received since the request was sent, at most one frame. */
   bytes: Uint8Array;
@@ -46,16 +46,16 @@ export class ModbusLine {
    * For each unit that has timed out, the time before which it gets no request. RTU has no transaction ids, so a late
    * response would be mistaken for that of the next request.
    */
-  readonly #lateUntil = new Map<number, number>();
+  readonly #blockedUntil = new Map<number, number>();
   /**
    * For each unit, the number of RTU requests that have timed out since its last response. Their responses may still
    * arrive if the line has only stalled.
    */
   readonly #outstanding = new Map<number, number>();
   /** The earliest time for the next request, which is `gapMs` after the last one has finished. */
-  #freeAt = -Infinity;
+  #nextRequestAt = -Infinity;
   #lastId = 0;
-  #open: OpenRequest | undefined;
+  #pending: PendingRequest | undefined;
   #isClosed = false;
 
   constructor(clock: Clock, connection: Connection, plan: LinePlan) {
@@ -70,32 +70,32 @@ export class ModbusLine {
    * a failure.
    */
   async request(unit: number, body: Uint8Array): Promise<Uint8Array | ModbusFailure> {
-    const waitMs = Math.max(this.#freeAt, this.#lateUntil.get(unit) ?? -Infinity) - this.#clock.now();
+    const waitMs = Math.max(this.#nextRequestAt, this.#blockedUntil.get(unit) ?? -Infinity) - this.#clock.now();
     if (waitMs > 0 && !this.#isClosed) await sleep(this.#clock, waitMs);
-    if (this.#isClosed) return closed;
+    if (this.#isClosed) return closedFailure;
     this.#lastId = (this.#lastId + 1) & 0xff_ff;
     return this.#send({ id: this.#lastId, unit, body });
   }
 
   /** Handles received bytes. Bytes between requests are heartbeats or late responses, and are ignored. */
   receive(chunk: Uint8Array): void {
-    const open = this.#open;
-    if (open === undefined) return;
-    open.byteCount += chunk.length;
-    if (open.byteCount > noiseBytesMax) return;
-    let bytes = joinBytes(open.bytes, chunk);
-    while (this.#open === open) {
-      const response = this.#frames.findResponse(open, bytes);
+    const pending = this.#pending;
+    if (pending === undefined) return;
+    pending.byteCount += chunk.length;
+    if (pending.byteCount > noiseBytesMax) return;
+    let bytes = joinBytes(pending.bytes, chunk);
+    while (this.#pending === pending) {
+      const response = this.#frames.findResponse(pending, bytes);
       if (response === undefined) break;
       bytes = bytes.subarray(response.byteOffset + response.length - bytes.byteOffset);
-      open.take(readResponse(open.body, response));
+      pending.take(readResponse(pending.body, response));
     }
-    open.bytes = bytes.subarray(-modbusFrameBytesMax);
+    pending.bytes = bytes.subarray(-modbusFrameBytesMax);
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#open?.finish(closed);
+    this.#pending?.finish(closedFailure);
     this.#connection.end();
   }
 
@@ -104,37 +104,37 @@ export class ModbusLine {
     const { answerMs, gapMs } = this.#plan;
     const { unit } = request;
     return new Promise((resolve) => {
-      const finish: OpenRequest['finish'] = (result) => {
+      const finish: PendingRequest['finish'] = (result) => {
         cancel();
-        this.#open = undefined;
-        this.#freeAt = clock.now() + gapMs;
+        this.#pending = undefined;
+        this.#nextRequestAt = clock.now() + gapMs;
         resolve(result);
       };
       let outstanding = this.#outstanding.get(unit) ?? 0;
       this.#outstanding.delete(unit);
       // If earlier requests have timed out, this response may belong to one of them. Responses arrive in order, so wait
       // for a further one. If none arrives in time, the last one received is taken as the response to this request.
-      const take: OpenRequest['take'] = (response) => {
+      const onResponse: PendingRequest['take'] = (response) => {
         if (outstanding === 0) return finish(response);
         outstanding -= 1;
         cancel();
         cancel = whenOverdue(clock, after(clock.now(), answerMs), () => finish(response));
       };
-      const open: OpenRequest = { ...request, finish, take, bytes: emptyBytes, byteCount: 0 };
+      const pending: PendingRequest = { ...request, finish, take: onResponse, bytes: emptyBytes, byteCount: 0 };
       let cancel = whenOverdue(clock, after(clock.now(), answerMs), () => {
         if (!this.#frames.hasIds) {
-          this.#lateUntil.set(unit, clock.now() + answerMs);
+          this.#blockedUntil.set(unit, clock.now() + answerMs);
           this.#outstanding.set(unit, outstanding + 1);
         }
-        finish({ why: `no answer in ${answerMs} ms${this.#toHint(open)}`, kind: 'silent' });
+        finish({ why: `no answer in ${answerMs} ms${this.#toHint(pending)}`, kind: 'silent' });
       });
-      this.#open = open;
+      this.#pending = pending;
       this.#connection.write(this.#frames.write(request));
     });
   }
 
   /** Suggests a likely misconfiguration, for the message of a timeout. */
-  #toHint({ byteCount }: OpenRequest): string {
+  #toHint({ byteCount }: PendingRequest): string {
     const { isRtu } = this.#plan;
     if (byteCount === 0) return isRtu ? '' : '; a converter that passes bytes through needs rtu: true';
     return `, but ${byteCount} other bytes: check ${isRtu ? 'baud rate, parity and the option rtu' : 'the option rtu'}`;
@@ -151,14 +151,16 @@ function readResponse(request: Uint8Array, response: Uint8Array): Uint8Array | M
     return { why, kind: exception >= 10 ? 'silent' : 'refused' };
   }
   // The response to a write echoes its address.
-  const isOther = code > 4 && !sameBytes(response.subarray(1, 3), request.subarray(1, 3));
-  return isOther ? { why: 'the answer has another address', kind: 'refused' } : Uint8Array.from(response.subarray(1));
+  const hasWrongAddress = code > 4 && !sameBytes(response.subarray(1, 3), request.subarray(1, 3));
+  return hasWrongAddress
+    ? { why: 'the answer has another address', kind: 'refused' }
+    : Uint8Array.from(response.subarray(1));
 }
 
 /** After this many bytes without a response, further bytes are ignored and the request times out. */
 const noiseBytesMax = 8192;
 
-const closed: ModbusFailure = { why: 'the connection has ended', kind: 'silent' };
+const closedFailure: ModbusFailure = { why: 'the connection has ended', kind: 'silent' };
 
 const exceptions: Readonly<Record<number, string>> = {
   1: 'the device does not have this function',

@@ -51,7 +51,7 @@ interface Unit {
  * Polls the Modbus units behind one connection, and runs their commands between the polls. To the gateway it is a
  * client that carries all these units.
  *
- * One loop (`#work`) sends all requests, so only one is in flight. After `missesMax` polls without a value, a unit is
+ * One loop (`#runLoop`) sends all requests, so only one is in flight. After `missesMax` polls without a value, a unit is
  * reported offline and polled less often. If all units have stopped responding, the poller closes the connection.
  */
 export class ModbusPoller implements DeviceClient {
@@ -101,7 +101,7 @@ export class ModbusPoller implements DeviceClient {
 
   listen(handlers: DeviceClientHandlers): void {
     this.#handlers = handlers;
-    void this.#work();
+    void this.#runLoop();
   }
 
   send(message: TransportMessage): Promise<void> {
@@ -110,7 +110,7 @@ export class ModbusPoller implements DeviceClient {
     }
     return new Promise((resolve, reject) => {
       this.#commands.set(message, { message, resolve, reject });
-      void this.#work();
+      void this.#runLoop();
     });
   }
 
@@ -139,18 +139,18 @@ export class ModbusPoller implements DeviceClient {
   }
 
   /** Alternates between commands and polls, so that neither starves. */
-  async #work(): Promise<void> {
+  async #runLoop(): Promise<void> {
     if (this.#isWorking) return;
     const { clock } = this.#context;
     this.#isWorking = true;
     this.#cancelPollTimer?.();
     while (this.#handlers !== undefined) {
       const [command] = this.#commands.values();
-      if (command !== undefined) await this.#run(command);
+      if (command !== undefined) await this.#runCommand(command);
       const next = this.#units.reduce((first, unit) => (unit.dueAt < first.dueAt ? unit : first));
       if (next.dueAt <= clock.now()) await this.#poll(next);
       else if (command === undefined) {
-        this.#cancelPollTimer = clock.setTimer(next.dueAt, () => void this.#work());
+        this.#cancelPollTimer = clock.setTimer(next.dueAt, () => void this.#runLoop());
         break;
       }
     }
@@ -161,7 +161,7 @@ export class ModbusPoller implements DeviceClient {
     const { everyMs, answerMs } = this.#plan;
     const { device } = unit;
     const { properties, failures, blocks } = await this.#read(unit, unit.blocks);
-    unit.faults = this.#report(unit, failures, unit.faults);
+    unit.faults = this.#reportFailures(unit, failures, unit.faults);
     const hasValues = Object.keys(properties).length > 0;
     // Remember the split blocks only after a success. A unit that refuses everything may just be starting up.
     if (hasValues) unit.blocks = blocks;
@@ -180,22 +180,22 @@ export class ModbusPoller implements DeviceClient {
   /**
    * Runs the `job` that the protocol has encoded for a command: its writes, and then its reads, which form the reply.
    */
-  async #run(command: WaitingCommand): Promise<void> {
+  async #runCommand(command: WaitingCommand): Promise<void> {
     const { job }: ModbusMessage = command.message;
     this.#commands.delete(command.message);
-    const found = this.#units.find(
+    const target = this.#units.find(
       ({ device }) => device.id === job?.device.id && device.product === job.device.product,
     );
-    if (job === undefined || found === undefined) {
+    if (job === undefined || target === undefined) {
       return command.reject(new ClusterError('unavailable', 'no unit is this device'));
     }
     this.#context.counters.sent += 1;
     for (const request of job.writes) {
-      const response = await this.#line.request(found.unit, request);
+      const response = await this.#line.request(target.unit, request);
       if ('why' in response) return command.reject(failureToError(response));
     }
-    const { properties, failures } = await this.#read(found, job.reads);
-    this.#report(found, failures, []);
+    const { properties, failures } = await this.#read(target, job.reads);
+    this.#reportFailures(target, failures, []);
     const [failure] = failures;
     // A confirmed write has succeeded, even if the register cannot be read back.
     if (failure !== undefined && job.writes.length === 0) return command.reject(failureToError(failure));
@@ -213,13 +213,17 @@ export class ModbusPoller implements DeviceClient {
     return readBlocks((request) => this.#line.request(unit, request), blocks);
   }
 
-  /** Counts each failure, and logs those that are not in `known`. Returns their messages. */
-  #report({ unit }: Unit, failures: readonly FailedBlock[], known: readonly string[]): readonly string[] {
-    if (this.#handlers === undefined) return known;
+  /** Counts each failure, and logs those that are not in `alreadyLogged`. Returns their messages. */
+  #reportFailures(
+    { unit }: Unit,
+    failures: readonly FailedBlock[],
+    alreadyLogged: readonly string[],
+  ): readonly string[] {
+    if (this.#handlers === undefined) return alreadyLogged;
     return failures.map(({ block: { area, address, count, registers }, why }) => {
       const name = registers.length === 1 ? ` (${registers[0]?.name})` : '';
       const text = `unit ${unit}, ${area} ${address} to ${address + count - 1}${name}: ${why}`;
-      if (known.includes(text)) this.#context.counters.requestsFailed += 1;
+      if (alreadyLogged.includes(text)) this.#context.counters.requestsFailed += 1;
       else this.#context.report('requestsFailed', this.remote, text);
       return text;
     });

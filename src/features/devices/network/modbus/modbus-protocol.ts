@@ -73,9 +73,9 @@ function planRequests(
  */
 function findValues(
   { name, input }: DeviceCommand,
-  all: readonly string[],
+  allNames: readonly string[],
 ): readonly (readonly [string, unknown?])[] | undefined {
-  const names = input ?? all;
+  const names = input ?? allNames;
   if (Array.isArray(names)) return name === 'read' ? names.map((one) => [String(one)]) : undefined;
   return name === 'write' && typeof names === 'object' ? Object.entries(names) : undefined;
 }

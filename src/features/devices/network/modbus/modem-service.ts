@@ -47,12 +47,12 @@ export class ModemService implements ConnectionService {
       connection.destroy();
     });
     // The greeting received so far. Undefined once it has been matched or refused.
-    let first: Uint8Array | undefined = emptyBytes;
+    let partialGreeting: Uint8Array | undefined = emptyBytes;
     // Set once a poller has taken over the connection.
     let handlers: ConnectionHandlers | undefined;
-    const greet = (bytes: Uint8Array): void => {
+    const matchGreeting = (bytes: Uint8Array): void => {
       const modem = this.#findModem(connection, bytes);
-      first = modem === 'more' ? bytes : undefined;
+      partialGreeting = modem === 'more' ? bytes : undefined;
       if (modem === 'more' || modem === undefined) return;
       cancel();
       void this.#open(connection, modem, (poller) => {
@@ -64,7 +64,9 @@ export class ModemService implements ConnectionService {
       onBytes: (bytes) => {
         if (handlers !== undefined) return handlers.onBytes(bytes);
         unauthenticated.addReceivedBytes(bytes.length);
-        if (first !== undefined) greet(joinBytes(first, bytes.subarray(0, greetingBytesMax)));
+        if (partialGreeting !== undefined) {
+          matchGreeting(joinBytes(partialGreeting, bytes.subarray(0, greetingBytesMax)));
+        }
       },
       onDrain: () => undefined,
       onClosed: (end) => {
@@ -76,7 +78,7 @@ export class ModemService implements ConnectionService {
       },
     });
     // A modem that needs no greeting is polled immediately.
-    greet(emptyBytes);
+    matchGreeting(emptyBytes);
   }
 
   stop(): void {

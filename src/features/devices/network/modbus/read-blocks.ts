@@ -25,7 +25,7 @@ export async function readBlocks(send: SendRequest, planned: readonly RegisterBl
   const blocks = [...planned];
   const values: (readonly [string, unknown])[] = [];
   const failures: FailedBlock[] = [];
-  let hasResponded = false;
+  let didPreviousRespond = false;
   for (let index = 0, block = blocks[0]; block !== undefined; block = blocks[index]) {
     const response = await readBlock(send, block);
     const halves = 'why' in response && response.kind === 'address' ? splitBlock(block) : undefined;
@@ -36,8 +36,8 @@ export async function readBlocks(send: SendRequest, planned: readonly RegisterBl
     const isSilent = 'why' in response && response.kind === 'silent';
     // Some devices do not respond to an unknown address, so continue if the previous block got a response. Otherwise
     // stop, so that a dead unit does not cost one timeout per block.
-    if (isSilent && !hasResponded) break;
-    hasResponded = !isSilent;
+    if (isSilent && !didPreviousRespond) break;
+    didPreviousRespond = !isSilent;
   }
   return { properties: Object.fromEntries(values), failures, blocks };
 }

@@ -59,35 +59,35 @@ export function resolveRegisters(
   table: Readonly<Record<string, ModbusRegister>>,
   blockMax = countMax,
 ): readonly Register[] {
-  const todo = 'give properties with their registers, such as { voltage: { input: 0 } }';
+  const remedy = 'give properties with their registers, such as { voltage: { input: 0 } }';
   const entries = Object.entries(table);
-  if (entries.length === 0) throw optionError('option registers', todo, table);
-  const registers = entries.map(([name, given]) => resolveRegister(name, given));
+  if (entries.length === 0) throw optionError('option registers', remedy, table);
+  const registers = entries.map(([name, row]) => resolveRegister(name, row));
   // A value must fit into one request, or its parts could belong to different measurements.
-  const long = registers.find((register) => register.count > blockMax);
-  if (long !== undefined) {
-    throw optionError('option blockMax', `give at least ${long.count} for ${long.name}`, blockMax);
+  const oversized = registers.find((register) => register.count > blockMax);
+  if (oversized !== undefined) {
+    throw optionError('option blockMax', `give at least ${oversized.count} for ${oversized.name}`, blockMax);
   }
   return registers;
 }
 
-function resolveRegister(name: string, given: ModbusRegister): Register {
+function resolveRegister(name: string, row: ModbusRegister): Register {
   const option = `option registers.${name}`;
-  const todo = 'give exactly one of holding, input, coil and discrete, such as { holding: 0 }';
-  const [area, other] = areas.filter((one) => given[one] !== undefined);
-  if (area === undefined || other !== undefined) throw optionError(option, todo, given);
-  checkOptionNames(given, new Set([area, ...fieldsOf(area, given)]), `registers.${name}`);
-  const { type = 'uint16', order = 'ABCD', scale = 1, offset = 0, bit, write = false } = given;
-  const size = type === 'text' ? given.count : wordCounts[type];
+  const remedy = 'give exactly one of holding, input, coil and discrete, such as { holding: 0 }';
+  const [area, secondArea] = areas.filter((one) => row[one] !== undefined);
+  if (area === undefined || secondArea !== undefined) throw optionError(option, remedy, row);
+  checkOptionNames(row, new Set([area, ...fieldsOf(area, row)]), `registers.${name}`);
+  const { type = 'uint16', order = 'ABCD', scale = 1, offset = 0, bit, write = false } = row;
+  const size = type === 'text' ? row.count : wordCounts[type];
   if (size === undefined) throw optionError(`${option}.count`, 'give the number of registers of the text', size);
   if (type === 'text' && order !== 'ABCD' && order !== 'BADC') {
     throw optionError(`${option}.order`, 'give ABCD or BADC for a string', order);
   }
-  checkInteger(`${option}.${area}`, given[area], 0, 65_536 - size);
-  const writeCode = toWriteCode(`${option}.function`, given, size);
-  const sentinels = [given.notAvailable ?? []].flat();
+  checkInteger(`${option}.${area}`, row[area], 0, 65_536 - size);
+  const writeCode = toWriteCode(`${option}.function`, row, size);
+  const sentinels = [row.notAvailable ?? []].flat();
   const notAvailable = sentinels.map((sentinel) => toSentinel(`${option}.notAvailable`, sentinel, type, size));
-  const address = Number(given[area]);
+  const address = Number(row[area]);
   return { name, area, address, count: size, type, order, scale, offset, bit, write, writeCode, notAvailable };
 }
 
@@ -101,21 +101,24 @@ function toSentinel(option: string, sentinel: number | string, type: Register['t
     if (Number.isFinite(Number(sentinel))) return type === 'float32' ? Math.fround(Number(sentinel)) : Number(sentinel);
     throw optionError(option, 'give a number', sentinel);
   }
-  const isWhole =
+  const isInteger =
     typeof sentinel === 'number' ? Number.isSafeInteger(sentinel) : /^(?:-?\d{1,20}|0x[\da-f]{1,16})$/i.test(sentinel);
-  const whole = isWhole ? BigInt(sentinel) : undefined;
-  if (whole === undefined || (whole !== BigInt.asUintN(bits, whole) && whole !== BigInt.asIntN(bits, whole))) {
+  const integer = isInteger ? BigInt(sentinel) : undefined;
+  if (
+    integer === undefined ||
+    (integer !== BigInt.asUintN(bits, integer) && integer !== BigInt.asIntN(bits, integer))
+  ) {
     throw optionError(option, `give an integer of ${bits} bits; put one above 2^53 in quotes`, sentinel);
   }
-  const raw = type.startsWith('u') ? BigInt.asUintN(bits, whole) : BigInt.asIntN(bits, whole);
+  const raw = type.startsWith('u') ? BigInt.asUintN(bits, integer) : BigInt.asIntN(bits, integer);
   return bits === 64 ? raw : Number(raw);
 }
 
 /** Returns the function code for writes: 5 or 15 for a coil, 6 or 16 for one register, and 16 for several. */
-function toWriteCode(option: string, given: ModbusRegister, size: number): Register['writeCode'] {
-  const ofRegisters = size === 1 ? ([6, 16] as const) : ([16] as const);
-  const codes = given.coil === undefined ? ofRegisters : ([5, 15] as const);
-  const { function: code = codes[0] } = given;
+function toWriteCode(option: string, row: ModbusRegister, size: number): Register['writeCode'] {
+  const registerCodes = size === 1 ? ([6, 16] as const) : ([16] as const);
+  const codes = row.coil === undefined ? registerCodes : ([5, 15] as const);
+  const { function: code = codes[0] } = row;
   if (codes.some((one) => one === code)) return code;
   throw optionError(option, `give ${codes.join(' or ')}`, code);
 }
@@ -125,8 +128,8 @@ function fieldsOf(area: ModbusArea, { bit, type }: ModbusRegister): readonly str
   if (area === 'coil') return ['write', 'function'];
   if (area === 'discrete') return [];
   if (bit !== undefined) return ['bit'];
-  const ofType = type === 'text' ? ['count'] : ['scale', 'offset', 'notAvailable', 'bit'];
-  return ['type', 'order', ...ofType, ...(area === 'holding' ? ['write', 'function'] : [])];
+  const typeFields = type === 'text' ? ['count'] : ['scale', 'offset', 'notAvailable', 'bit'];
+  return ['type', 'order', ...typeFields, ...(area === 'holding' ? ['write', 'function'] : [])];
 }
 
 function isType(name: string): name is Register['type'] {
@@ -156,9 +159,9 @@ export function registersToBlocks(registers: readonly Register[], blockMax = cou
 export function splitBlock({ registers }: RegisterBlock): readonly RegisterBlock[] | undefined {
   const ranges = [...new Set(registers.map(rangeOf))];
   if (ranges.length < 2) return undefined;
-  const first = new Set(ranges.slice(0, ranges.length >> 1));
+  const firstHalf = new Set(ranges.slice(0, ranges.length >> 1));
   return [true, false].flatMap((isFirst) =>
-    registersToBlocks(registers.filter((register) => first.has(rangeOf(register)) === isFirst)),
+    registersToBlocks(registers.filter((register) => firstHalf.has(rangeOf(register)) === isFirst)),
   );
 }
 

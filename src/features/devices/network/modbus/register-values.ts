@@ -45,20 +45,24 @@ export function hasBits(area: ModbusArea): boolean {
 }
 
 /**
- * Decodes the value of a register from data that begins at the address `first`. NaN and the `notAvailable` values
+ * Decodes the value of a register from data that begins at the address `startAddress`. NaN and the `notAvailable` values
  * become `null`.
  */
-export function readValue(register: Register, data: Uint8Array, first: number): number | string | boolean | null {
+export function readValue(
+  register: Register,
+  data: Uint8Array,
+  startAddress: number,
+): number | string | boolean | null {
   const { area, address, count, type, order, scale, offset, bit } = register;
-  const at = address - first;
+  const at = address - startAddress;
   if (hasBits(area)) return (((data[at >> 3] ?? 0) >> (at & 7)) & 1) === 1;
   const bytes = reorder(Buffer.from(data.subarray(2 * at, 2 * (at + count))), order);
   if (type === 'text') return readText(bytes);
   const exact = readers[type](bytes);
   const raw = Number(exact);
   if (bit !== undefined) return ((raw >> bit) & 1) === 1;
-  const isMarked = register.notAvailable.includes(type === 'float32' ? Math.fround(raw) : exact);
-  if (isMarked || !Number.isFinite(raw)) return null;
+  const isNotAvailable = register.notAvailable.includes(type === 'float32' ? Math.fround(raw) : exact);
+  if (isNotAvailable || !Number.isFinite(raw)) return null;
   if (scale === 1 && offset === 0) return typeof exact === 'bigint' && !Number.isSafeInteger(raw) ? String(exact) : raw;
   // Round to 14 significant digits. Otherwise 2301 * 0.1 would be 230.10000000000002.
   const digits = 13 - Math.floor(Math.log10(Math.max(Math.abs(raw * scale), Math.abs(offset))));
@@ -109,11 +113,11 @@ function numberToBytes(exact: number | bigint, type: ModbusType): Buffer | undef
   if (type === 'float32') bytes.writeFloatBE(raw, 4);
   else if (type === 'float64') bytes.writeDoubleBE(raw);
   else {
-    const whole = typeof exact === 'bigint' ? exact : BigInt(Math.round(raw));
-    if (whole !== (type.startsWith('u') ? BigInt.asUintN(8 * size, whole) : BigInt.asIntN(8 * size, whole))) {
+    const integer = typeof exact === 'bigint' ? exact : BigInt(Math.round(raw));
+    if (integer !== (type.startsWith('u') ? BigInt.asUintN(8 * size, integer) : BigInt.asIntN(8 * size, integer))) {
       return undefined;
     }
-    bytes.writeBigUInt64BE(BigInt.asUintN(64, whole));
+    bytes.writeBigUInt64BE(BigInt.asUintN(64, integer));
   }
   return bytes.subarray(8 - size);
 }

@@ -71,14 +71,14 @@ export class BrokerClient implements DeviceClient {
   readonly #handling: { readonly arrival: Arrival; isDone: boolean }[] = [];
   /** Messages that arrived while `#handling` was full. */
   readonly #backlog: Arrival[] = [];
-  readonly #sinceMs: number;
+  readonly #connectedAtMs: number;
   #handlers: DeviceClientHandlers | undefined;
   #retainedReader: RetainedReader | undefined;
   /**
    * The number of retained messages received with QoS 1. When it reaches `brokerQueueMin`, the broker's queue may have
    * overflowed, so a `RetainedReader` fetches all retained messages again on a second connection.
    */
-  #retainedQueued = 0;
+  #retainedCount = 0;
   #isEnded = false;
   #isFlushScheduled = false;
 
@@ -89,8 +89,8 @@ export class BrokerClient implements DeviceClient {
     this.#context = context;
     this.#connection = connection;
     this.#options = options;
-    this.#sinceMs = clock.wallMs();
-    const login = { ...options.login, will: this.#findState(false) };
+    this.#connectedAtMs = clock.wallMs();
+    const login = { ...options.login, will: this.#buildHostStateMessage(false) };
     const limits = { answerMs: settings.connectTimeoutMs, inFlightMax: 1024, packetBytesMax: settings.messageBytesMax };
     this.#client = new ClientConnection(
       clock,
@@ -106,7 +106,7 @@ export class BrokerClient implements DeviceClient {
         published: (command, code) => this.#onPublished(command, code),
         subscribed: (_packetId, codes) => this.#onSubscribed(codes),
         failed: (_kind, reason) => this.#end('lost', reason),
-        proceed: () => this.#flush(),
+        onActivity: () => this.#flush(),
         onClosed: () => this.#end('lost', 'the broker has closed the connection'),
       },
     );
@@ -166,12 +166,12 @@ export class BrokerClient implements DeviceClient {
   }
 
   /** Returns the Sparkplug message that announces this host as online or offline, if the protocol has one. */
-  #findState(isOnline: boolean): WillFields | undefined {
+  #buildHostStateMessage(isOnline: boolean): WillFields | undefined {
     const { hostState } = this.#options;
     return (
       hostState && {
         topic: hostState.topic,
-        payload: hostState.write(isOnline, this.#sinceMs),
+        payload: hostState.write(isOnline, this.#connectedAtMs),
         qos: 1,
         retain: true,
         properties: {},
@@ -180,7 +180,7 @@ export class BrokerClient implements DeviceClient {
   }
 
   #publishOnline(): void {
-    const state = this.#findState(true);
+    const state = this.#buildHostStateMessage(true);
     if (state === undefined) return;
     this.send({ ...state, headers: noHeaders }).catch((error: unknown) => {
       if (!this.#isEnded) this.#context.report('requestsFailed', this.remote, errorText(error));
@@ -198,7 +198,7 @@ export class BrokerClient implements DeviceClient {
 
   #onArrival(arrival: Arrival): void {
     this.#context.counters.received += 1;
-    if (arrival.retain === true && arrival.qos > 0 && (this.#retainedQueued += 1) === brokerQueueMin) {
+    if (arrival.retain === true && arrival.qos > 0 && (this.#retainedCount += 1) === brokerQueueMin) {
       this.#readRetained();
     }
     const { hostState } = this.#options;
@@ -231,7 +231,7 @@ export class BrokerClient implements DeviceClient {
     const entry = { arrival, isDone: false };
     this.#handling.push(entry);
     if (typeof outcome === 'string') this.#finish(entry, outcome);
-    else void outcome.then((later) => this.#finish(entry, later)).then(() => this.#scheduleFlush());
+    else void outcome.then((resolved) => this.#finish(entry, resolved)).then(() => this.#scheduleFlush());
   }
 
   /** Marks a message as handled, and acknowledges all handled messages at the head of `#handling`. */

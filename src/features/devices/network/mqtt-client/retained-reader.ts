@@ -37,14 +37,14 @@ export class RetainedReader {
   #client: ClientConnection<never> | undefined;
   #cancelTimer: CancelTimer | undefined;
   /** Records the topics received so far, and derives narrower filters from them. */
-  readonly #narrow = new NarrowFilters();
+  readonly #narrowFilters = new NarrowFilters();
   /** The periods of `quietMs` that have elapsed, except those that ended while the owner was busy. */
-  #waits = 0;
+  #elapsedPeriods = 0;
   /** True once the reader has moved on from the initial filters to narrow ones. */
   #isNarrowing = false;
   /** A retained message has arrived in the current period of `quietMs`. */
   #hasUpdates = false;
-  #isBusy = false;
+  #isOwnerBusy = false;
   #isEnded = false;
 
   constructor(context: ComponentContext, options: RetainedReaderOptions) {
@@ -76,7 +76,7 @@ export class RetainedReader {
         message: (packet) => {
           if (!packet.retain) return;
           this.#hasUpdates = true;
-          if (this.#narrow.add(packet.topic)) onMessage(packet);
+          if (this.#narrowFilters.add(packet.topic)) onMessage(packet);
         },
         skipped: ({ topic }) =>
           this.#context.report(
@@ -86,7 +86,7 @@ export class RetainedReader {
           ),
         published: () => undefined,
         failed: (_kind, reason) => this.#fail(reason),
-        proceed: () => client.flush(this.#isBusy),
+        onActivity: () => client.flush(this.#isOwnerBusy),
         onClosed: () => this.#fail('the broker has closed the connection'),
       },
     );
@@ -96,8 +96,8 @@ export class RetainedReader {
 
   /** Pauses reading while the owner is busy with earlier messages. */
   setBusy(isBusy: boolean): void {
-    if (this.#isEnded || isBusy === this.#isBusy) return;
-    this.#isBusy = isBusy;
+    if (this.#isEnded || isBusy === this.#isOwnerBusy) return;
+    this.#isOwnerBusy = isBusy;
     this.#client?.flush(isBusy);
   }
 
@@ -129,7 +129,7 @@ export class RetainedReader {
 
   /** Subscribes to the next narrow filter, limited to the configured ones. Returns false if none is left. */
   #subscribeNext(): boolean {
-    for (let filter = this.#narrow.next(); filter !== undefined; filter = this.#narrow.next()) {
+    for (let filter = this.#narrowFilters.next(); filter !== undefined; filter = this.#narrowFilters.next()) {
       const parts = limitFilter(filter, this.#filters);
       if (parts.length === 0) continue;
       this.#subscribe(parts);
@@ -143,11 +143,11 @@ export class RetainedReader {
     const { clock } = this.#context;
     this.#hasUpdates = false;
     this.#cancelTimer = clock.setTimer(after(clock.now(), quietMs), () => {
-      if (!this.#isBusy) this.#waits += 1;
-      if (this.#waits > waitsMax) return this.#fail('they do not end');
-      if (this.#hasUpdates || this.#isBusy) return this.#awaitQuiet();
-      this.#isNarrowing = this.#narrow.topics >= droppingMin;
-      if (this.#isNarrowing && this.#subscribeNext()) this.#client?.flush(this.#isBusy);
+      if (!this.#isOwnerBusy) this.#elapsedPeriods += 1;
+      if (this.#elapsedPeriods > waitsMax) return this.#fail('they do not end');
+      if (this.#hasUpdates || this.#isOwnerBusy) return this.#awaitQuiet();
+      this.#isNarrowing = this.#narrowFilters.topics >= narrowingTopicsMin;
+      if (this.#isNarrowing && this.#subscribeNext()) this.#client?.flush(this.#isOwnerBusy);
       else this.stop();
     });
   }
@@ -164,4 +164,4 @@ const quietMs = 5000;
 /** Max periods of `quietMs`, ten minutes in total. A broker that flags live messages as retained never goes quiet. */
 const waitsMax = 120;
 /** Mosquitto queues this many QoS 0 messages before it drops any. Smaller results need no narrow filters. */
-const droppingMin = 1000;
+const narrowingTopicsMin = 1000;

@@ -33,7 +33,7 @@ export function createSharedRoute(
   gateway: DeviceClientHandlers,
 ): DeviceClientHandlers {
   const channel = `/scalebus/listener/${topicSegment(share)}`;
-  const member = bus.subscribe(
+  const subscription = bus.subscribe(
     channel,
     ({ value }) => {
       const [topic, payload] = [readField(value, 'topic'), readField(value, 'payload')];
@@ -75,7 +75,7 @@ export function createSharedRoute(
       return forward(message, `${product}/${id}`).catch(() => 'retry');
     },
     onClosed: (end) => {
-      member.stop();
+      subscription.stop();
       gateway.onClosed(end);
     },
   };

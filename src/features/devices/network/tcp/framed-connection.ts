@@ -26,7 +26,7 @@ export function frameConnection(
   const { remote } = connection;
   const framer = new Framer(framing, context.settings.messageBytesMax);
   // Set once the client has closed or the stream is malformed. Further bytes are then ignored.
-  let isOver = false;
+  let isClosed = false;
   const client = new FrameClient(context, {
     remote,
     user,
@@ -42,7 +42,7 @@ export function frameConnection(
     },
     setReading: (isReading) => (isReading ? connection.resume() : connection.pause()),
     close: (end) => {
-      isOver = true;
+      isClosed = true;
       connection.resume();
       connection.end();
       onEnd(end);
@@ -50,7 +50,7 @@ export function frameConnection(
   });
   connection.listen({
     onBytes: (bytes) => {
-      if (isOver) return;
+      if (isClosed) return;
       stranger?.addReceivedBytes(bytes.length);
       const { skippedBytes } = framer;
       const error = framer.push(bytes, client.onFrame);
@@ -62,7 +62,7 @@ export function frameConnection(
         client.onAlive();
       }
       if (error === undefined) return client.proceed();
-      isOver = true;
+      isClosed = true;
       context.report('malformed', remote, error);
       client.onEnd('protocol');
       connection.destroy();
@@ -70,7 +70,7 @@ export function frameConnection(
     onDrain: () => undefined,
     onClosed: (end) => {
       stranger?.leave();
-      if (!isOver && framer.waitingBytes > 0) {
+      if (!isClosed && framer.waitingBytes > 0) {
         context.report(
           'malformed',
           remote,

@@ -14,24 +14,27 @@ export class AnnouncedDevice {
   /** The last state of each availability topic, and the connection on which it arrived. */
   readonly #states = new Map<Binding, { readonly isAvailable: boolean; readonly connection: number }>();
   /** The availability topics of each entity. */
-  readonly #topics = new Map<string, Binding[]>();
+  readonly #availabilityBindings = new Map<string, Binding[]>();
   /** For each object id, the number of bindings per platform. */
   readonly #platforms = new Map<string, Map<string, number>>();
 
   add(binding: Binding): void {
     this.bindings.add(binding);
-    this.#count(binding, 1);
+    this.#updatePlatformCount(binding, 1);
     if (binding.kind !== 'availability') return;
-    this.#topics.set(keyOf(binding), [...(this.#topics.get(keyOf(binding)) ?? []), binding]);
+    this.#availabilityBindings.set(keyOf(binding), [
+      ...(this.#availabilityBindings.get(keyOf(binding)) ?? []),
+      binding,
+    ]);
   }
 
   delete(binding: Binding): void {
     this.bindings.delete(binding);
     this.#states.delete(binding);
-    this.#count(binding, -1);
-    const others = this.#topics.get(keyOf(binding))?.filter((other) => other !== binding) ?? [];
-    if (others.length > 0) this.#topics.set(keyOf(binding), others);
-    else this.#topics.delete(keyOf(binding));
+    this.#updatePlatformCount(binding, -1);
+    const others = this.#availabilityBindings.get(keyOf(binding))?.filter((other) => other !== binding) ?? [];
+    if (others.length > 0) this.#availabilityBindings.set(keyOf(binding), others);
+    else this.#availabilityBindings.delete(keyOf(binding));
   }
 
   /**
@@ -65,17 +68,17 @@ export class AnnouncedDevice {
       const state = this.#states.get(topic);
       return isLive || state?.connection === connection ? state?.isAvailable : undefined;
     };
-    let isDenied = false;
-    for (const topics of this.#topics.values()) {
+    let hasUnavailable = false;
+    for (const topics of this.#availabilityBindings.values()) {
       const states = topics.map(find);
       // `needsOne` is Home Assistant's `availability_mode: any`.
       if (topics[0]?.needsOne === true ? states.includes(true) : states.every((state) => state ?? isLive)) return true;
-      isDenied ||= states.includes(false);
+      hasUnavailable ||= states.includes(false);
     }
-    return isDenied ? false : undefined;
+    return hasUnavailable ? false : undefined;
   }
 
-  #count({ kind, entity, platform }: Binding, change: number): void {
+  #updatePlatformCount({ kind, entity, platform }: Binding, change: number): void {
     if (kind !== 'property' && kind !== 'command') return;
     const platforms = this.#platforms.get(entity) ?? new Map<string, number>();
     const count = (platforms.get(platform) ?? 0) + change;

@@ -43,18 +43,18 @@ export interface Discovery {
  * Reads the discovery message of one entity, or of a whole device. `levels` are the topic levels between the prefix and
  * `config`.
  */
-export function readDiscovery(levels: readonly string[], given: Config): Discovery {
-  // The topic is `{platform}/{node id}/{object id}`, or `{platform}/{object id}`.
-  const [platform = '', owner = '', object = owner] = levels;
-  const config = expand(given);
-  const device = [expand(config['device'])['identifiers']].flat().map(toText).find(isName) ?? owner;
+export function readDiscovery(levels: readonly string[], rawConfig: Config): Discovery {
+  // The topic is `{platform}/{node id}/{objectId id}`, or `{platform}/{objectId id}`.
+  const [platform = '', nodeId = '', objectId = nodeId] = levels;
+  const config = expandAbbreviations(rawConfig);
+  const device = [expandAbbreviations(config['device'])['identifiers']].flat().map(toText).find(isName) ?? nodeId;
   const shared = Object.fromEntries(Object.entries(config).filter(([key]) => sharedKeys.test(key)));
   const components = isRecord(config['components']) ? Object.entries(config['components']) : [];
   if (components.length > 500) return { device, bindings: [], faults: ['a device has up to 500 components'] };
   const entities =
     platform === 'device'
-      ? components.map(([name, own]) => [name, { ...shared, ...expand(own) }] as const)
-      : [[object, { ...config, platform }] as const];
+      ? components.map(([name, component]) => [name, { ...shared, ...expandAbbreviations(component) }] as const)
+      : [[objectId, { ...config, platform }] as const];
   const errors: string[] = [];
   const bindings = entities.flatMap(([name, entity]) => {
     const values = new EntityValues(entity, name);
@@ -106,12 +106,12 @@ const abbreviations: Readonly<Record<string, string>> = {
   nite: 'night',
 };
 
-function expand(config: unknown): Config {
+function expandAbbreviations(config: unknown): Config {
   if (!isRecord(config)) return {};
-  return Object.fromEntries(Object.entries(config).map(([key, value]) => [toLong(key), value]));
+  return Object.fromEntries(Object.entries(config).map(([key, value]) => [expandKey(key), value]));
 }
 
-function toLong(key: string): string {
+function expandKey(key: string): string {
   return key.replaceAll(/[a-z]+/g, (word) => findOwn(abbreviations, word) ?? word);
 }
 
@@ -122,9 +122,9 @@ function readEntity(
 ): readonly Binding[] {
   const bindings: Binding[] = [];
   const platform = toText(config['platform']).slice(0, 64);
-  const add = (given: unknown, use: Pick<Binding, 'kind' | 'convert'> & Partial<Binding>): void => {
+  const add = (rawTopic: unknown, use: Pick<Binding, 'kind' | 'convert'> & Partial<Binding>): void => {
     // A leading or trailing `~` stands for the base topic.
-    const topic = toText(given).replace(/^~|~$/, () => toText(config['~']));
+    const topic = toText(rawTopic).replace(/^~|~$/, () => toText(config['~']));
     if (/^[^+#\0]{1,256}$/.test(topic)) bindings.push({ ...owner, platform, part: undefined, topic, ...use });
     else values.errors.push('a topic has 1 to 256 characters and no wildcards');
   };
@@ -139,9 +139,13 @@ function readEntity(
     }
   }
   // Availability is given either by `availability_topic` or as a list, so convert the former to a list entry.
-  const single = { ...config, topic: config['availability_topic'], value_template: config['availability_template'] };
+  const singleAvailability = {
+    ...config,
+    topic: config['availability_topic'],
+    value_template: config['availability_template'],
+  };
   const needsOne = config['availability_mode'] === 'any';
-  for (const entry of [single, ...[config['availability']].flat().slice(0, 8).map(expand)]) {
+  for (const entry of [singleAvailability, ...[config['availability']].flat().slice(0, 8).map(expandAbbreviations)]) {
     if (entry['topic'] === undefined) continue;
     add(entry['topic'], { kind: 'availability', needsOne, convert: values.availability(entry) });
   }
@@ -156,21 +160,21 @@ function findUse(
   config: Config,
   values: EntityValues,
 ): (Pick<Binding, 'kind' | 'convert'> & Partial<Binding>) | undefined {
-  const [isCommand, target] =
+  const [commandKey, target] =
     /^(?:(\w{1,32})_)?command_topic$/.exec(key) ?? /^set_(position|fan_speed)_topic$/.exec(key) ?? [];
-  if (isCommand !== undefined) return { kind: 'command', part: target, convert: values.writer(key, target) };
+  if (commandKey !== undefined) return { kind: 'command', part: target, convert: values.writer(key, target) };
   if (key === 'json_attributes_topic') {
     // Older releases of Zigbee2MQTT give each entity the whole state as its attributes, so store it only once per
     // device.
     const isWholeState = config[key] === config['state_topic'] && config['json_attributes_template'] === undefined;
     return { kind: 'property', part: 'attributes', convert: values.attributes(), ...(isWholeState && { entity: '' }) };
   }
-  const [isState, part] =
+  const [stateKey, part] =
     /^(?:(\w{1,32})_)?(?:state|status)_topic$/.exec(key) ??
     /^(current_\w{1,32}|position|action|latest_version)_topic$/.exec(key) ??
     [];
   if (config['platform'] === 'event' || config['platform'] === 'device_automation') {
-    return isState !== undefined || key === 'topic' ? { kind: 'event', part, convert: values.event() } : undefined;
+    return stateKey !== undefined || key === 'topic' ? { kind: 'event', part, convert: values.event() } : undefined;
   }
-  return isState === undefined ? undefined : { kind: 'property', part, convert: values.reader(part) };
+  return stateKey === undefined ? undefined : { kind: 'property', part, convert: values.reader(part) };
 }

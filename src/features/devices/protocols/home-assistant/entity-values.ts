@@ -82,17 +82,20 @@ export class EntityValues {
   writer(key: string, part: string | undefined): ValueTemplate {
     const { schema } = this.#config;
     if (part === undefined && schema === 'template') return this.#lightWriter();
-    const standard = this.#findTemplate([key.replace(/topic$/, 'template')], this.#config);
+    const defaultTemplate = this.#findTemplate([key.replace(/topic$/, 'template')], this.#config);
     // The default template of a siren may ignore the value, and would then sound the siren when it should turn off.
-    const off = this.#platform === 'siren' ? this.#findTemplate(['command_off_template'], this.#config) : undefined;
+    const offTemplate =
+      this.#platform === 'siren' ? this.#findTemplate(['command_off_template'], this.#config) : undefined;
     return (input) => {
-      const { value: given } = input;
-      const template = off !== undefined && this.#meansOff(given) ? off : standard;
-      const word = this.#toPayload(given, part);
-      const value = typeof given === 'boolean' && schema === 'json' ? { state: word } : word;
+      const { value: commandValue } = input;
+      const template = offTemplate !== undefined && this.#meansOff(commandValue) ? offTemplate : defaultTemplate;
+      const payload = this.#toPayload(commandValue, part);
+      const value = typeof commandValue === 'boolean' && schema === 'json' ? { state: payload } : payload;
       if (template === undefined) return value;
       // Home Assistant passes the fields of a service call as variables: `tone` to a siren, `position` to a cover.
-      const more = isRecord(given) ? given : { position: given, tilt_position: given, action: given };
+      const more = isRecord(commandValue)
+        ? commandValue
+        : { position: commandValue, tilt_position: commandValue, action: commandValue };
       return template({ ...input, value, more });
     };
   }
@@ -111,16 +114,16 @@ export class EntityValues {
 
   #meansOff(value: unknown): boolean {
     const state = isRecord(value) ? value['state'] : value;
-    const isAnnounced = state !== undefined && state === this.#config['payload_off'];
-    return state === false || isAnnounced || toText(state).toLowerCase() === 'off';
+    const isAnnouncedOff = state !== undefined && state === this.#config['payload_off'];
+    return state === false || isAnnouncedOff || toText(state).toLowerCase() === 'off';
   }
 
   /** `true`, `false` and words such as `OPEN` become the payloads that the entity has announced for them. */
   #toPayload(value: unknown, part: string | undefined): unknown {
     const config = this.#config;
-    const only = part === undefined ? findOwn(singleActions, this.#platform) : undefined;
-    if (only !== undefined && (this.#platform === 'button' || value === true || (value ?? '') === '')) {
-      return config[`payload_${only}`] ?? only.toUpperCase();
+    const singleAction = part === undefined ? findOwn(singleActions, this.#platform) : undefined;
+    if (singleAction !== undefined && (this.#platform === 'button' || value === true || (value ?? '') === '')) {
+      return config[`payload_${singleAction}`] ?? singleAction.toUpperCase();
     }
     if (typeof value === 'boolean') return this.#booleanToPayload(value, part);
     const hasWords = part === undefined && typeof value === 'string' && wordPlatforms.has(this.#platform);
@@ -129,21 +132,23 @@ export class EntityValues {
 
   #booleanToPayload(value: boolean, part: string | undefined): unknown {
     const word = (findOwn(booleanWords, part ?? this.#platform) ?? ['on', 'off'])[value ? 0 : 1];
-    const standard = part === 'oscillation' ? `oscillate_${value ? 'on' : 'off'}` : word.toUpperCase();
-    return this.#config[`payload_${word}`] ?? standard;
+    const defaultPayload = part === 'oscillation' ? `oscillate_${value ? 'on' : 'off'}` : word.toUpperCase();
+    return this.#config[`payload_${word}`] ?? defaultPayload;
   }
 
   /** The configuration keys that may hold the decoding template, in order of precedence. */
   #templateKeys(part: string | undefined): readonly string[] {
     if (part === undefined) return ['state_value_template', 'state_template', 'value_template'];
-    const own = ['value', 'state', 'status'].map((word) => `${part}_${word}_template`).concat(`${part}_template`);
-    return this.#platform === 'climate' || this.#platform === 'water_heater' ? [...own, 'value_template'] : own;
+    const partKeys = ['value', 'state', 'status'].map((word) => `${part}_${word}_template`).concat(`${part}_template`);
+    return this.#platform === 'climate' || this.#platform === 'water_heater'
+      ? [...partKeys, 'value_template']
+      : partKeys;
   }
 
   /** Maps the on and off payloads to booleans. Returns `undefined` if the value is not an on/off state. */
   #statesOf(part: string | undefined): ReadonlyMap<string, boolean> | undefined {
     const config = this.#config;
-    if (part !== undefined || !switches.has(this.#platform)) return undefined;
+    if (part !== undefined || !onOffPlatforms.has(this.#platform)) return undefined;
     const [on, off] = config['schema'] === 'template' ? ['on', 'off'] : ['ON', 'OFF'];
     return toStates(
       config['state_on'] ?? config['payload_on'] ?? on,
@@ -205,7 +210,7 @@ export class EntityValues {
 }
 
 /** Platforms whose main state is on or off. */
-const switches: ReadonlySet<string> = new Set(['binary_sensor', 'switch', 'light', 'fan', 'siren', 'humidifier']);
+const onOffPlatforms: ReadonlySet<string> = new Set(['binary_sensor', 'switch', 'light', 'fan', 'siren', 'humidifier']);
 /** Platforms whose commands are words, such as `open`, each with a `payload_…` key. */
 const wordPlatforms: ReadonlySet<string> = new Set(['cover', 'valve', 'lock', 'alarm_control_panel', 'vacuum']);
 /** Platforms that have only one action, with its name. */

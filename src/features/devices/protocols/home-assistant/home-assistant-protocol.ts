@@ -66,9 +66,9 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   /** Clients that have subscribed to the status topic, and announce themselves when they receive `online` on it. */
   readonly #awaitingStatus = new WeakSet<DeviceClient>();
   /** The filters with which retained discovery messages are requested from the broker. */
-  readonly #announcements: RetainedWish;
+  readonly #discoveryReplayRequest: RetainedWish;
   /** Clients that have announced something, or for which the retained announcements were requested. */
-  readonly #introduced = new WeakSet<DeviceClient>();
+  readonly #clientsWithDiscovery = new WeakSet<DeviceClient>();
   /** Estimated memory of `#announced`, at most `announcedBytesMax`. */
   #bytes = 0;
   /** Cached result of `listAnnounced`. Cleared whenever an announcement changes. */
@@ -86,7 +86,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
       { topic: `${prefix}/#`, device },
     ];
     const filters = [`${prefix}/+/+/config`, `${prefix}/+/+/+/config`];
-    this.#announcements = { topics: filters.map((filter) => ({ filter, match: () => true })) };
+    this.#discoveryReplayRequest = { topics: filters.map((filter) => ({ filter, match: () => true })) };
   }
 
   /** Lists each announced topic with the device that it belongs to, or `*` if several devices use it. */
@@ -110,10 +110,10 @@ export class HomeAssistantProtocol implements DeviceProtocol {
       client,
       bindings !== undefined || isRetained ? payloadBytesMax : unknownBytesMax,
     );
-    if (bindings !== undefined) return this.#read(bindings, last, client);
+    if (bindings !== undefined) return this.#decodeState(bindings, last, client);
     // The device may have announced itself before a restart, or at another node.
-    if (!this.#introduced.has(client)) client.replayRetained?.(this.#announcements);
-    this.#introduced.add(client);
+    if (!this.#clientsWithDiscovery.has(client)) client.replayRetained?.(this.#discoveryReplayRequest);
+    this.#clientsWithDiscovery.add(client);
     if (!this.#awaitingStatus.delete(client)) return unknownTopic;
     // Send Home Assistant's birth message, which makes the client announce its entities again.
     return { kind: 'send', message: { topic: this.#statusTopic, payload: textToBytes('online'), qos: 0, headers: {} } };
@@ -131,11 +131,11 @@ export class HomeAssistantProtocol implements DeviceProtocol {
 
   encode({ id }: DeviceRef, command: DeviceCommand): EncodedCommand | DeviceFault {
     const isWrite = command.name === 'write' && isRecord(command.input);
-    const [first, ...others] = Object.entries(isWrite ? command.input : { [command.name]: command.input });
-    if (first === undefined || others.length > 0) return payloadError('write sets one entity at a time');
+    const [assignment, ...others] = Object.entries(isWrite ? command.input : { [command.name]: command.input });
+    if (assignment === undefined || others.length > 0) return payloadError('write sets one entity at a time');
     const device = this.#devices.get(id) ?? new AnnouncedDevice();
     const commands = [...device.bindings].filter(({ kind }) => kind === 'command');
-    const binding = commands.findLast((one) => device.nameOf(one) === first[0]);
+    const binding = commands.findLast((one) => device.nameOf(one) === assignment[0]);
     if (binding === undefined) {
       const names = commands
         .slice(0, 20)
@@ -143,15 +143,15 @@ export class HomeAssistantProtocol implements DeviceProtocol {
         .join(', ');
       return {
         fault: 'topic-invalid',
-        why: `${id} has no command ${describeGiven(first[0])}; it has ${names || 'none'}`,
+        why: `${id} has no command ${describeGiven(assignment[0])}; it has ${names || 'none'}`,
       };
     }
     try {
-      const payload = valueToPayload(binding.convert({ value: first[1], nowMs: this.#clock.wallMs() }));
+      const payload = valueToPayload(binding.convert({ value: assignment[1], nowMs: this.#clock.wallMs() }));
       return 'fault' in payload ? payload : { topic: binding.topic, payload, qos: 1, headers: {}, reply: 'none' };
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error;
-      return payloadError(`${first[0]}: ${withoutCode(error.message)}`);
+      return payloadError(`${assignment[0]}: ${withoutCode(error.message)}`);
     }
   }
 
@@ -193,7 +193,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
       return payloadError('the client may not speak for the device of this discovery message');
     }
     this.#awaitingStatus.delete(client);
-    this.#introduced.add(client);
+    this.#clientsWithDiscovery.add(client);
     this.#owners = undefined;
     this.#remove(subtopic);
     if (next === undefined) {
@@ -203,9 +203,11 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     }
     const refusal = this.#add(subtopic, next);
     if (refusal !== undefined) return payloadError(refusal);
-    const items = this.#catchUp(next, client, isNew);
-    const why = next.faults.slice(0, 3).join('; ');
-    return why === '' ? items : [...items, { kind: 'unreadable', device: toRef(next.device), why }];
+    const items = this.#decodeCachedStates(next, client, isNew);
+    const errorSummary = next.faults.slice(0, 3).join('; ');
+    return errorSummary === ''
+      ? items
+      : [...items, { kind: 'unreadable', device: toRef(next.device), why: errorSummary }];
   }
 
   /** Indexes a discovery message. Returns the reason if there is no capacity. */
@@ -243,25 +245,29 @@ export class HomeAssistantProtocol implements DeviceProtocol {
    * Decodes the cached states that arrived before their announcement. A state counts as a live update only if it is
    * younger than `recentMs` and the entity is new, and otherwise as a retained one. Events are never replayed.
    */
-  #catchUp({ device: id, bindings }: Discovery, client: DeviceClient, isNew: boolean): readonly DecodedItem[] {
+  #decodeCachedStates(
+    { device: id, bindings }: Discovery,
+    client: DeviceClient,
+    isNew: boolean,
+  ): readonly DecodedItem[] {
     const device = this.#devices.get(id);
     if (device === undefined) return [];
     const nowMs = this.#clock.wallMs();
-    const old = new StateReading(this.#devices, false, nowMs);
-    const recent = new StateReading(this.#devices, true, nowMs);
+    const staleReading = new StateReading(this.#devices, false, nowMs);
+    const liveReading = new StateReading(this.#devices, true, nowMs);
     const shared = new Set(bindings.map(({ entity }) => entity).filter((entity) => device.isShared(entity)));
     // The new entity can take the name of another one, whose value then moves to its new name.
-    const moved = shared.size === 0 ? [] : [...device.bindings].filter(({ entity }) => shared.has(entity));
-    for (const binding of moved) if (binding.kind === 'property') old.clear(binding);
-    for (const binding of new Set([...moved, ...bindings])) {
+    const renamedBindings = shared.size === 0 ? [] : [...device.bindings].filter(({ entity }) => shared.has(entity));
+    for (const binding of renamedBindings) if (binding.kind === 'property') staleReading.clear(binding);
+    for (const binding of new Set([...renamedBindings, ...bindings])) {
       const last = binding.kind === 'event' ? undefined : this.#payloads.find(client, binding.topic);
       const isRecent = isNew && nowMs - (last?.arrivedMs ?? -Infinity) < recentMs;
-      if (last !== undefined) (isRecent ? recent : old).read(binding, last);
+      if (last !== undefined) (isRecent ? liveReading : staleReading).read(binding, last);
     }
-    return [...old.toItems(product), ...recent.toItems(product)];
+    return [...staleReading.toItems(product), ...liveReading.toItems(product)];
   }
 
-  #read(bindings: ReadonlySet<Binding>, payload: LastPayload | undefined, client: DeviceClient): Decoded {
+  #decodeState(bindings: ReadonlySet<Binding>, payload: LastPayload | undefined, client: DeviceClient): Decoded {
     if (payload === undefined || payload.text.length * bindings.size > 64 * payloadBytesMax) {
       return payloadError('a state has up to 64 KiB, and up to 4 MiB for all entities that read it');
     }

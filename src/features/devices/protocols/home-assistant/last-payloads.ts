@@ -18,8 +18,8 @@ const bytesMax = 32 * 1024 * 1024;
  * value until their next message.
  */
 export class LastPayloads {
-  readonly #numbers = new WeakMap<DeviceClient, number>();
-  #clients = 0;
+  readonly #clientIds = new WeakMap<DeviceClient, number>();
+  #lastClientId = 0;
   #young = new Map<string, LastPayload>();
   #old = new Map<string, LastPayload>();
   #youngBytes = 0;
@@ -41,8 +41,8 @@ export class LastPayloads {
 
   /** Returns a numeric id for a client. Unlike a reference, the id does not keep the client in memory. */
   numberOf(client: DeviceClient): number {
-    const number = this.#numbers.get(client) ?? (this.#clients += 1);
-    this.#numbers.set(client, number);
+    const number = this.#clientIds.get(client) ?? (this.#lastClientId += 1);
+    this.#clientIds.set(client, number);
     return number;
   }
 

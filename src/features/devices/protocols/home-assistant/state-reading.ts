@@ -7,7 +7,7 @@ import type { LastPayload } from './last-payloads.js';
 import type { TemplateInput } from './value-template.js';
 
 /** Bindings whose template is failing. It tends to fail for every message, so only the first failure is reported. */
-const failed = new WeakSet<Binding>();
+const failingBindings = new WeakSet<Binding>();
 
 /** The changes that one message makes to one device. */
 interface Update {
@@ -98,13 +98,13 @@ export class StateReading {
     this.#inputs.set(payload, input);
     try {
       const value = binding.convert(input);
-      failed.delete(binding);
+      failingBindings.delete(binding);
       return value;
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error;
       const why = `the template of ${binding.entity} has failed: ${withoutCode(error.message)}`;
-      if (!failed.has(binding)) this.#updateOf(binding).faults.push(why);
-      failed.add(binding);
+      if (!failingBindings.has(binding)) this.#updateOf(binding).faults.push(why);
+      failingBindings.add(binding);
       return undefined;
     }
   }

@@ -34,7 +34,7 @@ export class Birth {
 
   /** Adds the metrics of one part of the birth message. */
   add(metrics: readonly WireMessage[]): void {
-    const count = (name: string): void => {
+    const addBytesFor = (name: string): void => {
       this.bytes += 150 + name.length;
     };
     for (const metric of metrics) {
@@ -42,15 +42,15 @@ export class Birth {
       if (name === undefined || name.length > 1024) {
         throw new ClusterError('protocol', 'each metric of a birth needs a name of up to 1024 characters');
       }
-      const known = {
+      const declared = {
         name,
         type: readType(metric),
         alias: metric.integer(metricFields.alias),
-        members: findMembers(metric, count),
+        members: findMembers(metric, addBytesFor),
       };
-      this.#byName.set(name, known);
-      if (known.alias !== undefined) this.#byAlias.set(known.alias, known);
-      count(name);
+      this.#byName.set(name, declared);
+      if (declared.alias !== undefined) this.#byAlias.set(declared.alias, declared);
+      addBytesFor(name);
     }
   }
 
@@ -70,21 +70,21 @@ export class Birth {
     sentAt: WireInteger,
     isBirth: boolean,
   ): { readonly reports: DeviceMessage[]; readonly unknown: number } {
-    const groups: Group[] = [];
+    const groups: ReportGroup[] = [];
     let unknown = 0;
     for (const metric of metrics) {
-      const known = this.#identify(metric);
-      if (known === undefined) unknown += 1;
-      else if (known.name !== 'bdSeq') {
-        const value = readMetricValue(metric, known);
+      const declared = this.#identify(metric);
+      if (declared === undefined) unknown += 1;
+      else if (declared.name !== 'bdSeq') {
+        const value = readMetricValue(metric, declared);
         if (value === undefined) continue;
-        const group = groupFor(groups, metric, known.name, sentAt);
-        group.values.set(known.name, value);
+        const group = groupFor(groups, metric, declared.name, sentAt);
+        group.values.set(declared.name, value);
         group.hasTemplate ||= hasFields(value);
-        addQuality(metric, known.name, group.quality);
+        addQuality(metric, declared.name, group.quality);
       }
     }
-    const toReport = ({ time, values, quality, hasTemplate }: Group): DeviceMessage => ({
+    const toReport = ({ time, values, quality, hasTemplate }: ReportGroup): DeviceMessage => ({
       kind: 'report',
       ...origin,
       ...(time > 0 && { timeMs: time }),
@@ -108,7 +108,7 @@ export class Birth {
 }
 
 /** The metrics that form one report. `isStored` marks historical values, which the edge node has buffered. */
-interface Group {
+interface ReportGroup {
   time: number;
   readonly isStored: boolean;
   readonly values: Map<string, unknown>;
@@ -124,7 +124,7 @@ interface Group {
  * Returns the report that a metric joins. A new one begins when a name repeats, when live and historical values
  * alternate, or when the time of historical values changes.
  */
-function groupFor(groups: Group[], metric: WireMessage, name: string, sentAt: WireInteger): Group {
+function groupFor(groups: ReportGroup[], metric: WireMessage, name: string, sentAt: WireInteger): ReportGroup {
   const time = Number(metric.integer(metricFields.timestamp) ?? sentAt);
   const isStored = metric.integer(metricFields.isHistorical) === 1;
   const last = groups.at(-1);

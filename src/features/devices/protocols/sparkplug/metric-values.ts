@@ -117,18 +117,18 @@ export function readMetricValue(metric: WireMessage, { type, members }: MetricSh
 const propertyFields = { keys: 1, values: 2, int: 3, long: 4 } as const;
 
 /**
- * Adds to `found` the path of a metric, and of each template member, whose property `Quality` is not good. Call it
+ * Adds to `qualities` the path of a metric, and of each template member, whose property `Quality` is not good. Call it
  * after `readMetricValue`.
  */
-export function addQuality(metric: WireMessage, path: string, found: Map<string, ValueQuality>): void {
+export function addQuality(metric: WireMessage, path: string, qualities: Map<string, ValueQuality>): void {
   const code = findQualityCode(metric.message(metricFields.properties)) ?? 192;
   // Sparkplug defines 0 (bad), 192 (good) and 500 (stale). Edge nodes also forward OPC codes, of which 192 to 255 are
   // good.
-  if (code < 192 || code > 255) found.set(path, code === 500 ? 'stale' : 'bad');
+  if (code < 192 || code > 255) qualities.set(path, code === 500 ? 'stale' : 'bad');
   const template = metric.message(metricFields.template);
   if (template === undefined || path.length > pathLengthMax) return;
   for (const member of template.messages(templateFields.members)) {
-    addQuality(member, `${path}.${findMetricName(member) ?? ''}`, found);
+    addQuality(member, `${path}.${findMetricName(member) ?? ''}`, qualities);
   }
 }
 
@@ -153,16 +153,17 @@ function checkCompound(metric: WireMessage, depth: number): void {
   }
 }
 
-/** Reads whichever scalar field is set, or returns `null`. `first` is the number of the first scalar field. */
-function readScalar(message: WireMessage, first: number, type: number): unknown {
-  const integer = message.integer(first + offsets.int) ?? message.integer(first + offsets.long);
+/** Reads whichever scalar field is set, or returns `null`. `firstField` is the number of the first scalar field. */
+function readScalar(message: WireMessage, firstField: number, type: number): unknown {
+  const integer = message.integer(firstField + offsets.int) ?? message.integer(firstField + offsets.long);
   if (integer !== undefined) return toInteger(integer, type);
   const float =
-    message.bytes(first + offsets.float, wireTypes.float) ?? message.bytes(first + offsets.double, wireTypes.double);
+    message.bytes(firstField + offsets.float, wireTypes.float) ??
+    message.bytes(firstField + offsets.double, wireTypes.double);
   if (float !== undefined) return toFloat(float);
-  const flag = message.integer(first + offsets.boolean);
+  const flag = message.integer(firstField + offsets.boolean);
   if (flag !== undefined) return flag !== 0;
-  return message.string(first + offsets.string) ?? null;
+  return message.string(firstField + offsets.string) ?? null;
 }
 
 function bitsOf(type: number): number {
@@ -171,14 +172,14 @@ function bitsOf(type: number): number {
 }
 
 /** Truncates an integer to the width and signedness of its type. */
-function wrap(raw: bigint, type: number): bigint {
+function truncateToType(raw: bigint, type: number): bigint {
   return type <= 4 ? BigInt.asIntN(bitsOf(type), raw) : BigInt.asUintN(bitsOf(type), raw);
 }
 
 /** An integer that a `number` cannot hold exactly becomes a decimal string. */
 function toInteger(raw: WireInteger, type: number): number | string {
   if (typeof raw === 'number' && raw < 2 ** (bitsOf(type) - 1)) return raw;
-  const value = wrap(BigInt(raw), type);
+  const value = truncateToType(BigInt(raw), type);
   return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
 }
 
@@ -266,7 +267,7 @@ function writeFloatValue(value: number, type: number): number[] | undefined {
 
 function writeIntegerValue(value: unknown, type: number): number[] | undefined {
   if (typeof value !== 'number' && typeof value !== 'string' && typeof value !== 'bigint') return undefined;
-  if (!/^-?\d{1,20}$/.test(String(value)) || wrap(BigInt(value), type) !== BigInt(value)) return undefined;
+  if (!/^-?\d{1,20}$/.test(String(value)) || truncateToType(BigInt(value), type) !== BigInt(value)) return undefined;
   const isLong = bitsOf(type) === 64;
   const bits = BigInt.asUintN(isLong ? 64 : 32, BigInt(value));
   const field = writeField(metricFields.scalar + (isLong ? offsets.long : offsets.int), bits);

@@ -84,12 +84,14 @@ export class SparkplugProtocol implements DeviceProtocol {
     if (/^spBv1\.0\/(?:STATE|[^/]+\/[ND]CMD)\//.test(topic)) return [];
     const parsedTopic = findParsedTopic(topic);
     if (parsedTopic === undefined) return unknownTopic;
-    if (isRetained !== true) return runSteps(this.#read(client, parsedTopic, payload), parsedTopic.origin.device);
+    if (isRetained !== true) {
+      return runSteps(this.#decodeInSteps(client, parsedTopic, payload), parsedTopic.origin.device);
+    }
     // Sparkplug forbids retained births and deaths, because they cannot be ordered. Ignore the payload and request a
     // rebirth, which an edge node that is alive will send.
     const node = parsedTopic.origin.via ?? parsedTopic.origin.device;
-    const all = this.#clients.get(client);
-    if (all !== undefined && all.bytes + edgeBytes > birthBytesMax) return payloadError(birthsFullMessage);
+    const edges = this.#clients.get(client);
+    if (edges !== undefined && edges.bytes + edgeBytes > birthBytesMax) return payloadError(birthsFullMessage);
     const edge = this.#edgeOf(client, node);
     return edge.births.has(node.id) ? [] : this.#requestRebirth(edge, node);
   }
@@ -109,23 +111,25 @@ export class SparkplugProtocol implements DeviceProtocol {
 
   encode(device: DeviceRef, { name, input }: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
     const node = { product: device.product, id: device.id.replace(/\/.*/s, '') };
-    if (name === 'rebirth' || name === 'read') return this.#rebirth(node);
+    if (name === 'rebirth' || name === 'read') return this.#encodeRebirth(node);
     const birth = client && this.#clients.get(client)?.byName.get(`${node.product}/${node.id}`)?.births.get(device.id);
     const values = name === 'write' ? input : { [name]: input };
     if (!isRecord(values)) return payloadError('the input of write is an object of metrics and their values');
     const metrics = [];
     for (const [metric, value] of Object.entries(values)) {
-      const known = birth?.find(metric);
-      if (known === undefined) return payloadError(`the birth of ${device.id} has no metric ${describeGiven(metric)}`);
-      const written = writeMetric(known, value);
+      const declared = birth?.find(metric);
+      if (declared === undefined) {
+        return payloadError(`the birth of ${device.id} has no metric ${describeGiven(metric)}`);
+      }
+      const written = writeMetric(declared, value);
       if (written === undefined) return payloadError(`${describeGiven(value)} does not fit the data type of ${metric}`);
       metrics.push(written);
     }
-    return this.#command(device, metrics.flat());
+    return this.#encodeCommand(device, metrics.flat());
   }
 
   /** Decodes one message. As a generator, it lets the node do other work between the parts of a large payload. */
-  *#read(client: DeviceClient, parsedTopic: ParsedTopic, payload: Uint8Array): Steps<Decoded> {
+  *#decodeInSteps(client: DeviceClient, parsedTopic: ParsedTopic, payload: Uint8Array): Steps<Decoded> {
     const { type, origin } = parsedTopic;
     const node = origin.via ?? origin.device;
     const message = yield* openPayload(payload);
@@ -136,9 +140,10 @@ export class SparkplugProtocol implements DeviceProtocol {
     const hasGap = type !== 'NBIRTH' && isGap(edge.seq, seq);
     edge.seq = seq;
     if (type === 'NBIRTH') edge.bdSeq = bdSeq;
-    const changes = changeBirths(edge, parsedTopic, birth);
-    const first = hasGap || !edge.births.has(node.id) ? [...this.#requestRebirth(edge, node), ...changes] : changes;
-    return type === 'DDEATH' ? first : yield* this.#readValues(edge, parsedTopic, message, [...first]);
+    const changes = applyBirthOrDeath(edge, parsedTopic, birth);
+    const leadingItems =
+      hasGap || !edge.births.has(node.id) ? [...this.#requestRebirth(edge, node), ...changes] : changes;
+    return type === 'DDEATH' ? leadingItems : yield* this.#readValues(edge, parsedTopic, message, [...leadingItems]);
   }
 
   /** Decodes the metrics into reports. The items in `leadingItems` are emitted before the first report. */
@@ -151,18 +156,18 @@ export class SparkplugProtocol implements DeviceProtocol {
     const birth = edge.births.get(origin.device.id);
     const sentAt = message.integer(payloadFields.timestamp) ?? 0;
     const requestRebirth = (): readonly DecodedItem[] => this.#requestRebirth(edge, origin.via ?? origin.device);
-    let isKnown = birth !== undefined;
-    const last =
+    let areMetricsKnown = birth !== undefined;
+    const lastItems =
       birth === undefined
         ? [...requestRebirth(), ...leadingItems]
         : yield* readInParts(message, (metrics) => {
             const { reports, unknown } = birth.read(metrics, origin, sentAt, type.endsWith('BIRTH'));
-            isKnown = unknown === 0;
-            return [...(isKnown ? [] : requestRebirth()), ...leadingItems.splice(0), ...reports];
+            areMetricsKnown = unknown === 0;
+            return [...(areMetricsKnown ? [] : requestRebirth()), ...leadingItems.splice(0), ...reports];
           });
     // Report an error only if nothing else came of the message, as when the rebirth request was rate-limited.
-    return isKnown || last.length > 0
-      ? last
+    return areMetricsKnown || lastItems.length > 0
+      ? lastItems
       : payloadError('its birth is not known; the edge node was asked for a rebirth');
   }
 
@@ -170,27 +175,30 @@ export class SparkplugProtocol implements DeviceProtocol {
     const nowMs = this.#clock.wallMs();
     if (Math.abs(nowMs - edge.askedAtMs) < rebirthPauseMs) return [];
     edge.askedAtMs = nowMs;
-    return [{ kind: 'send', message: this.#rebirth(node) }];
+    return [{ kind: 'send', message: this.#encodeRebirth(node) }];
   }
 
   #edgeOf(client: DeviceClient, { product, id }: DeviceRef): Edge {
-    const all = this.#clients.get(client) ?? { byName: new Map<string, Edge>(), bytes: 0 };
-    this.#clients.set(client, all);
-    let edge = all.byName.get(`${product}/${id}`);
+    const edges = this.#clients.get(client) ?? { byName: new Map<string, Edge>(), bytes: 0 };
+    this.#clients.set(client, edges);
+    let edge = edges.byName.get(`${product}/${id}`);
     if (edge === undefined) {
-      reserve(all, edgeBytes);
-      edge = { all, births: new Map(), askedAtMs: -Infinity };
-      all.byName.set(`${product}/${id}`, edge);
+      reserve(edges, edgeBytes);
+      edge = { all: edges, births: new Map(), askedAtMs: -Infinity };
+      edges.byName.set(`${product}/${id}`, edge);
     }
     return edge;
   }
 
-  #rebirth(node: DeviceRef): EncodedCommand {
-    return this.#command(node, writeMetric({ name: 'Node Control/Rebirth', type: dataTypes.boolean }, true) ?? []);
+  #encodeRebirth(node: DeviceRef): EncodedCommand {
+    return this.#encodeCommand(
+      node,
+      writeMetric({ name: 'Node Control/Rebirth', type: dataTypes.boolean }, true) ?? [],
+    );
   }
 
   /** Encodes a command. No reply is expected, because an edge node reports only the values that change. */
-  #command({ product, id }: DeviceRef, metrics: readonly number[]): EncodedCommand {
+  #encodeCommand({ product, id }: DeviceRef, metrics: readonly number[]): EncodedCommand {
     const time = writeField(payloadFields.timestamp, BigInt(Math.floor(this.#clock.wallMs())));
     const topic = `spBv1.0/${product}/${id.includes('/') ? 'DCMD' : 'NCMD'}/${id}`;
     return { topic, payload: Uint8Array.from([...time, ...metrics]), qos: 0, headers: {}, reply: 'none' };
@@ -227,7 +235,11 @@ function isGap(last: WireInteger | undefined, next: WireInteger | undefined): bo
 /**
  * Applies a birth or a device's death, and returns the change of online state. An NBIRTH discards all earlier births.
  */
-function changeBirths(edge: Edge, { type, origin }: ParsedTopic, birth: Birth | undefined): readonly DecodedItem[] {
+function applyBirthOrDeath(
+  edge: Edge,
+  { type, origin }: ParsedTopic,
+  birth: Birth | undefined,
+): readonly DecodedItem[] {
   if (type.endsWith('DATA')) return [];
   const { id } = origin.device;
   deleteBirths(edge, type === 'NBIRTH' ? edge.births.keys() : [id]);
@@ -273,11 +285,11 @@ function deleteBirths({ births, all }: Edge, ids: Iterable<string>): void {
   }
 }
 
-function reserve(all: Edges, bytes: number): void {
-  if (all.bytes + bytes > birthBytesMax) {
+function reserve(edges: Edges, bytes: number): void {
+  if (edges.bytes + bytes > birthBytesMax) {
     throw new ClusterError('overloaded', birthsFullMessage);
   }
-  all.bytes += bytes;
+  edges.bytes += bytes;
 }
 
 /**

@@ -38,21 +38,23 @@ export class GatewayMessages {
       return payloadError(`the gateway API has no topic ${subtopic}`);
     }
     if (!isRecord(body)) return payloadError('a message of a gateway is a JSON object');
-    const named = readOne === undefined ? Object.keys(body) : [body['device']];
-    if (named.length > childrenMax) return payloadError(namesRule);
-    const ids = named.filter(isName);
+    const rawIds = readOne === undefined ? Object.keys(body) : [body['device']];
+    if (rawIds.length > childrenMax) return payloadError(namesRule);
+    const ids = rawIds.filter(isName);
     return this.#children.resolve(client, via, ids, (findProduct) => {
       const items: DecodedItem[] = [];
-      const errors = ids.length < named.length ? [namesRule] : [];
+      const errors = ids.length < rawIds.length ? [namesRule] : [];
       for (const id of ids) {
         // As in ThingsBoard, the type applies only to a device that is not known yet.
         const type =
           subtopic === 'connect' && isName(body['type']) && body['type'] !== 'default' ? body['type'] : undefined;
         const device = { product: findProduct(id) ?? type ?? defaultProduct, id };
         if (type !== undefined) this.#children.set(client, via, device);
-        const read = readOne?.({ device, via }, body) ?? readEach?.({ device, via }, body[id]);
-        if (read === undefined) errors.push(`${gatewayBase}${subtopic} has a wrong form for ${id}`);
-        else if (items.push(...read) > reportsMax) return payloadError(`a message has at most ${reportsMax} reports`);
+        const decoded = readOne?.({ device, via }, body) ?? readEach?.({ device, via }, body[id]);
+        if (decoded === undefined) errors.push(`${gatewayBase}${subtopic} has a wrong form for ${id}`);
+        else if (items.push(...decoded) > reportsMax) {
+          return payloadError(`a message has at most ${reportsMax} reports`);
+        }
       }
       return withErrors(items, errors, { sender: via });
     });
@@ -91,9 +93,9 @@ function readReply(origin: DeviceOrigin, { id, data }: Body): readonly DecodedIt
  * Newer ones send the lists `client` and `shared`. An undefined list of keys selects all attributes.
  */
 function readRequest(origin: DeviceOrigin, { id, key, keys, client, shared }: Body): readonly DecodedItem[] {
-  const named = typeof key === 'string' ? [key] : findKeys(keys);
-  const clientKeys = client === true ? named : (findKeys(client) ?? []);
-  const sharedKeys = client === false ? named : (findKeys(shared) ?? (client === true ? [] : (named ?? [])));
+  const legacyKeys = typeof key === 'string' ? [key] : findKeys(keys);
+  const clientKeys = client === true ? legacyKeys : (findKeys(client) ?? []);
+  const sharedKeys = client === false ? legacyKeys : (findKeys(shared) ?? (client === true ? [] : (legacyKeys ?? [])));
   const isSingle = (clientKeys?.length ?? Infinity) + (sharedKeys?.length ?? Infinity) === 1;
   const { device, via } = origin;
   return [
@@ -108,8 +110,8 @@ function readRequest(origin: DeviceOrigin, { id, key, keys, client, shared }: Bo
         };
         const [value] = Object.values(values);
         // ThingsBoard responds with `value` for a single key or an empty result, and otherwise with `values`.
-        const found = isSingle || value === undefined ? { value } : { values };
-        return respondWith(`${gatewayBase}attributes/response`, { id, device: device.id, ...found });
+        const valueFields = isSingle || value === undefined ? { value } : { values };
+        return respondWith(`${gatewayBase}attributes/response`, { id, device: device.id, ...valueFields });
       },
     },
   ];

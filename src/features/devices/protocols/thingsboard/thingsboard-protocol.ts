@@ -80,7 +80,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
       : this.#decodeDeviceMessage(client, device, topic, body ?? bytesToText(payload));
     if ('fault' in decoded) return { ...decoded, sender: device };
     // Only HTTP and CoAP requests have a `response`.
-    return response === undefined ? decoded : [decoded, accepted].flat();
+    return response === undefined ? decoded : [decoded, acceptedResponse].flat();
   }
 
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
@@ -145,11 +145,11 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     if (!isRecord(body)) return payloadError('a message of ThingsBoard is a JSON object');
     if (what === 'attributes') return { kind: 'report', device, properties: body };
     return what === 'rpcRequest'
-      ? this.#onCall(client, device, found, body)
+      ? this.#onRpcRequest(client, device, found, body)
       : this.#onAttributesRequest(client, device, found, body);
   }
 
-  #onCall(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, { method, params }: Body): Decoded {
+  #onRpcRequest(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, { method, params }: Body): Decoded {
     if (!isName(method)) return payloadError('a call needs a method');
     if (method !== 'getSessionLimits') {
       return { kind: 'event', device, event: 'rpc', data: { id: Number(id), method, params: params ?? null } };
@@ -166,14 +166,14 @@ export class ThingsBoardProtocol implements DeviceProtocol {
   #onAttributesRequest(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, body: Body): Decoded {
     const [clientKeys, sharedKeys] = [findKeys(body['clientKeys']), findKeys(body['sharedKeys'])];
     // Without any list, all attributes are returned. With only one list, none of the other kind is.
-    const unnamed = (clientKeys ?? sharedKeys) === undefined ? undefined : [];
+    const defaultKeys = (clientKeys ?? sharedKeys) === undefined ? undefined : [];
     return {
       kind: 'more',
       needs: { device, asks: { kind: 'attributes' } },
       read: (result) => {
         const parts = Object.entries({
-          client: pickKeys(result?.properties, clientKeys ?? unnamed),
-          shared: pickKeys(toSharedAttributes(result), sharedKeys ?? unnamed),
+          client: pickKeys(result?.properties, clientKeys ?? defaultKeys),
+          shared: pickKeys(toSharedAttributes(result), sharedKeys ?? defaultKeys),
         }).filter(([, values]) => Object.keys(values).length > 0);
         return respondWith(this.#topicOf(client, 'attributesResponse', form) + id, Object.fromEntries(parts));
       },
@@ -191,7 +191,10 @@ const unknownTopic: DeviceFault = {
 };
 
 /** Empty response to an HTTP or CoAP request. Device firmware expects the status 200, not 204. */
-const accepted: DecodedItem = { kind: 'send', message: { topic: '', payload: emptyBytes, qos: 0, headers: {} } };
+const acceptedResponse: DecodedItem = {
+  kind: 'send',
+  message: { topic: '', payload: emptyBytes, qos: 0, headers: {} },
+};
 
 /** The user name is `product/id`, or else an access token, which serves as the id under the default product. */
 function findDevice({ user = '' }: DeviceClient): DeviceRef | undefined {

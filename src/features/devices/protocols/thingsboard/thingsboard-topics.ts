@@ -25,16 +25,16 @@ export interface DeviceTopic {
 /** Topic on which a device requests its access token. */
 export const provisionTopic = '/provision/request';
 
-const me = 'v1/devices/me';
+const deviceBase = 'v1/devices/me';
 
 /** The form of the first release of ThingsBoard, which most devices use. */
 export const longForm: TopicForm = {
-  telemetry: `${me}/telemetry`,
-  attributes: `${me}/attributes`,
-  attributesRequest: `${me}/attributes/request/`,
-  attributesResponse: `${me}/attributes/response/`,
-  rpcRequest: `${me}/rpc/request/`,
-  rpcResponse: `${me}/rpc/response/`,
+  telemetry: `${deviceBase}/telemetry`,
+  attributes: `${deviceBase}/attributes`,
+  attributesRequest: `${deviceBase}/attributes/request/`,
+  attributesResponse: `${deviceBase}/attributes/response/`,
+  rpcRequest: `${deviceBase}/rpc/request/`,
+  rpcResponse: `${deviceBase}/rpc/response/`,
 };
 
 const shortForms = ['', '/j'].map((json): TopicForm => ({
@@ -67,9 +67,9 @@ export function isThingsBoardTopic(topic: string): boolean {
 
 /** Parses a topic of the device API, or a filter with a wildcard for the id. */
 export function findDeviceTopic(topic: string): DeviceTopic | undefined {
-  const [, start = topic, id = ''] = /^(.*\/)(-?\d{1,16}|[+#])$/.exec(topic) ?? [];
-  const found = byPrefix.get(start);
-  return found === undefined || (id === '' && start.endsWith('/')) ? undefined : { ...found, id };
+  const [, prefix = topic, id = ''] = /^(.*\/)(-?\d{1,16}|[+#])$/.exec(topic) ?? [];
+  const found = byPrefix.get(prefix);
+  return found === undefined || (id === '' && prefix.endsWith('/')) ? undefined : { ...found, id };
 }
 
 /** Maps a request of the HTTP and CoAP API to the equivalent MQTT topic. The access token is part of the path. */
@@ -77,26 +77,27 @@ export function findThingsBoardRoute(request: DeviceRequest): RequestRoute | und
   const { path, method } = request;
   // `isEnrolling` admits the request without a login, because its proof is in the body.
   if (path === 'api/v1/provision' && method === 'send') return { topic: provisionTopic, isEnrolling: true };
-  const [, token, what = ''] = /^api\/v1\/([^/]+)\/(.+)$/.exec(path) ?? [];
-  return token === undefined ? undefined : toRoute(token, what, request);
+  const [, token, endpoint = ''] = /^api\/v1\/([^/]+)\/(.+)$/.exec(path) ?? [];
+  return token === undefined ? undefined : toRoute(token, endpoint, request);
 }
 
-function toRoute(token: string, what: string, { method, findQuery }: DeviceRequest): RequestRoute {
+function toRoute(token: string, endpoint: string, { method, findQuery }: DeviceRequest): RequestRoute {
   // With `isOwnForm`, a command is sent as its plain payload, without its topic.
   const route = { token, isOwnForm: true };
   if (method === 'send') {
-    const [, reply] = /^rpc\/(.+)$/.exec(what) ?? [];
+    const [, replyId] = /^rpc\/(.+)$/.exec(endpoint) ?? [];
     // An HTTP request has no request id of its own, so it gets 0.
-    const topic = what === 'rpc' ? `${longForm.rpcRequest}0` : `${me}/${what}`;
-    return { ...route, topic: reply === undefined ? topic : longForm.rpcResponse + reply };
+    const topic = endpoint === 'rpc' ? `${longForm.rpcRequest}0` : `${deviceBase}/${endpoint}`;
+    return { ...route, topic: replyId === undefined ? topic : longForm.rpcResponse + replyId };
   }
-  if (what === 'attributes' && method === 'fetch') {
+  if (endpoint === 'attributes' && method === 'fetch') {
     const keys = { clientKeys: findQuery('clientKeys'), sharedKeys: findQuery('sharedKeys') };
     return { ...route, topic: `${longForm.attributesRequest}0`, payload: textToBytes(JSON.stringify(keys)) };
   }
-  if (what === 'firmware' && method === 'fetch') return { ...route, ...toDownload(findQuery) };
+  if (endpoint === 'firmware' && method === 'fetch') return { ...route, ...toDownload(findQuery) };
   // Any other GET is a long poll for commands. Without a timeout, it waits as long as the listener allows.
-  const topic = what === 'rpc' ? `${me}/rpc/request` : `${me}/${what.replace(/\/updates$/, '')}`;
+  const topic =
+    endpoint === 'rpc' ? `${deviceBase}/rpc/request` : `${deviceBase}/${endpoint.replace(/\/updates$/, '')}`;
   return { ...route, topic, waitMs: Number(findQuery('timeout') ?? 0) || Infinity };
 }
 

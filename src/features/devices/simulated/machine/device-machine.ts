@@ -72,7 +72,7 @@ export class DeviceMachine {
   #state: 'waiting' | 'connecting' | 'provisioning' | 'online' = 'waiting';
   #password: string | undefined;
   /** Whether the next login uses the product secret instead of `#password`. */
-  #usesSecret: boolean;
+  #usesProductSecret: boolean;
   /** Number of consecutive connection failures, which determines the backoff. */
   #failures = 0;
   /** When the device came online. `Infinity` while it is not online. */
@@ -97,7 +97,7 @@ export class DeviceMachine {
     this.#random = traits.random;
     this.#effects = effects;
     this.#password = traits.password;
-    this.#usesSecret = traits.password === undefined && plan.productSecret !== undefined;
+    this.#usesProductSecret = traits.password === undefined && plan.productSecret !== undefined;
     this.#dueMs = at.nowMs;
   }
 
@@ -132,7 +132,7 @@ export class DeviceMachine {
   /** Called when the broker has accepted the login and the subscriptions. */
   connected(at: Moment): void {
     const { nowMs } = at;
-    if (this.#usesSecret) {
+    if (this.#usesProductSecret) {
       this.#state = 'provisioning';
       this.#dueMs = nowMs + provisionTimeoutMs;
       return this.#publish('ask/provision', { id: 'provision' });
@@ -155,10 +155,10 @@ export class DeviceMachine {
     // The cluster may have forgotten the device, so try provisioning. If it still knows the device, it refuses the
     // secret, and the password is retried.
     if (isLoginRefused && this.#plan.productSecret !== undefined && this.#password !== undefined) {
-      this.#usesSecret = !this.#usesSecret;
+      this.#usesProductSecret = !this.#usesProductSecret;
     }
     this.#effects.emit({ kind: 'problem', why });
-    this.#wait(nowMs + retryDelayMs(backoff, this.#failures, this.#random));
+    this.#enterWaiting(nowMs + retryDelayMs(backoff, this.#failures, this.#random));
     this.#failures += 1;
   }
 
@@ -184,11 +184,11 @@ export class DeviceMachine {
   #connect(): void {
     this.#state = 'connecting';
     this.#dueMs = Infinity;
-    if (this.#usesSecret) this.#effects.connect(this.#plan.productSecret, [`${this.name}/answer/provision`]);
+    if (this.#usesProductSecret) this.#effects.connect(this.#plan.productSecret, [`${this.name}/answer/provision`]);
     else this.#effects.connect(this.#password, [`${this.name}/command/+`]);
   }
 
-  #wait(untilMs: number): void {
+  #enterWaiting(untilMs: number): void {
     if (this.#state === 'online') this.#effects.emit({ kind: 'offline' });
     this.#state = 'waiting';
     this.#dueMs = untilMs;
@@ -199,14 +199,14 @@ export class DeviceMachine {
 
   #abortProvisioning(nowMs: number, why: string): void {
     this.#effects.disconnect();
-    this.#usesSecret = this.#password === undefined;
+    this.#usesProductSecret = this.#password === undefined;
     this.lost(nowMs, why);
   }
 
   #restart(nowMs: number): void {
     if (this.#state !== 'online') return;
     this.#effects.disconnect();
-    this.#wait(nowMs + restartMs);
+    this.#enterWaiting(nowMs + restartMs);
   }
 
   #onProvision(nowMs: number, body: unknown): void {
@@ -216,11 +216,11 @@ export class DeviceMachine {
       return this.#abortProvisioning(nowMs, `provisioning failed: ${responseToError(body)}`);
     }
     this.#password = password;
-    this.#usesSecret = false;
+    this.#usesProductSecret = false;
     this.#failures = 0;
     this.#effects.emit({ kind: 'provisioned', password });
     this.#effects.disconnect();
-    return this.#wait(nowMs);
+    return this.#enterWaiting(nowMs);
   }
 
   #handleCommand(at: Moment, id: string, name: string, input: unknown): void {
@@ -229,7 +229,7 @@ export class DeviceMachine {
       this.#publish('reply', { id });
       return this.#handleOrder(at, order);
     }
-    const outcome = this.#run(name, input, at.wallMs);
+    const outcome = this.#runCommand(name, input, at.wallMs);
     this.#publish('reply', { id, ...outcome });
     if ('error' in outcome) return this.#effects.emit({ kind: 'refusal' });
     this.#effects.emit({ kind: name === 'write' ? 'write' : 'command' });
@@ -237,7 +237,7 @@ export class DeviceMachine {
     return mayHaveChanged ? this.#report(at, true) : undefined;
   }
 
-  #run(name: string, input: unknown, wallMs: number): Outcome {
+  #runCommand(name: string, input: unknown, wallMs: number): Outcome {
     if (this.#traits.fails.includes(name === 'write' ? name : 'command')) return { error: failureMessage };
     if (name === 'write') return this.values.write(input);
     if (name === 'read') return this.values.read(input);
@@ -252,16 +252,16 @@ export class DeviceMachine {
    * replaces the running update, and starts nothing if the device already has that version.
    */
   #handleOrder(at: Moment, order: FirmwareOrder): void {
-    const [effects, known] = [this.#effects, this.#update];
-    const isRepeated = known?.order.id === order.id;
+    const [effects, current] = [this.#effects, this.#update];
+    const isRepeated = current?.order.id === order.id;
     effects.emit({ kind: 'order', id: order.id, isRepeated });
-    if (isRepeated && !known.isEnded) known.order = order;
+    if (isRepeated && !current.isEnded) current.order = order;
     else if (isRepeated && this.#updateFailure !== undefined) this.#sendProgress(this.#updateFailure);
     else {
-      if (known?.isEnded === false) {
-        known.end();
+      if (current?.isEnded === false) {
+        current.end();
         this.#unconfirmed = undefined;
-        effects.emit({ kind: 'replaced', id: known.order.id });
+        effects.emit({ kind: 'replaced', id: current.order.id });
       }
       if (order.version === this.values.version) this.#report(at, true);
       else this.#startUpdate(at.nowMs, order);
@@ -320,15 +320,15 @@ export class DeviceMachine {
   #report(at: Moment, isFull: boolean): void {
     const json = JSON.stringify(this.values.measure(at, isFull));
     this.#effects.publish(`${this.name}/report`, json, isFull ? 1 : this.#plan.qos);
-    this.#effects.emit(reported);
+    this.#effects.emit(reportEvent);
   }
 
-  #publish(what: string, body: object): void {
-    this.#effects.publish(`${this.name}/${what}`, JSON.stringify(body), 1);
+  #publish(subtopic: string, body: object): void {
+    this.#effects.publish(`${this.name}/${subtopic}`, JSON.stringify(body), 1);
   }
 }
 
-const reported: SimulatedEvent = { kind: 'report' };
+const reportEvent: SimulatedEvent = { kind: 'report' };
 
 function findJson(payload: Uint8Array): unknown {
   try {

@@ -57,8 +57,8 @@ export class DeviceUpdate {
   #state: 'downloading' | 'pausing' | 'installing' | 'ended' = 'downloading';
   /** The hash of the bytes received so far. Undefined when no download is in progress. */
   #hash: RunningHash | undefined;
-  #received = 0;
-  #percent = 0;
+  #receivedBytes = 0;
+  #reportedPercent = 0;
   #failures = 0;
 
   constructor(
@@ -81,22 +81,22 @@ export class DeviceUpdate {
     this.#effects.progress({ id: this.order.id, state: 'downloading', percent: 0 });
     if (this.#plan.download === 'skip') return this.#install(nowMs);
     this.#hash = this.#plan.createHash();
-    return this.order.size === 0 ? this.#check(nowMs) : this.#request(nowMs);
+    return this.order.size === 0 ? this.#verifyHash(nowMs) : this.#request(nowMs);
   }
 
   /** Handles downloaded bytes. Bytes that were already received are skipped. */
   receive(nowMs: number, offset: number, bytes: Uint8Array): void {
     const { id, size } = this.order;
     const end = offset + bytes.length;
-    if (this.#hash === undefined || offset > this.#received || end <= this.#received) return;
+    if (this.#hash === undefined || offset > this.#receivedBytes || end <= this.#receivedBytes) return;
     if (end > size) return this.#fail(`the file has more than ${size} bytes`);
-    this.#hash.update(bytes.subarray(this.#received - offset));
-    this.#received = end;
+    this.#hash.update(bytes.subarray(this.#receivedBytes - offset));
+    this.#receivedBytes = end;
     this.#failures = 0;
-    if (end === size) return this.#check(nowMs);
+    if (end === size) return this.#verifyHash(nowMs);
     const percent = Math.floor((100 * end) / size / percentStep) * percentStep;
-    if (percent > this.#percent) this.#effects.progress({ id, state: 'downloading', percent });
-    this.#percent = percent;
+    if (percent > this.#reportedPercent) this.#effects.progress({ id, state: 'downloading', percent });
+    this.#reportedPercent = percent;
     return this.#url === undefined ? this.#request(nowMs) : undefined;
   }
 
@@ -140,7 +140,7 @@ export class DeviceUpdate {
 
   #request(nowMs: number): void {
     const { ticket, size } = this.order;
-    const [url, offset] = [this.#url, this.#received];
+    const [url, offset] = [this.#url, this.#receivedBytes];
     this.#state = 'downloading';
     this.nextMs = Infinity;
     if (url !== undefined) this.#effects.fetch(url, offset);
@@ -149,10 +149,10 @@ export class DeviceUpdate {
     }
   }
 
-  #check(nowMs: number): void {
-    const found = this.#hash?.digest('hex');
+  #verifyHash(nowMs: number): void {
+    const actualHash = this.#hash?.digest('hex');
     this.#hash = undefined;
-    if (found === this.order.sha256.toLowerCase()) this.#install(nowMs);
+    if (actualHash === this.order.sha256.toLowerCase()) this.#install(nowMs);
     else this.#fail('the file has another SHA-256 than the order');
   }
 

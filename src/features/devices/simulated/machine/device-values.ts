@@ -64,8 +64,8 @@ export class DeviceValues {
       const model = this.#findModel(name);
       const isVersion = name === firmwareProperty;
       if (isVersion && model === undefined && !isFull) continue;
-      const stays = model === undefined || isVersion || this.#pinned?.has(name) === true;
-      const next = stays ? value : driftValue(name, model, value, source);
+      const isFixed = model === undefined || isVersion || this.#pinned?.has(name) === true;
+      const next = isFixed ? value : driftValue(name, model, value, source);
       this.#values.set(name, next);
       report.push([name, next]);
     }
@@ -87,8 +87,8 @@ export class DeviceValues {
 
   read(input: unknown): Outcome {
     const names = [input ?? [...this.#values.keys()]].flat().filter((name) => typeof name === 'string');
-    const known = names.filter((name) => this.#values.has(name));
-    return { output: Object.fromEntries(known.map((name) => [name, this.#values.get(name)])) };
+    const existing = names.filter((name) => this.#values.has(name));
+    return { output: Object.fromEntries(existing.map((name) => [name, this.#values.get(name)])) };
   }
 
   write(input: unknown): Outcome {

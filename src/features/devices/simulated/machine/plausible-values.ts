@@ -96,9 +96,9 @@ export function driftValue(name: string, model: ValueModel, value: unknown, sour
   }
   if (Array.isArray(value)) return value.map((item) => driftValue(name, model.items ?? anyNumber, item, source));
   if (typeof value !== 'object' || value === null) return value;
-  const known = new Map(fieldsOf(model));
+  const fieldModels = new Map(fieldsOf(model));
   return Object.fromEntries(
-    Object.entries(value).map(([key, part]) => [key, driftValue(key, known.get(key) ?? anyNumber, part, source)]),
+    Object.entries(value).map(([key, part]) => [key, driftValue(key, fieldModels.get(key) ?? anyNumber, part, source)]),
   );
 }
 
@@ -136,12 +136,12 @@ function findNumber(
   { low, high, grows }: Band,
   { type, min = -Infinity, max = Infinity }: ValueModel,
 ): number | undefined {
-  const isWhole = type === 'integer';
-  const [lowerBound, upperBound] = isWhole ? [Math.ceil(min), Math.floor(max)] : [min, max];
+  const isInteger = type === 'integer';
+  const [lowerBound, upperBound] = isInteger ? [Math.ceil(min), Math.floor(max)] : [min, max];
   if (lowerBound > upperBound) return undefined;
   // Enough decimals for three significant digits of the range's width, and at least two for a counter.
-  const needed = Math.max(grows ? 2 : 0, Math.min(12, 2 - Math.floor(Math.log10(high - low))));
-  const rounded = Number(target.toFixed(isWhole ? 0 : needed));
+  const decimals = Math.max(grows ? 2 : 0, Math.min(12, 2 - Math.floor(Math.log10(high - low))));
+  const rounded = Number(target.toFixed(isInteger ? 0 : decimals));
   // Adding 0 turns -0 into 0.
   return Math.min(upperBound, Math.max(lowerBound, rounded)) + 0;
 }
@@ -163,10 +163,10 @@ function chooseBand(name: string, { unit, min = -Infinity, max = Infinity }: Val
     typicalBands.find(([, units]) => unit !== undefined && unit !== '' && units.test(unit)) ??
     typicalBands.find(([names]) => names.test(name));
   const [, , low = 0, high = 100, grows = false] = typical ?? [];
-  const isClosed = Number.isFinite(min) && Number.isFinite(max);
-  if (low >= min && high <= max && (typical !== undefined || !isClosed)) return { low, high, grows };
+  const hasBothLimits = Number.isFinite(min) && Number.isFinite(max);
+  if (low >= min && high <= max && (typical !== undefined || !hasBothLimits)) return { low, high, grows };
   const [lowerBound, upperBound] = [Math.max(min, -numberMax), Math.min(max, numberMax)];
-  if (isClosed) {
+  if (hasBothLimits) {
     return { low: lowerBound + (upperBound - lowerBound) / 4, high: upperBound - (upperBound - lowerBound) / 4, grows };
   }
   return Number.isFinite(min)

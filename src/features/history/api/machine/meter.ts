@@ -11,7 +11,7 @@ const stepsMax = 10;
  * A higher `stepsMax`, so that fewer jumps count as implausible. It is used if other readings suggest that the jump is
  * real, or if the typical increase is only a guess.
  */
-const strictStepsMax = 1000;
+const strictJumpFactorMax = 1000;
 /**
  * Threshold for meters near 0, where falling back after a spike resembles a reset. A jump of more than this many times
  * the increases before and after it is a spike.
@@ -40,7 +40,7 @@ export function undo(meter: Meter, reading: number): number {
   const { from, total, before, step = 0 } = meter;
   // The meter is back at its total from before a presumed reset. Everything since then was counted from 0, so `from` is
   // the amount to subtract.
-  if (total !== undefined && isBackAt(total, meter, reading)) {
+  if (total !== undefined && isBackAtOldTotal(total, meter, reading)) {
     Object.assign(meter, { from: total, total: undefined, before: undefined });
     return from;
   }
@@ -50,15 +50,15 @@ export function undo(meter: Meter, reading: number): number {
     return step;
   }
   // A meter may report 0 or -1 until it has a real reading. The jump from there is not consumption.
-  const isFirst = (before === 0 || before === -1) && (meter.earlierStep ?? 0) === 0;
-  return isFirst && reading > from && step > strictStepsMax * (reading - from) ? step : 0;
+  const wasPlaceholder = (before === 0 || before === -1) && (meter.earlierStep ?? 0) === 0;
+  return wasPlaceholder && reading > from && step > strictJumpFactorMax * (reading - from) ? step : 0;
 }
 
 /** Whether the meter jumps back to its old total, which shows that the presumed reset was a wrong reading. */
-function isBackAt(total: number, { from, step, before }: Meter, reading: number): boolean {
+function isBackAtOldTotal(total: number, { from, step, before }: Meter, reading: number): boolean {
   // No increase is known yet, so compare with the increase since the old total.
-  if (step === undefined) return reading > total && reading - from > strictStepsMax * (reading - total);
-  return isNear(total, reading) && reading - from > (before === undefined ? stepsMax : strictStepsMax) * step;
+  if (step === undefined) return reading > total && reading - from > strictJumpFactorMax * (reading - total);
+  return isNear(total, reading) && reading - from > (before === undefined ? stepsMax : strictJumpFactorMax) * step;
 }
 
 /**
@@ -72,7 +72,7 @@ function isAfterSpike(before: number, { step = 0, earlierStep = 0 }: Meter, read
   if (!(keepsRising || isNear(before, reading)) || Math.abs(rise) > noiseMax * step) return false;
   if (keepsRising && step > nearZeroJumpMin * Math.max(earlierStep, rise)) return true;
   // The jump must be implausibly large. So must the reading, because a small one is better explained by a reset.
-  const thresholdMin = earlierStep > 0 ? stepsMax * earlierStep : strictStepsMax * rise;
+  const thresholdMin = earlierStep > 0 ? stepsMax * earlierStep : strictJumpFactorMax * rise;
   return thresholdMin > 0 && Math.min(step, reading) > thresholdMin;
 }
 

@@ -7,7 +7,7 @@ const namesPerBlock = 1000;
 const nameBytesMax = 65_536;
 
 /** Estimates the heap use of a name: the string, its map entry, and its slot while the list is sorted. */
-const weighName = (name: string): number => 120 + 2 * name.length;
+const estimateNameBytes = (name: string): number => 120 + 2 * name.length;
 
 /** A set of names that tracks its estimated heap use. */
 class NameSet {
@@ -16,11 +16,11 @@ class NameSet {
 
   add(name: string): void {
     this.names.add(name);
-    this.heapBytes += weighName(name);
+    this.heapBytes += estimateNameBytes(name);
   }
 
   delete(name: string): void {
-    if (this.names.delete(name)) this.heapBytes -= weighName(name);
+    if (this.names.delete(name)) this.heapBytes -= estimateNameBytes(name);
   }
 }
 
@@ -43,9 +43,9 @@ export class DeviceList {
   #heapBytes = 0;
   /**
    * Reservations for new devices whose writes the leader has not read yet: first those made since the last
-   * `ageExpected`, and then older ones.
+   * `expireReservations`, and then older ones.
    */
-  #expected: readonly [NameSet, NameSet] = [new NameSet(), new NameSet()];
+  #reservations: readonly [NameSet, NameSet] = [new NameSet(), new NameSet()];
 
   get revision(): number {
     return this.#revision;
@@ -67,12 +67,12 @@ export class DeviceList {
 
   /** Reserves capacity for all of `devices` that are new. If they do not fit, returns false and reserves nothing. */
   expect(devices: readonly string[], heapBytesMax: number): boolean {
-    const [newer, older] = this.#expected;
-    const unknown = new Set(devices.filter((name) => !this.#lastDays.has(name) && !newer.names.has(name)));
+    const [newer, older] = this.#reservations;
+    const unreserved = new Set(devices.filter((name) => !this.#lastDays.has(name) && !newer.names.has(name)));
     let bytes = 0;
-    for (const name of unknown) if (!older.names.has(name)) bytes += weighName(name);
+    for (const name of unreserved) if (!older.names.has(name)) bytes += estimateNameBytes(name);
     if (bytes > 0 && this.#heapBytes + newer.heapBytes + older.heapBytes + bytes > heapBytesMax) return false;
-    for (const name of unknown) {
+    for (const name of unreserved) {
       older.delete(name);
       newer.add(name);
     }
@@ -80,18 +80,18 @@ export class DeviceList {
   }
 
   /** Releases the reservations made before the previous call, whose writes have evidently stored nothing. */
-  ageExpected(): void {
-    this.#expected = [new NameSet(), this.#expected[0]];
+  expireReservations(): void {
+    this.#reservations = [new NameSet(), this.#reservations[0]];
   }
 
   /** Records that a device has data on this day. */
   note(device: string, day: number): void {
-    const known = this.#lastDays.get(device);
+    const lastDay = this.#lastDays.get(device);
     // An empty name stands for entries that belong to no device.
-    if (device === '' || day <= (known ?? -Infinity)) return;
+    if (device === '' || day <= (lastDay ?? -Infinity)) return;
     this.#set(device, day);
     this.#revision += 1;
-    if (known === undefined || known < this.#firstDay) this.#namesChanged();
+    if (lastDay === undefined || lastDay < this.#firstDay) this.#namesChanged();
   }
 
   remove(device: string): void {
@@ -144,13 +144,13 @@ export class DeviceList {
   #set(device: string, day: number): void {
     const { size } = this.#lastDays;
     if (this.#lastDays.set(device, day).size === size) return;
-    this.#heapBytes += weighName(device);
-    for (const expected of this.#expected) expected.delete(device);
+    this.#heapBytes += estimateNameBytes(device);
+    for (const expected of this.#reservations) expected.delete(device);
   }
 
   #forget(device: string): void {
     if (!this.#lastDays.delete(device)) return;
-    this.#heapBytes -= weighName(device);
+    this.#heapBytes -= estimateNameBytes(device);
     this.#revision += 1;
     this.#namesChanged();
   }

@@ -38,9 +38,11 @@ export function goneDaysToNotes(
 
 /** Returns the notes for the gaps that overlap the range. The console parses the times from these strings. */
 export function gapsToNotes(gaps: readonly HistoryGap[], range: { fromMs: number; toMs: number }): readonly string[] {
-  const found = gaps.filter(({ fromMs, toMs }) => fromMs < range.toMs && toMs > range.fromMs);
-  const notes = found.slice(-notesMax).map(({ fromMs, toMs, reason }) => {
+  const overlapping = gaps.filter(({ fromMs, toMs }) => fromMs < range.toMs && toMs > range.fromMs);
+  const notes = overlapping.slice(-notesMax).map(({ fromMs, toMs, reason }) => {
     return `from ${timeToText(fromMs)} to ${timeToText(toMs)} ${reasonMessages[reason]}`;
   });
-  return found.length > notesMax ? [...notes, `the range has ${found.length - notesMax} more such gaps`] : notes;
+  return overlapping.length > notesMax
+    ? [...notes, `the range has ${overlapping.length - notesMax} more such gaps`]
+    : notes;
 }

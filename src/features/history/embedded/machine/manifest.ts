@@ -195,7 +195,7 @@ export function applyChange(manifest: Manifest, change: ManifestChange): Manifes
   const tables = [...remaining.flatMap((table) => moved?.get(table) ?? table), ...added];
   const removals = new Map(manifest.removals);
   for (const device of flush?.removedDevices ?? []) removals.set(device, flush?.rank ?? 0);
-  const purged = tables.reduce((min, table) => Math.min(min, table.purged), Infinity);
+  const purgedMin = tables.reduce((min, table) => Math.min(min, table.purged), Infinity);
   const allGaps = [...manifest.gaps, ...gaps].filter((gap) => change.restoresNames !== true || !isGapOfNames(gap));
   return {
     ...applyErasure(manifest, change),
@@ -203,17 +203,21 @@ export function applyChange(manifest: Manifest, change: ManifestChange): Manifes
     ...(flush?.lastTimes && { lastTimes: flush.lastTimes }),
     tables,
     // A removal can be forgotten once every table has applied it.
-    removals: [...removals].filter(([, rank]) => rank > purged),
+    removals: [...removals].filter(([, rank]) => rank > purgedMin),
     ...(goneBeforeDay > manifest.goneBeforeDay && { goneBeforeDay, goneRank: manifest.rank }),
-    gaps: joinGaps(flush === undefined ? allGaps : endGaps(allGaps, flush.recordedMs)),
+    gaps: joinGaps(flush === undefined ? allGaps : truncateGaps(allGaps, flush.recordedMs)),
   };
 }
 
 function applyErasure(manifest: Manifest, { erasure, flush }: ManifestChange): Manifest {
-  const { unerased, erasesBefore: _ended, ...rest } = manifest;
-  if (erasure === 'over') return { ...rest, ...(unerased && { unerased }) };
+  const { unerased, erasesBefore: _ended, ...withoutErasureState } = manifest;
+  if (erasure === 'over') return { ...withoutErasureState, ...(unerased && { unerased }) };
   if (erasure !== undefined) {
-    return { ...rest, ...(unerased && unerased.rank > erasure.rank && { unerased }), erasesBefore: erasure.before };
+    return {
+      ...withoutErasureState,
+      ...(unerased && unerased.rank > erasure.rank && { unerased }),
+      erasesBefore: erasure.before,
+    };
   }
   if (flush === undefined || flush.removedDevices.length === 0) return manifest;
   return { ...manifest, unerased: { sinceMs: unerased?.sinceMs ?? flush.atMs, rank: flush.rank } };
@@ -228,16 +232,16 @@ export function joinGaps(gaps: readonly HistoryGap[]): readonly HistoryGap[] {
     left.reason === right.reason ? left.fromMs - right.fromMs : left.reason < right.reason ? -1 : 1,
   );
   const distances = sorted.map((gap, at) => {
-    const before = sorted[at - 1];
-    return before?.reason === gap.reason ? gap.fromMs - before.toMs : Infinity;
+    const previous = sorted[at - 1];
+    return previous?.reason === gap.reason ? gap.fromMs - previous.toMs : Infinity;
   });
   // Gaps up to this distance are merged. It is chosen so that about `gapsMax` remain.
-  const nearMs = Math.max(0, distances.toSorted((left, right) => (left > right ? -1 : 1))[gapsMax] ?? 0);
+  const mergeDistanceMs = Math.max(0, distances.toSorted((left, right) => (left > right ? -1 : 1))[gapsMax] ?? 0);
   const joined: HistoryGap[] = [];
   for (const gap of sorted) {
-    const before = joined.at(-1);
-    if (before?.reason !== gap.reason || gap.fromMs - before.toMs > nearMs) joined.push(gap);
-    else joined[joined.length - 1] = { ...before, toMs: Math.max(before.toMs, gap.toMs) };
+    const previous = joined.at(-1);
+    if (previous?.reason !== gap.reason || gap.fromMs - previous.toMs > mergeDistanceMs) joined.push(gap);
+    else joined[joined.length - 1] = { ...previous, toMs: Math.max(previous.toMs, gap.toMs) };
   }
   return joined;
 }
@@ -247,12 +251,12 @@ export function joinGaps(gaps: readonly HistoryGap[]): readonly HistoryGap[] {
  * Such a gap was dated by a clock that has since been corrected.
  */
 export function endsTooLate({ fromMs, toMs, reason }: HistoryGap, recordedMs: number): boolean {
-  const isOfRecording = reason === 'not-recorded' || reason === 'unacknowledged';
-  return isOfRecording && fromMs <= recordedMs && toMs > recordedMs + dayMs;
+  const isRecordingGap = reason === 'not-recorded' || reason === 'unacknowledged';
+  return isRecordingGap && fromMs <= recordedMs && toMs > recordedMs + dayMs;
 }
 
 /** Truncates the gaps for which `endsTooLate` holds at `recordedMs`. */
-export function endGaps(gaps: readonly HistoryGap[], recordedMs: number): readonly HistoryGap[] {
+export function truncateGaps(gaps: readonly HistoryGap[], recordedMs: number): readonly HistoryGap[] {
   return gaps.map((gap) => (endsTooLate(gap, recordedMs) ? { ...gap, toMs: recordedMs + 1 } : gap));
 }
 
@@ -285,21 +289,21 @@ export interface StreamEnds {
  * its last records, are replaced by gaps.
  */
 export function fitToStreams(manifest: Manifest, ends: Readonly<Record<Shelf | 'inbox', StreamEnds>>): Manifest {
-  const isSame = (name: Shelf | 'inbox'): boolean => manifest.ids[name] === ends[name].id;
+  const isSameStream = (name: Shelf | 'inbox'): boolean => manifest.ids[name] === ends[name].id;
   const removed = manifest.tables.filter(({ shelf, start, index }) => {
-    return !isSame(shelf) || start < ends[shelf].first || index >= ends[shelf].next;
+    return !isSameStream(shelf) || start < ends[shelf].first || index >= ends[shelf].next;
   });
   const gaps = removed.map(({ space, first, last }) => {
     return space === 'names' ? gapOfNames(manifest) : gapOfDays(first.day, last.day, 'lost');
   });
   const { inbox, young, days, hours } = ends;
-  const continues = isSame('inbox') && manifest.inboxNext <= inbox.next;
+  const inboxContinues = isSameStream('inbox') && manifest.inboxNext <= inbox.next;
   const { erasesBefore } = manifest;
   return {
     ...applyChange(manifest, { removed, gaps }),
     ...(erasesBefore && { erasesBefore: byShelf((shelf) => Math.min(erasesBefore[shelf], ends[shelf].next)) }),
     ids: { inbox: inbox.id, young: young.id, days: days.id, hours: hours.id },
-    inboxNext: continues ? manifest.inboxNext : inbox.first,
+    inboxNext: inboxContinues ? manifest.inboxNext : inbox.first,
   };
 }
 
@@ -324,10 +328,10 @@ export function tablesToRuns(tables: readonly Table[]): readonly (readonly Table
   const runs: Table[][] = [];
   for (const table of sorted) {
     const run = runs.at(-1);
-    const before = run?.at(-1);
-    const continues =
-      before !== undefined && compareRuns(before, table) === 0 && compareKeys(before.last, table.first) <= 0;
-    if (continues) run?.push(table);
+    const previous = run?.at(-1);
+    const extendsRun =
+      previous !== undefined && compareRuns(previous, table) === 0 && compareKeys(previous.last, table.first) <= 0;
+    if (extendsRun) run?.push(table);
     else runs.push([table]);
   }
   return runs;

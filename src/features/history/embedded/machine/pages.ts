@@ -33,12 +33,12 @@ const indexFormat = 2;
 export function blocksToPage(blocks: readonly Block[]): Uint8Array {
   const writer = new ByteWriter(blocks.reduce((sum, { bytes, device }) => sum + bytes.length + device.length + 16, 1));
   writer.u8(pageFormat);
-  let before = '';
+  let previousDevice = '';
   for (const block of blocks) {
-    writeName(writer, block.device, before);
+    writeName(writer, block.device, previousDevice);
     writeTimes(writer, block);
     writer.block(block.bytes);
-    before = block.device;
+    previousDevice = block.device;
   }
   return writer.view();
 }
@@ -62,16 +62,16 @@ export function pageToBlocks(bytes: Uint8Array, day: number): readonly Block[] {
 export function refsToIndex(refs: readonly PageRef[]): Uint8Array {
   const writer = new ByteWriter();
   writer.u8(indexFormat);
-  let before = '';
+  let previousDevice = '';
   for (const ref of refs) {
     // The day is zigzag-encoded, because it can be negative.
     writer.varint(ref.day < 0 ? -2 * ref.day - 1 : 2 * ref.day);
-    writeName(writer, ref.firstDevice, before);
+    writeName(writer, ref.firstDevice, previousDevice);
     writeName(writer, ref.device, ref.firstDevice);
     writeTimes(writer, ref);
     writer.varint(ref.sequence);
     writer.varint(ref.bytes);
-    before = ref.device;
+    previousDevice = ref.device;
   }
   return writer.view();
 }
@@ -83,8 +83,8 @@ export function indexToRefs(bytes: Uint8Array): readonly PageRef[] {
   const refs: PageRef[] = [];
   let device = '';
   while (reader.ok && reader.remaining > 0) {
-    const folded = reader.varint();
-    const day = folded % 2 === 0 ? folded / 2 : -(folded + 1) / 2;
+    const zigzag = reader.varint();
+    const day = zigzag % 2 === 0 ? zigzag / 2 : -(zigzag + 1) / 2;
     const firstDevice = readName(reader, device);
     device = readName(reader, firstDevice);
     const firstMs = day * dayMs + reader.varint();
@@ -121,13 +121,13 @@ function writeTimes(writer: ByteWriter, { day, firstMs, lastMs }: Omit<Block, 'b
  * Writes a name with prefix compression against the previous one. Only ASCII is shared, so that no surrogate pair is
  * split.
  */
-function writeName(writer: ByteWriter, name: string, before: string): void {
+function writeName(writer: ByteWriter, name: string, previousName: string): void {
   let shared = 0;
-  while (name.charCodeAt(shared) < 0x80 && name.charCodeAt(shared) === before.charCodeAt(shared)) shared += 1;
+  while (name.charCodeAt(shared) < 0x80 && name.charCodeAt(shared) === previousName.charCodeAt(shared)) shared += 1;
   writer.varint(shared);
   writer.text(name.slice(shared));
 }
 
-function readName(reader: ByteReader, before: string): string {
-  return before.slice(0, reader.varint()) + reader.text(nameBytesMax);
+function readName(reader: ByteReader, previousName: string): string {
+  return previousName.slice(0, reader.varint()) + reader.text(nameBytesMax);
 }

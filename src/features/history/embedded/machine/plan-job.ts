@@ -104,8 +104,8 @@ export function planJob(state: PlanState): Job | undefined {
   const young = manifest.tables.filter(({ shelf, space }) => shelf === 'young' && space !== 'names');
   const groups = groupBySpace(young).flatMap(groupByDays);
   // Settling reads the settled tables, so only one job at a time may involve them.
-  const isFree = running.every(({ kind, tables }) => kind !== 'settle' && tables[0]?.shelf === 'young');
-  if (!isFree) return findMerge(groups, busy);
+  const maySettle = running.every(({ kind, tables }) => kind !== 'settle' && tables[0]?.shelf === 'young');
+  if (!maySettle) return findMerge(groups, busy);
   const freeing = findFreeing(state, groups, busy);
   if (freeing !== undefined) return freeing;
   const isIdle = (group: readonly Table[]): boolean => !group.some((table) => busy.has(table));
@@ -114,7 +114,7 @@ export function planJob(state: PlanState): Job | undefined {
   // settled.
   const oldest = groups.find((group) => hasExpiringReadings(group, state));
   if (oldest !== undefined) return isIdle(oldest) ? { kind: 'settle', tables: oldest } : findMerge(groups, busy);
-  const due = groups.find((group) => isDue(group, state) && isIdle(group));
+  const due = groups.find((group) => isSettleDue(group, state) && isIdle(group));
   if (due !== undefined) return { kind: 'settle', tables: due };
   const routine = findMerge(groups, busy) ?? findExpired(state) ?? findSettledMerge(manifest);
   return routine ?? findRewrittenMerge(manifest) ?? findErasure(state, busy) ?? findMove(state, busy);
@@ -179,7 +179,7 @@ function hasExpiringReadings([table]: readonly Table[], { nowMs, keepMs }: PlanS
   return table?.space === 'readings' && table.first.day < firstRetainedDay(nowMs, keepMs);
 }
 
-function isDue(group: readonly Table[], { nowMs, presentMs, isUrgent }: PlanState): boolean {
+function isSettleDue(group: readonly Table[], { nowMs, presentMs, isUrgent }: PlanState): boolean {
   const [firstOpen, lastOpen] = [dayOf(presentMs - graceMs), dayOf(presentMs + graceMs)];
   if (group.every(({ first, last }) => first.day >= firstOpen && last.day <= lastOpen)) return false;
   // After a clock jump, a table may seem to be from the future.
@@ -202,28 +202,28 @@ function findMerge(groups: readonly (readonly Table[])[], busy: ReadonlySet<Tabl
  * runs that are newer than every table for which `isBarrier` holds are considered.
  */
 function findNewestRuns(group: readonly Table[], isBarrier: (table: Table) => boolean): readonly Table[] | undefined {
-  const taken: Table[] = [];
+  const selected: Table[] = [];
   let [level, count] = [0, 0];
   const barrier = group.reduce((max, table) => (isBarrier(table) ? Math.max(max, table.rank) : max), -1);
   for (const run of tablesToRuns(group.filter(({ rank }) => rank > barrier)).toReversed()) {
-    const own = run[0]?.level ?? 0;
-    if (own > level && count >= fanIn) break;
-    if (own > level) [level, count] = [own, 0];
-    if (own === level) count += 1;
-    taken.push(...run);
+    const runLevel = run[0]?.level ?? 0;
+    if (runLevel > level && count >= fanIn) break;
+    if (runLevel > level) [level, count] = [runLevel, 0];
+    if (runLevel === level) count += 1;
+    selected.push(...run);
   }
-  return count >= fanIn ? taken : undefined;
+  return count >= fanIn ? selected : undefined;
 }
 
 /** Finds a merge of the settled runs of one day. Each batch of late reports adds a small run to its day. */
 function findSettledMerge({ tables }: Manifest): Job | undefined {
   for (const ofSpace of groupBySpace(tables.filter(({ shelf }) => shelf !== 'young'))) {
-    const wide = ofSpace.filter(isWide);
-    for (const group of groupByDays(ofSpace.filter((table) => !isWide(table)))) {
+    const multiDayTables = ofSpace.filter(spansSeveralDays);
+    for (const group of groupByDays(ofSpace.filter((table) => !spansSeveralDays(table)))) {
       if (group.length < fanIn) continue;
       const day = group[0]?.first.day ?? 0;
-      const others = wide.filter(({ first, last }) => first.day <= day && day <= last.day);
-      const found = findNewestRuns([...group, ...others], isWide);
+      const others = multiDayTables.filter(({ first, last }) => first.day <= day && day <= last.day);
+      const found = findNewestRuns([...group, ...others], spansSeveralDays);
       if (found !== undefined) return { kind: 'merge', tables: found };
     }
   }
@@ -244,7 +244,7 @@ function findRewrittenMerge({ tables }: Manifest): Job | undefined {
   return undefined;
 }
 
-function isWide({ first, last }: Table): boolean {
+function spansSeveralDays({ first, last }: Table): boolean {
   return first.day !== last.day;
 }
 
@@ -280,17 +280,19 @@ function findErasure(state: PlanState, busy: ReadonlySet<Table>): Job | undefine
   // each shelf before which all tables must be moved.
   const { unerased, erasesBefore } = manifest;
   if (erasesBefore === undefined) {
-    const isTime = unerased !== undefined && (isUrgent || Math.abs(nowMs - unerased.sinceMs) >= erasureWaitMs);
+    const isErasureDue = unerased !== undefined && (isUrgent || Math.abs(nowMs - unerased.sinceMs) >= erasureWaitMs);
     // Wait for running jobs: one that began before the last removal still writes that device's data.
-    return isTime && running.length === 0 ? { kind: 'begin-erasure', tables: [] } : undefined;
+    return isErasureDue && running.length === 0 ? { kind: 'begin-erasure', tables: [] } : undefined;
   }
-  const left = manifest.tables.filter(({ shelf, start }) => start < erasesBefore[shelf]);
-  if (left.length === 0) return running.length === 0 && !isFlushing ? { kind: 'end-erasure', tables: [] } : undefined;
-  const free = left.filter((table) => !busy.has(table));
+  const unmoved = manifest.tables.filter(({ shelf, start }) => start < erasesBefore[shelf]);
+  if (unmoved.length === 0) {
+    return running.length === 0 && !isFlushing ? { kind: 'end-erasure', tables: [] } : undefined;
+  }
+  const available = unmoved.filter((table) => !busy.has(table));
   const tables: Table[] = [];
   // Move the oldest tables first, so that the stream frees their space while the others are moved.
-  for (const table of free
-    .filter(({ shelf }) => shelf === free[0]?.shelf)
+  for (const table of available
+    .filter(({ shelf }) => shelf === available[0]?.shelf)
     .toSorted((one, other) => one.start - other.start)) {
     const isTooLarge = tables.length > 0 && sumBytes(tables) + table.bytes > movedBytesMax;
     if (isTooLarge || tables.length === movedTablesMax) break;

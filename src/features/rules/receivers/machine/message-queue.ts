@@ -149,7 +149,7 @@ const sendingMax = 16;
  */
 const endedRetentionMs = 600_000;
 /** Suffix of the `line` of a message that is retried for deferred addresses. */
-const deferredMark = ' deferred';
+const deferredSuffix = ' deferred';
 const noLosses: Losses = { expired: 0, outdated: 0 };
 
 /** Returns the `place` of the messages about an alarm. */
@@ -199,11 +199,11 @@ export function narrowTo(message: QueuedMessage, to: readonly string[]): QueuedM
 export class MessageQueue {
   readonly #store: (key: string, message: QueuedMessage | undefined) => void;
   /** All messages, by `place` and then by `line`. */
-  readonly #places = new Map<string, Map<string, QueuedMessage>>();
+  readonly #messagesByPlace = new Map<string, Map<string, QueuedMessage>>();
   /** The groups by name, in round-robin order. An empty group stays until its pause has ended. */
   readonly #groups = new Map<string, Group>();
   /** Finished messages about cleared alarms, with their deletion times, earliest first. */
-  readonly #ended = new Map<QueuedMessage, number>();
+  readonly #retainedCleared = new Map<QueuedMessage, number>();
   #sendingCount = 0;
 
   constructor(store: (key: string, message: QueuedMessage | undefined) => void) {
@@ -211,53 +211,53 @@ export class MessageQueue {
   }
 
   find(place: string, line: string): QueuedMessage | undefined {
-    return this.#places.get(place)?.get(line);
+    return this.#messagesByPlace.get(place)?.get(line);
   }
 
   /** Returns all messages with this `line`. */
   list(line: string): readonly QueuedMessage[] {
-    return [...this.#places.values()].flatMap((lines) => lines.get(line) ?? []);
+    return [...this.#messagesByPlace.values()].flatMap((lines) => lines.get(line) ?? []);
   }
 
   /** Restores a message from a stored record. */
-  adopt(message: QueuedMessage, nowMs: number): void {
+  restore(message: QueuedMessage, nowMs: number): void {
     this.#put(message, nowMs, sendBackoff.backoffMs);
   }
 
   /** Adds a message. A duplicate or an older message is ignored. */
   add(arrival: Arrival, nowMs: number): void {
     const { message, waitMs } = arrival;
-    const known = this.find(message.place, message.line);
-    if (known !== undefined && !isNew(message, known)) return;
+    const existing = this.find(message.place, message.line);
+    if (existing !== undefined && !isNew(message, existing)) return;
     // An older message in flight may be delivered after this one, which must then be sent again.
-    const isOvertaking = known !== undefined && this.#isInFlight(known);
-    const sentMs = message.sentMs ?? (known?.alarm?.id === message.alarm?.id ? known?.sentMs : undefined);
+    const isOvertaking = existing !== undefined && this.#isInFlight(existing);
+    const sentMs = message.sentMs ?? (existing?.alarm?.id === message.alarm?.id ? existing?.sentMs : undefined);
     const outcome = isOvertaking ? undefined : message.outcome;
-    this.#replace(known, { ...withEarlier(message, known), sentMs, outcome }, nowMs, waitMs);
+    this.#replace(existing, { ...withEarlierCount(message, existing), sentMs, outcome }, nowMs, waitMs);
     const group = this.#groups.get(message.group);
     if (group === undefined) return;
     noteAttempt(group, arrival, nowMs);
-    if (isUrgent(message, known)) group.urgentMs = Math.min(group.urgentMs, nowMs + waitMs);
+    if (isUrgent(message, existing)) group.urgentMs = Math.min(group.urgentMs, nowMs + waitMs);
   }
 
   /**
-   * Deletes the step messages that this alarm change contradicts. With `keepsDue`, a message that is only waiting for
+   * Deletes the step messages that this alarm change contradicts. With `keepsUnattempted`, a message that is only waiting for
    * its first attempt stays as outdated; otherwise nobody would learn of a short alarm. Returns the number of deleted
    * messages that failures had delayed.
    */
-  contradict(alarm: Alarm, keepsDue: boolean, nowMs: number): number {
-    const lines = this.#places.get(placeOf(alarm));
+  dropContradicted(alarm: Alarm, keepsUnattempted: boolean, nowMs: number): number {
+    const lines = this.#messagesByPlace.get(placeOf(alarm));
     if (lines === undefined) return 0;
     let missedCount = 0;
-    for (const known of Array.from(lines.values())) {
-      if (known.isOutdated === true) continue;
-      if (known.line === '' || known.atMs >= alarm.atMs || known.alarm?.active === alarm.active) continue;
-      const group = known.outcome === undefined ? this.#groups.get(known.group) : undefined;
-      const keepAsOutdated = keepsDue && this.#awaitsFirstAttempt(known, group);
+    for (const existing of Array.from(lines.values())) {
+      if (existing.isOutdated === true) continue;
+      if (existing.line === '' || existing.atMs >= alarm.atMs || existing.alarm?.active === alarm.active) continue;
+      const group = existing.outcome === undefined ? this.#groups.get(existing.group) : undefined;
+      const keepAsOutdated = keepsUnattempted && this.#awaitsFirstAttempt(existing, group);
       if (group !== undefined && group.failures > 0) missedCount += 1;
-      this.delete(known);
+      this.delete(existing);
       if (!keepAsOutdated) continue;
-      const outdated = toOutdated(known);
+      const outdated = toOutdated(existing);
       this.#replace(this.find(outdated.place, outdated.line), outdated, nowMs, 0);
     }
     return missedCount;
@@ -270,9 +270,9 @@ export class MessageQueue {
 
   /**
    * Returns the batches that are due, and the time of the next one. The caller MUST pass each batch to `finish`.
-   * `textShares` limits the sum of `share` in a batch of step messages.
+   * `stepSharesMax` limits the sum of `share` in a batch of step messages.
    */
-  takeDue(nowMs: number, textShares: number = 1): { readonly batches: readonly Batch[]; readonly nextMs: number } {
+  takeDue(nowMs: number, stepSharesMax: number = 1): { readonly batches: readonly Batch[]; readonly nextMs: number } {
     const batches: Batch[] = [];
     let nextMs = Infinity;
     // Iterate over a snapshot, because a group that starts a batch moves to the end of the map.
@@ -282,9 +282,9 @@ export class MessageQueue {
       const dueMs = dueMsOf(group);
       if (dueMs > nowMs) nextMs = Math.min(nextMs, hasWork ? dueMs : Infinity);
       else if (group.waiting.size === 0) this.#groups.delete(name);
-      else if (this.#sendingCount < sendingMax) batches.push(this.#begin(name, group, textShares, nowMs));
+      else if (this.#sendingCount < sendingMax) batches.push(this.#startBatch(name, group, stepSharesMax, nowMs));
     }
-    for (const [message, untilMs] of this.#ended) {
+    for (const [message, untilMs] of this.#retainedCleared) {
       if (untilMs > nowMs) break;
       this.delete(message);
     }
@@ -326,7 +326,7 @@ export class MessageQueue {
 
   /** Returns the delivery status of the messages about one alarm. */
   findDeliveries(alarm: Pick<Alarm, 'rule' | 'key' | 'id'>): readonly AlarmDelivery[] {
-    const lines = [...(this.#places.get(placeOf(alarm))?.values() ?? [])];
+    const lines = [...(this.#messagesByPlace.get(placeOf(alarm))?.values() ?? [])];
     return lines.flatMap((message) =>
       message.alarm?.id === alarm.id ? toDelivery(message, message.alarm, this.#groups.get(message.group)) : [],
     );
@@ -377,17 +377,17 @@ export class MessageQueue {
   #defer(messages: readonly QueuedMessage[], result: SendResult, nowMs: number, wallMs: number): void {
     if (result.kind !== 'sent' || result.deferred === undefined) return;
     for (const sent of messages) {
-      const line = sent.to === undefined ? sent.line + deferredMark : sent.line;
+      const line = sent.to === undefined ? sent.line + deferredSuffix : sent.line;
       const message = { ...narrowTo(sent, result.deferred), line, untilMs: sent.untilMs ?? wallMs + dayMs };
-      const known = this.find(message.place, line);
-      if (known !== undefined) this.delete(known);
+      const existing = this.find(message.place, line);
+      if (existing !== undefined) this.delete(existing);
       this.add({ message, waitMs: sendBackoff.backoffMs, error: result.error }, nowMs);
     }
   }
 
   /** Deletes the retry for deferred addresses once a newer message has been sent. */
   #dropDeferred({ place, line, outcome }: QueuedMessage): void {
-    const retry = outcome?.state === 'sent' ? this.find(place, line + deferredMark) : undefined;
+    const retry = outcome?.state === 'sent' ? this.find(place, line + deferredSuffix) : undefined;
     if (retry !== undefined) this.delete(retry);
   }
 
@@ -399,8 +399,8 @@ export class MessageQueue {
     return this.#groups.get(message.group)?.sending?.has(keyOf(message)) === true;
   }
 
-  #begin(name: string, group: Group, textShares: number, nowMs: number): Batch {
-    const messages = chooseBatch(group, textShares);
+  #startBatch(name: string, group: Group, stepSharesMax: number, nowMs: number): Batch {
+    const messages = chooseBatch(group, stepSharesMax);
     group.mayLeaveEarly = group.dueMs <= nowMs && !messages.some((message) => isCritical(message));
     group.urgentMs = Infinity;
     group.sending = new Set(messages.map((message) => keyOf(message)));
@@ -410,23 +410,26 @@ export class MessageQueue {
     return { group: name, messages };
   }
 
-  #replace(known: QueuedMessage | undefined, given: QueuedMessage, nowMs: number, waitMs: number): void {
-    const message = given.outcome === undefined ? given : { ...given, content: undefined };
+  #replace(existing: QueuedMessage | undefined, replacement: QueuedMessage, nowMs: number, waitMs: number): void {
+    const message = replacement.outcome === undefined ? replacement : { ...replacement, content: undefined };
     this.#dropDeferred(message);
     // The delivery status of a message without an alarm is never queried.
-    if (message.outcome !== undefined && message.alarm === undefined) return known && this.delete(known);
+    if (message.outcome !== undefined && message.alarm === undefined) return existing && this.delete(existing);
     // A replacement does not restart the wait of its group, or an alarm that keeps changing would never be sent.
-    const hasWaited = known?.group === message.group && known.outcome === undefined;
-    if (known !== undefined) this.#remove(known);
+    const hasWaited = existing?.group === message.group && existing.outcome === undefined;
+    if (existing !== undefined) this.#remove(existing);
     this.#put(message, nowMs, hasWaited ? 0 : waitMs);
     this.#store(keyOf(message), message);
   }
 
   #put(message: QueuedMessage, nowMs: number, waitMs: number): void {
     const { place, line, outcome } = message;
-    this.#places.set(place, (this.#places.get(place) ?? new Map<string, QueuedMessage>()).set(line, message));
+    this.#messagesByPlace.set(
+      place,
+      (this.#messagesByPlace.get(place) ?? new Map<string, QueuedMessage>()).set(line, message),
+    );
     if (outcome !== undefined) {
-      if (message.alarm?.active !== true) this.#ended.set(message, nowMs + endedRetentionMs);
+      if (message.alarm?.active !== true) this.#retainedCleared.set(message, nowMs + endedRetentionMs);
       return;
     }
     const group = this.#groups.get(message.group) ?? createGroup();
@@ -436,26 +439,26 @@ export class MessageQueue {
   }
 
   #remove(message: QueuedMessage): void {
-    const lines = this.#places.get(message.place);
+    const lines = this.#messagesByPlace.get(message.place);
     lines?.delete(message.line);
-    if (lines?.size === 0) this.#places.delete(message.place);
+    if (lines?.size === 0) this.#messagesByPlace.delete(message.place);
     this.#groups.get(message.group)?.waiting.delete(keyOf(message));
-    this.#ended.delete(message);
+    this.#retainedCleared.delete(message);
   }
 }
 
 /**
- * True if a message supersedes `known`. With equal times it does so if it brings the outcome or has no alarm: two
+ * True if a message supersedes `existing`. With equal times it does so if it brings the outcome or has no alarm: two
  * changes of an alarm never share a time.
  */
-function isNew({ atMs, outcome, alarm }: QueuedMessage, known: QueuedMessage): boolean {
-  return atMs === known.atMs ? outcome !== undefined || alarm === undefined : atMs > known.atMs;
+function isNew({ atMs, outcome, alarm }: QueuedMessage, existing: QueuedMessage): boolean {
+  return atMs === existing.atMs ? outcome !== undefined || alarm === undefined : atMs > existing.atMs;
 }
 
 /** Sets `earlierCount`. Only the newest change of a `place` is sent, so it counts the alarms that it replaces. */
-function withEarlier(message: QueuedMessage, known: QueuedMessage | undefined): QueuedMessage {
-  if (message.line !== '' || known === undefined || known.outcome !== undefined) return message;
-  const earlierCount = (known.earlierCount ?? 0) + (known.alarm?.id === message.alarm?.id ? 0 : 1);
+function withEarlierCount(message: QueuedMessage, existing: QueuedMessage | undefined): QueuedMessage {
+  if (message.line !== '' || existing === undefined || existing.outcome !== undefined) return message;
+  const earlierCount = (existing.earlierCount ?? 0) + (existing.alarm?.id === message.alarm?.id ? 0 : 1);
   return earlierCount === 0 ? message : { ...message, earlierCount };
 }
 
@@ -475,9 +478,9 @@ function isCritical({ alarm }: QueuedMessage): boolean {
  * True if a message notifies a receiver that an alarm has become critical. A message of a step with its own address is
  * never urgent: its pauses are repeat limits, which apply to every severity.
  */
-function isUrgent(message: QueuedMessage, known: QueuedMessage | undefined): boolean {
+function isUrgent(message: QueuedMessage, existing: QueuedMessage | undefined): boolean {
   if (!isCritical(message) || message.outcome !== undefined || message.content?.event !== undefined) return false;
-  return known === undefined || !isCritical(known) || known.alarm?.id !== message.alarm?.id;
+  return existing === undefined || !isCritical(existing) || existing.alarm?.id !== message.alarm?.id;
 }
 
 function dueMsOf({ dueMs, urgentMs, mayLeaveEarly, failures, waiting }: Group): number {
@@ -485,20 +488,20 @@ function dueMsOf({ dueMs, urgentMs, mayLeaveEarly, failures, waiting }: Group): 
 }
 
 /** Selects the messages that fit into one batch, and returns them in queue order. */
-function chooseBatch({ waiting, capacity, failures }: Group, textShares: number): readonly QueuedMessage[] {
+function chooseBatch({ waiting, capacity, failures }: Group, stepSharesMax: number): readonly QueuedMessage[] {
   const [first] = waiting.values();
-  const sharesMax = Math.min(capacity, first?.content === undefined ? 1 : textShares);
+  const sharesMax = Math.min(capacity, first?.content === undefined ? 1 : stepSharesMax);
   // Only the message of a step with its own address has `content.event`. Skip sorting such messages by urgency:
   // unbatched ones are sent without a pause, and after a failure `moveToEnd` has chosen the order.
   if (first?.content?.event !== undefined && (first.share >= 1 || failures > 0)) {
-    return fill(waiting.values(), sharesMax);
+    return takeWhileFitting(waiting.values(), sharesMax);
   }
   const all = [...waiting.values()];
-  const chosen = new Set(fill(sortByUrgency(all), sharesMax));
+  const chosen = new Set(takeWhileFitting(sortByUrgency(all), sharesMax));
   return all.filter((message) => chosen.has(message));
 }
 
-function fill(candidates: Iterable<QueuedMessage>, sharesMax: number): readonly QueuedMessage[] {
+function takeWhileFitting(candidates: Iterable<QueuedMessage>, sharesMax: number): readonly QueuedMessage[] {
   const messages: QueuedMessage[] = [];
   let filled = 0;
   for (const message of candidates) {

@@ -65,7 +65,9 @@ const slowBytesPerMs = 8;
  * DISCONNECT reason codes that no single message can have caused: busy, shutdown, keep-alive timeout, takeover, rate
  * limits, quota, administrative action, redirection, and maximum connect time.
  */
-const clientRefusals: ReadonlySet<number> = new Set([0x89, 0x8b, 0x8d, 0x8e, 0x96, 0x97, 0x98, 0x9c, 0x9d, 0x9f, 0xa0]);
+const connectionLevelCodes: ReadonlySet<number> = new Set([
+  0x89, 0x8b, 0x8d, 0x8e, 0x96, 0x97, 0x98, 0x9c, 0x9d, 0x9f, 0xa0,
+]);
 
 /**
  * Protocol state of one MQTT client connection, without I/O. The driver (`ClientConnection`) passes in received bytes,
@@ -73,7 +75,7 @@ const clientRefusals: ReadonlySet<number> = new Set([0x89, 0x8b, 0x8d, 0x8e, 0x9
  *
  * States:
  * - `connecting`: CONNECT has been written, and only CONNACK is accepted.
- * - `open`: the driver may publish and subscribe, and pings are sent.
+ * - `onConnack`: the driver may publish and subscribe, and pings are sent.
  * - `ended`: entered on failure or `disconnect`. It is final, and input is ignored.
  *
  * A packet identifier is not reused while it is in `#inFlight` or `#subscribing`. The response timeout runs only while
@@ -112,7 +114,7 @@ export class ClientMachine<Token> {
     this.#lastPingMs = nowMs;
     this.#silentSinceMs = nowMs;
     this.#framer = new PacketFramer(limits.packetBytesMax);
-    this.#framer.onLarge = (start) => this.#skip(start);
+    this.#framer.onLarge = (start) => this.#onOversized(start);
     this.#output.bytes(writeConnect(login));
   }
 
@@ -239,12 +241,12 @@ export class ClientMachine<Token> {
       this.#failProtocol();
     } else if (packet.kind === 'puback') this.#onPuback(packet.packetId, packet.code);
     else if (packet.kind === 'publish') this.#effects.message(packet);
-    else if (packet.kind === 'connack') this.#open(packet);
+    else if (packet.kind === 'connack') this.#onConnack(packet);
     else if (packet.kind === 'pingresp') this.#pendingPings = Math.max(0, this.#pendingPings - 1);
     else if (packet.kind === 'pubrel') this.#output.bytes(writeAcknowledgement('pubcomp', packet.packetId));
     else if (packet.kind === 'disconnect') {
       this.#fail(
-        clientRefusals.has(packet.code) ? 'refused' : 'closed',
+        connectionLevelCodes.has(packet.code) ? 'refused' : 'closed',
         `the server disconnects: ${describeServerCode(packet.code)}`,
       );
     } else if (packet.kind === 'suback') this.#onSuback(packet.packetId, packet.codes);
@@ -252,14 +254,14 @@ export class ClientMachine<Token> {
     return this.#state === 'ended' ? 'stop' : 'more';
   };
 
-  #skip(start: Uint8Array): FrameAction {
+  #onOversized(start: Uint8Array): FrameAction {
     const packet = this.#state === 'open' ? readPublishStart(start) : undefined;
     if (packet === undefined) this.#failProtocol();
     else this.#effects.skipped(packet);
     return this.#state === 'ended' ? 'stop' : 'more';
   }
 
-  #open(connack: Connack): void {
+  #onConnack(connack: Connack): void {
     const { code, properties } = connack;
     if (code !== 0) {
       this.#fail('refused', `the server refuses the connection: ${describeServerCode(code)}`);

@@ -49,14 +49,14 @@ export function readServerPacket(bytes: Uint8Array, level: MqttLevel): ServerPac
   if (head !== 0x20 && head !== 0x90) return readPacket(bytes, level);
   const reader = openBody(bytes);
   // In a SUBACK these two bytes are the packet identifier, and in a CONNACK the flags and the reason code.
-  const first = reader.u16();
-  const place = head === 0x20 ? 'connack' : 'acknowledge';
+  const firstWord = reader.u16();
+  const propertyContext = head === 0x20 ? 'connack' : 'acknowledge';
   // An older server refuses MQTT 5 with a CONNACK in its own format, which has no properties.
-  const properties = level === 5 && reader.remaining > 0 ? readProperties(reader, place) : noProperties;
+  const properties = level === 5 && reader.remaining > 0 ? readProperties(reader, propertyContext) : noProperties;
   if (typeof properties === 'string') return properties;
   if (!isIntact(reader)) return 'malformed';
-  if (head === 0x90) return { kind: 'suback', packetId: first, codes: [...reader.rest()] };
-  return { kind: 'connack', sessionPresent: (first & 0x100) !== 0, code: first & 0xff, properties };
+  if (head === 0x90) return { kind: 'suback', packetId: firstWord, codes: [...reader.rest()] };
+  return { kind: 'connack', sessionPresent: (firstWord & 0x100) !== 0, code: firstWord & 0xff, properties };
 }
 
 export function writeConnect(login: ClientLogin): Uint8Array {

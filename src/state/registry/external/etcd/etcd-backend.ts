@@ -29,7 +29,7 @@ const defaultSessionMs = 10_000;
  */
 export class EtcdBackend implements RegistryBackend {
   readonly #gateway: EtcdGateway;
-  readonly #sessionMs = new BoundedMap<string, number>(leasesMax);
+  readonly #leaseTtlMs = new BoundedMap<string, number>(leasesMax);
 
   constructor(context: RegistryContext, options: ServerListOptions) {
     this.#gateway = new EtcdGateway(context, options);
@@ -92,14 +92,14 @@ export class EtcdBackend implements RegistryBackend {
     await this.get('/', false);
     const lease = await this.#gateway.call('lease/grant', { TTL: Math.ceil(sessionMs / 1000) });
     const granted = { id: String(readField(lease, 'ID')), sessionMs: Number(readField(lease, 'TTL')) * 1000 };
-    this.#sessionMs.set(granted.id, granted.sessionMs);
+    this.#leaseTtlMs.set(granted.id, granted.sessionMs);
     return granted;
   }
 
   async renewSession(id: string): Promise<boolean> {
-    const sessionMs = this.#sessionMs.get(id) ?? defaultSessionMs;
+    const sessionMs = this.#leaseTtlMs.get(id) ?? defaultSessionMs;
     // Refresh the cache entry, so that only leases that nobody renews are evicted.
-    this.#sessionMs.set(id, sessionMs);
+    this.#leaseTtlMs.set(id, sessionMs);
     // Use a short timeout, which leaves time to try another server if this one hangs.
     const response = await this.#gateway.call('lease/keepalive', { ID: id }, Math.ceil(sessionMs / 4));
     return Number(readField(readField(response, 'result'), 'TTL')) > 0;

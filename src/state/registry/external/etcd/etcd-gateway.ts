@@ -118,7 +118,7 @@ export class EtcdGateway {
       const responding = this.#client.request({ ...request, signal: ended.signal });
       const { status, text } = await awaitStore(this.#context.clock, timeoutMs, responding);
       const [, advice] = setupErrors.find(([response]) => status >= 400 && status < 500 && response.test(text)) ?? [];
-      if (advice !== undefined) throw unavailable(`etcd at ${this.#servers.failed(server)}`, advice);
+      if (advice !== undefined) throw unavailable(`etcd at ${this.#servers.markFailed(server)}`, advice);
       const response = this.#parse(text, status);
       if (status !== 200) throw new Error(`HTTP status ${status}`);
       return response;
@@ -130,7 +130,7 @@ export class EtcdGateway {
       // If no connection was made, or the server has no leader, the call certainly did not run. Otherwise its result is
       // unknown.
       const wasRefused = /^(?:connect|getaddrinfo) |: no leader$/.test(errorText(error));
-      throw (wasRefused ? unavailable : resultUnknown)(`etcd at ${this.#servers.failed(server)}`, error);
+      throw (wasRefused ? unavailable : resultUnknown)(`etcd at ${this.#servers.markFailed(server)}`, error);
     }
   }
 
@@ -187,11 +187,11 @@ export class EtcdGateway {
 }
 
 async function* linesOf(response: IncomingMessage): AsyncGenerator<string> {
-  let rest = '';
+  let partialLine = '';
   for await (const chunk of response.setEncoding('utf8')) {
     const lines = String(chunk).split('\n');
-    lines[0] = `${rest}${lines[0]}`;
-    rest = lines.pop() ?? '';
+    lines[0] = `${partialLine}${lines[0]}`;
+    partialLine = lines.pop() ?? '';
     yield* lines;
   }
 }

@@ -43,7 +43,7 @@ export async function connectSql(
 class SqlBackend implements RegistryBackend {
   readonly #nodeName: string;
   readonly #prefix: string;
-  readonly #now: string;
+  readonly #nowSql: string;
   readonly #tables: SqlTables;
   /** A dedicated connection for renewals, so that they wait neither for the write lock nor for a large read. */
   readonly #renewer: SqlConnection;
@@ -58,18 +58,18 @@ class SqlBackend implements RegistryBackend {
     const { namespace = 'scalebus', pollMs = 100 } = options;
     const address = readDatabaseUrl(options);
     if (address.unused.length > 0) context.logger.warn(unusedWarning, { parameters: address.unused.join(', ') });
-    const watched = address.tls && new WatchedTls(address.tls, context);
+    const watchedTls = address.tls && new WatchedTls(address.tls, context);
     // Debug level is enough, because the session state already reports an outage.
     const onCancelError = (error: unknown): void => context.logger.debug('a statement was not cancelled', { error });
     const connect = async (socket: Socket): Promise<SqlQuery> => {
-      const tls = watched && (await watched.current());
+      const tls = watchedTls && (await watchedTls.current());
       const query = await dialect.connect({ ...address, tls, onCancelError }, socket);
       await this.#tables.prepare(query);
       return query;
     };
     this.#nodeName = context.nodeName;
     this.#prefix = namespace;
-    this.#now = dialect.now;
+    this.#nowSql = dialect.now;
     this.#tables = new SqlTables(namespace, dialect);
     this.#reader = new SqlConnection(context, `${dialect.name} at ${address.host}`, connect);
     this.#renewer = new SqlConnection(context, `${dialect.name} at ${address.host}`, connect);
@@ -82,7 +82,7 @@ class SqlBackend implements RegistryBackend {
       this.#commitInTransaction(() => Promise.resolve(commits)),
     );
     this.#stops = [
-      () => void (watched && watched.stop()),
+      () => void (watchedTls && watchedTls.stop()),
       repeatEvery(context, pollMs, () => this.#followers.poll()),
       repeatEvery(context, sweepPauseMs, () => this.#sweep()),
       // Keep these connections alive, because MySQL closes idle ones. The sweep does that for the writer.
@@ -115,7 +115,7 @@ class SqlBackend implements RegistryBackend {
     let id = '';
     await this.#commitInTransaction(async (query, revision) => {
       id = String(revision + 1);
-      const sql = `INSERT INTO ${this.#prefix}_sessions VALUES (?, ?, ?, ${this.#now} + ?)`;
+      const sql = `INSERT INTO ${this.#prefix}_sessions VALUES (?, ?, ?, ${this.#nowSql} + ?)`;
       await query(sql, [id, this.#nodeName, sessionMs, sessionMs]);
       return [{ writes: [] }];
     });
@@ -123,7 +123,7 @@ class SqlBackend implements RegistryBackend {
   }
 
   async renewSession(id: string): Promise<boolean> {
-    const sql = `UPDATE ${this.#prefix}_sessions SET expires_ms = ${this.#now} + session_ms WHERE id = ? AND expires_ms > ${this.#now}`;
+    const sql = `UPDATE ${this.#prefix}_sessions SET expires_ms = ${this.#nowSql} + session_ms WHERE id = ? AND expires_ms > ${this.#nowSql}`;
     return (await this.#renewer.run((query) => query(sql, [id]))).count > 0;
   }
 
@@ -138,7 +138,7 @@ class SqlBackend implements RegistryBackend {
 
   /** Ends expired sessions; every node does this. Their keys are deleted by a normal commit, so all watches see it. */
   async #sweep(): Promise<void> {
-    const isExpired = `expires_ms <= ${this.#now}`;
+    const isExpired = `expires_ms <= ${this.#nowSql}`;
     const { rows } = await this.#writer.run((query) =>
       query(`SELECT id FROM ${this.#prefix}_sessions WHERE ${isExpired}`),
     );

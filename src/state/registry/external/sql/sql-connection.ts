@@ -11,7 +11,7 @@ export class SqlConnection {
   readonly #name: string;
   readonly #connect: (socket: Socket) => Promise<SqlQuery>;
   readonly #inOrder = createSerializer();
-  #open: { readonly socket: Socket; readonly query: Promise<SqlQuery> } | undefined;
+  #current: { readonly socket: Socket; readonly query: Promise<SqlQuery> } | undefined;
   #isClosed = false;
 
   constructor(context: RegistryContext, name: string, connect: (socket: Socket) => Promise<SqlQuery>) {
@@ -30,16 +30,16 @@ export class SqlConnection {
     return this.#inOrder(async () => {
       if (this.#isClosed) throw new ClusterError('stopped', 'the node has stopped', { ran: false });
       if (clock.now() >= deadline) throw unavailable(this.#name, 'the call waited too long');
-      if (this.#open?.socket.destroyed !== false) {
+      if (this.#current?.socket.destroyed !== false) {
         const socket = new Socket();
-        this.#open = { socket, query: this.#connect(socket) };
+        this.#current = { socket, query: this.#connect(socket) };
       }
       try {
-        const query = await awaitStore(clock, timeoutMs, this.#open.query);
+        const query = await awaitStore(clock, timeoutMs, this.#current.query);
         return await task((sql, values) => awaitStore(clock, timeoutMs, query(sql, values)));
       } catch (error) {
         // Destroying the socket also cancels the statement and rolls back an open transaction.
-        this.#open.socket.destroy();
+        this.#current.socket.destroy();
         throw error instanceof ClusterError ? error : unavailable(this.#name, error);
       }
     });
@@ -59,6 +59,6 @@ export class SqlConnection {
 
   close(): void {
     this.#isClosed = true;
-    this.#open?.socket.destroy();
+    this.#current?.socket.destroy();
   }
 }

@@ -10,7 +10,7 @@ const retainedRevisions = 10_000;
 const pageRevisionsMax = 128;
 /** The columns of both `keys` and `changes`. In `changes`, a NULL `value` (`row[2]`) means that the key was deleted. */
 const columns = 'revision, path, value, created, session_id';
-const between = 'revision > ? AND revision <= ?';
+const revisionRange = 'revision > ? AND revision <= ?';
 
 /**
  * The SQL statements with which the SQL backend of the registry reads and writes its tables
@@ -26,7 +26,7 @@ export class SqlTables {
    */
   #pageRevisions = pageRevisionsMax;
   /** Whether this node has ever found the tables. If so, it never creates them again. */
-  #wereSeen = false;
+  #hasSeenTables = false;
 
   /** `prefix` MUST be validated, because it is interpolated into statements. */
   constructor(prefix: string, dialect: SqlDialect) {
@@ -41,9 +41,9 @@ export class SqlTables {
   async prepare(query: SqlQuery): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       // Read the flag first: another connection may find new tables while this query's older result is in flight.
-      const wereSeen = this.#wereSeen;
+      const wereSeen = this.#hasSeenTables;
       const found = await this.#findFormat(query);
-      this.#wereSeen ||= found !== undefined;
+      this.#hasSeenTables ||= found !== undefined;
       if (found === format) return;
       if (found !== undefined) {
         throw new ClusterError('incompatible', `the tables ${this.#prefix}_* have format ${found}; update scalebus`);
@@ -75,7 +75,7 @@ export class SqlTables {
   async read(query: SqlQuery, paths: readonly string[], values: 'value' | 'NULL'): Promise<Map<string, RegistryEntry>> {
     const select = `SELECT ${columns.replace('value', values)} FROM ${this.#prefix}_keys WHERE path IN`;
     const found = new Map<string, RegistryEntry>();
-    for (const part of split(paths.map((path) => [path]))) {
+    for (const part of splitRows(paths.map((path) => [path]))) {
       const { rows } = await query(`${select} ${placeholders(part)}`, part.flat());
       for (const entry of rows.map(rowToEntry)) found.set(entry.path, entry);
     }
@@ -86,13 +86,17 @@ export class SqlTables {
     const stem = path === '/' ? '' : path;
     // `0` is the character after the slash, so it ends the range of the subtree.
     const [within, paths] = ['(path = ? OR (path >= ? AND path < ?))', [path, `${stem}/`, `${stem}0`]];
-    const settled = await this.#readSettled(query);
+    const visibleRevision = await this.#readVisibleRevision(query);
     const { revision, rows } = await this.#select(query, `keys WHERE ${within}`, paths);
     const entries = new Map(rows.map(rowToEntry).map((entry) => [entry.path, entry]));
-    // The result may miss commits after `settled` (see `#readSettled`), so apply those from the table `changes`.
-    if (revision > settled) {
-      const late = await this.#select(query, `changes WHERE ${within} AND ${between}`, [...paths, settled, revision]);
-      for (const row of late.rows.toSorted(([left], [right]) => Number(left) - Number(right))) {
+    // The result may miss commits after `visibleRevision` (see `#readVisibleRevision`), so apply those from the table `changes`.
+    if (revision > visibleRevision) {
+      const recentChanges = await this.#select(query, `changes WHERE ${within} AND ${revisionRange}`, [
+        ...paths,
+        visibleRevision,
+        revision,
+      ]);
+      for (const row of recentChanges.rows.toSorted(([left], [right]) => Number(left) - Number(right))) {
         const entry = rowToEntry(row);
         if (row[2] === null) entries.delete(entry.path);
         else entries.set(entry.path, entry);
@@ -102,13 +106,15 @@ export class SqlTables {
   }
 
   async history(query: SqlQuery, after: number): Promise<HistoryPage> {
-    const settled = await this.#readSettled(query);
-    if (settled <= after) return { start: settled - retainedRevisions, end: settled, hasMore: false, history: [] };
+    const visibleRevision = await this.#readVisibleRevision(query);
+    if (visibleRevision <= after) {
+      return { start: visibleRevision - retainedRevisions, end: visibleRevision, hasMore: false, history: [] };
+    }
     const count = this.#pageRevisions;
-    const end = Math.min(settled, after + count);
+    const end = Math.min(visibleRevision, after + count);
     // If this page is too large for the deadline, the next attempt reads only one revision.
     this.#pageRevisions = 1;
-    const { revision, rows } = await this.#select(query, `changes WHERE ${between}`, [after, end]);
+    const { revision, rows } = await this.#select(query, `changes WHERE ${revisionRange}`, [after, end]);
     this.#pageRevisions = Math.min(pageRevisionsMax, 2 * count);
     const history = Array.from({ length: end - after }, (_, index) => ({
       revision: after + index + 1,
@@ -125,7 +131,7 @@ export class SqlTables {
   async write(query: SqlQuery, { revision, history, keys }: CommitPlan): Promise<void> {
     if (history.length === 0) return;
     const prefix = this.#prefix;
-    for (const part of split([...keys.keys()].map((path) => [path]))) {
+    for (const part of splitRows([...keys.keys()].map((path) => [path]))) {
       await query(`DELETE FROM ${prefix}_keys WHERE path IN ${placeholders(part)}`, part.flat());
     }
     const changes = history.flatMap((commit) =>
@@ -135,7 +141,7 @@ export class SqlTables {
     );
     const entries = [...keys.values()].filter((entry) => entry !== undefined).map(entryToRow);
     for (const [table, rows] of Object.entries({ keys: entries, changes })) {
-      for (const part of split(rows)) {
+      for (const part of splitRows(rows)) {
         await query(`INSERT INTO ${prefix}_${table} (${columns}) VALUES ${part.map(placeholders).join()}`, part.flat());
       }
     }
@@ -150,7 +156,7 @@ export class SqlTables {
    * Returns a revision up to which later statements see all commits. A single statement has no such guarantee: on a
    * busy MariaDB it can see a commit that finished as it began, and miss the previous one.
    */
-  async #readSettled(query: SqlQuery): Promise<number> {
+  async #readVisibleRevision(query: SqlQuery): Promise<number> {
     return Number((await query(`SELECT revision FROM ${this.#prefix}_head`)).rows[0]?.[0]);
   }
 
@@ -223,7 +229,7 @@ function placeholders(values: readonly unknown[]): string {
 }
 
 /** Splits rows into batches that stay below the servers' limits on parameters and packet size. */
-function* split(rows: readonly SqlValue[][]): Generator<SqlValue[][]> {
+function* splitRows(rows: readonly SqlValue[][]): Generator<SqlValue[][]> {
   let part: SqlValue[][] = [];
   let bytes = 0;
   for (const row of rows) {

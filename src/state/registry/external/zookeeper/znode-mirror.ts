@@ -30,13 +30,13 @@ export class ZnodeMirror {
   transactions = 0;
   revision = 0;
   /** The number of keys at or below each path. A path has a znode exactly if it is in this map. */
-  readonly #counts = new Map<string, number>();
+  readonly #keyCounts = new Map<string, number>();
   /** The commits of each retained transaction, oldest first. */
-  readonly #records: (readonly Revision[])[] = [];
+  readonly #retainedCommits: (readonly Revision[])[] = [];
 
   set(path: string, entry: RegistryEntry | undefined): void {
-    this.#count(this.#counts, path, entry);
-    for (const ancestor of pathsUpFrom(path)) if (this.#counts.get(ancestor) === 0) this.#counts.delete(ancestor);
+    this.#updateCounts(this.#keyCounts, path, entry);
+    for (const ancestor of pathsUpFrom(path)) if (this.#keyCounts.get(ancestor) === 0) this.#keyCounts.delete(ancestor);
     if (entry === undefined) this.keys.delete(path);
     else this.keys.set(entry);
     if (entry?.session === undefined) this.sessions.delete(path);
@@ -53,7 +53,7 @@ export class ZnodeMirror {
       this.revision = revision;
     }
     this.transactions += 1;
-    if (this.#records.push(history) > retainedTransactions) this.#records.shift();
+    if (this.#retainedCommits.push(history) > retainedTransactions) this.#retainedCommits.shift();
   }
 
   /**
@@ -61,19 +61,24 @@ export class ZnodeMirror {
    * revision just before the oldest retained commit.
    */
   history(after: number): HistoryPage {
-    const first = this.#records.findLastIndex(([commit]) => (commit?.revision ?? 0) <= after);
-    const start = (this.#records[0]?.[0]?.revision ?? this.revision + 1) - 1;
-    return { start, end: this.revision, hasMore: false, history: this.#records.slice(Math.max(0, first)).flat() };
+    const first = this.#retainedCommits.findLastIndex(([commit]) => (commit?.revision ?? 0) <= after);
+    const start = (this.#retainedCommits[0]?.[0]?.revision ?? this.revision + 1) - 1;
+    return {
+      start,
+      end: this.revision,
+      hasMore: false,
+      history: this.#retainedCommits.slice(Math.max(0, first)).flat(),
+    };
   }
 
   /** Returns the znode operations for a plan. Parents are created before their children, and deleted after them. */
   changesFor({ keys }: CommitPlan): ZnodeChange[] {
     const counts = new Map<string, number>();
-    for (const [path, entry] of keys) this.#count(counts, path, entry);
+    for (const [path, entry] of keys) this.#updateCounts(counts, path, entry);
     const writes: ZnodeChange[] = [];
     const deletions: ZnodeChange[] = [];
     for (const path of [...counts.keys()].toSorted()) {
-      const [exists, isNeeded, entry] = [this.#counts.has(path), counts.get(path) !== 0, keys.get(path)];
+      const [exists, isNeeded, entry] = [this.#keyCounts.has(path), counts.get(path) !== 0, keys.get(path)];
       if (exists && !isNeeded) deletions.push({ type: 'delete', path, entry });
       // An existing znode is updated if its own key changed. A missing one is created if a key at or below it needs it.
       else if (exists ? keys.has(path) : isNeeded) writes.push({ type: exists ? 'update' : 'create', path, entry });
@@ -82,13 +87,13 @@ export class ZnodeMirror {
   }
 
   /**
-   * Adds the effect of setting or deleting one key to the counts of its path and ancestors. `counts` is `#counts`
+   * Adds the effect of setting or deleting one key to the counts of its path and ancestors. `counts` is `#keyCounts`
    * itself, or an overlay of it for a plan that is not applied yet.
    */
-  #count(counts: Map<string, number>, path: string, entry: RegistryEntry | undefined): void {
+  #updateCounts(counts: Map<string, number>, path: string, entry: RegistryEntry | undefined): void {
     const difference = Number(entry !== undefined) - Number(this.keys.get(path) !== undefined);
     for (const ancestor of pathsUpFrom(path)) {
-      counts.set(ancestor, (counts.get(ancestor) ?? this.#counts.get(ancestor) ?? 0) + difference);
+      counts.set(ancestor, (counts.get(ancestor) ?? this.#keyCounts.get(ancestor) ?? 0) + difference);
     }
   }
 }

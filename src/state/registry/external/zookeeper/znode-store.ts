@@ -28,7 +28,7 @@ export class ZnodeStore {
   /** Version of the `head` znode at the last read. A write succeeds only if it is unchanged. */
   #headVersion = 0;
   /** Creation stamp of the `head` znode at the last read. A different one means that the znode was recreated. */
-  #headBirth = '';
+  #headCreationStamp = '';
   /**
    * Whether the servers were restored from a backup. It is never reset: once other nodes have written enough new
    * transactions, the count would look right again although the data differs.
@@ -101,7 +101,7 @@ export class ZnodeStore {
     const client = this.#client;
     const found = await this.#findHead();
     if (found !== undefined) {
-      this.#headBirth = found.birth;
+      this.#headCreationStamp = found.birth;
       this.#headVersion = found.version;
       return readHead(found.text);
     }
@@ -124,22 +124,25 @@ export class ZnodeStore {
    * reissue fencing tokens.
    */
   async #findHead(): Promise<Znode | undefined> {
-    const seen = this.#mirror?.transactions ?? 0;
+    const seenTransactions = this.#mirror?.transactions ?? 0;
     const read = (): Promise<Znode | undefined> => this.#client.read(`${this.#root}/head`, true);
     // `head` must be the znode seen before (`birth` is its creation stamp), and have at least the transactions seen so
     // far.
-    const isKnown = (head: Znode | undefined): boolean =>
-      seen === 0 || (!this.#wasRestored && head?.birth === this.#headBirth && readHead(head.text).transactions >= seen);
+    const isConsistent = (head: Znode | undefined): boolean =>
+      seenTransactions === 0 ||
+      (!this.#wasRestored &&
+        head?.birth === this.#headCreationStamp &&
+        readHead(head.text).transactions >= seenTransactions);
     let head = await read();
-    if (!isKnown(head)) {
+    if (!isConsistent(head)) {
       // This server may merely lag behind the others.
       await this.barrier();
       head = await read();
     }
-    this.#hasLostData = !isKnown(head);
+    this.#hasLostData = !isConsistent(head);
     if (!this.#hasLostData) return head;
     // The same znode with fewer transactions means that an older backup was restored.
-    this.#wasRestored ||= head?.birth === this.#headBirth;
+    this.#wasRestored ||= head?.birth === this.#headCreationStamp;
     const text = this.#wasRestored ? restoredMessage : dataLossMessage;
     this.#errorLog.warn(`ZooKeeper: ${text}`, this.#root, { namespace: this.#root });
     throw unavailable('ZooKeeper', text);

@@ -157,14 +157,19 @@ export class ZookeeperBackend implements RegistryBackend {
       // always write first, and starve them.
       const mirror = await this.#store.refresh();
       const { revision, keys } = mirror;
-      const open = new Set(sessions);
-      const plan = planCommits({ revision, get: (path) => keys.get(path), hasSession: (id) => open.has(id) }, commits);
+      const openSessions = new Set(sessions);
+      const plan = planCommits(
+        { revision, get: (path) => keys.get(path), hasSession: (id) => openSessions.has(id) },
+        commits,
+      );
       // If no commit passes its conditions, nothing is written, and the refusal may rest on a stale mirror. It counts
       // only in a later round, after a barrier (`isCurrent`).
       if (plan.history.length > 0 ? await this.#store.write(mirror, plan, sessions) : isCurrent) return plan.results;
       // A rejected write has already gone through the leader, so it needs no barrier.
       if (plan.history.length === 0) await this.#store.barrier();
-      if (open.size > 0) sessions = (await this.#client.children(this.#sessionsPath)).filter((id) => open.has(id));
+      if (openSessions.size > 0) {
+        sessions = (await this.#client.children(this.#sessionsPath)).filter((id) => openSessions.has(id));
+      }
     }
     throw unavailable('ZooKeeper', 'other nodes always wrote first; try again');
   }
@@ -174,14 +179,14 @@ export class ZookeeperBackend implements RegistryBackend {
     const orphans = await this.#inOrder(async () => {
       const { sessions, keys } = await this.#store.refresh();
       // Sessions are read after the keys, so a missing session has ended and is not merely new.
-      const find = async (): Promise<RegistryEntry[]> => {
-        const open = new Set(await this.#client.children(this.#sessionsPath));
-        return [...sessions].flatMap(([path, id]) => (open.has(id) ? [] : (keys.get(path) ?? [])));
+      const findOrphans = async (): Promise<RegistryEntry[]> => {
+        const openSessions = new Set(await this.#client.children(this.#sessionsPath));
+        return [...sessions].flatMap(([path, id]) => (openSessions.has(id) ? [] : (keys.get(path) ?? [])));
       };
-      if ((await find()).length === 0) return [];
+      if ((await findOrphans()).length === 0) return [];
       // The client may have reconnected without its session, to a server that lags behind.
       await this.#store.barrier();
-      return find();
+      return findOrphans();
     });
     // Delete the newest keys first, so that a waiter of the ended session never appears to hold a lock.
     const ordered = orphans.toSorted((left, right) => right.created - left.created);

@@ -44,7 +44,7 @@ export interface Znode {
 const noSession: readonly Field[] = [0, 0, new Uint8Array(16)];
 /** Cap on the handshake timeout, because a starting server may accept a connection and never respond. */
 const connectMsMax = 4000;
-const authRequest = -4;
+const authRequestId = -4;
 const allPermissions = 31;
 const errorMessages = new Map([
   [-102, 'access is denied; check the username and password'],
@@ -84,8 +84,8 @@ export class ZookeeperClient {
    * The last zxid seen, as two halves. A server that is behind it refuses the connection, so reads never go back in
    * time.
    */
-  #lastSeen: readonly Field[] = [0, 0];
-  #requests = 0;
+  #lastZxid: readonly Field[] = [0, 0];
+  #lastRequestId = 0;
   #isClosed = false;
 
   constructor(deps: ZookeeperClientDeps) {
@@ -105,11 +105,11 @@ export class ZookeeperClient {
   /** Resolves with the response, or with `undefined` if the server returned one of the `expected` error codes. */
   async call(operation: Operation, ...expected: number[]): Promise<ByteReader | undefined> {
     const socket = await this.#open();
-    this.#requests = (this.#requests % 0x7fff_ffff) + 1;
-    const response = await socket.request([this.#requests, ...operation], this.#timeoutMs);
-    const seen = [readInt(response), readInt(response)] as const;
+    this.#lastRequestId = (this.#lastRequestId % 0x7fff_ffff) + 1;
+    const response = await socket.request([this.#lastRequestId, ...operation], this.#timeoutMs);
+    const zxid = [readInt(response), readInt(response)] as const;
     // A zxid that is negative or 0 is a placeholder.
-    if (seen[0] >= 0 && seen.some((half) => half !== 0)) this.#lastSeen = seen;
+    if (zxid[0] >= 0 && zxid.some((half) => half !== 0)) this.#lastZxid = zxid;
     // A `multi` reports its error in the body, with 0 in the header.
     const code = readInt(response) || (operation[0] === operations.multi ? readMultiResult(response) : results.ok);
     if (code === results.ok) return response;
@@ -160,7 +160,7 @@ export class ZookeeperClient {
     for (let attempt = 0; ; attempt += 1) {
       if (this.#isClosed) throw unavailable('ZooKeeper', 'the client is closed');
       if (attempt === servers.count && this.#deps.startsOver === true) {
-        [this.#lastSeen, this.#session] = [[0, 0], noSession];
+        [this.#lastZxid, this.#session] = [[0, 0], noSession];
       }
       const socket = new ZookeeperSocket(clock, servers, tls, onWatch);
       this.#socket = socket;
@@ -178,13 +178,15 @@ export class ZookeeperClient {
     const { login, sessionMs } = this.#deps;
     const response = await socket.request(
       // The connect request: protocol version, last zxid, timeout, session id and password, and the read-only flag.
-      [0, ...this.#lastSeen, 2 * sessionMs, ...this.#session, false],
+      [0, ...this.#lastZxid, 2 * sessionMs, ...this.#session, false],
       Math.min(this.#timeoutMs, connectMsMax),
     );
     const grantedMs = readInt(response);
     this.#session = grantedMs > 0 ? [readInt(response), readInt(response), readBytes(response)] : noSession;
     if (grantedMs <= 0) throw new ClusterError('unavailable', 'the session has expired');
     this.sessionMs = Math.floor(grantedMs / 2);
-    if (login !== undefined) await socket.request([authRequest, operations.auth, 0, 'digest', login], this.#timeoutMs);
+    if (login !== undefined) {
+      await socket.request([authRequestId, operations.auth, 0, 'digest', login], this.#timeoutMs);
+    }
   }
 }

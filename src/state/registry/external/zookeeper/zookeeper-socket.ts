@@ -8,7 +8,7 @@ import { type Field, PacketSplitter, readInt, writePacket } from './zookeeper-wi
 import type { ConnectTls } from '../../../../io/tls/tls-options.js';
 
 /** The request id (xid) of a watch notification. */
-const notification = -1;
+const notificationXid = -1;
 
 /**
  * One TCP or TLS connection of a `ZookeeperClient` to the current server. ZooKeeper responds in request order, so
@@ -27,13 +27,13 @@ export class ZookeeperSocket {
     socket.on('error', (error) => (cause = error));
     socket.on('close', () => {
       for (const call of this.#waiting.splice(0)) {
-        call.reject(resultUnknown(`ZooKeeper at ${servers.failed(server)}`, cause));
+        call.reject(resultUnknown(`ZooKeeper at ${servers.markFailed(server)}`, cause));
       }
     });
     socket.on('data', (bytes: Buffer) => {
       try {
         for (const packet of splitter.add(bytes)) {
-          if (readInt(packet) === notification) onWatch();
+          if (readInt(packet) === notificationXid) onWatch();
           else this.#waiting.shift()?.resolve(packet);
         }
       } catch (error) {

@@ -84,7 +84,7 @@ export function readBytes(reader: ByteReader): Uint8Array {
 /** Reads a list of strings. Throws RangeError if it is truncated. */
 export function readStrings(reader: ByteReader): string[] {
   const strings = [];
-  for (let left = readInt(reader); left > 0; left -= 1) strings.push(bytesToText(readBytes(reader)));
+  for (let remaining = readInt(reader); remaining > 0; remaining -= 1) strings.push(bytesToText(readBytes(reader)));
   return strings;
 }
 
@@ -95,18 +95,18 @@ export class PacketSplitter {
   /** Returns the packets that `bytes` completes. Throws RangeError for a length that no ZooKeeper server sends. */
   add(bytes: Uint8Array): ByteReader[] {
     this.#buffer.bytes(bytes);
-    let rest = this.#buffer.view();
+    let remaining = this.#buffer.view();
     const packets = [];
-    while (rest.length >= 4) {
-      const end = 4 + new ByteReader(rest).u32();
+    while (remaining.length >= 4) {
+      const end = 4 + new ByteReader(remaining).u32();
       if (end > packetBytesMax) throw new RangeError('this is not a ZooKeeper server, or it needs TLS');
-      if (end > rest.length) break;
-      packets.push(new ByteReader(rest.slice(4, end)));
-      rest = rest.subarray(end);
+      if (end > remaining.length) break;
+      packets.push(new ByteReader(remaining.slice(4, end)));
+      remaining = remaining.subarray(end);
     }
     if (packets.length === 0) return packets;
     this.#buffer.reset();
-    this.#buffer.bytes(rest.slice());
+    this.#buffer.bytes(remaining.slice());
     return packets;
   }
 }

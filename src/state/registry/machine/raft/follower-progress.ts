@@ -44,7 +44,7 @@ export class FollowerProgress {
   }
 
   /** Records that the logs match up to `index`. Returns false for a stale response. */
-  matched(index: number): boolean {
+  recordMatch(index: number): boolean {
     while ((this.inFlight[0] ?? Infinity) <= index) this.inFlight.shift();
     const isNew = index > this.match;
     this.match = Math.max(this.match, index);
@@ -61,9 +61,9 @@ export class FollowerProgress {
    * Records that the logs differ at `previous`. `hint` is the last index that may match. Returns false for a stale
    * response.
    */
-  differed(previous: number, hint: number): boolean {
-    const isOld = previous <= this.match || (this.mode === 'probe' && previous !== this.next - 1);
-    if (isOld || this.mode === 'snapshot') return false;
+  recordMismatch(previous: number, hint: number): boolean {
+    const isStale = previous <= this.match || (this.mode === 'probe' && previous !== this.next - 1);
+    if (isStale || this.mode === 'snapshot') return false;
     this.probe(Math.max(this.match, Math.min(hint, previous - 1)) + 1);
     return true;
   }

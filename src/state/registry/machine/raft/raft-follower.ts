@@ -71,7 +71,7 @@ export class RaftFollower {
       this.acknowledge();
       return;
     }
-    const data = this.#receiver.take(chunk);
+    const data = this.#receiver.add(chunk);
     if (data === undefined) {
       send({ kind: 'snapshot-answer', term, lastIndex, offset: this.#receiver.offset, round });
       return;
@@ -93,11 +93,11 @@ export class RaftFollower {
   #appendNew({ previousIndex, entries }: AppendRequest): boolean {
     const { journal } = this.#context;
     const { log } = journal;
-    const isEqual = (entry: RaftEntry, offset: number): boolean => {
+    const isAlreadyInLog = (entry: RaftEntry, offset: number): boolean => {
       const index = previousIndex + 1 + offset;
       return index <= log.start || log.termAt(index) === entry.term;
     };
-    const firstNew = entries.findIndex((entry, offset) => !isEqual(entry, offset));
+    const firstNew = entries.findIndex((entry, offset) => !isAlreadyInLog(entry, offset));
     if (firstNew < 0) return true;
     const from = previousIndex + 1 + firstNew;
     if (from <= Math.max(journal.commit, this.#matched)) return false;
@@ -133,9 +133,9 @@ class SnapshotReceiver {
   }
 
   /** Adds a chunk, and returns the data once it is complete. An out-of-order chunk is ignored. */
-  take(chunk: SnapshotChunk): Uint8Array | undefined {
-    const isOther = chunk.lastIndex !== this.#index || chunk.term !== this.#term;
-    if (isOther || chunk.offset === 0) this.#restart(chunk);
+  add(chunk: SnapshotChunk): Uint8Array | undefined {
+    const isOtherSnapshot = chunk.lastIndex !== this.#index || chunk.term !== this.#term;
+    if (isOtherSnapshot || chunk.offset === 0) this.#restart(chunk);
     if (chunk.offset !== this.#received || chunk.totalBytes > snapshotBytesMax) return undefined;
     this.#bytes.push(chunk.bytes.slice());
     this.#received += chunk.bytes.length;

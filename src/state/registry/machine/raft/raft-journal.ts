@@ -12,17 +12,17 @@ export class RaftJournal {
   readonly log: RaftLog;
   readonly #effects: RaftEffects;
   /** The last index of each pending write, oldest first. */
-  readonly #writes: number[] = [];
+  readonly #pendingWriteEnds: number[] = [];
   #stored: number;
   #commit: number;
-  #waitingBytes: number;
+  #uncommittedBytes: number;
 
   constructor(effects: RaftEffects, snapshot: RaftSnapshot | undefined, entries: readonly RaftEntry[]) {
     this.#effects = effects;
     this.log = new RaftLog(snapshot ?? { index: 0, term: 0, voters: [] }, entries);
     this.#commit = this.log.start;
     this.#stored = this.log.last;
-    this.#waitingBytes = this.log.bytes;
+    this.#uncommittedBytes = this.log.bytes;
   }
 
   /** Index of the last synced entry. */
@@ -37,7 +37,7 @@ export class RaftJournal {
 
   /** Size of the uncommitted entries. */
   get waitingBytes(): number {
-    return this.#waitingBytes;
+    return this.#uncommittedBytes;
   }
 
   /** Appends entries, and starts writing them to disk. */
@@ -45,15 +45,15 @@ export class RaftJournal {
     const from = this.log.last + 1;
     for (const entry of entries) {
       this.log.append(entry);
-      this.#waitingBytes += entryBytes(entry);
+      this.#uncommittedBytes += entryBytes(entry);
     }
-    this.#writes.push(this.log.last);
+    this.#pendingWriteEnds.push(this.log.last);
     this.#effects.write(from, entries);
   }
 
   /** Records that the oldest pending write or snapshot is synced. */
   written(): void {
-    this.#stored = Math.max(this.#stored, this.#writes.shift() ?? 0);
+    this.#stored = Math.max(this.#stored, this.#pendingWriteEnds.shift() ?? 0);
     invariant(this.#stored <= this.log.last, 'that only entries of the log count as stored');
   }
 
@@ -62,11 +62,11 @@ export class RaftJournal {
     invariant(from > this.#commit, 'no cut of a committed entry');
     const { bytes } = this.log;
     this.log.truncate(from);
-    this.#waitingBytes -= bytes - this.log.bytes;
+    this.#uncommittedBytes -= bytes - this.log.bytes;
     this.#stored = Math.min(this.#stored, from - 1);
     // Pending writes must not count the removed entries as stored when they complete.
-    this.#writes.forEach((last, place) => {
-      this.#writes[place] = Math.min(last, from - 1);
+    this.#pendingWriteEnds.forEach((last, position) => {
+      this.#pendingWriteEnds[position] = Math.min(last, from - 1);
     });
   }
 
@@ -75,7 +75,7 @@ export class RaftJournal {
     while (this.#commit < index) {
       this.#commit += 1;
       const entry = this.log.entryAt(this.#commit);
-      this.#waitingBytes -= entryBytes(entry);
+      this.#uncommittedBytes -= entryBytes(entry);
       this.#effects.apply(this.#commit, entry);
     }
   }
@@ -87,9 +87,9 @@ export class RaftJournal {
     // Nothing counts as stored until the snapshot is synced. Earlier pending writes belong to the old log, so they
     // complete with index 0.
     this.#stored = 0;
-    this.#waitingBytes = 0;
-    this.#writes.fill(0);
-    this.#writes.push(snapshot.index);
+    this.#uncommittedBytes = 0;
+    this.#pendingWriteEnds.fill(0);
+    this.#pendingWriteEnds.push(snapshot.index);
     this.#commit = snapshot.index;
     this.#effects.install(snapshot);
   }

@@ -46,7 +46,7 @@ export type VoterChangeRefusal = 'not-leader' | 'busy' | 'known' | 'unknown' | '
  */
 export class RaftLeader {
   readonly #context: LeaderContext;
-  /** Progress of every other voter and of `#newcomer`, by id. */
+  /** Progress of every other voter and of `#learner`, by id. */
   readonly #peers = new Map<string, FollowerProgress>();
   /** Index of this term's empty entry. Until it is committed, the leader's commit index may be out of date. */
   readonly #firstIndex: number;
@@ -58,7 +58,7 @@ export class RaftLeader {
   /** Pending reads, each with the round that a majority must confirm. */
   #reads: { readonly id: number; readonly round: number }[] = [];
   /** A node that receives the log before it becomes a voter (a learner), and when the attempt is abandoned. */
-  #newcomer: { readonly voter: Voter; readonly untilMs: MonotonicMs } | undefined;
+  #learner: { readonly voter: Voter; readonly untilMs: MonotonicMs } | undefined;
   /** The target of a leadership transfer in progress, and when the transfer is abandoned. */
   #transfer: { readonly to: string; readonly untilMs: MonotonicMs } | undefined;
 
@@ -98,7 +98,7 @@ export class RaftLeader {
       }
     }
     if (this.#transfer !== undefined && now >= this.#transfer.untilMs) this.#transfer = undefined;
-    if (this.#newcomer !== undefined && now >= this.#newcomer.untilMs) this.#endNewcomer(now);
+    if (this.#learner !== undefined && now >= this.#learner.untilMs) this.#dropLearner(now);
     if (now >= this.#heartbeatAt) this.#sendHeartbeats(now);
   }
 
@@ -144,19 +144,19 @@ export class RaftLeader {
     const { voters } = this.#context.log;
     if (voters.some(({ id }) => id === voter.id)) return 'known';
     if (voters.length >= votersMax && !voters.some(({ address }) => address === voter.address)) return 'full';
-    if (this.#newcomer !== undefined || !this.#mayChange()) return 'busy';
-    this.#newcomer = { voter, untilMs: after(now, catchUpTimeoutMs) };
+    if (this.#learner !== undefined || !this.#mayChange()) return 'busy';
+    this.#learner = { voter, untilMs: after(now, catchUpTimeoutMs) };
     this.#refreshPeers(now);
     return undefined;
   }
 
   removeVoter(id: string, now: MonotonicMs): VoterChangeRefusal | undefined {
     const { voters } = this.#context.log;
-    const rest = voters.filter((voter) => voter.id !== id);
-    if (rest.length === voters.length) return 'unknown';
-    if (rest.length === 0) return 'last';
+    const remainingVoters = voters.filter((voter) => voter.id !== id);
+    if (remainingVoters.length === voters.length) return 'unknown';
+    if (remainingVoters.length === 0) return 'last';
     if (!this.#mayChange()) return 'busy';
-    this.#changeVoters(rest, now);
+    this.#changeVoters(remainingVoters, now);
     return undefined;
   }
 
@@ -164,12 +164,12 @@ export class RaftLeader {
     const peer = this.#recordResponse(from, response.round, now);
     if (peer === undefined || response.index > this.#context.log.last) return;
     if (!response.isMatch) {
-      if (peer.differed(response.previousIndex, response.index)) this.#replicate(peer);
+      if (peer.recordMismatch(response.previousIndex, response.index)) this.#replicate(peer);
       return;
     }
-    const isNew = peer.matched(response.index);
+    const isNew = peer.recordMatch(response.index);
     if (isNew) this.advanceCommit();
-    this.#admitNewcomer(peer, now);
+    this.#promoteLearner(peer, now);
     this.#finishTransfer(peer);
     this.#replicate(peer);
   }
@@ -189,7 +189,7 @@ export class RaftLeader {
    */
   advanceCommit(): void {
     const { log, term, journal } = this.#context;
-    const index = this.#majority((peer) => peer.match, journal.stored);
+    const index = this.#quorumValue((peer) => peer.match, journal.stored);
     if (index > journal.commit && log.termAt(index) === term) this.#commit(index);
     this.#confirmReads();
   }
@@ -206,10 +206,10 @@ export class RaftLeader {
   }
 
   /** The highest value that a majority of the voters has reached. */
-  #majority(valueOf: (peer: FollowerProgress) => number, own: number): number {
+  #quorumValue(valueOf: (peer: FollowerProgress) => number, ownValue: number): number {
     const { log, self } = this.#context;
     const values = log.voters.map(({ id }) => {
-      if (id === self) return own;
+      if (id === self) return ownValue;
       const peer = this.#peers.get(id);
       return peer === undefined ? 0 : valueOf(peer);
     });
@@ -218,7 +218,7 @@ export class RaftLeader {
   }
 
   #confirmedRound(): number {
-    return this.#majority((peer) => peer.round, this.#round);
+    return this.#quorumValue((peer) => peer.round, this.#round);
   }
 
   #confirmReads(): void {
@@ -245,7 +245,7 @@ export class RaftLeader {
 
   /** The latest time by which a majority had responded. */
   majoritySeenAt(now: MonotonicMs): number {
-    return this.#majority((peer) => peer.heardAt, now);
+    return this.#quorumValue((peer) => peer.heardAt, now);
   }
 
   #sendHeartbeats(now: MonotonicMs): void {
@@ -305,7 +305,7 @@ export class RaftLeader {
    * Sends the next snapshot chunk, or as a heartbeat an empty chunk at the end, to which the follower responds with the
    * offset that it needs. Resending real chunks would pile them up on a slow network.
    */
-  #sendSnapshotChunk(peer: FollowerProgress, what: 'next' | 'heartbeat' = 'next'): void {
+  #sendSnapshotChunk(peer: FollowerProgress, purpose: 'next' | 'heartbeat' = 'next'): void {
     const { snapshot, term, rules } = this.#context;
     if (snapshot === undefined) return;
     if (snapshot.index !== peer.snapshotIndex) {
@@ -313,11 +313,11 @@ export class RaftLeader {
       return;
     }
     const { index: lastIndex, term: lastTerm, voters, data } = snapshot;
-    if (what === 'next') peer.chunkRound = this.#round;
-    const offset = what === 'next' ? peer.offset : data.length;
+    if (purpose === 'next') peer.chunkRound = this.#round;
+    const offset = purpose === 'next' ? peer.offset : data.length;
     const bytes = data.subarray(offset, offset + rules.messageBytes);
-    const shared = { lastIndex, lastTerm, voters, offset, totalBytes: data.length, round: this.#round };
-    this.#context.send(peer.id, { kind: 'snapshot', term, ...shared, bytes });
+    const chunkFields = { lastIndex, lastTerm, voters, offset, totalBytes: data.length, round: this.#round };
+    this.#context.send(peer.id, { kind: 'snapshot', term, ...chunkFields, bytes });
   }
 
   /**
@@ -329,12 +329,12 @@ export class RaftLeader {
     return this.isReady && log.votersIndex <= journal.commit && this.#transfer === undefined;
   }
 
-  #admitNewcomer(peer: FollowerProgress, now: MonotonicMs): void {
-    const voter = this.#newcomer?.voter;
+  #promoteLearner(peer: FollowerProgress, now: MonotonicMs): void {
+    const voter = this.#learner?.voter;
     const { log, journal } = this.#context;
     if (voter === undefined || voter.id !== peer.id || peer.match < journal.commit || !this.#mayChange()) return;
     if (log.voters.length >= votersMax) return;
-    this.#newcomer = undefined;
+    this.#learner = undefined;
     this.#changeVoters([...log.voters, voter], now);
   }
 
@@ -346,8 +346,8 @@ export class RaftLeader {
     this.#refreshPeers(now);
   }
 
-  #endNewcomer(now: MonotonicMs): void {
-    this.#newcomer = undefined;
+  #dropLearner(now: MonotonicMs): void {
+    this.#learner = undefined;
     this.#refreshPeers(now);
   }
 
@@ -361,8 +361,8 @@ export class RaftLeader {
 
   #refreshPeers(now: MonotonicMs): void {
     const { log, self } = this.#context;
-    const newcomer = this.#newcomer?.voter;
-    const expected = new Set([...log.voters, ...(newcomer === undefined ? [] : [newcomer])].map(({ id }) => id));
+    const learner = this.#learner?.voter;
+    const expected = new Set([...log.voters, ...(learner === undefined ? [] : [learner])].map(({ id }) => id));
     expected.delete(self);
     for (const id of this.#peers.keys()) if (!expected.has(id)) this.#peers.delete(id);
     for (const id of expected) {

@@ -25,12 +25,12 @@ export class RaftLog {
    * The voter lists in log order. The last one is in effect even if uncommitted, and is dropped if its entry is
    * truncated.
    */
-  #sets: VoterSet[];
+  #voterSets: VoterSet[];
   #bytes = 0;
 
   constructor(start: LogStart, entries: readonly RaftEntry[]) {
     this.#start = start;
-    this.#sets = [start];
+    this.#voterSets = [start];
     for (const entry of entries) this.append(entry);
   }
 
@@ -54,26 +54,26 @@ export class RaftLog {
 
   /** The current voters. */
   get voters(): readonly Voter[] {
-    return must(this.#sets.at(-1), 'voters').voters;
+    return must(this.#voterSets.at(-1), 'voters').voters;
   }
 
   /** Index from which the current voter list applies. */
   get votersIndex(): number {
-    return must(this.#sets.at(-1), 'voters').index;
+    return must(this.#voterSets.at(-1), 'voters').index;
   }
 
   /** Returns the voters that were in effect at `index`, which must not be before `start`. */
   votersAt(index: number): readonly Voter[] {
     return must(
-      this.#sets.findLast((set) => set.index <= index),
+      this.#voterSets.findLast((set) => set.index <= index),
       'an index behind the snapshot',
     ).voters;
   }
 
   /** Whether `id` is in any voter list that a committed one has not yet replaced. */
   mayStillVote(id: string, commit: number): boolean {
-    return this.#sets.some(({ voters }, position) => {
-      const isReplaced = (this.#sets[position + 1]?.index ?? Number.POSITIVE_INFINITY) <= commit;
+    return this.#voterSets.some(({ voters }, position) => {
+      const isReplaced = (this.#voterSets[position + 1]?.index ?? Number.POSITIVE_INFINITY) <= commit;
       return !isReplaced && voters.some((voter) => voter.id === id);
     });
   }
@@ -104,7 +104,7 @@ export class RaftLog {
     this.#entries.push(entry);
     this.#bytes += entryBytes(entry);
     const voters = entry.kind === 'voters' ? findVoters(entry.data) : undefined;
-    if (voters !== undefined) this.#sets.push({ index: this.last, voters });
+    if (voters !== undefined) this.#voterSets.push({ index: this.last, voters });
     return this.last;
   }
 
@@ -113,7 +113,7 @@ export class RaftLog {
     invariant(from > this.#start.index, 'a cut behind the snapshot');
     const removed = this.#entries.splice(from - this.#start.index - 1);
     for (const entry of removed) this.#bytes -= entryBytes(entry);
-    this.#sets = this.#sets.filter((set) => set.index < from);
+    this.#voterSets = this.#voterSets.filter((set) => set.index < from);
   }
 
   /** Drops the entries up to `index`, which a snapshot covers. */
@@ -122,7 +122,7 @@ export class RaftLog {
     const start = { index, term: must(this.termAt(index), 'a term'), voters: this.votersAt(index) };
     const removed = this.#entries.splice(0, index - this.#start.index);
     for (const entry of removed) this.#bytes -= entryBytes(entry);
-    this.#sets = [start, ...this.#sets.filter((set) => set.index > index)];
+    this.#voterSets = [start, ...this.#voterSets.filter((set) => set.index > index)];
     this.#start = start;
   }
 
@@ -130,7 +130,7 @@ export class RaftLog {
   restart(start: LogStart): void {
     this.#start = start;
     this.#entries = [];
-    this.#sets = [start];
+    this.#voterSets = [start];
     this.#bytes = 0;
   }
 }

@@ -64,7 +64,7 @@ const precedenceElections = 3;
  */
 export class RaftMachine {
   /** Number of messages received that no correct voter sends. */
-  refused = 0;
+  invalidMessageCount = 0;
   readonly self: string;
   readonly #deps: RaftDeps;
   readonly #journal: RaftJournal;
@@ -288,8 +288,8 @@ export class RaftMachine {
       return;
     }
     // A granted pre-vote carries the term that would begin, which must not make this voter step into that term.
-    const isPreVote = message.kind === 'vote-answer' && message.isPreVote && message.isGranted;
-    if (message.term > this.#term && !isPreVote) this.#becomeFollower(message.term, undefined, now);
+    const isGrantedPreVote = message.kind === 'vote-answer' && message.isPreVote && message.isGranted;
+    if (message.term > this.#term && !isGrantedPreVote) this.#becomeFollower(message.term, undefined, now);
     if (message.term < this.#term) this.#rejectStaleLeader(from, message);
     else this.#onMessage(from, message, now);
   }
@@ -300,7 +300,9 @@ export class RaftMachine {
         this.#onVoteResponse(from, message, now);
         return;
       case 'append':
-        if (this.#acceptLeader(from, now) && this.#following?.onAppend(message) === false) this.refused += 1;
+        if (this.#acceptLeader(from, now) && this.#following?.onAppend(message) === false) {
+          this.invalidMessageCount += 1;
+        }
         return;
       case 'snapshot':
         if (this.#acceptLeader(from, now)) this.#following?.onSnapshot(message);
@@ -330,8 +332,8 @@ export class RaftMachine {
     if (this.#hasLiveLeader(now) && !isTransfer && request.term > this.#term) return;
     if (isPreVote) return this.#onPreVote(from, request, now);
     if (request.term > this.#term) this.#becomeFollower(request.term, undefined, now);
-    const isFree = this.#vote === from || (this.#vote === '' && this.#leader === undefined);
-    const isGranted = request.term === this.#term && isFree && this.#isUpToDate(request);
+    const canVoteForSender = this.#vote === from || (this.#vote === '' && this.#leader === undefined);
+    const isGranted = request.term === this.#term && canVoteForSender && this.#isUpToDate(request);
     if (isGranted) {
       if (this.#vote !== from) this.#voteFor(from, this.#term, now);
       this.#electionAt = this.#randomElectionDeadline(now);
@@ -355,8 +357,8 @@ export class RaftMachine {
    */
   #hasPrecedence(from: string, { term, lastTerm, lastIndex }: VoteRequest, now: MonotonicMs): boolean {
     const isEqual = term === this.#term + 1 && lastTerm === this.#log.lastTerm && lastIndex === this.#log.last;
-    const isEarly = now - this.#preCandidateSince < precedenceElections * this.#deps.rules.electionMs;
-    return this.#role === 'pre-candidate' && isEqual && isEarly && this.self < from;
+    const isWithinPrecedenceTime = now - this.#preCandidateSince < precedenceElections * this.#deps.rules.electionMs;
+    return this.#role === 'pre-candidate' && isEqual && isWithinPrecedenceTime && this.self < from;
   }
 
   #hasLiveLeader(now: MonotonicMs): boolean {
@@ -427,12 +429,12 @@ export class RaftMachine {
     invariant(this.#vote === this.self && this.#unsavedVotes === 0, 'a synced vote of a new leader for itself');
     this.#role = 'leader';
     this.#leader = this.self;
-    this.#leading = new RaftLeader(this.#context(), emptyBytes, now);
+    this.#leading = new RaftLeader(this.#leaderContext(), emptyBytes, now);
     this.#deps.effects.changed();
     this.#leading.tick(now);
   }
 
-  #context(): ConstructorParameters<typeof RaftLeader>[0] {
+  #leaderContext(): ConstructorParameters<typeof RaftLeader>[0] {
     const journal = this.#journal;
     const getSnapshot = (): RaftSnapshot | undefined => this.#snapshot;
     return {
@@ -457,7 +459,7 @@ export class RaftMachine {
    */
   #acceptLeader(from: string, now: MonotonicMs): boolean {
     if (this.#role === 'leader' || (this.#leader !== undefined && this.#leader !== from)) {
-      this.refused += 1;
+      this.invalidMessageCount += 1;
       return false;
     }
     if (this.#leader === undefined) this.#becomeFollower(this.#term, from, now);

@@ -65,7 +65,7 @@ describe('a message queue', () => {
     const first = start(messageOf(1, true));
     first.queue.finish(first.take()[0] ?? assert.fail(), { ...sent, deferred: ['a', 'b'] }, 0, 0);
     const { queue, take } = start();
-    for (const record of first.records.values()) queue.adopt(record, 0);
+    for (const record of first.records.values()) queue.restore(record, 0);
     queue.finish(take(5000)[0] ?? assert.fail(), { ...sent, deferred: ['b'] }, 5000, 5000);
     const [last = assert.fail()] = take(10_000);
     assert.deepEqual(
@@ -108,7 +108,7 @@ describe('a message queue', () => {
 
   it('keeps a queued message when its alarm clears, and removes it once it is sent', () => {
     const { queue, records, take } = start(messageOf(1, true, { line: 'notify' }));
-    queue.contradict(messageOf(2, false).alarm ?? assert.fail(), true, 0);
+    queue.dropContradicted(messageOf(2, false).alarm ?? assert.fail(), true, 0);
     queue.finish(take()[0] ?? assert.fail(), sent, 0, 0);
     assert.equal(records.size, 0);
   });

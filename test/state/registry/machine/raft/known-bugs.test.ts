@@ -151,7 +151,7 @@ describe('protocol/raft: known bugs', () => {
     const { machine, receive } = createVoter();
     receive('b', append(2, command(1), command(2)));
     receive('b', append(2, command(2)));
-    assert.deepEqual([machine.refused, machine.log.last], [1, 3]);
+    assert.deepEqual([machine.invalidMessageCount, machine.log.last], [1, 3]);
   });
 
   it('ignores votes that it has not requested yet', () => {

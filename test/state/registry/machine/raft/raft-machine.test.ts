@@ -43,11 +43,11 @@ describe('protocol/raft', () => {
     const lab = createLab(3);
     const { leader, others } = split(lab);
     lab.cut([leader], others);
-    lab.use(leader, (machine) => machine.read(7));
+    lab.callMachine(leader, (machine) => machine.read(7));
     lab.run(5000);
     assert.equal(lab.confirmedReads.has(7), false);
     const next = findLeader(others);
-    lab.use(next, (machine) => machine.read(8));
+    lab.callMachine(next, (machine) => machine.read(8));
     assert.ok(lab.until(() => lab.confirmedReads.has(8), 1000));
   });
 
@@ -76,7 +76,7 @@ describe('protocol/raft', () => {
   it('transfers the leadership immediately on request', () => {
     const lab = createLab(3);
     const { leader } = split(lab);
-    lab.use(leader, (machine) => machine.transfer(lab.simulator.now()));
+    lab.callMachine(leader, (machine) => machine.transfer(lab.simulator.now()));
     assert.ok(lab.until(() => lab.leader !== undefined && lab.leader !== leader, 500));
   });
 
@@ -103,17 +103,17 @@ describe('protocol/raft', () => {
     const fourth = lab.add('v3');
     lab.start(fourth);
     assert.equal(
-      lab.use(leader, (machine) => machine.addVoter(fourth, now)),
+      lab.callMachine(leader, (machine) => machine.addVoter(fourth, now)),
       undefined,
     );
     assert.equal(
-      lab.use(leader, (machine) => machine.addVoter({ id: 'v4', address: 'v4' }, now)),
+      lab.callMachine(leader, (machine) => machine.addVoter({ id: 'v4', address: 'v4' }, now)),
       'busy',
     );
     assert.ok(lab.until(() => leader.machine?.log.voters.length === 4, 2000));
     lab.run(100);
     assert.equal(
-      lab.use(leader, (machine) => machine.removeVoter(leader.id, lab.simulator.now())),
+      lab.callMachine(leader, (machine) => machine.removeVoter(leader.id, lab.simulator.now())),
       undefined,
     );
     assert.ok(lab.until(() => lab.leader?.machine?.isReady === true && lab.leader !== leader));
@@ -125,16 +125,16 @@ describe('protocol/raft', () => {
     const { leader } = split(lab);
     const now = lab.simulator.now();
     assert.equal(
-      lab.use(leader, (machine) => machine.removeVoter(leader.id, now)),
+      lab.callMachine(leader, (machine) => machine.removeVoter(leader.id, now)),
       'last',
     );
     assert.equal(
-      lab.use(leader, (machine) => machine.removeVoter('nobody', now)),
+      lab.callMachine(leader, (machine) => machine.removeVoter('nobody', now)),
       'unknown',
     );
     const full = createLab(9);
     assert.equal(
-      lab.use(split(full).leader, (machine) => machine.addVoter({ id: 'x', address: 'x' }, now)),
+      lab.callMachine(split(full).leader, (machine) => machine.addVoter({ id: 'x', address: 'x' }, now)),
       'full',
     );
   });
@@ -144,7 +144,7 @@ describe('protocol/raft', () => {
     const { leader, others } = split(lab);
     lab.cut([leader], others);
     const results = Array.from({ length: 30 }, () =>
-      lab.use(leader, (machine) => machine.propose(new Uint8Array(100))),
+      lab.callMachine(leader, (machine) => machine.propose(new Uint8Array(100))),
     );
     assert.equal(
       results[0],

@@ -75,7 +75,7 @@ async function connect(
     await (member?.close() ?? Promise.resolve()).finally(() => nameServers.close());
   };
   try {
-    await (routes.length > 0 ? writer.open() : greetAny(parts, settings.subscriptions));
+    await (routes.length > 0 ? writer.open() : checkLogin(parts, settings.subscriptions));
   } catch (error) {
     await close();
     throw error;
@@ -93,7 +93,7 @@ async function connect(
 }
 
 /** Tests the login without joining the group, because a probe must not trigger a rebalance. */
-async function greetAny(parts: TargetParts, subscriptions: readonly Subscription[]): Promise<void> {
+async function checkLogin(parts: TargetParts, subscriptions: readonly Subscription[]): Promise<void> {
   const routes = await Promise.all(subscriptions.map(({ topic }) => parts.nameServers.findRoute(topic)));
   const greetings = routes
     .flatMap((route) => route?.brokers ?? [])
@@ -111,12 +111,12 @@ function readSettings({ name, settings, forwards, subscriptions }: BridgePlan): 
   if (group === '' || !isName(inNamespace(group), 120)) {
     throw settings.fault('group', 'give 1 to 120 letters, digits, "_" and "-"');
   }
-  const readTopic = (item: BridgeSettings, hint: string, before = '', behind = ''): Omit<Subscription, 'tags'> => {
-    const text = before + requireString(item, 'remoteTopic', hint) + behind;
+  const readTopic = (item: BridgeSettings, hint: string, prefix = '', suffix = ''): Omit<Subscription, 'tags'> => {
+    const text = prefix + requireString(item, 'remoteTopic', hint) + suffix;
     if (!isName(inNamespace(text), 127)) throw item.fault('remoteTopic', hint);
     return { name: text, topic: inNamespace(text) };
   };
-  const placements = new Map<string, string>();
+  const brokerSettingsByTopic = new Map<string, string>();
   return {
     name,
     group: inNamespace(group),
@@ -126,11 +126,11 @@ function readSettings({ name, settings, forwards, subscriptions }: BridgePlan): 
       const { topic } = readTopic(item, hint, item.text('prefix'), item.text('suffix'));
       const { tag, ordered, brokers } = take(item, rocketmqClassicForwardFields);
       if (brokers?.length === 0) throw item.fault('brokers', 'give the name of at least one broker');
-      const placement = JSON.stringify([ordered, brokers?.toSorted()]);
-      if ((placements.get(topic) ?? placement) !== placement) {
+      const brokerSettings = JSON.stringify([ordered, brokers?.toSorted()]);
+      if ((brokerSettingsByTopic.get(topic) ?? brokerSettings) !== brokerSettings) {
         throw item.fault('brokers', 'give all forwards to one topic the same brokers and ordered');
       }
-      placements.set(topic, placement);
+      brokerSettingsByTopic.set(topic, brokerSettings);
       return { topic, tag, ordered, brokers: brokers === undefined ? undefined : [...new Set(brokers)] };
     }),
     subscriptions: subscriptions.map((item) => {
@@ -139,8 +139,8 @@ function readSettings({ name, settings, forwards, subscriptions }: BridgePlan): 
       if (tags?.length === 0 || tags?.some((tag) => /^$|^\*$|^\s|\s$|\|/.test(tag)) === true) {
         throw item.fault('tags', 'give a list of tags, such as [paid, sent], or remove this field to get all');
       }
-      const { name: shown, topic } = readTopic(item, 'give the name of a RocketMQ topic');
-      return { name: shown, topic, tags };
+      const { name: nameInFile, topic } = readTopic(item, 'give the name of a RocketMQ topic');
+      return { name: nameInFile, topic, tags };
     }),
   };
 }

@@ -41,7 +41,7 @@ interface Destination {
 const requestBytesMax = 1024 * 1024;
 const checkIntervalMs = 30_000;
 const checkAfterErrorMs = 1000;
-const whenBusy = { attempts: 5, backoffMs: 100, backoffMaxMs: 1000 };
+const busyRetries = { attempts: 5, backoffMs: 100, backoffMaxMs: 1000 };
 /**
  * Response codes that are about a broker or topic, and not about a message. With 10 to 12 the message is stored, but
  * less durably than promised.
@@ -89,7 +89,7 @@ export class ClassicWriter {
   async open(): Promise<void> {
     if (this.#topics.length === 0) return;
     await this.#check();
-    this.#watch().catch((error: unknown) => {
+    this.#runHealthChecks().catch((error: unknown) => {
       if (!this.#closed.cancelled) this.#parts.context.onLost(error);
     });
   }
@@ -98,7 +98,7 @@ export class ClassicWriter {
     const outcome = new Outcome(batch, this.#parts.context);
     const items = outcome.encode((message) => this.#encode(message));
     const byTopic = groupBy(items, ({ message }) => routeOf(this.#routes, message).targets);
-    await Promise.all(Array.from(byTopic, ([targets, some]) => this.#sendToTopic(targets, some, outcome)));
+    await Promise.all(Array.from(byTopic, ([targets, topicItems]) => this.#sendToTopic(targets, topicItems, outcome)));
     this.#requireUsable();
     return outcome.failures();
   }
@@ -107,7 +107,7 @@ export class ClassicWriter {
     this.#closed.cancel();
   }
 
-  async #watch(): Promise<void> {
+  async #runHealthChecks(): Promise<void> {
     const { clock } = this.#parts.context;
     let checkedMs = clock.now();
     // `waitFor` resolves with true when the writer is closed, and with false after the interval.
@@ -167,12 +167,12 @@ export class ClassicWriter {
   }
 
   async #sendToQueue(destination: Destination, items: readonly Item<Outgoing>[], outcome: Outcome): Promise<void> {
-    for (const some of splitIntoRequests(items)) {
+    for (const requestItems of splitIntoRequests(items)) {
       const { state } = destination.target;
       // Check here that the broker is not down. After a request has hung, `outcome.send` would see that the batch is
       // past its deadline and fail the items with `retry`, which uses up an attempt. `wait` does not.
-      if (state instanceof ClusterError) outcome.fail(some, toWait(destination, state.message));
-      else await outcome.send(some, (tried) => this.#attempt(destination, tried));
+      if (state instanceof ClusterError) outcome.fail(requestItems, toWait(destination, state.message));
+      else await outcome.send(requestItems, (subset) => this.#attempt(destination, subset));
     }
   }
 
@@ -199,8 +199,8 @@ export class ClassicWriter {
     const { pool, context } = this.#parts;
     for (let attempt = 1; ; attempt += 1) {
       const response = await pool.call(master, request, context.sendTimeoutMs);
-      if (response.code !== responseCodes.busy || attempt === whenBusy.attempts) return response;
-      await sleep(context.clock, retryDelayMs(whenBusy, attempt - 1));
+      if (response.code !== responseCodes.busy || attempt === busyRetries.attempts) return response;
+      await sleep(context.clock, retryDelayMs(busyRetries, attempt - 1));
     }
   }
 

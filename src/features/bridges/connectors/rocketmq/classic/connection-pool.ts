@@ -13,7 +13,7 @@ export interface Host {
 
 interface Link {
   readonly name: string;
-  readonly waiting: Map<number, { resolve(response: Frame): void; reject(error: unknown): void }>;
+  readonly pendingCalls: Map<number, { resolve(response: Frame): void; reject(error: unknown): void }>;
   /** Requests that were made before the connection was open. */
   readonly unsent: Uint8Array[];
   connection?: Connection;
@@ -48,7 +48,7 @@ export class ConnectionPool {
     this.#lastId = (this.#lastId + 1) % 2 ** 31;
     const id = this.#lastId;
     const bytes = requestToBytes(request, id, 0, this.#server);
-    const response = new Promise<Frame>((resolve, reject) => void link.waiting.set(id, { resolve, reject }));
+    const response = new Promise<Frame>((resolve, reject) => void link.pendingCalls.set(id, { resolve, reject }));
     if (link.connection === undefined) link.unsent.push(bytes);
     else link.connection.write(bytes);
     try {
@@ -64,8 +64,8 @@ export class ConnectionPool {
    * leaves time for the others.
    */
   query(to: Host, request: Request, timeoutMs: number): Promise<Frame> {
-    const isKnown = this.#links.get(hostToString(to))?.hasAnswered === true;
-    return this.call(to, request, isKnown ? timeoutMs : Math.ceil(this.#context.connectTimeoutMs / 2));
+    const hasResponded = this.#links.get(hostToString(to))?.hasAnswered === true;
+    return this.call(to, request, hasResponded ? timeoutMs : Math.ceil(this.#context.connectTimeoutMs / 2));
   }
 
   close(): void {
@@ -74,7 +74,7 @@ export class ConnectionPool {
   }
 
   #open(to: Host): Link {
-    const link: Link = { name: hostToString(to), waiting: new Map(), unsent: [] };
+    const link: Link = { name: hostToString(to), pendingCalls: new Map(), unsent: [] };
     this.#links.set(link.name, link);
     this.#context.dial({ ...this.#server, hosts: [to] }, to.port).then(
       (connection) => this.#onConnected(link, connection),
@@ -116,8 +116,8 @@ export class ConnectionPool {
   #onFrame(link: Link, connection: Connection, frame: Frame): void {
     if ((frame.flag & flags.answer) !== 0) {
       link.hasAnswered = true;
-      link.waiting.get(frame.id)?.resolve(frame);
-      link.waiting.delete(frame.id);
+      link.pendingCalls.get(frame.id)?.resolve(frame);
+      link.pendingCalls.delete(frame.id);
     } else if ((frame.flag & flags.oneWay) !== 0) this.#onNotice?.(frame);
     // Respond with "not supported", because an admin tool is waiting. Skip this if the socket is backed up, so that a
     // server that does not read cannot fill the memory.
@@ -130,7 +130,7 @@ export class ConnectionPool {
     if (this.#links.get(link.name) !== link) return;
     this.#links.delete(link.name);
     link.connection?.destroy();
-    for (const call of link.waiting.values()) call.reject(error);
+    for (const call of link.pendingCalls.values()) call.reject(error);
   }
 }
 

@@ -129,10 +129,10 @@ export class FrameSplitter {
  * the request's format.
  */
 function readFrame(reader: ByteReader): Frame {
-  const form = reader.u8();
+  const headerFormat = reader.u8();
   const header = reader.bytes(reader.u24());
-  if (!reader.ok || form > 1 || header.length > headerBytesMax) throw malformed('frame');
-  const frame = form === 0 ? readJsonHeader(header) : readBinaryHeader(new ByteReader(header));
+  if (!reader.ok || headerFormat > 1 || header.length > headerBytesMax) throw malformed('frame');
+  const frame = headerFormat === 0 ? readJsonHeader(header) : readBinaryHeader(new ByteReader(header));
   return { ...frame, remark: frame.remark.slice(0, remarkLengthMax), body: reader.rest() };
 }
 

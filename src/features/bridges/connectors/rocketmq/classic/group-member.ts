@@ -57,10 +57,10 @@ export class GroupMember {
   /** The readers of the locked queues, by queue name. */
   readonly #readers = new Map<string, QueueReader>();
   /** Readers that are handing over their queue, with the promise of that handover. */
-  readonly #leaving = new Map<QueueReader, Promise<void>>();
+  readonly #handovers = new Map<QueueReader, Promise<void>>();
   /** The brokers that know this member, by address, with the time of the last heartbeat. */
   readonly #joined = new Map<string, { readonly master: Host; readonly atMs: number }>();
-  readonly #wakes = new Listeners<void>();
+  readonly #wakeListeners = new Listeners<void>();
   /** The lock requests of the latest round. */
   #locking: Promise<unknown> = Promise.resolve();
   /** True if the next round should start without waiting for its interval. */
@@ -85,7 +85,7 @@ export class GroupMember {
 
   /** Resolves after the first round. */
   async start(): Promise<void> {
-    this.#run(await this.#round()).catch((error: unknown) => this.#onLost(error));
+    this.#run(await this.#rebalance()).catch((error: unknown) => this.#onLost(error));
   }
 
   /** Stores the offsets and leaves the group, so that the other members can take over immediately. */
@@ -114,7 +114,7 @@ export class GroupMember {
 
   #wake(): void {
     this.#isDue = true;
-    this.#wakes.tell();
+    this.#wakeListeners.tell();
   }
 
   #onLost(error: unknown): void {
@@ -123,12 +123,12 @@ export class GroupMember {
 
   async #run(wasComplete: boolean): Promise<void> {
     const { clock } = this.#parts.context;
-    for (let isComplete = wasComplete; ; isComplete = await this.#round()) {
+    for (let isComplete = wasComplete; ; isComplete = await this.#rebalance()) {
       await waitUntil(
         clock,
         isComplete ? roundIntervalMs : retryIntervalMs,
         () => this.#isDue,
-        (notify) => this.#wakes.add(notify),
+        (notify) => this.#wakeListeners.add(notify),
       );
       if (!this.#isClosed) await sleep(clock, debounceMs);
       if (this.#isClosed) return;
@@ -137,16 +137,18 @@ export class GroupMember {
   }
 
   /** Runs one rebalance. Resolves with true if this member now reads its whole share. */
-  async #round(): Promise<boolean> {
+  async #rebalance(): Promise<boolean> {
     const routes = await this.#findRoutes();
     const masters = new Map<string, Host>();
     for (const { brokers } of routes.values()) {
       for (const { name, master } of brokers) if (master !== undefined) masters.set(name, master);
     }
-    const views = await this.#onEachBroker(masters, (master) => this.#join(master));
+    const membersByBroker = await this.#onEachBroker(masters, (master) => this.#join(master));
     const share = [...routes].flatMap(([topic, route]) => {
       // Use the member list from a broker of this topic, because other brokers know members that read other topics.
-      const members = route.brokers.map(({ name }) => views.get(name)).find((view) => view !== undefined);
+      const members = route.brokers
+        .map(({ name }) => membersByBroker.get(name))
+        .find((memberIds) => memberIds !== undefined);
       return members === undefined ? [] : shareOf(topic, route, members, this.#link.clientId);
     });
     if (this.#isClosed) return true;
@@ -157,10 +159,10 @@ export class GroupMember {
         void this.#release(reader);
       }
     }
-    const working = new Map([...masters].filter(([name]) => views.has(name)));
-    this.#locking = this.#onEachBroker(working, (master, name) => this.#lock(master, name, share));
+    const healthyMasters = new Map([...masters].filter(([name]) => membersByBroker.has(name)));
+    this.#locking = this.#onEachBroker(healthyMasters, (master, name) => this.#lock(master, name, share));
     await this.#locking;
-    return share.every((queue) => this.#readers.has(queueToString(queue))) && this.#leaving.size === 0;
+    return share.every((queue) => this.#readers.has(queueToString(queue))) && this.#handovers.size === 0;
   }
 
   async #findRoutes(): Promise<Map<string, TopicRoute>> {
@@ -189,7 +191,7 @@ export class GroupMember {
         results.set(name, await work(master, name));
       } catch (error) {
         errors.set(name, ClusterError.from(error, 'unavailable'));
-        this.#forget(master);
+        this.#forgetBroker(master);
       }
     };
     await Promise.all(Array.from(masters, tryAt));
@@ -208,7 +210,7 @@ export class GroupMember {
    * Drops the state of a failed broker. The locks that this member had there may have expired, and the broker does not
    * count a new connection as a member until it gets a heartbeat.
    */
-  #forget(master: Host): void {
+  #forgetBroker(master: Host): void {
     const address = hostToString(master);
     this.#joined.delete(address);
     for (const reader of this.#readers.values()) if (hostToString(reader.master) === address) this.#drop(reader);
@@ -272,31 +274,33 @@ export class GroupMember {
    * delivering.
    */
   async #lock(master: Host, broker: string, share: readonly Queue[]): Promise<void> {
-    const isHere = ({ brokerName }: Queue): boolean => brokerName === broker;
-    const held = [...this.#readers.values()].filter(({ queue }) => isHere(queue));
+    const isOnBroker = ({ brokerName }: Queue): boolean => brokerName === broker;
+    const existingReaders = [...this.#readers.values()].filter(({ queue }) => isOnBroker(queue));
     // A reader that was dropped during its handover will still store its offset and unlock its queue. That queue must
     // not get a new reader until then.
-    const taken = new Set([...held, ...this.#leaving.keys()].map(({ queue }) => queueToString(queue)));
-    const fresh = share.filter((queue) => isHere(queue) && !taken.has(queueToString(queue)));
-    const renewed = held.filter((reader) => !this.#leaving.has(reader) || reader.isDelivering);
-    const queues = [...renewed.map(({ queue }) => queue), ...fresh];
+    const occupiedQueues = new Set(
+      [...existingReaders, ...this.#handovers.keys()].map(({ queue }) => queueToString(queue)),
+    );
+    const newQueues = share.filter((queue) => isOnBroker(queue) && !occupiedQueues.has(queueToString(queue)));
+    const renewed = existingReaders.filter((reader) => !this.#handovers.has(reader) || reader.isDelivering);
+    const queues = [...renewed.map(({ queue }) => queue), ...newQueues];
     if (queues.length === 0) return;
     const { body } = await this.#request(master, this.#lockRequest(requestCodes.lock, queues));
     const locked = new Set(
       readList(readJson(body, 'list of locks'), 'lockOKMQSet').map((one) => queueToString(readQueue(one))),
     );
     for (const reader of renewed) if (!locked.has(queueToString(reader.queue))) this.#drop(reader);
-    for (const queue of fresh) if (locked.has(queueToString(queue))) this.#read(queue, master);
+    for (const queue of newQueues) if (locked.has(queueToString(queue))) this.#startReader(queue, master);
   }
 
-  #read(queue: Queue, master: Host): void {
+  #startReader(queue: Queue, master: Host): void {
     const reader = new QueueReader(this.#parts, queue, master);
     this.#readers.set(queueToString(queue), reader);
     if (this.#isClosed) return;
     reader.run().catch((error: unknown) => {
       if (!connectionCodes.has(readField(error, 'code'))) this.#onLost(error);
       else if (this.#readers.get(queueToString(queue)) === reader) {
-        this.#forget(master);
+        this.#forgetBroker(master);
         this.#wake();
       }
     });
@@ -320,11 +324,11 @@ export class GroupMember {
         });
       } finally {
         this.#drop(reader);
-        this.#leaving.delete(reader);
+        this.#handovers.delete(reader);
       }
     };
-    const released = this.#leaving.get(reader) ?? release();
-    this.#leaving.set(reader, released);
+    const released = this.#handovers.get(reader) ?? release();
+    this.#handovers.set(reader, released);
     return released;
   }
 

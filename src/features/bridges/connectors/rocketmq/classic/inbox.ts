@@ -13,8 +13,8 @@ const deliverBytesMax = 4 * 1024 * 1024;
  */
 export class Inbox {
   readonly #deliver: Deliver;
-  #last: Promise<unknown> = Promise.resolve();
-  #next: { readonly sources: Iterable<ReceivedMessage>[]; readonly done: Promise<void> } | undefined;
+  #lastDelivery: Promise<unknown> = Promise.resolve();
+  #nextDelivery: { readonly sources: Iterable<ReceivedMessage>[]; readonly done: Promise<void> } | undefined;
 
   constructor(deliver: Deliver) {
     this.#deliver = deliver;
@@ -25,19 +25,19 @@ export class Inbox {
    * bodies exist at a time.
    */
   add(messages: Iterable<ReceivedMessage>): Promise<void> {
-    if (this.#next === undefined) {
+    if (this.#nextDelivery === undefined) {
       const sources: Iterable<ReceivedMessage>[] = [];
       // After a failure, nothing more is delivered.
-      const done = this.#last.then(() => this.#deliverAll(sources));
-      this.#next = { sources, done };
-      this.#last = done;
+      const done = this.#lastDelivery.then(() => this.#deliverAll(sources));
+      this.#nextDelivery = { sources, done };
+      this.#lastDelivery = done;
     }
-    this.#next.sources.push(messages);
-    return this.#next.done;
+    this.#nextDelivery.sources.push(messages);
+    return this.#nextDelivery.done;
   }
 
   async #deliverAll(sources: readonly Iterable<ReceivedMessage>[]): Promise<void> {
-    this.#next = undefined;
+    this.#nextDelivery = undefined;
     const batch: ReceivedMessage[] = [];
     let bytes = 0;
     for (const source of sources) {

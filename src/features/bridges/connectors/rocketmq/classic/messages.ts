@@ -105,9 +105,9 @@ export function sizeOf({ body, properties }: Outgoing): number {
 
 const shortTopicMagic = 0xda_a3_20_a7;
 const longTopicMagic = 0xda_a3_20_ab;
-const isCompressed = 0x01;
-const hasIpv6Producer = 0x10;
-const hasIpv6Broker = 0x20;
+const compressedFlag = 0x01;
+const ipv6ProducerFlag = 0x10;
+const ipv6BrokerFlag = 0x20;
 const isBatch = 0x40;
 
 /** Parses the response to a pull. Bodies are neither copied nor unpacked. Throws `protocol`. */
@@ -125,7 +125,7 @@ export function readStored(bytes: Uint8Array): Stored[] {
     reader.skip(8);
     const systemFlag = reader.u32();
     // Skip the time and address of the producer and of the broker, the number of retries, and the transaction.
-    reader.skip(44 + ((systemFlag & hasIpv6Producer) === 0 ? 0 : 12) + ((systemFlag & hasIpv6Broker) === 0 ? 0 : 12));
+    reader.skip(44 + ((systemFlag & ipv6ProducerFlag) === 0 ? 0 : 12) + ((systemFlag & ipv6BrokerFlag) === 0 ? 0 : 12));
     const body = reader.bytes(reader.u32());
     reader.skip(magic === longTopicMagic ? reader.u16() : reader.u8());
     const properties = readProperties(reader.bytes(reader.u16()));
@@ -162,7 +162,7 @@ function isInflate(value: unknown): value is Inflate {
 export function unpack(message: Stored): Stored[] {
   const { systemFlag } = message;
   const codec = (systemFlag >> 8) & 7;
-  const inflate = (systemFlag & isCompressed) === 0 ? (bytes: Uint8Array) => bytes : codecs[codec];
+  const inflate = (systemFlag & compressedFlag) === 0 ? (bytes: Uint8Array) => bytes : codecs[codec];
   if (inflate === undefined && codec === zstdNumber) {
     throw new ClusterError('incompatible', 'a message of RocketMQ is compressed with zstd, which needs Node.js 22.15');
   }

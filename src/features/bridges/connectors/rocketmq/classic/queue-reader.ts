@@ -20,8 +20,8 @@ export interface ReaderParts {
  * Duration of a long poll: how long a broker holds a pull while the queue has nothing new. It checks for expired pulls
  * only every 5 s.
  */
-const holdMs = 10_000;
-const holdCheckMs = 5000;
+const longPollMs = 10_000;
+const longPollCheckMs = 5000;
 const pullCountMax = 1000;
 const pauseMs = 200;
 /** Flags of a pull: it commits an offset, may be held, and has its own filter. */
@@ -75,15 +75,15 @@ export class QueueReader {
         commitOffset: offset,
         maxMsgNums: pullCountMax,
         sysFlag: pullFlags,
-        suspendTimeoutMillis: holdMs,
+        suspendTimeoutMillis: longPollMs,
         subscription: filterOf(settings, this.queue.topic),
         expressionType: 'TAG',
         subVersion: 0,
       };
-      const timeoutMs = holdMs + holdCheckMs + Math.max(requestTimeoutMs, context.sendTimeoutMs);
+      const timeoutMs = longPollMs + longPollCheckMs + Math.max(requestTimeoutMs, context.sendTimeoutMs);
       const response = await pool.call(this.master, { code: requestCodes.pull, fields }, timeoutMs);
-      if (!this.#needsResponse()) continue;
-      this.#delivering = response.code === responseCodes.busy ? undefined : this.#take(response, offset);
+      if (!this.#isPullCurrent()) continue;
+      this.#delivering = response.code === responseCodes.busy ? undefined : this.#handlePullResponse(response, offset);
       await this.#delivering;
       this.#delivering = undefined;
       // Avoid a busy loop: some brokers do not hold pulls, and none does while it is busy.
@@ -112,7 +112,7 @@ export class QueueReader {
   }
 
   /** False if a stop or a reset has made the pull in flight obsolete, so that its response must be ignored. */
-  #needsResponse(): boolean {
+  #isPullCurrent(): boolean {
     return !this.#isStopped && this.#resetOffset === undefined;
   }
 
@@ -121,10 +121,10 @@ export class QueueReader {
     return { consumerGroup: this.#parts.settings.group, topic, queueId, bname: brokerName };
   }
 
-  #request(code: number, more: Record<string, number | boolean> = {}): Promise<Frame> {
+  #request(code: number, extraFields: Record<string, number | boolean> = {}): Promise<Frame> {
     return this.#parts.pool.call(
       this.master,
-      { code, fields: { ...this.#fields, ...more } },
+      { code, fields: { ...this.#fields, ...extraFields } },
       this.#parts.requestTimeoutMs,
     );
   }
@@ -141,7 +141,7 @@ export class QueueReader {
     return 0;
   }
 
-  async #take(response: Frame, offset: number): Promise<void> {
+  async #handlePullResponse(response: Frame, offset: number): Promise<void> {
     const { inbox, settings, context } = this.#parts;
     if (!pullResponseCodes.has(response.code)) throw responseToError(response);
     const next = readOffset(response, 'nextBeginOffset');

@@ -119,11 +119,13 @@ export function shareOf(topic: string, route: TopicRoute, members: readonly stri
   const queues = route.brokers.flatMap(({ name, readQueues }) =>
     Array.from({ length: readQueues }, (_, queueId) => ({ topic, brokerName: name, queueId })),
   );
-  const startOf = (place: number): number =>
-    place * Math.floor(queues.length / members.length) + Math.min(place, queues.length % members.length);
+  const startOf = (memberIndex: number): number =>
+    memberIndex * Math.floor(queues.length / members.length) + Math.min(memberIndex, queues.length % members.length);
   return members
     .toSorted()
-    .flatMap((member, place) => (member === self ? queues.slice(startOf(place), startOf(place + 1)) : []));
+    .flatMap((member, memberIndex) =>
+      member === self ? queues.slice(startOf(memberIndex), startOf(memberIndex + 1)) : [],
+    );
 }
 
 /** Formats a queue, as a map key and for log messages. */

@@ -38,14 +38,14 @@ export interface TargetParts {
 export class WriteTargets {
   readonly settings: WriteTopic;
   readonly #parts: TargetParts;
-  readonly #seen: Set<string>;
+  readonly #seenBrokers: Set<string>;
   #targets: readonly Target[] = [];
 
   /** `seen` has all brokers that the topic has had so far, and outlives the link. */
   constructor(settings: WriteTopic, parts: TargetParts, seen: Set<string>) {
     this.settings = settings;
     this.#parts = parts;
-    this.#seen = seen;
+    this.#seenBrokers = seen;
   }
 
   get count(): number {
@@ -58,12 +58,12 @@ export class WriteTargets {
   }
 
   get isUsable(): boolean {
-    return this.#targets.some(works);
+    return this.#targets.some(isHealthy);
   }
 
   /** Returns a function that maps a key to one of the current brokers, or to `undefined` while the topic has none. */
   createChooser(): (key: string) => Target | undefined {
-    const targets = this.settings.ordered || !this.isUsable ? this.#targets : this.#targets.filter(works);
+    const targets = this.settings.ordered || !this.isUsable ? this.#targets : this.#targets.filter(isHealthy);
     return (key) => chooseBroker(key, targets);
   }
 
@@ -76,7 +76,7 @@ export class WriteTargets {
     this.#targets = await Promise.all(
       this.#namesOf(route).map(async (name) => {
         const broker = route?.brokers.find((one) => one.name === name);
-        const state = await this.#greet(name, broker, route).catch((error: unknown) =>
+        const state = await this.#probeBroker(name, broker, route).catch((error: unknown) =>
           ClusterError.from(error, 'unavailable'),
         );
         const target = this.#targets.find((one) => one.name === name) ?? { name, state, hasStored: false };
@@ -94,20 +94,24 @@ export class WriteTargets {
     const { topic, brokers, ordered } = this.settings;
     if (brokers !== undefined) return brokers;
     const writable = route?.brokers.filter(({ writeQueues }) => writeQueues > 0).map(({ name }) => name) ?? [];
-    if (!ordered) return orAll(writable, route);
+    if (!ordered) return orAllBrokers(writable, route);
     if (route?.orderBrokers !== undefined) return route.orderBrokers;
-    const before = this.#seen.size;
-    for (const name of writable) if (this.#seen.size < brokersMax) this.#seen.add(name);
-    if (this.#seen.size > Math.max(1, before)) {
+    const seenCountBefore = this.#seenBrokers.size;
+    for (const name of writable) if (this.#seenBrokers.size < brokersMax) this.#seenBrokers.add(name);
+    if (this.#seenBrokers.size > Math.max(1, seenCountBefore)) {
       this.#parts.context.logger.warn(
         'a topic of RocketMQ has several brokers: give them in the field brokers, or keys move if the bridge starts while one is down',
-        { topic, brokers: [...this.#seen] },
+        { topic, brokers: [...this.#seenBrokers] },
       );
     }
-    return orAll([...this.#seen], route);
+    return orAllBrokers([...this.#seenBrokers], route);
   }
 
-  async #greet(name: string, broker: BrokerRoute | undefined, route: TopicRoute | undefined): Promise<Target['state']> {
+  async #probeBroker(
+    name: string,
+    broker: BrokerRoute | undefined,
+    route: TopicRoute | undefined,
+  ): Promise<Target['state']> {
     const { topic } = this.settings;
     if (route === undefined) return noTopicError(topic);
     if (broker?.master === undefined || broker.writeQueues === 0) {
@@ -132,11 +136,11 @@ export async function greet({ pool, context, clientId }: TargetParts, master: Ho
   requireOk(await pool.query(master, heartbeat, context.sendTimeoutMs));
 }
 
-function works({ state }: Target): boolean {
+function isHealthy({ state }: Target): boolean {
   return !(state instanceof ClusterError);
 }
 
 /** Falls back to all brokers of the route, so that a read-only topic is not reported as missing. */
-function orAll(names: readonly string[], route: TopicRoute | undefined): readonly string[] {
+function orAllBrokers(names: readonly string[], route: TopicRoute | undefined): readonly string[] {
   return names.length > 0 ? names : (route?.brokers.map(({ name }) => name) ?? []);
 }

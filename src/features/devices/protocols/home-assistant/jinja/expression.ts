@@ -45,9 +45,9 @@ export class ExpressionReader {
     if ((this.#depth += 1) > depthMax) throw unsupported(`more than ${depthMax} levels`);
     let value = this.readWithoutIf();
     if (this.#tokens.take('if')) {
-      const [chosen, condition] = [value, this.readWithoutIf()];
-      const otherwise = this.#tokens.take('else') ? this.read() : omit;
-      value = (run) => (holds(run, condition) ? chosen(run) : otherwise(run));
+      const [whenTrue, condition] = [value, this.readWithoutIf()];
+      const otherwise = this.#tokens.take('else') ? this.read() : omitValue;
+      value = (run) => (evaluateCondition(run, condition) ? whenTrue(run) : otherwise(run));
     }
     this.#depth -= 1;
     return value;
@@ -58,15 +58,15 @@ export class ExpressionReader {
     return this.#readLogic('or', () => this.#readLogic('and', () => this.#readNot()));
   }
 
-  #readLogic(word: 'or' | 'and', readSide: () => Compute): Compute {
-    const sides = [readSide()];
-    while (this.#tokens.take(word)) sides.push(readSide());
-    if (sides.length === 1) return sides[0] ?? nothing;
+  #readLogic(word: 'or' | 'and', readOperand: () => Compute): Compute {
+    const operands = [readOperand()];
+    while (this.#tokens.take(word)) operands.push(readOperand());
+    if (operands.length === 1) return operands[0] ?? nothing;
     return (run) => {
       let value: unknown;
-      for (const side of sides) {
-        value = side(run);
-        if (holds(run, () => value) === (word === 'or')) break;
+      for (const operand of operands) {
+        value = operand(run);
+        if (evaluateCondition(run, () => value) === (word === 'or')) break;
       }
       return value;
     };
@@ -75,21 +75,23 @@ export class ExpressionReader {
   #readNot(): Compute {
     if (!this.#tokens.take('not')) return this.#readComparison();
     const inner = this.#readNot();
-    return (run) => !holds(run, inner);
+    return (run) => !evaluateCondition(run, inner);
   }
 
   /** `a < b < c` is `a < b and b < c`. */
   #readComparison(): Compute {
     const tokens = this.#tokens;
-    const links: Compute[] = [];
+    const pairwiseChecks: Compute[] = [];
     for (let left = this.#readLevel(0); ;) {
       const isNotIn = tokens.peek() === 'not' && tokens.peek(1) === 'in';
       const operator = findOwn(comparisons, isNotIn ? 'not in' : tokens.peek());
-      if (operator === undefined) return links.length === 0 ? left : (run) => links.every((link) => link(run) === true);
+      if (operator === undefined) {
+        return pairwiseChecks.length === 0 ? left : (run) => pairwiseChecks.every((link) => link(run) === true);
+      }
       if (isNotIn) tokens.next();
       tokens.next();
       const right = this.#readLevel(0);
-      links.push(apply(operator, left, right));
+      pairwiseChecks.push(apply(operator, left, right));
       left = right;
     }
   }
@@ -122,7 +124,7 @@ export class ExpressionReader {
     if (tokens.take('[')) return this.#readMembers(this.#readItem(value));
     if (!tokens.take('.')) return value;
     const name = tokens.next();
-    if (tokens.peek() === '(') return this.#readMembers(this.#readCall(find(methods, name, 'method'), value));
+    if (tokens.peek() === '(') return this.#readMembers(this.#readCall(lookUpOrThrow(methods, name, 'method'), value));
     return this.#readMembers((run) => (run.charge(1), findMember(value(run), name)));
   }
 
@@ -134,22 +136,24 @@ export class ExpressionReader {
     tokens.expect(']');
     if (to === undefined) return (run) => findMember(value(run), run.chargeFor(from(run)));
     return (run) => {
-      const whole = run.chargeFor(value(run));
+      const sequence = run.chargeFor(value(run));
       const [start, end] = [
         toNumber(run.chargeFor(from(run)) ?? 0),
         toNumber(run.chargeFor(to(run)) ?? Number.MAX_SAFE_INTEGER),
       ];
-      return typeof whole === 'string' || Array.isArray(whole) ? whole.slice(start, end) : undefined;
+      return typeof sequence === 'string' || Array.isArray(sequence) ? sequence.slice(start, end) : undefined;
     };
   }
 
   #readFilters(value: Compute): Compute {
     const tokens = this.#tokens;
-    if (tokens.take('|')) return this.#readFilters(this.#readCall(find(filters, tokens.next(), 'filter'), value));
+    if (tokens.take('|')) {
+      return this.#readFilters(this.#readCall(lookUpOrThrow(filters, tokens.next(), 'filter'), value));
+    }
     if (!tokens.take('is')) return value;
     const isNegated = tokens.take('not');
     const name = tokens.next();
-    const test = find(tests, name === 'None' ? 'none' : name, 'test');
+    const test = lookUpOrThrow(tests, name === 'None' ? 'none' : name, 'test');
     // A test that declares two parameters takes an argument, as in `is eq 3`.
     const other = test.length > 1 ? this.#readMembers(this.#readValue()) : nothing;
     return this.#readFilters(apply((left, right) => isTrue(test(left, right)) !== isNegated, value, other));
@@ -161,18 +165,18 @@ export class ExpressionReader {
    */
   #readCall(callable: Callable, value?: Compute): Compute {
     const tokens = this.#tokens;
-    const given: Compute[] = value === undefined ? [] : [value];
+    const positional: Compute[] = value === undefined ? [] : [value];
     const named: [string, Compute][] = [];
     if (tokens.take('(')) {
       this.#readList(')', () => {
-        if (tokens.peek(1) !== '=') return void given.push(this.read());
+        if (tokens.peek(1) !== '=') return void positional.push(this.read());
         const name = tokens.name();
         tokens.next();
         return void named.push([name, this.read()]);
       });
     }
     return (run) => {
-      const [first, ...list] = run.chargeFor(given.map((one) => one(run)));
+      const [first, ...list] = run.chargeFor(positional.map((one) => one(run)));
       const call: Call = {
         run,
         list,
@@ -211,7 +215,7 @@ export class ExpressionReader {
   #readName(first: string): Compute {
     const tokens = this.#tokens;
     const name = first === 'dict' && tokens.take('.') ? `dict.${tokens.name()}` : first;
-    if (tokens.peek() === '(') return this.#readCall(find(functions, name, 'function'));
+    if (tokens.peek() === '(') return this.#readCall(lookUpOrThrow(functions, name, 'function'));
     if (name === 'states' || name === 'this') throw unsupported(`the state of an entity (${name})`);
     const constant = findOwn(constants, name.toLowerCase());
     return constant === undefined ? (run) => (run.charge(1), run.names.get(name)) : () => constant;
@@ -236,7 +240,7 @@ export class ExpressionReader {
 }
 
 /** Evaluates a condition by the truthiness rules of Jinja. */
-export function holds(run: Run, condition: Compute): boolean {
+export function evaluateCondition(run: Run, condition: Compute): boolean {
   const value = condition(run);
   return isTrue(typeof value === 'object' ? run.chargeFor(value) : (run.charge(1), value));
 }
@@ -254,8 +258,8 @@ function applyPercent(remainder: Operator, left: Compute, right: Compute): Compu
   };
 }
 
-function find<Found>(known: Readonly<Record<string, Found>>, name: string, kind: string): Found {
-  const found = findOwn(known, name);
+function lookUpOrThrow<Found>(table: Readonly<Record<string, Found>>, name: string, kind: string): Found {
+  const found = findOwn(table, name);
   if (found === undefined) throw unsupported(`the ${kind} ${name.slice(0, 40)}`);
   return found;
 }
@@ -264,7 +268,7 @@ function find<Found>(known: Readonly<Record<string, Found>>, name: string, kind:
  * The result of an `if` without `else`. It is counted in `omittedCount`, because any other missing value in the output
  * means that the payload lacks a field, which discards the template's whole result.
  */
-function omit(run: Run): undefined {
+function omitValue(run: Run): undefined {
   run.omittedCount += 1;
   return undefined;
 }

@@ -8,30 +8,31 @@ import { failure, type Run, toNumber, toText } from './values.js';
 /** Fills a format string such as `%02x`, like Python's `%` operator. */
 export function formatWithPercent(run: Run, text: string, values: readonly unknown[]): string {
   let next = 0;
-  return text.replaceAll(/%(\d{0,2}(?:\.\d{1,2})?[a-zX%])/g, (_all, form: string) =>
-    form === '%' ? '%' : run.chargeFor(formatValue(values[(next += 1) - 1], form)),
+  return text.replaceAll(/%(\d{0,2}(?:\.\d{1,2})?[a-zX%])/g, (_all, spec: string) =>
+    spec === '%' ? '%' : run.chargeFor(formatValue(values[(next += 1) - 1], spec)),
   );
 }
 
 /** Fills a format string such as `{:.1f}`, like Python's `format`. */
 export function formatWithBraces(run: Run, text: string, values: readonly unknown[]): string {
   let next = 0;
-  return text.replaceAll(/\{\{|\}\}|\{(\d{0,2})(?::([^{}]{0,8}))?\}/g, (all, place?: string, form?: string) =>
+  return text.replaceAll(/\{\{|\}\}|\{(\d{0,2})(?::([^{}]{0,8}))?\}/g, (all, position?: string, spec?: string) =>
     // `{{` and `}}` are escaped braces. An empty position takes the next value.
-    place === undefined
+    position === undefined
       ? all.charAt(0)
-      : run.chargeFor(formatValue(values[place === '' ? (next += 1) - 1 : Number(place)], form ?? '')),
+      : run.chargeFor(formatValue(values[position === '' ? (next += 1) - 1 : Number(position)], spec ?? '')),
   );
 }
 
-function formatValue(value: unknown, form: string): string {
-  const [, zero, width, digits = '6', kind] = /^(0?)(\d{0,2})(?:\.(\d{1,2}))?([sdifxX]?)$/.exec(form) ?? [];
-  if (kind === undefined) throw failure(`the format ${form} is not supported`);
+function formatValue(value: unknown, spec: string): string {
+  const [, zero, width, digits = '6', kind] = /^(0?)(\d{0,2})(?:\.(\d{1,2}))?([sdifxX]?)$/.exec(spec) ?? [];
+  if (kind === undefined) throw failure(`the format ${spec} is not supported`);
   if (kind === 's' || kind === '') return toText(value).padStart(Number(width), zero === '0' ? '0' : ' ');
   const number = toNumber(value);
-  if (Number.isNaN(number)) throw failure(`the format ${form} needs a number`);
-  const size = Math.abs(number);
-  const plain = kind === 'f' ? size.toFixed(Number(digits)) : Math.trunc(size).toString(/x/i.test(kind) ? 16 : 10);
+  if (Number.isNaN(number)) throw failure(`the format ${spec} needs a number`);
+  const magnitude = Math.abs(number);
+  const plain =
+    kind === 'f' ? magnitude.toFixed(Number(digits)) : Math.trunc(magnitude).toString(/x/i.test(kind) ? 16 : 10);
   const [sign, text] = [number < 0 ? '-' : '', kind === 'X' ? plain.toUpperCase() : plain];
   return zero === '0' ? sign + text.padStart(Number(width) - sign.length, '0') : (sign + text).padStart(Number(width));
 }
@@ -45,7 +46,7 @@ export function timeToValue(timeMs: number): string | undefined {
 }
 
 /** The start and end offsets of each `strftime` field in an ISO 8601 string. */
-const places: Readonly<Record<string, readonly [number, number]>> = {
+const fieldOffsets: Readonly<Record<string, readonly [number, number]>> = {
   Y: [0, 4],
   y: [2, 4],
   m: [5, 7],
@@ -56,8 +57,8 @@ const places: Readonly<Record<string, readonly [number, number]>> = {
 };
 
 /** Formats a result of `timeToValue`, like Python's `strftime`. */
-export function formatTime(time: string, form: string): string {
-  return form.replaceAll(/%([YymdHMS%])/g, (_all, letter: string) =>
-    letter === '%' ? '%' : time.slice(...(places[letter] ?? [])),
+export function formatTime(time: string, format: string): string {
+  return format.replaceAll(/%([YymdHMS%])/g, (_all, letter: string) =>
+    letter === '%' ? '%' : time.slice(...(fieldOffsets[letter] ?? [])),
   );
 }

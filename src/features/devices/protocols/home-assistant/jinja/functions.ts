@@ -47,17 +47,17 @@ function argument({ list, named }: Call, at: number, name: string): unknown {
 const orDefault = (value: unknown, call: Call, at = 0): unknown => value ?? argument(call, at, 'default');
 
 /** Makes a built-in from a function on strings. A missing value stays missing. */
-function ofText(run: (text: string, call: Call) => unknown): Callable {
-  return (value, call) => (value === undefined ? undefined : run(toText(value), call));
+function stringBuiltIn(transform: (text: string, call: Call) => unknown): Callable {
+  return (value, call) => (value === undefined ? undefined : transform(toText(value), call));
 }
 
-/** Like `ofText`, with an extra charge for per-character work, which is slower than copying. */
-function ofCharacters(run: (text: string, call: Call) => unknown): Callable {
-  return ofText((text, call) => {
+/** Like `stringBuiltIn`, with an extra charge for per-character work, which is slower than copying. */
+function perCharacterBuiltIn(transform: (text: string, call: Call) => unknown): Callable {
+  return stringBuiltIn((text, call) => {
     call.run.charge(
       call.list.reduce((sum: number, one) => sum + (typeof one === 'string' ? one.length : 0), text.length) / 4,
     );
-    return run(text, call);
+    return transform(text, call);
   });
 }
 
@@ -69,22 +69,24 @@ function fromJson(text: string, { run }: Call): unknown {
 }
 
 /** Makes a built-in from a function on lists. A missing value stays missing. */
-function ofList(run: (items: readonly unknown[], call: Call) => unknown): Callable {
+function listBuiltIn(transform: (items: readonly unknown[], call: Call) => unknown): Callable {
   return (value, call) => {
     if (typeof value === 'string') call.run.charge(value.length);
-    return value === undefined ? undefined : run(toList(value), call);
+    return value === undefined ? undefined : transform(toList(value), call);
   };
 }
 
 /** Makes a filter that applies a binary operator to the value and the first argument. */
-function withFirst(operator: Operator): Callable {
+function operatorToFilter(operator: Operator): Callable {
   return (value, { list }) => operator(value, list[0]);
 }
 
-function bitwise(run: (left: bigint, right: bigint) => bigint): Callable {
-  const whole = (left: number, right: number): number =>
-    Number.isSafeInteger(left) && Number.isSafeInteger(right) ? Number(run(BigInt(left), BigInt(right))) : Number.NaN;
-  return withFirst(calculate(whole));
+function bitwise(operation: (left: bigint, right: bigint) => bigint): Callable {
+  const onIntegers = (left: number, right: number): number =>
+    Number.isSafeInteger(left) && Number.isSafeInteger(right)
+      ? Number(operation(BigInt(left), BigInt(right)))
+      : Number.NaN;
+  return operatorToFilter(calculate(onIntegers));
 }
 
 function toInteger(value: unknown, call: Call): unknown {
@@ -92,12 +94,12 @@ function toInteger(value: unknown, call: Call): unknown {
   // An integer too long for a number stays a string, so that it keeps all its digits.
   if (isLongInteger(text)) return text;
   const base = toNumber(argument(call, 1, 'base') ?? 10);
-  const prefix = typeof value === 'string' ? prefixes.get(base) : undefined;
+  const prefix = typeof value === 'string' ? radixPrefixes.get(base) : undefined;
   const number = prefix === undefined ? toNumber(value) : Number(prefix + text.toLowerCase().replace(prefix, ''));
   return orDefault(findNumber(Math.trunc(number)), call);
 }
 
-const prefixes = new Map([
+const radixPrefixes = new Map([
   [2, '0b'],
   [8, '0o'],
   [16, '0x'],
@@ -107,8 +109,8 @@ function round(value: unknown, call: Call): unknown {
   const scale = 10 ** toNumber(argument(call, 0, 'precision') ?? 0);
   const method = argument(call, 1, 'method');
   const scaled = toNumber(value) * scale;
-  const whole = method === 'floor' ? Math.floor(scaled) : method === 'ceil' ? Math.ceil(scaled) : Math.round(scaled);
-  return orDefault(findNumber(whole / scale), call, 2);
+  const rounded = method === 'floor' ? Math.floor(scaled) : method === 'ceil' ? Math.ceil(scaled) : Math.round(scaled);
+  return orDefault(findNumber(rounded / scale), call, 2);
 }
 
 function toBoolean(value: unknown, call: Call): unknown {
@@ -123,9 +125,9 @@ function useDefault(value: unknown, call: Call): unknown {
   return isMissing ? argument(call, 0, 'default_value') : value;
 }
 
-function join(items: readonly unknown[], between: string, run: Run): string {
-  run.charge((items.length * between.length) / charactersPerStep);
-  return items.map(toText).join(between);
+function join(items: readonly unknown[], separator: string, run: Run): string {
+  run.charge((items.length * separator.length) / charactersPerStep);
+  return items.map(toText).join(separator);
 }
 
 function split(text: string, call: Call): readonly string[] {
@@ -139,9 +141,9 @@ function split(text: string, call: Call): readonly string[] {
 }
 
 function strip(sides: 'start' | 'end' | 'both'): Callable {
-  return ofText((text, { run, list: [given] }) => {
-    run.charge(toText(given).length / 4);
-    const unwanted = new Set(toText(given ?? ' \t\r\n'));
+  return stringBuiltIn((text, { run, list: [characters] }) => {
+    run.charge(toText(characters).length / 4);
+    const unwanted = new Set(toText(characters ?? ' \t\r\n'));
     let [start, end] = [0, text.length];
     if (sides !== 'end') while (start < end && unwanted.has(text.charAt(start))) start += 1;
     if (sides !== 'start') while (end > start && unwanted.has(text.charAt(end - 1))) end -= 1;
@@ -165,7 +167,7 @@ function findAll(text: string, call: Call): readonly unknown[] {
   );
 }
 
-function findStart(text: string, call: Call): number | undefined {
+function findFirstMatchOffset(text: string, call: Call): number | undefined {
   const [first] = matchesOf(call.run, text, call.list[0], isTrue(argument(call, 1, 'ignorecase')));
   return first?.start;
 }
@@ -193,8 +195,8 @@ function replaceMatches(text: string, call: Call): string {
  * Implements `select`, `reject`, `selectattr` and `rejectattr`. `isSelected` keeps the items that pass the test, and
  * `hasAttribute` tests a field of each item instead of the item.
  */
-function choose(isSelected: boolean, hasAttribute: boolean): Callable {
-  return ofList((items, { run, list }) => {
+function selectFilter(isSelected: boolean, hasAttribute: boolean): Callable {
+  return listBuiltIn((items, { run, list }) => {
     const [name, other] = hasAttribute ? list.slice(1) : list;
     const test = name === undefined ? isTrue : findOwn(tests, toText(name));
     if (test === undefined) throw failure(`the test ${toText(name).slice(0, 40)} is not supported`);
@@ -218,7 +220,7 @@ function map(items: readonly unknown[], { run, list: [name, ...list], named }: C
 }
 
 /** Implements `max` (`sign` 1) and `min` (`sign` -1). */
-function extreme(sign: number): Callable {
+function minOrMax(sign: number): Callable {
   return (value, call) => {
     const items = call.list.length > 0 ? [value, ...call.list] : Array.isArray(value) ? value : [];
     return items.reduce(
@@ -269,11 +271,11 @@ const isNumber = (value: unknown): boolean => findNumber(value) !== undefined;
 
 /** Filters that are also string methods. */
 const stringFilters: Readonly<Record<string, Callable>> = {
-  lower: ofText((text) => text.toLowerCase()),
-  upper: ofText((text) => text.toUpperCase()),
-  capitalize: ofText(capitalize),
-  title: ofCharacters((text) => text.replaceAll(/\p{L}+/gu, capitalize)),
-  replace: ofText((text, { run, list: [from, to, splitsMax = -1] }) =>
+  lower: stringBuiltIn((text) => text.toLowerCase()),
+  upper: stringBuiltIn((text) => text.toUpperCase()),
+  capitalize: stringBuiltIn(capitalize),
+  title: perCharacterBuiltIn((text) => text.replaceAll(/\p{L}+/gu, capitalize)),
+  replace: stringBuiltIn((text, { run, list: [from, to, splitsMax = -1] }) =>
     join(split(text, { run, list: [toText(from), splitsMax], named: {} }), toText(to), run),
   ),
 };
@@ -284,11 +286,11 @@ const conversions: Readonly<Record<string, Callable>> = {
   int: toInteger,
   bool: toBoolean,
   is_number: isNumber,
-  min: extreme(-1),
-  max: extreme(1),
+  min: minOrMax(-1),
+  max: minOrMax(1),
   sqrt: (value) => findNumber(Math.sqrt(toNumber(value))),
   log: (value, { list: [base = Math.E] }) => findNumber(Math.log(toNumber(value)) / Math.log(toNumber(base))),
-  iif: (value, { list: [chosen = true, otherwise = false] }) => (isTrue(value) ? chosen : otherwise),
+  iif: (value, { list: [whenTrue = true, otherwise = false] }) => (isTrue(value) ? whenTrue : otherwise),
   as_datetime: toTime,
   as_local: toTime,
   as_timestamp: (value, call) => orDefault(findNumber(toTimeMs(value, call.run) / 1000), call),
@@ -300,39 +302,39 @@ export const filters: Readonly<Record<string, Callable>> = {
   ...conversions,
   round,
   abs: (value) => findNumber(Math.abs(toNumber(value))),
-  multiply: withFirst(calculate((left, right) => left * right)),
-  add: withFirst(calculate((left, right) => left + right)),
+  multiply: operatorToFilter(calculate((left, right) => left * right)),
+  add: operatorToFilter(calculate((left, right) => left + right)),
   bitwise_and: bitwise((left, right) => left & right),
   bitwise_or: bitwise((left, right) => left | right),
   default: useDefault,
   d: useDefault,
   is_defined: (value) => value,
-  string: ofText((text) => text),
+  string: stringBuiltIn((text) => text),
   trim: strip('both'),
-  truncate: ofText(truncate),
-  format: ofCharacters((text, { run, list }) => formatWithPercent(run, text, list)),
+  truncate: stringBuiltIn(truncate),
+  format: perCharacterBuiltIn((text, { run, list }) => formatWithPercent(run, text, list)),
   tojson: toJsonText,
   to_json: toJsonText,
-  from_json: ofText(fromJson),
+  from_json: stringBuiltIn(fromJson),
   length,
   count: length,
   items: pairsOf,
-  list: ofList((items) => items),
-  first: ofList((items) => items[0]),
-  last: ofList((items) => items.at(-1)),
-  sum: ofList((items) => findNumber(sum(items))),
-  average: ofList((items) => findNumber(sum(items) / items.length)),
-  join: ofList((items, { run, list }) => join(items, toText(list[0]), run)),
-  map: ofList(map),
-  select: choose(true, false),
-  reject: choose(false, false),
-  selectattr: choose(true, true),
-  rejectattr: choose(false, true),
-  regex_findall: ofText(findAll),
-  regex_findall_index: ofText((text, call) => findMember(findAll(text, call), argument(call, 1, 'index') ?? 0)),
-  regex_match: ofText((text, call) => findStart(text, call) === 0),
-  regex_search: ofText((text, call) => findStart(text, call) !== undefined),
-  regex_replace: ofText(replaceMatches),
+  list: listBuiltIn((items) => items),
+  first: listBuiltIn((items) => items[0]),
+  last: listBuiltIn((items) => items.at(-1)),
+  sum: listBuiltIn((items) => findNumber(sum(items))),
+  average: listBuiltIn((items) => findNumber(sum(items) / items.length)),
+  join: listBuiltIn((items, { run, list }) => join(items, toText(list[0]), run)),
+  map: listBuiltIn(map),
+  select: selectFilter(true, false),
+  reject: selectFilter(false, false),
+  selectattr: selectFilter(true, true),
+  rejectattr: selectFilter(false, true),
+  regex_findall: stringBuiltIn(findAll),
+  regex_findall_index: stringBuiltIn((text, call) => findMember(findAll(text, call), argument(call, 1, 'index') ?? 0)),
+  regex_match: stringBuiltIn((text, call) => findFirstMatchOffset(text, call) === 0),
+  regex_search: stringBuiltIn((text, call) => findFirstMatchOffset(text, call) !== undefined),
+  regex_replace: stringBuiltIn(replaceMatches),
   timestamp_utc: toTime,
   timestamp_local: toTime,
   timestamp_custom: (value, { run, list: [form = '%Y-%m-%d %H:%M:%S'] }) => {
@@ -352,17 +354,17 @@ export const methods: Readonly<Record<string, Callable>> = {
   keys: (value) => (hasFields(value) ? Object.keys(value) : undefined),
   values: (value) => (hasFields(value) ? Object.values(value) : undefined),
   items: pairsOf,
-  split: ofText(split),
+  split: stringBuiltIn(split),
   strip: strip('both'),
   lstrip: strip('start'),
   rstrip: strip('end'),
-  startswith: ofText((text, { list }) => list.flat().some((start) => text.startsWith(toText(start)))),
-  endswith: ofText((text, { list }) => list.flat().some((end) => text.endsWith(toText(end)))),
-  find: ofText((text, { list }) => text.indexOf(toSearchString(list[0]))),
-  isdigit: ofText((text) => /^\d+$/.test(text)),
-  join: ofText((text, { run, list }) => join(toList(list[0]), text, run)),
-  format: ofCharacters((text, { run, list }) => formatWithBraces(run, text, list)),
-  strftime: ofCharacters((time, { list }) => formatTime(time, toText(list[0]))),
+  startswith: stringBuiltIn((text, { list }) => list.flat().some((start) => text.startsWith(toText(start)))),
+  endswith: stringBuiltIn((text, { list }) => list.flat().some((end) => text.endsWith(toText(end)))),
+  find: stringBuiltIn((text, { list }) => text.indexOf(toSearchString(list[0]))),
+  isdigit: stringBuiltIn((text) => /^\d+$/.test(text)),
+  join: stringBuiltIn((text, { run, list }) => join(toList(list[0]), text, run)),
+  format: perCharacterBuiltIn((text, { run, list }) => formatWithBraces(run, text, list)),
+  strftime: perCharacterBuiltIn((time, { list }) => formatTime(time, toText(list[0]))),
   isoformat: (time) => time,
   timestamp: (time, { run }) => findNumber(toTimeMs(time, run) / 1000),
 };
@@ -378,7 +380,7 @@ export const functions: Readonly<Record<string, Callable>> = {
   dict: toObject,
   // Zigbee2MQTT calls this with a list of pairs, and expects the same result as from `dict`.
   'dict.from_keys': toObject,
-  zip: ofList((items, { list }) => {
+  zip: listBuiltIn((items, { list }) => {
     const others = toList(list[0]);
     return items.slice(0, others.length).map((item, at) => [item, others[at]]);
   }),

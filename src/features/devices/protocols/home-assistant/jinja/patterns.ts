@@ -16,8 +16,8 @@ export interface Match {
 const patterns = new BoundedMap<string, LinearPattern>(256);
 
 /** Yields the matches of a regular expression. RE2 finds each in linear time, so the cost can be charged in advance. */
-export function* matchesOf(run: Run, text: string, given: unknown, ignoresCase = false): Generator<Match> {
-  const pattern = compile(run, `${ignoresCase ? '(?i)' : ''}${toText(given)}`);
+export function* matchesOf(run: Run, text: string, source: unknown, ignoresCase = false): Generator<Match> {
+  const pattern = compile(run, `${ignoresCase ? '(?i)' : ''}${toText(source)}`);
   const matcher = pattern.matcher(text);
   for (let at = 0; ; at = matcher.end()) {
     run.charge(((text.length - at + 1) * pattern.programSize()) / 16);
@@ -28,8 +28,8 @@ export function* matchesOf(run: Run, text: string, given: unknown, ignoresCase =
 }
 
 function compile(run: Run, source: string): LinearPattern {
-  const known = patterns.get(source);
-  if (known !== undefined) return known;
+  const cached = patterns.get(source);
+  if (cached !== undefined) return cached;
   // RE2 expands a counted repetition into that many copies.
   const copies = [...source.matchAll(/[{,](\d+)/g)].reduce(
     (product, [, count]) => product * Math.max(1, Number(count)),

@@ -4,7 +4,7 @@
  * the step budget to which all work is charged.
  */
 import { hasFields } from '../../../../../base/value-paths.js';
-import { ExpressionReader, holds } from './expression.js';
+import { ExpressionReader, evaluateCondition } from './expression.js';
 import type { Part, Tokens } from './tokens.js';
 import { type Compute, failure, findMember, type Run, toList, unsupported } from './values.js';
 
@@ -14,9 +14,9 @@ export type Statement = (run: Run, output: unknown[]) => void;
 /** Compiles the parts of a template, consuming the list. Throws `protocol` for unsupported syntax. */
 export function readStatements(parts: Part[]): Statement {
   const body = readBody(parts);
-  const [rest] = parts;
+  const [unmatchedPart] = parts;
   // A remaining part is an `else` or `end…` without its opening statement.
-  if (typeof rest === 'object') throw rest.words.unexpected();
+  if (typeof unmatchedPart === 'object') throw unmatchedPart.words.unexpected();
   return body;
 }
 
@@ -66,11 +66,11 @@ function takeStatement(parts: Part[], word: string): Tokens | undefined {
 }
 
 function readIf(words: Tokens, parts: Part[]): Statement {
-  const [condition, chosen] = [readToEnd(words), readBody(parts)];
+  const [condition, thenBody] = [readToEnd(words), readBody(parts)];
   const next = takeStatement(parts, 'elif');
   const otherwise = next === undefined ? takeStatement(parts, 'else') && readBody(parts) : readIf(next, parts);
   if (next === undefined && takeStatement(parts, 'endif') === undefined) throw unsupported('if without endif');
-  return (run, output) => (holds(run, condition) ? chosen : otherwise)?.(run, output);
+  return (run, output) => (evaluateCondition(run, condition) ? thenBody : otherwise)?.(run, output);
 }
 
 function readNames(words: Tokens): readonly string[] {
@@ -107,16 +107,18 @@ function readFor(words: Tokens, parts: Part[]): Statement {
   const body = readBody(parts);
   if (takeStatement(parts, 'endfor') === undefined) throw unsupported('for without endfor');
   return (run, output) => {
-    const outer = run.names;
+    const outerVariables = run.names;
     // Variables that an iteration sets are local to it, as in Jinja.
-    const enter = (item: unknown): void => {
-      run.charge(outer.size);
-      run.names = new Map(outer);
+    const beginIteration = (item: unknown): void => {
+      run.charge(outerVariables.size);
+      run.names = new Map(outerVariables);
       assign(run, names, item);
     };
-    const items = toList(run.chargeFor(list(run))).filter((item) => (enter(item), holds(run, condition)));
+    const items = toList(run.chargeFor(list(run))).filter(
+      (item) => (beginIteration(item), evaluateCondition(run, condition)),
+    );
     for (const [at, item] of items.entries()) {
-      enter(item);
+      beginIteration(item);
       const { length } = items;
       run.names.set('loop', { index: at + 1, index0: at, first: at === 0, last: at === length - 1, length });
       body(run, output);
@@ -124,6 +126,6 @@ function readFor(words: Tokens, parts: Part[]): Statement {
       run.jump = undefined;
       if (jump === 'break') break;
     }
-    run.names = outer;
+    run.names = outerVariables;
   };
 }

@@ -24,7 +24,7 @@ export class Tokens {
     return this.peek(-1);
   }
 
-  /** Consumes the next token if it is `word`. */
+  /** Consumes the next token if it is `tokenPattern`. */
   take(word: string): boolean {
     if (this.peek() !== word) return false;
     this.#at += 1;
@@ -69,7 +69,7 @@ export function splitTemplate(text: string): Part[] {
 }
 
 /** One token: a quoted string, a number, a name, a two-character operator, or any other single character. */
-const word =
+const tokenPattern =
   /'(?:\\[^]|[^'\\])*'|"(?:\\[^]|[^"\\])*"|(?<![\w.])\d+(?:\.\d+)?(?:e[+-]?\d+)?(?!\w)|\w+|[=!<>]=|\/\/|\*\*|\S/g;
 
 /**
@@ -77,10 +77,10 @@ const word =
  * not end the tag.
  */
 function tokenize(text: string, end: string, tokens: string[]): number {
-  let open = 0;
-  for (const { 0: found, index } of text.matchAll(word)) {
-    if (open === 0 && text.startsWith(end, index)) return index;
-    open += Number(found === '{') - Number(found === '}');
+  let braceDepth = 0;
+  for (const { 0: found, index } of text.matchAll(tokenPattern)) {
+    if (braceDepth === 0 && text.startsWith(end, index)) return index;
+    braceDepth += Number(found === '{') - Number(found === '}');
     tokens.push(found);
   }
   return -1;

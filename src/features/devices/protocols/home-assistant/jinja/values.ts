@@ -122,12 +122,12 @@ export function isEqual(left: unknown, right: unknown): boolean {
   return typeof left === 'number' && typeof right === 'boolean' ? left === Number(right) : left === right;
 }
 
-function contains(whole: unknown, part: unknown): boolean {
-  if (typeof whole === 'string') return typeof part === 'string' && whole.includes(toSearchString(part));
-  if (!Array.isArray(whole)) return hasFields(whole) && Object.hasOwn(whole, toText(part));
-  const text = typeof part === 'object' ? toText(part) : undefined;
-  return whole.some((item) =>
-    text === undefined ? isEqual(item, part) : typeof item === 'object' && toText(item) === text,
+function contains(container: unknown, needle: unknown): boolean {
+  if (typeof container === 'string') return typeof needle === 'string' && container.includes(toSearchString(needle));
+  if (!Array.isArray(container)) return hasFields(container) && Object.hasOwn(container, toText(needle));
+  const text = typeof needle === 'object' ? toText(needle) : undefined;
+  return container.some((item) =>
+    text === undefined ? isEqual(item, needle) : typeof item === 'object' && toText(item) === text,
   );
 }
 
@@ -145,8 +145,8 @@ export function compare(left: unknown, right: unknown): number {
 export type Operator = (left: unknown, right: unknown) => unknown;
 
 /** Creates an arithmetic operator whose result is missing if an operand is not a number. */
-export function calculate(run: (left: number, right: number) => number): Operator {
-  return (left, right) => findNumber(run(toNumber(left), toNumber(right)));
+export function calculate(operation: (left: number, right: number) => number): Operator {
+  return (left, right) => findNumber(operation(toNumber(left), toNumber(right)));
 }
 
 function add(left: unknown, right: unknown): unknown {
