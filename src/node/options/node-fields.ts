@@ -35,7 +35,6 @@ export const nodeFields = fields({
    * MQTT sessions, retained messages, devices and the state of rules. Data that cannot merge without loss is then
    * strict, which means that it prefers consistency to availability. A device's report is acknowledged only when it is
    * stored.
-   *
    * Needs `data` and a registry, and the same value on all nodes that have a data directory. `1` is for a single node:
    * a report is acknowledged when it is synced on its disk, and nothing becomes strict.
    * @defaultValue the default of each feature
