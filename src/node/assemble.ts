@@ -111,9 +111,9 @@ export async function startParts(
     const codec = createMsgpackCodec(options, environment.logger);
     const busCodec = chooseBusCodec(codec, options.bus);
     // Rate-limits failed logins.
-    const guessLimit = new GuessLimit(environment);
+    const guesses = new GuessLimit(environment);
     const accounts = new LinkAccounts(options.access, usage);
-    const linkParts = { membership, guesses: guessLimit, accounts, createEngine, codec: busCodec, ports };
+    const linkParts = { membership, guesses, accounts, createEngine, codec: busCodec, ports };
     const links = createLinks(environment, options, linkParts);
     accept = (connection) => links.accept(connection);
     if (certified !== undefined) links.listen((event) => certified.onLink(event));
@@ -147,19 +147,7 @@ export async function startParts(
     await tables.start();
     undo.push(() => tables.stop());
     const buses = createBusViews(bus, rpc);
-    return {
-      ports,
-      certified,
-      address,
-      membership,
-      links,
-      guesses: guessLimit,
-      tables,
-      ...opened,
-      rpc,
-      ...buses,
-      stopTelemetry,
-    };
+    return { ports, certified, address, membership, links, guesses, tables, ...opened, rpc, ...buses, stopTelemetry };
   } catch (error) {
     await undo.run();
     throw error;

@@ -6,6 +6,7 @@
  * between directory nodes, such as a command for a device that this node holds, which means that the device is
  * connected here.
  */
+import type { Member } from '../../cluster/membership/api.js';
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import { isReceivedLate } from '../../cluster/access/revocations.js';
 import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-codec.js';
@@ -51,6 +52,14 @@ import { desiredRole } from './desired/desired-state-loader.js';
 import { deviceMetrics } from './device-metrics.js';
 import { uptimeOf } from './api/uptime.js';
 import { historyTag, desiredStateTag } from './legacy-routing.js';
+
+/** Updates `epochs` to hold exactly the given members. Returns whether one has joined, left or restarted. */
+function updateEpochs(epochs: Map<string, number>, members: readonly Pick<Member, 'name' | 'epoch'>[]): boolean {
+  if (members.length === epochs.size && members.every(({ name, epoch }) => epochs.get(name) === epoch)) return false;
+  epochs.clear();
+  for (const { name, epoch } of members) epochs.set(name, epoch);
+  return true;
+}
 
 /** Starts the device directory on a node, so that it can own device records and access all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {
@@ -101,16 +110,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const learnVersions = createVersionLearner(node, devices);
   const membersSubscription = node.members$.subscribe(() => {
     learnVersions();
-    const currentMembers = node.members();
-    if (
-      currentMembers.length === members.size &&
-      currentMembers.every(({ name, epoch }) => members.get(name) === epoch)
-    ) {
-      return;
-    }
-    members.clear();
-    for (const { name, epoch } of currentMembers) members.set(name, epoch);
-    devices.onMembersChanged();
+    if (updateEpochs(members, node.members())) devices.onMembersChanged();
   });
   // A new link also counts as a change: the peer may have considered this node gone, although the member list here
   // never changed.

@@ -72,9 +72,9 @@ export function edgeHandlers(
   const { access } = host.options;
   const { bus, rpc } = host.clusterParts;
   const { clock, logger, metrics, readHeap, compressor = deflate } = host.environment;
-  const health = healthOf(host);
+  const concerns = healthOf(host);
   // A position records how far a transfer has got. This limits how many of them an edge can create on the hub.
-  const positions = new EdgePositions({ logger, concerns: health }, readHeap?.().limitBytes);
+  const positions = new EdgePositions({ logger, concerns }, readHeap?.().limitBytes);
   const groupsOf = createGroupFinder(bus, clock);
   const authorizeEdge = (context: CallContext): Principal => admitEdge(access, context);
   const quotasOf = (context: CallContext): EdgeQuotas => createEdgeQuotas(usageOf(host), authorizeEdge(context));
@@ -94,7 +94,7 @@ export function edgeHandlers(
   return {
     plan: ({ offered }, context) => {
       authorizeEdge(context);
-      return planFor({ streams, paths, logger, concerns: health, compressor }, offered, context);
+      return planFor({ streams, paths, logger, concerns, compressor }, offered, context);
     },
     live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(preEncode, (messages, context) => {
       const edge = authorizeEdge(context).name;
@@ -104,15 +104,8 @@ export function edgeHandlers(
     }),
     calls: withPreparation<ServiceHandlers<EdgeMethods>['calls']>(preEncode, (messages, context) => {
       const { caller: edge } = context;
-      return carryCalls(messages, {
-        rpc,
-        logger,
-        edge,
-        peer: edge,
-        principal: authorizeEdge(context),
-        quotas: quotasOf(context),
-        running,
-      });
+      const principal = authorizeEdge(context);
+      return carryCalls(messages, { rpc, logger, edge, peer: edge, principal, quotas: quotasOf(context), running });
     }),
     devices: (states, context) => receiveStates(states, authorizeEdge(context)),
     position: ({ stream, log }, context) => {

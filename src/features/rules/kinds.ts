@@ -33,6 +33,7 @@ import type {
 } from '../../host/resource-kind.js';
 import type { HostNode } from '../../host/host-node.js';
 import { startRunner } from './cluster/node-runners.js';
+import type { RuleHost } from './state/rule-host.js';
 import { serveRules } from './cluster/rule-service.js';
 import { limitTenantMemory } from './cluster/tenant-memory.js';
 import { readTable } from './cluster/rule-tables.js';
@@ -194,17 +195,11 @@ export function createRuleKind(
       // No closure may capture `initialDocument`, because that would retain the compiled first version.
       let newest = initialDocument;
       let mailError = await findMailError(findNotifySteps(initialDocument.texts));
-      const unwatch =
-        initialDocument.tenant === undefined ? undefined : limitTenantMemory(node, initialDocument.tenant);
-      const started = await startRunner(
-        node,
-        [ruleOf(initialDocument)],
-        {},
-        {
-          tenant: initialDocument.tenant,
-          openTable: async (name, _file, _onChange, keyName) => tableOf(newest, name, keyName),
-        },
-      ).catch((error: unknown) => {
+      const { tenant } = initialDocument;
+      const unwatch = tenant === undefined ? undefined : limitTenantMemory(node, tenant);
+      const openTable: RuleHost['openTable'] = async (name, _file, _onChange, key) => tableOf(newest, name, key);
+      const overrides = { tenant, openTable };
+      const started = await startRunner(node, [ruleOf(initialDocument)], {}, overrides).catch((error: unknown) => {
         unwatch?.();
         throw error;
       });

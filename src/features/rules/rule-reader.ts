@@ -128,18 +128,7 @@ export class RuleReader {
   /** Compiles a rule and reports all its errors. The result is valid only if there were none. */
   *read(rule: FileField, otherFields: readonly string[] = []): Sliced<CompiledRule | undefined> {
     const { file, steps } = this.#deps;
-    const allowedFields = [
-      'name',
-      'from',
-      ...namesOf(this.#filters),
-      'key',
-      'select',
-      ...flowFields(this.#deps.steps),
-      'placement',
-      ...stateFields,
-      ...otherFields,
-    ];
-    const ruleMap = rule.open(ruleFields, allowedFields);
+    const ruleMap = rule.open(ruleFields, this.#listAllowedFields(otherFields));
     if (!rule.isMap) return undefined;
     const name = this.#readName(ruleMap.required('name'));
     const deferred = new DeferredExpressions();
@@ -204,6 +193,20 @@ export class RuleReader {
         ...findTotalWarnings(name, total),
       ],
     };
+  }
+
+  #listAllowedFields(otherFields: readonly string[]): string[] {
+    return [
+      'name',
+      'from',
+      ...namesOf(this.#filters),
+      'key',
+      'select',
+      ...flowFields(this.#deps.steps),
+      'placement',
+      ...stateFields,
+      ...otherFields,
+    ];
   }
 
   /**

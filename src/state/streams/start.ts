@@ -29,7 +29,7 @@ import { areReplicasLost, findListedNode } from './replication/strict-entry.js';
 import { ForeignSinks } from './foreign-sinks.js';
 import { findDefaultReplicationFactor } from './replication-settings.js';
 import { LocalStreams } from './local-streams.js';
-import { NodeStreams } from './node-streams.js';
+import { NodeStreams, type NodeStreamsParts } from './node-streams.js';
 import { RetryingTable } from './retrying-table.js';
 import { RemoteStreams } from './remote-streams.js';
 import { reportDrops } from './report-drops.js';
@@ -177,12 +177,40 @@ interface StreamParts {
   readonly isStarting: () => boolean;
 }
 
+/** Creates the functions with which streams learn about other nodes: which serve streams, and how to reach them. */
+function createClusterQueries(
+  host: FeatureHost<StreamsHostOptions>,
+): Pick<NodeStreamsParts, 'isSilent' | 'isGivenUp' | 'findListedNode' | 'findHost' | 'servers' | 'hasStartingPeer'> {
+  const { clusterParts } = host;
+  const { rpc, links } = clusterParts;
+  const client = rpc.client(streamContract);
+  const hosts = new Map<string, StreamHost>();
+  const findHost = (node: string): StreamHost | undefined => {
+    if (links.findLink(node) === undefined) return undefined;
+    const remote = hosts.get(node) ?? new RemoteStreams(client, node);
+    hosts.set(node, remote);
+    return remote;
+  };
+  const servers = (): readonly string[] => rpc.instances(streamContract.name).map(({ node }) => node);
+  return {
+    findHost,
+    servers,
+    isSilent: (node) => links.watch.measureUnresponsiveMs(node) > 0,
+    isGivenUp: (stream) => areReplicasLost(host.api(registry), stream),
+    findListedNode: async (stream) =>
+      host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined,
+    // True while a member that may store streams has no link to this node, or does not serve streams yet.
+    hasStartingPeer: () =>
+      findStoringMembers(clusterParts).some((node) => findHost(node) === undefined || !servers().includes(node)),
+  };
+}
+
 function createStreams(
   host: FeatureHost<StreamsHostOptions>,
   { codec, directory, extension, logs, owners, scheduler, isStarting }: StreamParts,
 ): NodeStreams {
   const { name: self, clusterParts, options, environment, storage } = host;
-  const { bus, rpc, links, contexts } = clusterParts;
+  const { bus, contexts } = clusterParts;
   const { clock, logger, metrics } = environment;
   // Both are set only at an edge: its name, and a function that protects the records that the hub may still need.
   const { edge, hold } = extension;
@@ -218,33 +246,8 @@ function createStreams(
           logs,
           store: storage.state,
         });
-  const client = rpc.client(streamContract);
-  const hosts = new Map<string, StreamHost>();
-  const findHost = (node: string): StreamHost | undefined => {
-    if (links.findLink(node) === undefined) return undefined;
-    const remote = hosts.get(node) ?? new RemoteStreams(client, node);
-    hosts.set(node, remote);
-    return remote;
-  };
   const checkSources: StreamsExtension['checkSources'] = (...input) => extension.checkSources(...input);
   const decoder = new LayoutDecoder(codec, options.codeGeneration && canGenerate());
-  const servers = (): readonly string[] => rpc.instances(streamContract.name).map(({ node }) => node);
-  // True while a member that may store streams has no link to this node, or does not serve streams yet.
-  const hasStartingPeer = (): boolean =>
-    findStoringMembers(clusterParts).some((node) => findHost(node) === undefined || !servers().includes(node));
-  const areAllReplicasLost = (stream: string): Promise<boolean> => areReplicasLost(host.api(registry), stream);
-  const findListed = async (stream: string): Promise<string | undefined> =>
-    host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined;
-  const isUnresponsive = (node: string): boolean => links.watch.measureUnresponsiveMs(node) > 0;
-  const queries = {
-    isSilent: isUnresponsive,
-    isGivenUp: areAllReplicasLost,
-    findListedNode: findListed,
-    findHost,
-    servers,
-    hasStartingPeer,
-    checkSources,
-  };
   const otherParts = {
     stopping: host.stopping,
     heapLimitBytes: environment.readHeap?.().limitBytes,
@@ -252,7 +255,8 @@ function createStreams(
   };
   const streams = new NodeStreams({
     ...shared,
-    ...queries,
+    ...createClusterQueries(host),
+    checkSources,
     ...otherParts,
     decoder,
     local,
