@@ -23,12 +23,12 @@ function emptyCodec(): LaneCodec {
   const value = iotEvent(0);
   const encoder = {
     definitionCount: 0,
-    definitionsNeeded: 0,
+    needed: 0,
     definition: () => bytes,
     encode: () => bytes,
     encodeInto: (_: unknown, writer: { bytes(source: Uint8Array): void }) => writer.bytes(bytes),
   };
-  const decoder = { definitionCount: 0, definitionsNeeded: 0, define: () => true, decode: () => value };
+  const decoder = { definitionCount: 0, needed: 0, define: () => true, decode: () => value };
   return {
     name: 'application/x-nothing',
     capabilities: [],

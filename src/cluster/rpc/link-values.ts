@@ -129,9 +129,9 @@ export class LinkCodec implements Codec, StreamSink {
     const bytes = isLent && encoder.encodeLent !== undefined ? encoder.encodeLent(value) : encoder.encode(value);
     if (isMedium(bytes)) this.#reusedBufferValuesLeft = reusedBufferValueCount;
     else if (isLent) this.#reusedBufferValuesLeft -= 1;
-    // `definitionsNeeded` is the number of definitions that the peer must have to read this value. If it has fewer, send them, and
+    // `needed` is the number of definitions that the peer must have to read this value. If it has fewer, send them, and
     // encode this value without definitions.
-    if (encoder.definitionsNeeded <= this.#confirmedCount) return bytes;
+    if (encoder.needed <= this.#confirmedCount) return bytes;
     if (this.#offeredCount === 0) this.#sendDefinitions();
     return this.#laneCodec.encode(value);
   }

@@ -5,7 +5,7 @@ export const historyMetrics = {
   readings: declareCounter<'history'>('scalebus_history_readings_total', 'Readings that a history has accepted'),
   /** A report that is dropped entirely counts once. The log has the reason. */
   dropped: declareCounter<'history'>('scalebus_history_dropped_total', 'Readings and entries that cannot be stored'),
-  /** Readings that arrived when only the summary of their period was still stored. */
+  /** They arrived when only the summary of their period was still stored. */
   tooLate: declareCounter<'history'>('scalebus_history_too_late_total', 'Late readings that were left out'),
   behind: declareGauge<'history'>(
     'scalebus_history_behind_records',

@@ -25,7 +25,7 @@ import {
   wires,
 } from './wires.js';
 
-/** The running leader and its request handlers (`answers`), which exist only on the node that currently leads. */
+/** The running leader and its request handlers, which exist only on the node that currently leads. */
 type Term = NonNullable<NodeRollouts['term']>;
 type Call = Pick<CallContext, 'headers' | 'signal'>;
 

@@ -48,7 +48,7 @@ export interface LaneEncoder {
   /** The bytes of one definition. */
   definition(index: number): Uint8Array;
   /** Number of definitions that the last encoded value needs. */
-  readonly definitionsNeeded: number;
+  readonly needed: number;
   /** Throws `invalid-value`. The returned bytes MUST NOT change later. */
   encode(value: unknown): Uint8Array;
   /**

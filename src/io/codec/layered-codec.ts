@@ -32,7 +32,7 @@ const layeredByte = 0x7f;
  */
 class LayeredEncoder implements LaneEncoder {
   readonly definitionCount = 0;
-  readonly definitionsNeeded = 0;
+  readonly needed = 0;
   readonly #codec: Codec;
 
   constructor(codec: Codec) {

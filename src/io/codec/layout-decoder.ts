@@ -116,7 +116,7 @@ class LayoutCompiler {
     }
     if (reader.readLeaf(at) === undefined) return undefined;
     const offset = this.#emitComparison(at);
-    this.#lines.push(`const value${at} = reader.leaf(at + ${offset}); if (value${at} === undefined) return;`);
+    this.#lines.push(`const value${at} = reader.readLeaf(at + ${offset}); if (value${at} === undefined) return;`);
     this.#uncoveredAt = reader.at;
     return `value${at}`;
   }

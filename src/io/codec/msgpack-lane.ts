@@ -79,7 +79,7 @@ export class SharedEncoder implements LaneEncoder {
   #isWide = false;
   /** Number of msgpackr's shared records that have been added to `#definitions`. */
   #definedRecordCount = 0;
-  definitionsNeeded = 0;
+  needed = 0;
   readonly takesPacked = true;
 
   constructor(codec: MsgpackForms, hasShapes: boolean) {
@@ -135,7 +135,7 @@ export class SharedEncoder implements LaneEncoder {
     // A *raw* value is just a byte array.
     if (!isRaw(value)) return this.#packInto(value, writer);
     writeRaw(value, writer);
-    this.definitionsNeeded = 0;
+    this.needed = 0;
   }
 
   encodeLent(value: unknown): Uint8Array {
@@ -155,7 +155,7 @@ export class SharedEncoder implements LaneEncoder {
     const data = this.#toCheckedData(value);
     if (this.#isWide) return writer.bytes(this.#packSelfContained(data));
     packInto(this.#packr, data, sharedByte, writer);
-    this.definitionsNeeded = this.#definitions.length;
+    this.needed = this.#definitions.length;
   }
 
   /**
@@ -168,11 +168,11 @@ export class SharedEncoder implements LaneEncoder {
     this.#isWriting = true;
     try {
       if (this.#shapes?.write(value, writer) === true) {
-        this.definitionsNeeded = this.#shapes.needed;
+        this.needed = this.#shapes.needed;
         return true;
       }
       if (!this.#records.write(value, writer)) return false;
-      this.definitionsNeeded = this.#definitions.length;
+      this.needed = this.#definitions.length;
       return true;
     } catch (error) {
       // A getter of the value threw.
@@ -189,7 +189,7 @@ export class SharedEncoder implements LaneEncoder {
    */
   #packKnown(value: unknown): Uint8Array | undefined {
     const cached = isHeavyString(value) ? this.#codec.encode(value) : packKnown(value);
-    if (cached !== undefined) this.definitionsNeeded = 0;
+    if (cached !== undefined) this.needed = 0;
     return cached;
   }
 
@@ -197,7 +197,7 @@ export class SharedEncoder implements LaneEncoder {
     const data = this.#toCheckedData(value);
     if (this.#isWide) return this.#packSelfContained(data);
     const bytes = pack(this.#packr, data, sharedByte);
-    this.definitionsNeeded = this.#definitions.length;
+    this.needed = this.#definitions.length;
     return bytes;
   }
 
@@ -217,7 +217,7 @@ export class SharedEncoder implements LaneEncoder {
    */
   #packSelfContained(value: unknown): Uint8Array {
     const bytes = this.#codec.pack(value);
-    this.definitionsNeeded = 0;
+    this.needed = 0;
     return bytes;
   }
 
@@ -245,7 +245,7 @@ export class SharedEncoder implements LaneEncoder {
 /** The encoder for processes that may not generate code. Each value is self-contained. */
 export class SelfContainedEncoder implements LaneEncoder {
   readonly definitionCount = 0;
-  readonly definitionsNeeded = 0;
+  readonly needed = 0;
   readonly #codec: MsgpackForms;
 
   constructor(codec: MsgpackForms) {

@@ -270,8 +270,8 @@ export const processFields = fields({
    */
   stopOrder: choice(['handlers-first', 'modules-first']),
   /**
-   * While the measured heap usage is above 85 % of the heap limit and growing, the node first refuses new connections
-   * of the logins that use the most memory, and then closes their existing ones. Set it to `false` if your own code
+   * While the measured heap usage is above 85 % of the heap limit and growing, the node refuses new work
+   * of the logins that use the most memory, and then closes their connections. Set it to `false` if your own code
    * uses that much of the heap. Quotas, and the limits that are based on estimated memory use, still apply.
    */
   closeNearHeapLimit: boolean({ defaultValue: true }),

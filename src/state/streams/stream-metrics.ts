@@ -34,7 +34,7 @@ const streamMetrics = {
     'scalebus_consumer_oldest_ms',
     'Age of the oldest event that is not acknowledged',
   ),
-  /** The sum of `waiting` over all consumers, except those of the queues of bridges. */
+  /** The queues of bridges do not count. */
   backlog: declareGauge('scalebus_consumer_backlog', 'Events that wait for all consumers of this node together'),
 };
 

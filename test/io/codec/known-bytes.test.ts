@@ -27,7 +27,7 @@ describe('the cached bytes of a large value', () => {
     for (const encoder of [codec, lane, plain.createEncoder(new Set())]) assert.equal(encoder.encode(value), bytes);
     const writer = new ByteWriter(16);
     lane.encodeInto?.(value, writer);
-    assert.ok(Buffer.compare(writer.view(), bytes) === 0 && lane.definitionsNeeded === 0);
+    assert.ok(Buffer.compare(writer.view(), bytes) === 0 && lane.needed === 0);
   });
 
   for (const form of ['plain', 'records'] as const) {
@@ -123,7 +123,7 @@ describe('a large string', () => {
     for (let count = 0; count < 3; count += 1) lane.encode({ at: [{ count }] });
     lane.encodeInto?.(unknown, writer);
     for (const bytes of [writer.view(), lane.encode(unknown)]) assert.ok(codec.decode(bytes) === unknown);
-    assert.equal(lane.definitionsNeeded, 0);
+    assert.equal(lane.needed, 0);
   });
 });
 

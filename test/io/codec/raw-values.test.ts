@@ -18,7 +18,7 @@ describe('raw values', () => {
         encoder.encodeInto?.(given, record);
         const { length: end } = record;
         assert.deepEqual(Buffer.from(record.view().subarray(2)), new Packr({ moreTypes: true }).pack(given));
-        assert.equal(encoder.definitionsNeeded, 0);
+        assert.equal(encoder.needed, 0);
         for (const bytes of [record.view(), Buffer.from(record.view())]) {
           assert.deepEqual(decoder.decode(bytes, 1, end), given);
           assert.deepEqual(codec.decode(bytes.subarray(1)), given);

@@ -218,10 +218,10 @@ describe('compiled shapes', () => {
       const encodeInto = (value: unknown): void => {
         const writer = new ByteWriter(8);
         encoder.encodeInto?.(value, writer);
-        encoded.push({ value, bytes: writer.take(), needed: encoder.definitionsNeeded });
+        encoded.push({ value, bytes: writer.take(), needed: encoder.needed });
       };
       const encode = (value: unknown): void => {
-        encoded.push({ value, bytes: encoder.encode(value), needed: encoder.definitionsNeeded });
+        encoded.push({ value, bytes: encoder.encode(value), needed: encoder.needed });
       };
       for (let round = 0; round < 40; round += 1) {
         const inner =
@@ -256,10 +256,10 @@ describe('compiled shapes', () => {
     for (let round = 0; round < 8; round += 1) lane.carry({ first: round });
     for (let round = 0; round < 8; round += 1) lane.carry({ second: { deep: round } });
     lane.encoder.encode({ first: 1 });
-    assert.ok(lane.encoder.definitionsNeeded > 0 && lane.encoder.definitionsNeeded < lane.encoder.definitionCount);
+    assert.ok(lane.encoder.needed > 0 && lane.encoder.needed < lane.encoder.definitionCount);
     const early = createMsgpackCodec().createDecoder();
     const bytes = lane.encoder.encode({ first: 3 });
-    for (let index = 0; index < lane.encoder.definitionsNeeded; index += 1) {
+    for (let index = 0; index < lane.encoder.needed; index += 1) {
       assert.ok(early.define(lane.encoder.definition(index)));
     }
     assert.deepEqual(early.decode(bytes, 0, bytes.length), { first: 3 });
@@ -395,7 +395,7 @@ class Lane {
 
   carry(value: unknown): void {
     const bytes = this.encoder.encode(value);
-    assert.ok(this.encoder.definitionsNeeded <= this.encoder.definitionCount);
+    assert.ok(this.encoder.needed <= this.encoder.definitionCount);
     this.define();
     const framed = new Uint8Array(bytes.length + 5).fill(0xee);
     framed.set(bytes, 3);

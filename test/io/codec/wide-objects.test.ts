@@ -51,7 +51,7 @@ describe('an object that no node could decode', () => {
     const writer = new ByteWriter(16);
     lane.encodeInto?.([toWide(1025)], writer);
     assert.deepEqual([lane.encode(toWide(1024))[0], lane.encode(toWide(1025))[0]], [sharedByte, plainByte]);
-    assert.deepEqual([codec.decode(writer.view()), lane.definitionsNeeded], [[toWide(1025)], 0]);
+    assert.deepEqual([codec.decode(writer.view()), lane.needed], [[toWide(1025)], 0]);
   });
 
   it('is refused if it comes pre-encoded from an account, but not from disk', () => {

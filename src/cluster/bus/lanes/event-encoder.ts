@@ -100,7 +100,7 @@ export class EventEncoder {
     event.bodyStart = end - length;
     event.end = end;
     // The number of codec definitions, such as object shapes, that a peer needs to decode the value.
-    event.definitions = event.encoder.definitionsNeeded;
+    event.definitions = event.encoder.needed;
     return event;
   }
 }

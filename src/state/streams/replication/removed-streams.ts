@@ -124,8 +124,8 @@ export class RemovedStreams {
     if ([...responses.values()].some((response) => response?.isNoted === true)) return;
     await local.closed.whenDeleted(stream);
     // No other node has the tombstone. So this node must store it, unless all replicas have deleted their files. These
-    // include the last term with a follower (`copy`): a leader with a full disk may have continued alone, while that
-    // follower still has its files.
+    // are the replicas of all terms since the last one with a follower: a leader with a full disk may have continued
+    // alone, while that follower still has its files.
     const replicas = terms
       .slice(
         Math.max(
@@ -178,7 +178,8 @@ export class RemovedStreams {
         localHistory.terms[localHistory.terms.findLastIndex((term) => replicasOfTerm(term).includes(node)) + 1];
       return later !== undefined && later.first < localHistory.next;
     };
-    // A serving leader can accept a record at any moment, so it also keeps the stream if `by` was never a replica.
+    // A serving leader can accept a record at any moment, so it also keeps a stream that has had records if `by`
+    // was never a replica.
     if (isServing) return hasWrittenWithout(by);
     // If `by` was never a replica, it only relayed the removal, and any replica may have been the remover.
     const replicas = localHistory.terms.flatMap(replicasOfTerm);

@@ -94,8 +94,8 @@ function countEncoder(encoder: LaneEncoder, encoded: unknown[]): LaneEncoder {
     get definitionCount() {
       return encoder.definitionCount;
     },
-    get definitionsNeeded() {
-      return encoder.definitionsNeeded;
+    get needed() {
+      return encoder.needed;
     },
     definition: (index) => encoder.definition(index),
     encode: (value) => {
