@@ -37,7 +37,7 @@ interface CacheEntry {
   readonly stream: ContentStream;
   /** Aborted when the entry is dropped or the cache stops. */
   readonly end: AbortController;
-  /** Notifies waiting readers when `ready` changes or `end` aborts. */
+  /** Notifies waiting readers when `readyParts` changes or the entry is aborted. */
   readonly changes: Listeners<undefined>;
   size: number;
   /**
@@ -100,7 +100,7 @@ export class HubCache {
       const entry = this.#add(name.split('.')[1] ?? '', name);
       try {
         const { size, parts, seal } = await entry.stream.readEnd();
-        Object.assign(entry, { size }, seal && { seal, ready: parts, state: 'complete' });
+        Object.assign(entry, { size }, seal && { seal, readyParts: parts, state: 'complete' });
       } catch (error) {
         logger.warn('the copy of a file of the hub cannot be read, and is deleted', { stream: name, error });
         await this.#drop(entry);

@@ -12,7 +12,7 @@ for (const name of ['map', 'mergeMap', 'switchMap', 'concatMap', 'scan', 'mergeS
   const leave = (work) => { depth += 1; try { return work(); } finally { depth -= 1; } };
   const source = new rx.Subject();
   const operator = /scan/i.test(name) ? rx[name](one, 0) : rx[name](one);
-  guardPipeline(source, { leave, createCheck: () => () => true }).pipe(operator).subscribe(() => depth === 0 && kept.push(name));
+  guardPipeline(source, { enterEmptyContext: leave, createCheck: () => () => true }).pipe(operator).subscribe(() => depth === 0 && kept.push(name));
   source.next(1);
 }
 console.log(kept.join());
