@@ -388,7 +388,7 @@ export class LinkWatch {
     const { dial, logger, onRouteChanged } = this.#deps;
     const wasRelayed = route.via !== undefined;
     route.withdrawNotice?.();
-    Object.assign(route, { ...createRoute(), link, via, attempt: route.attempt, turn: route.relayCounter });
+    Object.assign(route, { ...createRoute(), link, via, attempt: route.attempt, relayCounter: route.relayCounter });
     if (via !== undefined) {
       dial.hub.metrics.count('relayed');
       logger.warn(relayedMessage, { node: name, via });
