@@ -16,8 +16,8 @@ export interface Clock {
   /** The time of day, for display. It may jump. */
   wallMs(): WallMs;
   /**
-   * @internal The operating system's time of day. Present only if `wallMs` applies a correction to it, with
-   * `machineToWallMs`.
+   * @internal The uncorrected time of the operating system. It is present on clocks whose `wallMs` corrects that time
+   * when the system clock is known to be badly wrong.
    */
   machineMs?(): WallMs;
   /** @internal The total time for which the event loop has run code. If it is absent, code counts as taking no time. */
@@ -30,8 +30,8 @@ export interface Clock {
    */
   setSharedTimer?(at: MonotonicMs, fire: () => void): CancelTimer;
   /**
-   * @internal True if a timer that is no longer needed may stay set: it does not keep the process alive, and no test
-   * controls the timers now.
+   * @internal True if the caller may let a timer that it no longer needs expire, instead of paying to cancel it. That
+   * is harmless if timers do not keep the process alive, and no test has installed fake timers.
    */
   mayLeaveTimer?(): boolean;
   /**
@@ -45,13 +45,14 @@ export interface Clock {
    */
   afterTurnOrSooner?(run: () => void): void;
   /**
-   * @internal A simulation can fast-forward the time of day over idle periods. This notifies it that work is due at
-   * `wallMs`, and that a timer polls for the work every `pollIntervalMs`, so that it does not skip past that time.
+   * @internal Only in a simulation, which jumps the time of day forward over idle periods. Code that polls for
+   * scheduled work every `pollIntervalMs` has no timer for the due time itself, so the simulation could jump past it.
+   * Such code announces the due time, `wallMs`, with this method.
    */
   expect?(wallMs: number, pollIntervalMs: number): void;
   /**
-   * @internal In a simulation: a view of this clock whose long timers do not stop the simulation from fast-forwarding
-   * over idle periods. A long timer that is set on the clock itself does.
+   * @internal Only in a simulation: the same clock, for the timers of periodic background work. An ordinary long timer
+   * keeps the simulation from fast-forwarding over an idle period, but one that is set through this object does not.
    */
   readonly background?: Clock;
 }

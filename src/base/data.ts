@@ -68,16 +68,17 @@ export function hasMap(value: unknown): boolean {
 let checkedMapCount = 0;
 
 /**
- * The number of times that `isData` has met a `Map`. If a check leaves it unchanged, `hasMap` need not traverse the
- * value again.
+ * The number of times that `isData` has met a `Map`. A codec reads this counter before and after it validates a value.
+ * If the counter is unchanged, the value has no `Map`, and the codec can skip the second traversal by `hasMap`.
  */
 export function countCheckedMaps(): number {
   return checkedMapCount;
 }
 
 /**
- * Lets a codec enforce its limits on objects. It is called with a field's name and 1-based position if the name is
- * longer than 1,024 characters or the position exceeds 1,024, and throws if the codec cannot encode the field.
+ * Lets a codec enforce its limits on the length of field names and on the number of fields in an object. It throws if
+ * the codec cannot encode the field. `count` is the number of fields so far, including this one. To keep the common
+ * case fast, it is called only if `count` or the length of `name` exceeds `fieldCheckThreshold`.
  */
 export type CheckFieldLimits = (name: string, count: number) => void;
 
@@ -142,7 +143,8 @@ function copyData(value: unknown, depth: number, replace?: Replacer): unknown {
   if (Array.isArray(value)) return copyItems(value, depth + 1, replace);
   const replaced = replace === undefined ? value : replace(value);
   if (isPlainObjectValue(replaced)) return copyFields(replaced, depth + 1, replace);
-  // Counting a replacement as a level ends an endless chain of replacements.
+  // A replacer could return a new instance every time. Each replacement counts as a level of nesting, so that the depth
+  // limit ends such a chain.
   return replaced === value ? copyBuiltIn(value, depth, replace) : copyData(replaced, depth + 1, replace);
 }
 
@@ -152,7 +154,8 @@ function isPlainObjectValue(value: unknown): value is object {
 
 function copyBuiltIn(value: object, depth: number, replace?: Replacer): unknown {
   if (isMap(value)) {
-    // Each entry becomes an array of two, which counts as no level of its own.
+    // Spreading turns each entry into a `[key, value]` array, and copying that array adds the one level of nesting that
+    // the map should count for. So `depth` is not incremented here.
     const entries = copyItems([...value], depth, replace);
     return entries === notData ? notData : new Map(entries as [unknown, unknown][]);
   }

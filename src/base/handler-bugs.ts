@@ -38,7 +38,11 @@ export function thrownToFields(error: unknown): LogFields {
     : { error, handlerStack: formatStackWithCauses(bug) };
 }
 
-/** Logs a bug whose failure is reported elsewhere, mostly to a caller. `StackLimit` drops the whole line when it repeats. */
+/**
+ * Logs an error that a handler threw, unless it is deliberate. Use it where the failure itself goes elsewhere, usually
+ * to a caller, so that this line exists only to show the stack. For that reason `StackLimit` drops the whole line when
+ * it repeats.
+ */
 export function logHandlerBug(logger: Logger, fields: LogFields, error: unknown): void {
   if (isDeliberate(unwrapHandlerError(error))) return;
   // Log only the message of a thrown object that is no error. An HTTP response, for example, may contain secrets, and
@@ -61,8 +65,9 @@ export class StackLimit {
   }
 
   /**
-   * Returns the fields to log, or `undefined` to drop the line. A suppressed stack leaves `handlerStack` present but
-   * `undefined`.
+   * Applies the limits to one log line, and returns the fields to log. Lines that are not about a handler's error pass
+   * unchanged. Over the limit, a line of `logHandlerBug` is dropped, for which the result is `undefined`. Any other
+   * line loses only its stack: `handlerStack` is set to `undefined`, which `isStackSuppressed` detects.
    */
   take(text: string, fields: LogFields): LogFields | undefined {
     const stack = fields['handlerStack'];
@@ -70,7 +75,8 @@ export class StackLimit {
     // Ignore the frames of Node.js, which depend on the phase of the event loop in which the handler resumed.
     const frames = typeof stack === 'string' ? toFrames(stack).filter((frame) => !/[ (]node:/.test(frame)) : [];
     const nowMs = this.#clock.now();
-    // Include the handler's names, because the error of a library often has no frame of the calling handler.
+    // An error thrown inside a library often has no frame of the calling handler, so two handlers could have the same
+    // stack. Add the fields that identify the handler to the key, so that each is logged.
     const names = handlerFields.map((name) => fields[name]).filter((name) => typeof name === 'string');
     if (this.#perStackLimit.take([text, ...names, ...frames].join('\n'), nowMs) && this.#totalLimit.take(nowMs)) {
       return fields;

@@ -21,8 +21,9 @@ const depthMax = 64;
 /** Heap bytes of a number with its slot in an array. */
 const numberBytes = 24;
 /**
- * If no more than this many bytes remain until the limit, visiting items one by one is cheaper than checking a whole
- * array with `isNumberList`.
+ * An array of numbers can be measured by its length, but `isNumberList` must first read all of it. A traversal that is
+ * close to its limit would stop after a part of the array anyway. So it tries `isNumberList` only while more than this
+ * many bytes remain until the limit.
  */
 const numberListCheckBytesMin = 4_194_304;
 /** Heap bytes of an entry of a `Map`, which counts as an array of two. */
@@ -47,8 +48,9 @@ export function toObjectBytes(value: unknown): number {
 }
 
 /**
- * Like `toHeapBytes`, for a value that a program has created or may have changed. It stops soon after `bytesMax` bytes,
- * and follows neither cycles nor class instances. `countsBytes` includes the contents of byte arrays.
+ * Like `toHeapBytes`, for a value that the user's program owns and may change, so the result is not cached. It stops
+ * soon after `bytesMax` bytes, and follows neither cycles nor class instances. The contents of byte arrays lie outside
+ * the heap, and are counted only with `countsBytes`.
  */
 export function toLiveBytes(value: unknown, bytesMax: number, countsBytes: boolean): number {
   if (typeof value !== 'object' || value === null) return estimateBytes(value, 0, countsBytes);

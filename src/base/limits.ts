@@ -73,8 +73,9 @@ export interface WireVersions {
 }
 
 /**
- * Time for which a change must persist before stored data is deleted because of it. Rewriting a file, or applying or
- * rolling back a revision, takes less.
+ * Time for which a change of the configuration must persist before stored data is deleted because of it. For example,
+ * an ACL file can be briefly empty while it is rewritten, which must not end the stored sessions of its users.
+ * Rewriting a file, or applying and rolling back a change, takes less than this.
  */
 export const settleMs = 30_000;
 

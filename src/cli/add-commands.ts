@@ -63,8 +63,8 @@ export function addCommands(
 }
 
 /**
- * Creates the command for an operation. It sends the input to the operation's service method (`wire`), and prints the
- * response.
+ * Creates the command for an operation. The command calls the service method that `operation.wire` describes, and
+ * prints the response.
  */
 function toCommand(operation: Operation, cli: PlainCommand): Command {
   const wire = must(operation.wire, `a method for ${cli.usage}`);
@@ -91,11 +91,9 @@ function toCommand(operation: Operation, cli: PlainCommand): Command {
   });
 }
 
-/**
- * Adds the flags and the action of a command. `flagsInOrder` records the flags that have a value, in the order in which the
- * user gave them.
- */
+/** Adds the flags and the action of a command. */
 function addCommand(parser: Parser, command: Command, context: CommandContext): void {
+  // Commander does not keep the order of different flags, but some commands depend on it, so record it here.
   const flagsInOrder: CommandRuntime['typed'][number][] = [];
   for (const field of [...(command.usesNode ? Object.values(commonFlags) : []), ...Object.values(command.inputs)]) {
     const option = toOption(field);

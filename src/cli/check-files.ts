@@ -131,8 +131,8 @@ function pemsOf(tls: unknown): readonly unknown[] {
 }
 
 /**
- * True for a path that does not exist. Inline PEM text is not a path, and `dummyVariableValue` replaces a variable that was not
- * read.
+ * True for a path that does not exist. Two kinds of string are not paths: inline PEM text, and a value from an
+ * environment variable, for which a check substitutes `dummyVariableValue`.
  */
 function isMissing(path: unknown): boolean {
   return typeof path === 'string' && !isPem(path) && !path.includes(dummyVariableValue) && !existsSync(path);
@@ -176,7 +176,8 @@ async function findType(file: string): Promise<FileType> {
   const keys = isRecord(first) ? Object.keys(first) : [];
   // A miscapitalized `Kind` is checked as a resource, so that the error points at it.
   if (!keys.includes('kind') && keys.some((key) => key.toLowerCase() === 'kind')) return 'resources';
-  // A product file may take its name from the file, which a resource may not.
+  // Both a product file and a resource can have `kind: product`. A resource must have a `name`, while a product file
+  // may take its name from the file name.
   if (keys.includes('kind')) {
     return readField(first, 'kind') === 'product' && !keys.includes('name') ? 'product' : 'resources';
   }
@@ -187,7 +188,7 @@ async function findType(file: string): Promise<FileType> {
       .length;
   });
   const bestScoringTypes = types.filter((_, index) => scores[index] === Math.max(...scores));
-  // A rule always has a name.
+  // Break a tie: a file without a `name` cannot be a rule.
   const [best, ...others] = bestScoringTypes.filter(
     (type) => type !== 'rule' || bestScoringTypes.length === 1 || keys.includes('name'),
   );

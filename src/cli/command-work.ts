@@ -38,8 +38,7 @@ export interface CommonFlags {
 }
 
 /**
- * Creates the runtime object that a command receives: its output, and its access to the cluster. `flagsInOrder` has the flags
- * in the order in which the user gave them. The option `outlastsInterrupt` makes a request continue after Ctrl-C.
+ * Creates the runtime object that a command receives: its output, and its access to the cluster.
  *
  * A command reaches the cluster in one of two ways. It connects directly to a node as a *guest*, a program that has a
  * link but is not a member. Or, with a *login* from `scalebus login` or a token, it sends HTTP requests to the
@@ -82,6 +81,7 @@ export function createWork(
     variable: (name) => readVariable(terminal.env, name),
     findUser: () => runtime.variable('USER') ?? runtime.variable('USERNAME') ?? readProcessUser(),
     connect: async (run, options) => {
+      // Work that must continue after Ctrl-C gets a signal that never aborts.
       const signal = options?.outlastsInterrupt === true ? new AbortController().signal : terminal.signal;
       const login = findLogin(terminal.env, commonFlags.node, key);
       const keyName = commonFlags.key === undefined ? 'SCALEBUS_KEY' : '--key';
@@ -95,7 +95,8 @@ export function createWork(
       // An interrupt closes the link, which ends a call that still waits.
       const disconnect = (): void => void guest.stop();
       signal.addEventListener('abort', disconnect, { once: true });
-      // A login has no link that keeps the process alive between two requests.
+      // With a login there is no open socket between two HTTP requests, so Node.js could exit in the middle of the
+      // command. This timer does nothing but keep the process alive.
       const stopKeepAlive = every(withProcessKeptAlive(new NodeClock()), 60_000, () => undefined);
       try {
         if (signal.aborted) disconnect();
@@ -112,16 +113,18 @@ export function createWork(
 
 /**
  * Adds the methods that call a node. `call` and `follow` take a `Wire`, the typed description of a method of a built-in
- * service, and find a node that provides it. A guest calls methods by name, so this overload is the one place where the
- * command line trusts a node's response to have the method's types.
+ * service, and find a node that provides it. `follow` is for streaming methods.
+ *
+ * A guest calls methods by name, and gets untyped results. The overload signature casts them to the types that the
+ * `Wire` declares, without checking the node's response.
  */
 function withGuest(runtime: NodeCommandRuntime, guest: GuestNode): GuestCommandRuntime;
 function withGuest(runtime: NodeCommandRuntime, guest: GuestNode): object {
   const nodesOf = async ({ name }: BuiltInService): Promise<readonly string[]> =>
     (await guest.instances(name)).map(({ node }) => node).toSorted();
   const findService = async (service: BuiltInService): Promise<CommandCallOptions> => {
-    // `absent` says how long to wait for an optional service, and which error to throw then. A service without it runs
-    // on every node.
+    // Only an optional service declares `absent`, the time to wait for it and the error to throw then. Any other
+    // service runs on every node, so the connected node (`guest.host`) can take the call.
     const [{ absent }, node] = [service, guest.host.name];
     if (absent === undefined) return { node };
     for (let waitedMs = 0; ; waitedMs += 100) {
@@ -148,7 +151,7 @@ function withGuest(runtime: NodeCommandRuntime, guest: GuestNode): object {
     call: async (wire: Wire, input: unknown, options?: CommandCallOptions) => {
       const { service, name } = wire;
       const defaultTarget = await locate(service);
-      // `findAble` lists the nodes that support this particular input, if the method has such a restriction.
+      // Some inputs are understood only by certain nodes. For all other inputs, `capable` is undefined.
       const capable = await wire.findAble?.(input, () => guest.instances(service.name));
       const node = capable?.find((one) => one === defaultTarget.node) ?? capable?.[0];
       const target = node === undefined ? defaultTarget : { node };
@@ -175,8 +178,8 @@ function keyOf(key: string | undefined, sourceName: string): Pick<GuestOptions, 
 const connectMinMs = 2000;
 
 /**
- * Returns where to connect. The search for a local node skips a silent port quickly. A node named by `--node` may just
- * be busy, so it gets the full `--timeout`.
+ * Returns where to connect. Without `--node`, the guest searches the local ports for a node, and its default timeout
+ * lets it skip a silent port quickly. A node named by `--node` may just be busy, so it gets the full `--timeout`.
  */
 function targetOf(
   { node, timeoutMs }: CommonFlags,

@@ -40,14 +40,15 @@ export function readConfigFile(
       throw createConfigError(file, [{ ...position, message: errorText(cause) }], cause);
     }
   }
-  // `typed` has the source text of scalars, as the user wrote them before YAML converted them.
+  // The document comes in two forms: as YAML interprets it, and with each scalar as the user wrote it, such as `0123`
+  // where the value is 123.
   const { value, typed } = document.values((name) => files.get(name));
   const readOptions = {
     from: 'file',
     withoutDefaults: true,
-    // Errors do not quote a string in the wrong place, which may be a secret. An ambiguous number such as `20.000` is
-    // rejected.
+    // A string in the wrong place may be a secret, so errors must not quote it.
     hidesTexts: true,
+    // Reject a number such as `20.000`, whose dot may be meant to group the digits of twenty thousand.
     refusesGrouping: true,
     typed,
     variables,

@@ -79,8 +79,8 @@ async function* runChecks(config: NodeConfig, terminal: Terminal): AsyncGenerato
 }
 
 /**
- * Returns the name of the node that is running at `listen`, unless it differs from the configured name. A different
- * node on that port is a conflict.
+ * Checks whether the node that this config describes is already running at `listen`, and if so returns its name. Its
+ * ports are then expected to be in use. A node with another name does not count, so its port is reported as a conflict.
  */
 async function findOwnNode(
   deps: NetworkDeps,
@@ -97,8 +97,8 @@ function checkAdvertisedAddress(deps: NetworkDeps, node: NodeConfig['node']): Re
 }
 
 /**
- * Checks that the seeds or the console can be reached. `unstarted` has this node's own addresses while it is not
- * running, at which a seed is not expected to respond.
+ * Checks that the seeds, or the console of the user's login, can be reached. The seeds often include the node itself,
+ * which cannot respond before it is started. So a seed whose address is in `unstarted` is not expected to respond.
  */
 async function* checkCluster(
   deps: NetworkDeps,
@@ -123,7 +123,8 @@ async function fetchConsoleFindings(login: Login, terminal: Terminal): Promise<r
   try {
     const client = openClient(login, terminal);
     const findings = await client.request<Finding[]>('doctor', undefined, 10_000);
-    // A node of release 0.1.0 does not compare versions, but it returns the service tags that contain them.
+    // The findings normally include a comparison of the versions of all nodes. A node of release 0.1.0 omits it, so
+    // compare them here. Each node publishes its version in the tags of its built-in service.
     if (!findings.some(({ check }) => check === versionsCheck)) {
       const instances = await client.request<readonly ServiceInstance[]>('services', undefined, 10_000);
       findings.push(compareVersions(instances.filter(({ service }) => service.name === nodeServiceName)));
@@ -137,8 +138,8 @@ async function fetchConsoleFindings(login: Login, terminal: Terminal): Promise<r
 }
 
 /**
- * Checks the TCP ports on which the node would accept links from other nodes. `running` is the name of this node if it
- * is already running. Returns the addresses of the free ports, at which no seed can respond before the node is started.
+ * Checks the TCP ports on which the node would accept links from other nodes. `running` is undefined unless the node is
+ * already running. Returns the addresses of the ports on which nothing listens yet.
  */
 async function* checkLinkPorts(
   deps: NetworkDeps,

@@ -8,6 +8,6 @@ import { isDevChild } from './project/dev-child.js';
 if (process.argv[2] === 'node') sizeHeap();
 const terminal = createProcessTerminal(process.argv[2]);
 process.exitCode = await createProgram(terminal).run(process.argv.slice(2));
-// Exit explicitly, so that timers and sockets of a project's code cannot prevent `scalebus dev` from replacing its
-// node.
+// `scalebus dev` runs each node as a child process, and waits for it to exit before it starts a replacement. Timers and
+// sockets that the user's code has left open would keep the child alive, so exit explicitly.
 if (isDevChild()) process.exit();

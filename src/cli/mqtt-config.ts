@@ -9,7 +9,10 @@ import type { commandFields } from './config-fields.js';
 
 /** The inputs of the broker's configuration besides the options of the command. */
 export interface MqttSources {
-  /** The flag, variable or key that `mqtt` comes from. */
+  /**
+   * Where the broker's addresses were given, for messages: the flag `--mqtt`, its variable, or a key of the config
+   * file.
+   */
   readonly from: string;
   /** The key `mqttBroker` of the config file, without defaults. */
   readonly written: MqttBrokerOptions | undefined;
@@ -49,9 +52,11 @@ export function resolveMqttConfig(
 }
 
 /**
- * Replaces the listeners of the config file with `urls`. An address inherits `proxyProtocol`, which has no flag, from
- * its listener in the file. It inherits nothing else, because the logins and permissions of a listener would override
- * the password file and the ACL file of the flags.
+ * Replaces the listeners of the config file with `urls`, and warns about the settings that are lost.
+ *
+ * If the file has a listener with the same address, its `proxyProtocol` is kept, because no flag can set that. Its
+ * other settings are dropped: the logins and permissions of a listener would take precedence over `--mqtt-passwords`
+ * and `--mqtt-acl`.
  */
 function replaceListeners(urls: readonly string[], { from, written, warn }: MqttSources): (string | MqttListener)[] {
   const listeners = [written?.listen ?? []]

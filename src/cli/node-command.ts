@@ -97,7 +97,8 @@ async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeP
     progress?.onJoined();
     await startModules(node, config, { extensions, say });
     progress?.onReady();
-    // `replaced` means that the node has stopped by itself. That is an error, unless an operator has drained it.
+    // Wait for an interrupt (`asked`), or for the node to stop by itself (`replaced`). A node stops by itself when an
+    // operator drains it, which is no error, when it loses its registry session, or when another node takes its name.
     if ((await Promise.race([whenAborted(terminal.signal), stoppedByItself])) === 'replaced' && !wasDrained(node)) {
       if (readField(config.node.registry, 'onLost') === 'stop' && node.registry.state === 'lost') {
         throw new ClusterError(
@@ -138,7 +139,8 @@ async function startModules(
   { rules: files, http, mqtt, node: options }: NodeConfig,
   { extensions, say }: { readonly extensions: NodeExtensions; readonly say: PrintStatus },
 ): Promise<void> {
-  // Keep the node unready until the broker listens. A failure needs no cleanup, because it ends the command.
+  // Make the node report that it is not ready until the broker listens. If a step below fails, the callback is never
+  // called, which is harmless because the command then ends.
   const markBrokerReady = mqtt === undefined ? undefined : noteOpening(node.startup, 'mqtt broker');
   await extensions.start(node);
   const { steps, functions } = extensions;

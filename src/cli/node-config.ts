@@ -54,7 +54,7 @@ export function checkNodeConfig(config: string): NodeConfig {
     !isLoopbackHost(node.host) &&
     (node.key ?? node.tls) === undefined &&
     node.insecure !== true;
-  // Called only to validate the options. `dummyVariableValue` is a dummy key.
+  // Called only to validate the options. A dummy cluster key keeps a missing one from being an error.
   resolveNodeOptions({ key: dummyVariableValue, ...node }, createOptionSources());
   const missing = isUnprotected ? [`config file ${config} has no key, so the node needs SCALEBUS_KEY`] : [];
   if (node.edge !== undefined && node.data === undefined) {
@@ -64,8 +64,9 @@ export function checkNodeConfig(config: string): NodeConfig {
 }
 
 /**
- * `env` has the variables that override settings. `variables` has those that the secrets of the file may refer to, and
- * is `undefined` if the file is only checked. A check uses the dummy value `dummyVariableValue` for a missing key.
+ * Environment variables have two uses here. Those in `env` override settings, as `SCALEBUS_LISTEN` does. Those in
+ * `variables` supply the secrets that the config file refers to by name. `variables` is `undefined` for `scalebus
+ * check`, which validates the file without the environment of the node.
  */
 function resolveConfig(flags: Flags, env: Variables, variables: Variables | undefined): NodeConfig {
   const flagOnlyOptions = read(flagFields, merge({}, readSettings(flagFields.shape, flags, env)));
@@ -82,12 +83,15 @@ function resolveConfig(flags: Flags, env: Variables, variables: Variables | unde
     throw new ClusterError('invalid-options', `config file ${config}: give listen, or host and port, not both`);
   }
   const merged = merge(fileValues, [...readShortKeys(fileValues, config), ...overrides]);
-  // A check assumes that an edge has its key, because the key often comes from a variable of the node.
+  // An edge (see `findEdge`) needs a key, which often comes from the environment of the node. `scalebus check` cannot
+  // see that environment, so it fills in a dummy.
   const isKeyMissing = variables === undefined && readField(merged['edge'], 'key') === undefined;
   const values = isKeyMissing ? withValue(merged, ['edge', 'key'], dummyVariableValue) : merged;
   const command = read(commandFields, { ...values, mqttBroker: undefined }, { allowsUnknown: true });
   const node = toNodeOptions(values, command, flagOnlyOptions);
   const mqttSource = overrides.find(({ key }) => key === 'mqtt')?.from ?? `config file ${config}: mqtt`;
+  // The broker's options are read separately and without defaults, because `resolveMqttConfig` must know which of them
+  // the user has set.
   const broker = read(commandFields.shape.mqttBroker, values['mqttBroker'] ?? {}, { withoutDefaults: true });
   const mqtt = resolveMqttConfig(command, {
     from: mqttSource,
@@ -193,8 +197,8 @@ function checkTls(tls: unknown): void {
 
 /**
  * Returns the options of an *edge*, a node that sends its data to another cluster, the *hub*, or `undefined` for any
- * other node. `isEdge` is the flag `--edge`. A key without a hub does not make the node an edge, so that hub and edges
- * can share their variables.
+ * other node. `isEdge` is the flag `--edge`. `SCALEBUS_HUB_KEY` alone does not make a node an edge, so that the nodes
+ * of the hub and its edges can be started with the same environment.
  */
 function findEdge(edge: unknown, isEdge: boolean): unknown {
   if (readField(edge, 'hub') === undefined) {

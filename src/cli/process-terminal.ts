@@ -16,8 +16,8 @@ export function createProcessTerminal(command = ''): Terminal {
   const abort = new AbortController();
   let hasReceivedSignal = false;
   const stop = (): void => {
-    // A second signal exits immediately, except in a supervised process, which gets one from the terminal and one from
-    // its supervisor.
+    // A second signal exits immediately. The exception is a supervised process, one of several that `--processes`
+    // starts: a single Ctrl-C reaches it twice, from the terminal and from its supervisor.
     if (hasReceivedSignal && !isSupervised()) process.exit(exitCodes.interrupted);
     hasReceivedSignal = true;
     abort.abort();
@@ -31,14 +31,16 @@ export function createProcessTerminal(command = ''): Terminal {
     killAfterDevExits(devStopMaxMs);
   }
   let hasLiveScreen = false;
-  // Shut down gracefully on a SIGHUP that nobody else handles; by default Node.js would kill the process. The live
-  // screen of `show`, as in `scalebus top`, adds a listener, but that one only restores the cursor. A supervised
-  // process, one of several that `--processes` starts, leaves SIGHUP to its supervisor.
+  // By default, Node.js kills the process on SIGHUP. Shut down gracefully instead, unless another listener handles the
+  // signal, for example to reload files. There are two exceptions:
+  // - The live screen of `scalebus top` adds a listener that only restores the cursor, so the command must still stop.
+  // - A supervised process ignores the signal, because its supervisor reacts to it.
   process.on('SIGHUP', () => {
     if (hasLiveScreen || (process.listenerCount('SIGHUP') === 1 && !isSupervised())) abort.abort();
   });
   const hasTty = process.stdout.isTTY || process.stderr.isTTY;
-  // A process whose `scalebus dev` was killed loses its outputs, and shuts down gracefully because its channel closes.
+  // If `scalebus dev` is killed, writes of its children fail, because their output is piped to it. They must survive
+  // that in order to shut down gracefully.
   if (servingCommands.has(command) || isDevChild()) dropOutputErrors();
   else {
     process.stdout.on('error', exitOnOutputError);
@@ -47,7 +49,8 @@ export function createProcessTerminal(command = ''): Terminal {
   }
   return {
     line: (text) => {
-      // A document that is redirected to a file is not escaped, because it may be applied again.
+      // Multi-line output that goes to a file or pipe is a document, such as the YAML of a resource. It is not escaped,
+      // because the user may pass it to `scalebus apply` again.
       const isDocument = !process.stdout.isTTY && text.includes('\n');
       process.stdout.write(`${isDocument ? text : escapeForTerminal(text)}\n`);
     },

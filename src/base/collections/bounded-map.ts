@@ -37,7 +37,8 @@ export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
       entries.set(key, value);
     }
     if (entries.size > this.#max) this.#evictOldest();
-    // Drop an idle iterator, because it keeps alive every hash table that the map has had since it last advanced.
+    // V8 replaces the hash table of a map as entries come and go, and an iterator keeps all of those tables alive until
+    // it next advances. If nothing has been evicted for a long time, drop the iterator so that they can be freed.
     else if (this.#oldest !== undefined && (this.#setsSinceEviction += 1) > this.#max) this.#oldest = undefined;
   }
 

@@ -1,14 +1,22 @@
-/** An item of a `LiveList`. The three fields belong to the list and start as `undefined`, `undefined` and `false`. */
+/**
+ * An item of a `LiveList`. Only the list changes these fields, so an item can be in one list at a time. The item
+ * initializes the two links to `undefined`, and `isLive` to false.
+ */
 export interface Live<T> {
+  /** The next older item. The links run from the newest item to the oldest. */
   liveNext: T | undefined;
+  /** The next newer item. */
   livePrevious: T | undefined;
+  /** True while the item is in a list. */
   isLive: boolean;
 }
 
 /**
- * An intrusive doubly linked list for short-lived objects, thousands at a time. A `Set` is much slower here: when it
- * grows, its old hash table still points to the new one, so one old table that the garbage collector has not reached
- * yet keeps every later object alive.
+ * An intrusive doubly linked list that tracks thousands of short-lived objects, such as the calls in progress.
+ *
+ * A `Set` would be much slower, because of its cost in garbage collection. When V8 rehashes a `Set`, it leaves a
+ * pointer from the old hash table to the new one. Until an old table is collected, it therefore keeps all later tables
+ * alive, and with them objects that have long been deleted from the set.
  */
 export class LiveList<T extends Live<T>> {
   #newest: T | undefined;

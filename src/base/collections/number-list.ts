@@ -10,15 +10,16 @@ export const numberListMin = 64;
 const numberListTag = Symbol('numbers');
 
 /**
- * Creates an array in which V8 stores unboxed doubles. In a generic array each non-integer is a heap object, which
- * takes three times the memory and is visited by every garbage collection.
+ * Creates an array in which V8 stores unboxed doubles. In a generic array, one that can hold any value, each
+ * non-integer is a heap object, which takes three times the memory and is visited by every garbage collection.
  *
- * Optimized code that has read both kinds of array converts an array of doubles to the generic kind, in one blocking
- * step. The hidden property prevents that, because no generic array has it.
+ * If an optimized function has seen both kinds of array, V8 converts each array of doubles that the function reads to
+ * the generic kind, which blocks the event loop for a long array. V8 does that only between arrays with the same
+ * properties, so the hidden property `numberListTag` prevents it.
  */
 export function createNumberList(count: number): number[] {
-  // Use a copy: if user code stores a string in an array from a literal, V8 makes all later arrays of that literal
-  // generic.
+  // The 0.5 makes it an array of doubles. The literal is copied because V8 remembers what happens to the arrays that a
+  // literal creates: if user code stored a string in one of them, all later ones would start out generic.
   const list = [0.5].slice();
   Object.defineProperty(list, numberListTag, { value: true });
   list.length = count;
@@ -27,8 +28,8 @@ export function createNumberList(count: number): number[] {
 
 /**
  * Whether an array comes from `createNumberList` and still holds only finite numbers, so that a traversal can skip its
- * items. The check sees only arrays of doubles, so it is many times faster than a loop that sees all kinds of array and
- * boxes each number.
+ * items. This check also loops over the items, but its loop only ever gets arrays of doubles, and V8 optimizes it for
+ * those. It is many times faster than the loop of a general traversal, which boxes each number.
  */
 export function isNumberList(list: readonly unknown[]): boolean {
   return list.length >= numberListMin && numberListTag in list && areFinite(list);

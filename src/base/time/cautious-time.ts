@@ -9,11 +9,7 @@
 import { type Clock, toWallMs, type WallMs } from '../clock.js';
 import type { ClockCheck } from './clock-check.js';
 
-/**
- * The `ClockCheck` of each clock that belongs to a running node. Any other clock is trusted. Of its methods, `stampMs`
- * returns the corrected timestamp, `leadMs` how far that is ahead of the majority of machines, and `doubtMs` the
- * uncertainty.
- */
+/** The `ClockCheck` of each clock that belongs to a running node. Any other clock is trusted. */
 export const clockChecks: WeakMap<object, ClockCheck> = new WeakMap();
 
 type WallClock = Pick<Clock, 'wallMs'>;
@@ -32,8 +28,8 @@ export function readMachineMs(clock: Pick<Clock, 'wallMs' | 'machineMs'>): WallM
 }
 
 /**
- * Returns the time that readers use for age and expiry. It is the time of the majority of machines, even if `wallMs` is
- * ahead of it by less than a day.
+ * Returns the time with which to check whether something, such as a token, has expired. All nodes should agree on that,
+ * so if a majority of machines has an earlier time than `wallMs`, their time is returned.
  */
 export function majorityMs(clock: WallClock): number {
   const wallMs = clock.wallMs();
@@ -41,15 +37,18 @@ export function majorityMs(clock: WallClock): number {
 }
 
 /**
- * Returns the time for irreversible actions, such as deleting old data: `wallMs` minus its full uncertainty
- * (`-Infinity` stands for data of any age). It is never later than the system clock.
+ * Returns the time for irreversible actions, such as deleting old data: `wallMs` minus the amount by which it may be
+ * ahead. It is never later than the system clock. Passing `-Infinity` as the timestamp of the data gives the worst
+ * case.
  */
 export function cautiousMs(clock: WallClock): number {
   return clock.wallMs() - uncertaintyMs(clock, -Infinity);
 }
 
 /**
- * Returns the uncertainty to subtract from `wallMs` before data with the timestamp `sinceMs` is deleted for its age.
+ * Returns how much to subtract from `wallMs` before deciding whether data with the timestamp `sinceMs` is old enough to
+ * delete. If the clock has jumped ahead by a week, data from before the jump looks a week older than it is, so the
+ * result is a week. For data from after the jump it is 0.
  */
 export function uncertaintyMs(clock: WallClock, sinceMs: number): number {
   return clockChecks.get(clock)?.doubtMs(sinceMs) ?? 0;
@@ -61,8 +60,9 @@ export function isFarAhead(clock: WallClock): boolean {
 }
 
 /**
- * Returns the time with which to decide whether scheduled one-time work is due. A suspend looks like a clock jump, but
- * must not delay such work. So the uncertainty is subtracted only if the clock seems to be months ahead.
+ * Returns the time with which to decide whether scheduled one-time work is due. A machine that wakes from a suspend
+ * looks as if its clock had jumped ahead, but its new time is correct, and `cautiousMs` would make the work late. So
+ * `cautiousMs` is used only if the clock seems to be months ahead.
  */
 export function dueNowMs(clock: WallClock): number {
   return isFarAhead(clock) ? cautiousMs(clock) : clock.wallMs();

@@ -24,8 +24,8 @@ const disputedProbationMs = 86_400_000;
 const downtimeMsMax = 86_400_000;
 /**
  * If the system clock is further than this from the reference time (the trusted time, or that of the majority), the
- * reference time can replace it for timestamps. The timestamps of a record log also go backwards only for a larger
- * difference.
+ * reference time can replace it for timestamps. The logs that store records use the same limit: their timestamps follow
+ * a clock backwards only if it has gone back by more than this.
  */
 export const lagMsMax = 86_400_000;
 /** A jump larger than this is unlikely to be a suspend or a downtime. */
@@ -44,15 +44,15 @@ export interface ClockError {
   readonly aheadMs: number;
 }
 
-/**
- * The state that a node saves for its next start. All fields except `servedMs` are wall times of the same moment:
- * `wallMs` by the system clock, and `believedMs` by the time that the node trusts.
- */
+/** The state that a node saves for its next start. The three times describe the moment of saving. */
 export interface SavedClockState {
+  /** The time by the system clock. */
   readonly wallMs: number;
+  /** The time that the node trusts. */
   readonly believedMs: number;
-  /** The time that will be trusted next. `servedMs` is how much of its probation has passed. */
+  /** The time that is on probation, or the system clock's if there is no probation. */
   readonly nextMs: number;
+  /** How much of the probation has passed. */
   readonly servedMs: number;
 }
 
@@ -95,8 +95,9 @@ export class ClockCheck {
   /** The trusted base. After a jump it keeps its old value during the probation. */
   #trustedBaseMs: number;
   /**
-   * The jump that is on probation. Later forward jumps queue behind it, so that a machine that often sleeps still
-   * catches up.
+   * The base that is on probation, and since when. If the clock jumps forward again meanwhile, this probation runs to
+   * its end, and that of the newer base begins afterwards. Restarting it at each jump would keep a machine that is
+   * often suspended from ever trusting a new time.
    */
   #probation: { readonly baseMs: number; readonly since: number } | undefined;
   /** This process has observed a jump that is not trusted yet, as opposed to one while the node was off. */
@@ -112,7 +113,7 @@ export class ClockCheck {
   #checkedAt: number;
   /** The base used for timestamps. It is `#systemBaseMs`, unless that is far from the reference time. */
   #timestampBaseMs: number;
-  /** How far timestamps are ahead of the majority's time. It is 0 while the system clock is overridden. */
+  /** How far timestamps are ahead of the majority's time. It is 0 while they do not come from the system clock. */
   #leadMs = 0;
   /**
    * System time of the last check. That check stays valid for `toleranceMs`, which avoids one check per event.
@@ -202,14 +203,17 @@ export class ClockCheck {
   restore({ wallMs, believedMs, nextMs, servedMs }: SavedClockState): void {
     const now = this.#clock.now();
     const gapMs = this.#clock.wallMs() - wallMs;
-    // After a jump the downtime is unknown, so the saved times continue from where they stopped.
+    // Convert the saved wall times to bases. A plausible gap is the downtime, so the saved times advance by it. A
+    // negative or very long gap counts as a jump: the downtime is then unknown, and they continue from where they
+    // stopped.
     const shiftMs = (gapMs >= 0 && gapMs <= downtimeMsMax ? gapMs : 0) - now;
     this.#trustedBaseMs = believedMs + shiftMs;
     this.#confirmedWallMs = believedMs;
     this.#fastPathFromMs = Infinity;
     if (!differ(wallMs, believedMs)) return;
-    // Downtime counts towards the probation, or a program that runs for only seconds would never finish it. The cap
-    // keeps a single restart from ending it.
+    // The last run ended during a probation, so resume it. Downtime counts towards it, because otherwise a program that
+    // runs for only seconds at a time would never finish it. Each downtime counts for at most half, so that a single
+    // restart cannot pass the whole probation.
     const since = now - servedMs - Math.min(Math.max(gapMs, 0), probationMs / 2);
     this.#probation = { baseMs: nextMs + shiftMs, since };
   }
@@ -275,12 +279,14 @@ export class ClockCheck {
   #chooseTimestampBase(majorityBaseMs: number | undefined, leadMs: number): number {
     const systemBaseMs = this.#systemBaseMs;
     const isTrusted = majorityBaseMs === undefined || !differ(majorityBaseMs, this.#trustedBaseMs);
-    // Prefer the trusted time: it advances smoothly, while each vote has a different latency. But after a restart it
-    // may be missing the downtime.
+    // Choose the reference. The trusted time advances smoothly, while the majority's time varies with the latency of
+    // each vote. But the trusted time may be missing the downtime of a restart, so it is used only if the majority's
+    // time is close to it, or there is no majority.
     const isClose = majorityBaseMs === undefined || Math.abs(majorityBaseMs - this.#trustedBaseMs) <= voteDelayMs;
     const referenceMs = isClose ? this.#trustedBaseMs : majorityBaseMs;
-    // A timestamp that is too early loses data. So moving timestamps back needs other machines to agree, and those must
-    // not have lost their time in a reboot.
+    // Data with a timestamp that is too early is deleted too soon, so a clock that seems to be ahead is overridden only
+    // if the majority says so. Even the majority is ignored if it is far behind a time that was confirmed before,
+    // because those machines have then lost their time, as in a reboot without a battery.
     const isOutvoted = leadMs > lagMsMax && this.#confirmedWallMs - (referenceMs + this.#checkedAt) <= lagMsMax;
     // Even without a majority, a jump of months away from a time that another machine shared counts as an error.
     const isAhead =

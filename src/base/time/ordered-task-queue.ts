@@ -7,10 +7,12 @@ interface PendingTask {
 }
 
 /**
- * Keeps the messages of one sender in order, although a long message is processed in several steps so that it does not
- * block the event loop. An example is the events that arrive from one node. A task is a generator that processes one
- * message, and a slice is its work up to the next `yield`. Once a task needs more than one slice, later tasks queue
- * behind it until the queue is empty.
+ * Processes the messages of one sender in order, such as the events that arrive from one node. A *task* is a generator
+ * that processes one message, and a *slice* is its work up to the next `yield`.
+ *
+ * A short message takes one slice, and is processed synchronously. A long one is spread over several turns of the event
+ * loop, and later messages wait behind it so that they cannot overtake it. Its further slices are run by a `SliceQueue`
+ * that all senders of the node share.
  */
 export class OrderedTaskQueue {
   readonly #queue: SliceQueue;
@@ -21,8 +23,8 @@ export class OrderedTaskQueue {
   #dequeue: (() => void) | undefined;
 
   /**
-   * `queue` runs the slices between other events. The senders of a node share it, so that only one of them at a time
-   * has a mostly decoded value in memory.
+   * `queue` is the shared queue. It finishes one task before it resumes the next, so only one sender at a time has a
+   * large, partly decoded value in memory.
    */
   constructor(queue: SliceQueue) {
     this.#queue = queue;
@@ -56,7 +58,7 @@ export class OrderedTaskQueue {
 
   #drainToByteLimit(): void {
     if (this.#isRunning) return;
-    // If that empties the queue, `finish` only removes this sender from the shared queue.
+    // If no task is left, `finish` has nothing to run, and is called only to leave the shared queue.
     while (this.#bytes > payloadBytesMax) if (!this.#runSlice()) this.finish();
   }
 

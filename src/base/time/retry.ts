@@ -39,8 +39,8 @@ export interface RetryPlan extends RetryPace {
 }
 
 /**
- * Rate and burst of a retry budget. The burst is large enough for the calls to all slots (the partitions of keyed
- * state) to time out together.
+ * Rate and burst of a retry budget. A node may have one call in flight to each partition of its keyed state, and the
+ * burst is large enough for all of those to time out together.
  */
 const [retriesPerSecond, retriesBurst] = [100, 1000];
 /** Extra delay of a retry while its budget is empty. */

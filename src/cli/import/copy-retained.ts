@@ -59,6 +59,7 @@ export async function copyRetained(runtime: CommandRuntime, input: CopyInput): P
     from,
     async (broker) => [await broker.read(filters, quietMs), broker.failed] as const,
   );
+  // If everything was requested, compare with the broker's own count later, to detect messages that it has not sent.
   const reportedCount = filters.includes('#')
     ? await withEndpoint(from, (broker) => findCount(broker, quietMs))
     : undefined;

@@ -103,6 +103,7 @@ function toSections(lines: readonly ConfLine[]): Sections {
     if (owner === undefined) line.skip('it stands before the first connection');
     else owner.lines.push(line);
   }
+  // This option was read above. Mark it as converted, so that it is not reported.
   all.take('per_listener_settings');
   if (listeners.length === 0 || defaultListener.take('port', 'bind_address') !== undefined) {
     listeners.unshift(defaultListener);
@@ -126,8 +127,8 @@ function findOwner(option: string, isPerListener: boolean): 'first' | 'listener'
 }
 
 /**
- * Builds the `listen` option. A listener's `place` has its address and TLS settings, and `access` its logins and ACL.
- * If all listeners have the same `access`, it is written once.
+ * Builds the `listen` option. If all listeners have the same logins and ACL, those are written once for the whole
+ * broker. A listener that then has nothing but a URL is written as a string.
  */
 function toListen(listeners: readonly ImportedListener[], note: (text: string) => void): object {
   const [first] = listeners;
@@ -148,7 +149,8 @@ function toListen(listeners: readonly ImportedListener[], note: (text: string) =
 
 /**
  * Reads the limits that mosquitto sets per listener. In scalebus they apply to all listeners, so each is converted only
- * if all listeners agree.
+ * if all listeners agree. `sharedAccessSection` has the authentication options of all listeners, and is undefined if
+ * each listener has its own.
  */
 function readListenerLimits(
   listeners: readonly ImportedListener[],

@@ -12,9 +12,10 @@ export interface ImportedListener {
 }
 
 /**
- * Converts a listener of a mosquitto.conf, for `scalebus import`. `section` has its own lines, and `all` has the global
- * ones. `shared` is whichever of the two has its authentication options. Returns `undefined`, and skips its lines, if
- * the converted listener would admit other clients than it does in mosquitto.
+ * Converts a listener of a mosquitto.conf, for `scalebus import`. `section` has the listener's own lines. `shared` is
+ * the section with its authentication options: its own if `per_listener_settings` is on, and otherwise the global one.
+ * Returns `undefined`, and skips its lines, if the converted listener would admit other clients than it does in
+ * mosquitto.
  *
  * `take` reads an option and marks its line as converted, `skip` reports lines as left out, and `note` prints advice
  * for the user.
@@ -43,7 +44,8 @@ export function convertListener(
   warnIfDualStack(url, note);
   const hasPlugin = warnIfPlugin([...shared.lines, ...all.lines], note);
   const aclFile = shared.take('acl_file')?.path();
-  // With certificate logins, the password options are only marked as read, so their advice is suppressed.
+  // If clients log in by certificate, the password options have no effect. They are still read, so that they are not
+  // reported as left out, but the result and its notes are discarded.
   const logins = readLogins(shared, { isLocalOnly, hasPlugin }, authenticatesByCertificate ? () => undefined : note);
   return {
     section,

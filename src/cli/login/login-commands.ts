@@ -65,7 +65,8 @@ export const loginCommands: readonly Entry[] = [
     }),
     run: async (work, { label, lifeMs, ...permissions }) => {
       const request = { label, lifeMs, ...(Object.keys(permissions).length > 0 && { rights: permissions }) };
-      // A script has no password. The token that it creates expires with the script's own token.
+      // A person confirms with the password. A script authenticates with `SCALEBUS_TOKEN` and has no password, so a
+      // token that it creates expires no later than the script's own token.
       const isInteractiveLogin =
         work.variable('SCALEBUS_TOKEN') === undefined && readLogin(work.terminal.env) !== undefined;
       const password = isInteractiveLogin ? await work.terminal.readSecret('Your password') : undefined;

@@ -39,8 +39,9 @@ export async function applyResources(
 }
 
 /**
- * False for a resource that a tenant applied itself. Such a resource belongs to a tenant but has no `tenant` field,
- * which a document of the project would need.
+ * Whether a running resource could have come from a file of the project. A project's file can create a resource for a
+ * tenant only with a `tenant` field. If a tenant's resource has no such field in its source text, the tenant has
+ * applied it through its own login.
  */
 export function mayBeOfProject({ id, text }: Pick<ResourceInfo, 'id' | 'text'>): boolean {
   return tenantOf(id) === undefined || /\btenant["']?\s*:/.test(text);
@@ -63,8 +64,8 @@ export async function findProblems(
 }
 
 function reportToProblems(report: NodeReport): readonly string[] {
-  // `concerns` are the node's warnings about stored data. New data is briefly at risk until it is replicated, so omit
-  // those. `scalebus status` shows data that stays at risk.
+  // Omit the node's warnings that data is at risk, because new data always is until it has been replicated. `scalebus
+  // status` still shows them.
   const warnings = (report.concerns ?? []).filter(({ kind }) => kind !== 'at-risk');
   const lines = reportToLines({ ...report, concerns: warnings });
   // The first line only gives the node's state, so a ready node with a single line has no problems.

@@ -35,7 +35,7 @@ function fingerprintOfPath(path: string, depth: number): string {
  * group of paths, such as the resources or one config file.
  */
 export class SavedParts {
-  /** For each part, the fingerprint of its last reported change (`taken`) and of the last poll (`seen`). */
+  /** For each part, its fingerprint at the last reported change and at the last poll. */
   readonly #fingerprints = new Map<string, { readonly taken: string; readonly seen: string }>();
 
   /**

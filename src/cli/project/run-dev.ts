@@ -99,8 +99,8 @@ class RunningProject {
   }
 
   /**
-   * Returns which parts of the project were saved since the last call. `nodes` has the config files whose nodes must
-   * restart, and `hasOtherNodes` means that config files were added or removed.
+   * Returns which parts of the project were saved since the last call. A node must restart if its config file has
+   * changed, and all nodes must if the code of the services has.
    */
   #detectChanges() {
     const saved = this.#changeDetector;
@@ -122,7 +122,8 @@ class RunningProject {
     const changed = nodes.filter((file) => existsSync(file));
     const wasDown = !this.#nodes.isAnyReady;
     if (changed.length > 0) await this.#restart(changed);
-    // The failed restart has already printed advice, and the next successful one applies everything.
+    // The restart has failed and has printed its error. Without a running node nothing can be applied, so the resources
+    // and devices wait for the next successful restart.
     if (changed.length > 0 && !this.#nodes.isAnyReady) return;
     if (hasResources || (wasDown && changed.length > 0)) await this.#applyResources();
     if (hasResources || hasSimulation || changed.length > 0) await this.#updateSimulatedDevices();
@@ -234,8 +235,8 @@ class RunningProject {
 }
 
 /**
- * The one node variable that `dev` passes on. It holds the code key, the secret that allows resources to run code. No
- * project file has that key, and the nodes need the same one as `dev` uses to apply the resources.
+ * The only variable for nodes that `scalebus dev` does not hide. It holds a secret that is needed to apply resources
+ * that contain code. That secret is in no project file, and the nodes must have the same one as this command.
  */
 const inheritedVariable = 'SCALEBUS_CODE_KEY';
 

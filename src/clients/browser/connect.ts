@@ -116,7 +116,8 @@ class Client implements BrowserClient {
           take: ({ type, value, count }) => {
             if (type === 'result') settleReady?.();
             if (type === 'event') this.#runUserCode(() => handler(value));
-            // After a reconnect, the node's confirmation (`result`) triggers the report of that gap.
+            // Besides events, the node sends `gap` when it has dropped some, and `result` to confirm the subscription.
+            // If that confirmation follows a reconnect, report a gap too, because events were missed in between.
             else if (type === 'gap' || hasGap) this.#runUserCode(() => options.onGap?.(count));
           },
           fail: (error) => {
@@ -156,7 +157,8 @@ class Client implements BrowserClient {
 
   readonly call: BrowserClient['call'] = async (service, method, input, options) => {
     const link = this.#requireLink(options, 'node', 'timeoutMs', 'signal', 'idempotencyKey');
-    // A node of an earlier release refuses the type `keyed-call`, whereas in a `call` it would ignore the key.
+    // A call with an idempotency key has its own message type. A node of an earlier release would silently ignore the
+    // key in a plain `call`, and could run it twice, but it refuses the unknown type.
     const type = options?.idempotencyKey === undefined ? 'call' : 'keyed-call';
     return requestOnce(link, { type, service, method, input }, options);
   };
@@ -207,8 +209,9 @@ class Client implements BrowserClient {
   }
 
   /**
-   * Handles the end of a link by scheduling a reconnect. An expired login is retried once, because the token or cookie
-   * may have been renewed.
+   * Handles the end of a link by scheduling a reconnect. If a working link ends with `unauthorized`, its login may just
+   * have expired, so the client reconnects with the current token or cookie. If that reconnect is refused too, it
+   * closes.
    */
   #onEnd(error: ClusterError): void {
     if (this.state === 'closed' || (this.state === 'reconnecting' && error.code === 'unauthorized')) {

@@ -27,7 +27,7 @@ const finalCodes = new Set(['invalid-value', 'invalid-options', 'too-large']);
 type TaskUpdate = { readonly id: string } & Readonly<Record<string, unknown>>;
 
 /**
- * Runs one call of `client.runTask`, with which a program outside the cluster handles job runs, stream records, calls or
+ * Runs one call of `client.work`, with which a program outside the cluster handles job runs, stream records, calls or
  * events over HTTP. Each arrives as a *task* under a *lease*, a time limit after which the node abandons the task
  * unless the lease is renewed.
  *
@@ -51,6 +51,7 @@ export class ClientWorker {
   #freeCount: number;
   /** Length of a lease. It is 0 until a node has accepted the request. */
   #leaseMs = 0;
+  /** Number of reconnects since a node last accepted the request. It sets the backoff. */
   #failures = 0;
 
   constructor(
@@ -93,6 +94,8 @@ export class ClientWorker {
     const { signal } = this.#options;
     const connection = new AbortController();
     let unlisten: (() => void) | undefined;
+    // The node sends these events: `ready` when it has accepted the request, `task` for each task, `cancel` to withdraw
+    // a task, and `failed` with an error that ends the response.
     const receive = (name: string, json: string): void => {
       const data: WorkTask & { readonly leaseMs: number } = JSON.parse(json);
       if (name === 'failed') throw bodyToError(data);
@@ -102,7 +105,8 @@ export class ClientWorker {
         this.#running.set(data.id, { abort, ended: this.#runTask(data, abort) });
       } else if (name === 'ready') {
         [this.#leaseMs, this.#failures] = [data.leaseMs, 0];
-        // On abort, let the node end the response. Closing it here could lose a task that is in transit.
+        // When the user stops the worker, ask the node to end the response. Closing the connection here could lose a
+        // task that is in transit. In this event, `id` identifies the worker and not a task.
         unlisten = signal && onAbort(signal, () => void this.#sendUpdate({ id: data.id, stop: true }, connection));
       }
     };
@@ -137,8 +141,8 @@ export class ClientWorker {
   }
 
   /**
-   * Sends an update, and aborts `abort` unless the worker still holds the task's lease. Reports errors instead of
-   * rejecting.
+   * Sends an update. If the lease turns out to be lost, or may be, it aborts `abort`, which cancels the handler or
+   * closes the connection. Reports errors instead of rejecting.
    */
   async #sendUpdate(update: TaskUpdate, abort: AbortController): Promise<void> {
     try {

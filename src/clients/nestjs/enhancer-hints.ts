@@ -31,8 +31,9 @@ export class EnhancerHints {
   }
 
   /**
-   * Logs that enhancers run for a controller's handler. One that wraps responses or swallows errors causes no failure,
-   * so this line is the only clue.
+   * Logs at startup that enhancers run for the handler of a controller, where they were probably written for its HTTP
+   * routes. An interceptor that wraps responses, or a filter that swallows errors, changes the results without any
+   * failure, so this line is the user's only clue.
    */
   announce(): void {
     const { title, isController, isIntended } = this.#handler;
@@ -58,8 +59,8 @@ export class EnhancerHints {
   }
 
   /**
-   * Warns the first time that a guard stops an event, as NestJS does for a microservice. No caller would notice it, and
-   * a filter may hide the error.
+   * Warns the first time that a guard rejects an event. An event has no caller who would receive the error, and an
+   * exception filter may swallow it, so the event would otherwise vanish without a trace.
    */
   watchGuards(creator: ExternalContextCreator): void {
     const createGuards = creator.createGuardsFn.bind(creator);
@@ -81,7 +82,8 @@ export class EnhancerHints {
   onFailure(error: unknown): void {
     const { title, isEvent, isController, isIntended } = this.#handler;
     if (isIntended || !(error instanceof Error) || this.#methodErrors.has(error)) return;
-    // A provider has no HTTP routes, so its refusals are intended for these callers.
+    // A provider that is not a controller has no HTTP routes, so its enhancers must have been written for cluster
+    // calls. If one refuses a call with an `HttpException` or a `ClusterError`, it works as intended.
     const isRefusal = !isEvent && !isController && (error instanceof HttpException || error instanceof ClusterError);
     if (!isRefusal) this.#warn(`a guard, interceptor, pipe or filter of ${title} has thrown`, error);
   }

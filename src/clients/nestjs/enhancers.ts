@@ -84,8 +84,9 @@ export class Enhancers {
         throw toClusterError(error);
       }
     };
-    // A guard can set an `AsyncLocalStorage` store only with `enterWith`. A new async scope keeps that store from
-    // leaking to a sender on this node, or to its next handler.
+    // A guard does not wrap the handler, so it can set an `AsyncLocalStorage` store only with `enterWith`, which
+    // changes the current async context. If the caller or publisher runs on this node, that is its context too. Run
+    // each call in a new scope, so that the store leaks neither to the sender nor to the next handler.
     return (...args) => new AsyncResource('scalebus').runInAsyncScope(handle, undefined, ...args);
   }
 
@@ -113,11 +114,13 @@ export class Enhancers {
       return form === 'items' ? hideObservable(result) : result;
     };
     const callback = hints.watchMethod(invoke);
-    // Make `getHandler()` return the name and the metadata of the method.
+    // Enhancers get this wrapper from `context.getHandler()`, and read its name and decorator metadata. Give it the
+    // method's name, and let it inherit the method's metadata through its prototype.
     Object.setPrototypeOf(Object.defineProperty(callback, 'name', { value: method.name }), method);
     const filters = this.#runsGlobalEnhancers || listDeclaredEnhancers(target, filtersKey).length > 0;
     const options = { guards: true, interceptors: true, filters };
-    // Pipes run only for declared parameters. The data is declared as a body, which is type 3.
+    // NestJS runs pipes only for parameters with a decorator such as `@Body()`. Pretend that the first parameter has
+    // that decorator, whose type number in NestJS is 3.
     creator.getMetadata = () => ({
       argsLength: 1,
       paramtypes: takesEvent(target) ? [] : Reflect.getMetadata('design:paramtypes', instance, target.name),
@@ -169,7 +172,10 @@ function withValue(event: unknown, value: unknown): unknown {
   return value === originalValue ? event : { topic, headers, source, captures, value };
 }
 
-/** Hides an Observable from NestJS, which would keep only its last item. */
+/**
+ * NestJS would reduce a returned Observable to its last item. Convert it to a source that NestJS does not recognize, so
+ * that the caller gets every item.
+ */
 async function hideObservable(result: unknown): Promise<unknown> {
   const source: unknown = await result;
   return isObservable(source) ? withOverflow(source, 'error') : source;

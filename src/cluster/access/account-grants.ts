@@ -68,7 +68,9 @@ export function permissionsToGrants(permissions: Rights, labelsOf: (device: stri
     ),
     'mqtt-session': usesMqtt ? always : undefined,
     'mqtt-publish': mqttPublish,
-    // A filter is granted if some of its topics are allowed. A shared subscription needs all of them.
+    // An ordinary filter is granted if any of its topics is allowed, because `mqtt-read` then checks each message. A
+    // shared subscription, which has a `group`, takes messages away from its other members, so all of its topics must
+    // be allowed.
     'mqtt-subscribe': ({ filter, group }) => {
       const filterSegments = ['mqtt', ...filter.split('/').map(toSegment)];
       return permissions.subscribe.some((pattern) =>
@@ -91,9 +93,11 @@ export function hasAllPermissions(after: Rights, before: Rights): boolean {
   const keepsLists = [...messagingPermissions, ...consolePermissions].every((permission) =>
     includesAll(after[permission], before[permission]),
   );
-  // An empty `devices` list means all devices. Without `speak`, the topic permissions decide instead.
+  // An empty `devices` list means all devices, so it is the widest permission.
   const keepsDevices =
     after.devices.length === 0 || (before.devices.length > 0 && includesAll(after.devices, before.devices));
+  // Without a `speak` list, an account may act for any device on whose topics it may publish. The two forms cannot be
+  // compared, so a switch between them counts as a loss.
   const keepsSpeak =
     before.speak === undefined ? after.speak === undefined : includesAll(after.speak ?? [], before.speak);
   return keepsLists && keepsDevices && keepsSpeak && (mayBeEdge(after) || !mayBeEdge(before));

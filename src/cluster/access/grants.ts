@@ -38,8 +38,8 @@ export interface Subjects {
   /** Join the consumer `stream/consumer`. */
   readonly consume: string;
   /**
-   * Serve a service as a worker. Callers choose such an instance as readily as one on a node, which is not so for the
-   * instance of an edge.
+   * Serve a service as a worker. Callers treat the worker's instance like one that runs on a node. With `serve`, they
+   * do not.
    */
   readonly provide: string;
   /** Join the named bus group. */
@@ -60,8 +60,8 @@ export interface Subjects {
   /** Send messages on behalf of a device. */
   readonly speak: NamedDevice;
   /**
-   * Become the connection of a device merely by subscribing. `topics` are the MQTT topics on which the device would
-   * publish.
+   * Become the connection of a device, by subscribing to the topics on which that device gets its commands. `topics`
+   * are the MQTT topics on which the device would publish.
    */
   readonly 'take-over': { readonly device: NamedDevice; readonly topics: readonly string[] };
   /** Own the session of this client id, which locks other users out of it. */
@@ -86,9 +86,12 @@ export function always(): boolean {
 }
 
 /**
- * Builds the grants `speak` and `take-over`. The argument `speak` is undefined for a login without a device list. Such
- * a login may act for any device whose topics it may publish on, which is checked for each message. A subscription has
- * no message to check, so `take-over` checks the publish permission in advance.
+ * Builds the two grants with which a login acts for a device. If the login has a list of devices, the argument `speak`
+ * checks that list, and decides both grants.
+ *
+ * Otherwise the login may act for any device on whose topics it may publish. Every message must pass `mqtt-publish`
+ * anyway, so the grant `speak` allows everything. But a client that only subscribes publishes nothing, so the grant
+ * `take-over` checks the device's topics with `mayPublish` in advance.
  */
 export function deviceGrants(
   speak: Grants['speak'],

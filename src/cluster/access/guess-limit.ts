@@ -26,8 +26,8 @@ export interface LoginAttempt {
   /** Distinguishes the clients of one account, such as by client id. */
   readonly client?: string | undefined;
   /**
-   * Set if the secret may belong to `client`, regardless of the account name. The per-account limits then also apply to
-   * `client`.
+   * Set if the login may look up the secret by client id, and accept any account name. An attacker could then evade the
+   * per-account limits by changing the account name with each guess, so the same limits also apply to the client id.
    */
   readonly isClientName?: boolean;
   /** If given, repeats of the same wrong secret count once. Only a short hash of a wrong secret is stored. */
@@ -56,16 +56,17 @@ export interface ResultAdapter<Result> {
   /** Whether the secret was correct, or `undefined` if the result says nothing about it. */
   readonly isRight: (result: Result) => boolean | undefined;
   /**
-   * Creates the result for a throttled login. The owner of an expired token must be told that it is invalid, so that it
-   * fetches a new one.
+   * Creates the result for a throttled login. `isExpired` is true if its secret is an expired token. The client must
+   * then be told that the token is invalid, and not that it is throttled, so that it fetches a new one.
    */
   readonly held: (isExpired: boolean) => Result;
 }
 
 const minuteMs = 60_000;
 /**
- * Wrong secrets allowed per minute for one pair of account and address: for a client that has logged in before
- * (`known`), by default (`usual`), and for a new pair during an attack (`attacked`).
+ * Wrong secrets allowed per minute for one pair of account and address. A client that has logged in before is admitted
+ * up to the highest limit. The lowest applies to a pair that has never logged in, while its account or address is under
+ * attack.
  */
 const pairMax = { known: 200, usual: 20, attacked: 3 };
 /** Wrong secrets per minute that indicate an attack from one address, or on one account. */
@@ -74,8 +75,8 @@ const accountAttackThreshold = 100;
 /** Wrong secrets per minute at which an account accepts only addresses that have logged in to it before. */
 const accountMax = 1000;
 /**
- * Rate limit for the wrong secrets of one client. It stays below `pairMax.usual`, so that one client cannot lock out
- * the others.
+ * Token bucket for the wrong secrets of one client. It allows fewer per minute than a pair has by default, so that one
+ * client cannot lock out other clients with the same account and address.
  */
 const clientBurst = 5;
 const clientPerSecond = 0.2;
@@ -88,6 +89,7 @@ const tokenBytesMax = 16_384;
 interface CounterKeys {
   readonly address: string;
   readonly account: string | undefined;
+  /** The address together with the account, or with the entry point if there is no account. */
   readonly pair: string;
   readonly client: string | undefined;
   /**
@@ -96,8 +98,8 @@ interface CounterKeys {
    */
   readonly isExpired: boolean;
   /**
-   * Hashes of the client id without the account: alone (`name`), and with the address (`pair`). They are small integers
-   * to save memory, because every login stores one.
+   * Present with `isClientName`: hashes of the client id alone, and together with the address. Unlike the key `client`,
+   * they do not include the account. They are small integers to save memory, because every successful login stores one.
    */
   readonly id: { readonly name: number; readonly pair: number } | undefined;
 }
@@ -129,15 +131,16 @@ export class GuessLimit {
   readonly #failuresByAddress = new MinuteCounts<string>();
   readonly #failuresByAccount = new MinuteCounts<string>();
   /**
-   * Wrong secrets seen so far, with the time of their last audit log entry. Entries do not expire: otherwise twenty
-   * devices with outdated secrets would get their address throttled every minute.
+   * Hashes of the wrong secrets seen so far, with the time at which each was last written to the audit log. They do not
+   * expire. Otherwise twenty devices behind one address, which keep retrying with outdated secrets, would count as
+   * twenty new guesses every minute, and the address would be throttled.
    */
   readonly #wrongSecrets = new BoundedMap<string, number>(countersMax);
   /** Token bucket of each client that has sent a wrong secret. */
   readonly #bucketByClient = new BoundedMap<string, RateLimit>(countersMax);
   /** Pairs and clients that have logged in successfully. */
   readonly #successfulLogins = new BoundedMap<string, true>(successfulLoginsMax);
-  /** Wrong secrets per client id. This field and the next three mirror the tables above for `CounterKeys.id`. */
+  /** Wrong secrets per client id. This field and the next three are the second set of counters, for `isClientName`. */
   readonly #failuresById = new MinuteCounts<number>();
   readonly #failuresByIdPair = new MinuteCounts<number>();
   readonly #wrongIdSecrets = new BoundedMap<string, true>(countersMax);
@@ -253,8 +256,8 @@ export class GuessLimit {
   }
 
   /**
-   * Two users can have the same client id, for example in two tenants. A client that has logged in before is not
-   * throttled for the other's failures.
+   * Checks the limits per client id. Two accounts can use the same client id, for example in two tenants. So a client
+   * that has logged in before with its account is exempt, or the failures of the other account could lock it out.
    */
   #hasCapacityForId({ name, pair }: NonNullable<CounterKeys['id']>, { address, client }: CounterKeys): boolean {
     if (client !== undefined && this.#successfulLogins.has(client)) return true;

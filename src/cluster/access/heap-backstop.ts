@@ -92,7 +92,14 @@ export class HeapBackstop {
     return this.#refusedOwners.has(owner);
   }
 
-  /** Above `fullShare`, takes a step if the heap has grown, if the last closing has helped, or from `lastResortShare`. */
+  /**
+   * Decides after a full garbage collection whether to take the next step. Above `fullShare`, it does in three cases:
+   * - The heap has grown since the last step.
+   * - The last step closed connections and the heap has shrunk, so closing more is likely to help too.
+   * - The heap has reached `lastResortShare`.
+   *
+   * Stored data, such as MQTT sessions, does not count as growth, because closing connections would not free it.
+   */
   #onHeapReading({ liveBytes, limitBytes }: HeapReading): void {
     const share = liveBytes / limitBytes;
     const shareWithoutStored = (liveBytes - this.#deps.findStoredBytes()) / limitBytes;
@@ -144,8 +151,9 @@ export class HeapBackstop {
   }
 
   /**
-   * Selects this fraction of the connections for closing, the largest of each owner first. The rounding remainder
-   * carries over between owners, because every device can be an owner with a single connection.
+   * Selects this fraction of the connections for closing, the largest of each owner first. Every device can be an owner
+   * with a single connection, and rounding up for each owner would then close all of them. So the rounding error is
+   * carried over to the next owner.
    */
   #selectForClosing(owners: readonly ConnectedOwner[], fraction: number): void {
     let remainder = 0;

@@ -19,13 +19,13 @@ export interface HeapReading {
 export interface HeldBytes {
   readonly all: number;
   /**
-   * The part of `all` that is stored data. It counts twice, because a node may have to load as much again from the
-   * replicas of another node.
+   * The part of `all` that outlives connections, such as stored MQTT sessions. If another node fails, this node takes
+   * over a part of that node's stored data, so the same amount again is held in reserve.
    */
   readonly stored: number;
   /**
-   * Bytes of the device records that remain after their owners have disconnected, in addition to `all`. They may be
-   * freed already, so they count only up to the measured heap.
+   * Bytes of the device records that remain after the logins that created them have disconnected. They are not part of
+   * `all`. Some may have been freed already, so they are counted only as far as the measured heap confirms them.
    */
   readonly left: number;
 }
@@ -33,7 +33,7 @@ export interface HeldBytes {
 /** The fraction of their capacity that the owners use; 1 means full. */
 export interface HeapShares {
   readonly used: number;
-  /** Like `used`, with stored data counted twice. */
+  /** Like `used`, plus the reserve for the stored data of a failed node. */
   readonly withCopies: number;
 }
 

@@ -1,7 +1,10 @@
 import { ClusterError } from '../../base/errors.js';
 import { toLiveBytes } from '../../base/heap-bytes.js';
 
-/** Reading from a local source pauses while the unprocessed items exceed this size. A link pauses at the same size. */
+/**
+ * Size of the unprocessed items above which the caller stops reading from a producer on this node. A link to a producer
+ * on another node pauses at the same size.
+ */
 const pendingBytesMax = 1_048_576;
 /** Granularity of charges. Updating the charge for every item would cost more than processing a small item. */
 const chargeStepBytes = 4096;
@@ -17,8 +20,8 @@ export interface ItemCapacity {
 }
 
 /**
- * Which processed items a reader retains. Even a reader that retains nothing has the last item in a variable, and so
- * does its source.
+ * Which processed items stay in memory: all of them, if the reader collects them, or only the last. There is no `none`,
+ * because a loop over the items refers to the last one until the next arrives.
  */
 export type RetainedItems = 'last' | 'all';
 

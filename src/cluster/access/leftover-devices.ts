@@ -6,7 +6,7 @@ import { hashText } from '../../base/hash.js';
  */
 export const forgetMs: number = 7 * 86_400_000;
 
-/** Size of the bitmap in `Period.marks`. */
+/** Size of the bitmap of one period. */
 const bitmapBytes = 1_048_576;
 /** Number of maps over which registered devices are spread. Resizing one large map would block the event loop. */
 const shardCount = 256;
@@ -31,9 +31,10 @@ interface RegisteredCount {
  * these bytes to the charges of that login or its tenant (the *owner*), so that nobody can fill the heap by connecting
  * under ever new device names.
  *
- * The estimate mirrors the rules of the device directory, which holds the records. A registered device counts until it
- * is removed. Any other device counts until the end of the period of `forgetMs` after the one in which it was last
- * seen.
+ * The records themselves are in the device directory, and this class mirrors how long they are kept there. A registered
+ * device counts until it is removed. Any other device is forgotten `forgetMs` after it was last seen. To avoid storing
+ * a time per device, time is divided into periods of `forgetMs`, and a device counts while it was seen in the current
+ * or the previous period.
  */
 export class LeftoverDevices {
   #recent = createPeriod();
@@ -105,8 +106,8 @@ export class LeftoverDevices {
   }
 
   /**
-   * Rotates expired periods. Also drops the entries of owners with a single device, which then count only in the total,
-   * because each device of a fleet can be a separate login.
+   * Starts a new period when the current one has ended. It also forgets the owners that have a single device: in a
+   * fleet where each device has its own login, there would be one entry per device. Their bytes stay in the total.
    */
   sweep(nowMs: number): void {
     for (this.#rotateAtMs ??= nowMs + forgetMs; nowMs >= this.#rotateAtMs; this.#rotateAtMs += forgetMs) {

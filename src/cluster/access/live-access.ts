@@ -10,7 +10,11 @@ import type { Tenant } from './tenant.js';
 import { ClusterTopics } from './topic-owners.js';
 import { findTenant, readLoginName, toClusterName } from '../../base/tenant-names.js';
 
-/** The default of `hasHistory`, which is the restrictive answer until the history feature replaces it. */
+/**
+ * The default of `hasHistory`. If the cluster stores a history of readings, the topics below `/history` belong to
+ * devices, and an account may see only those of its own devices. Until the history feature has replaced this function,
+ * assume the stricter case.
+ */
 const mayHaveHistory = (): boolean => true;
 
 /**
@@ -139,7 +143,8 @@ export class LiveAccess implements Access {
 
   principalOf(account: string, entryPoint?: 'translates-tenants'): Principal {
     const principal = this.#principals.get(account) ?? this.#createPrincipal(account);
-    // The account of a tenant gets no grants at an entry point that does not translate the tenant's names.
+    // A tenant's permissions use its own names, without the tenant's prefix. An entry point that does not add that
+    // prefix would apply them to the names of the whole cluster, so there the account gets no grants.
     if (principal.scope.tenant === undefined || entryPoint !== undefined) return principal;
     return new Principal({ name: account, grants: {}, revoked: principal.revoked });
   }
@@ -203,8 +208,9 @@ const anyRole = '*';
 const noLabels: Labels = {};
 
 /**
- * Returns the revocation for a change to an account, or `undefined` if nothing has changed. Stored sessions always
- * survive, because a node may learn of the change long after the clients have received the new key.
+ * Returns the revocation for a change to an account, or `undefined` if nothing has changed. It always keeps the
+ * account's stored MQTT sessions. A node may learn of a new key long after clients have begun to use it, and would
+ * otherwise delete sessions that are in legitimate use.
  */
 function findRevocation(
   account: string,
@@ -217,8 +223,8 @@ function findRevocation(
   const credentialsToText = (source: FixedAccess): string =>
     `${source.keyOf(account)?.join()} ${source.passwordOf?.(account)} ${source.prefixOf?.(account)} ${source.mustChangePassword?.(account)}`;
   const [earlier, later] = [before.rightsOf(account), after.rightsOf(account)];
-  // If credentials changed or a permission was removed, delayed wills are dropped, and stored sessions are checked
-  // against the new permissions.
+  // If the credentials have changed or a permission was removed, drop the account's delayed MQTT will messages, which
+  // someone who has lost access may have set. The broker also checks the stored sessions against the new permissions.
   if (credentialsToText(before) !== credentialsToText(after) || !hasAllPermissions(later, earlier)) {
     return { why, keepsSessions: true, endsWills: true, findRights: findPermissions };
   }

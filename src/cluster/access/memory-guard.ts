@@ -21,8 +21,8 @@ export interface MemoryReading {
 /** The memory pressure that queued payloads cause. */
 export interface QueuePressure {
   /**
-   * How full the memory is, as two fractions that are compared with the same thresholds as the heap's. `withCopies` is
-   * the higher one: here it includes `reserveShare`, and decides when publishers are refused. `used` decides when
+   * How full the memory is, as two fractions that `Usage` compares with the same thresholds as the heap's. The higher
+   * one, which includes `reserveShare`, decides when publishers are refused. The lower one, `used`, decides when
    * messages are dropped.
    */
   readonly shares: HeapShares;
@@ -41,9 +41,9 @@ const reserveShare = 0.05;
 type Queues = Iterable<{ readonly queued: number }>;
 
 /**
- * Returns the memory pressure, or `undefined` if no queue is large enough to be its cause. It uses the measured memory,
- * so queues may grow as long as they fit. `queued` counts a shared payload once per session, so the measured buffers
- * must be large too.
+ * Returns the memory pressure, or `undefined` if no owner has queued enough to be its cause. The pressure follows the
+ * measured memory, so queues may grow as long as they fit. A payload that many sessions have queued exists once, but
+ * `queued` counts it for each session. So the measured size of the buffers must confirm that the queues are large.
  */
 export function findQueuePressure(memory: MemoryReading, owners: Queues): QueuePressure | undefined {
   const bytesMin = memory.limitBytes * ownerShareMin;
@@ -52,9 +52,10 @@ export function findQueuePressure(memory: MemoryReading, owners: Queues): QueueP
   for (const { queued } of owners) largestBytes = Math.max(largestBytes, queued);
   if (largestBytes < bytesMin) return undefined;
   const share = memory.residentBytes / memory.limitBytes;
-  // The memory can be full before a queue counts as large, and its publishers are refused only from then on. Let such a
-  // queue grow by the reserve before messages are dropped, unless usage has reached `lastResortShare`, the last threshold
-  // before a crash.
+  // Normally publishers are refused some time before messages are dropped. But if something else has already filled the
+  // memory, both would begin at the moment when a queue reaches `bytesMin`, and messages in flight would be lost. So
+  // `used` is reported as 0 until the queue has grown by a further `reserveShare`, unless the process is about to run
+  // out of memory (`lastResortShare`).
   const isInReserve = Math.min(largestBytes, memory.externalBytes) < bytesMin + memory.limitBytes * reserveShare;
   const used = isInReserve && share < lastResortShare ? 0 : share;
   return { shares: { used, withCopies: share + reserveShare }, queuedMin: Math.max(bytesMin, largestBytes / 2) };

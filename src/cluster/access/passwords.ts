@@ -8,11 +8,10 @@ import { createFairSerializer } from '../../base/time/serializer.js';
 /** One hash takes 32 MiB and about a tenth of a second. */
 const scryptCost: ScryptCost = { ln: 15, r: 8, p: 1 };
 /**
- * Maximum number of distinct passwords that wait to be checked: per tenant (`all`) and per account (`one`). Accounts
- * without a tenant together count as one tenant.
+ * Maximum number of distinct passwords that wait to be checked. Accounts without a tenant together count as one tenant.
  */
 const waitingMax = { all: 100, one: 10 };
-/** Size of the caches. A cluster has at most this many resources, and an account is a resource. */
+/** Size of the caches. It is the maximum number of resources in a cluster, so every account fits. */
 const cacheSizeMax = 10_000;
 /**
  * The PHC string format of a hash. The bounds on the cost parameters keep a check from taking more than 128 MiB, or
@@ -81,7 +80,8 @@ export class Passwords {
       : this.#fingerprintOf(textToBytes(stored));
     if (correctFingerprint !== undefined) return this.#secrets.isEqual(correctFingerprint, fingerprint);
     const fingerprintText = toUnpaddedBase64(fingerprint);
-    // scrypt ignores trailing zero bytes, and such a variant must not be cached as the correct password.
+    // scrypt gives the same hash for a password with zero bytes appended. If such a variant were cached as the correct
+    // password, the real one would be refused afterwards, so reject it.
     if (password.at(-1) === 0 || this.#wrongFingerprints.has(stored + fingerprintText)) return false;
     const checks = this.#pendingChecks.get(stored) ?? new Map<string, Promise<boolean>>();
     const running = checks.get(fingerprintText);

@@ -42,7 +42,8 @@ export interface PrincipalInfo {
   readonly quotas?: OwnQuotas | undefined;
   readonly revoked?: RevokedSignal;
   /**
-   * Set if the login is an API token, so that a refusal can name it. `maker` is the principal that created the token.
+   * Set if the login is an API token. It has the principal that created the token, so that an error can say whether
+   * only the token is missing a permission, or its creator too.
    */
   readonly token?: { readonly id: string; readonly maker: Principal; hasExpired(): boolean };
 }
@@ -75,13 +76,16 @@ export class Principal {
   readonly quotas: OwnQuotas;
   /** The name of the principal's tenant, a customer who shares the cluster and sees only its own names. */
   readonly tenant: string | undefined;
-  /** The login's own counts and quotas. Set only within a tenant, where `owner` is the tenant. */
+  /**
+   * Within a tenant, `owner` and `quotas` are those of the tenant, and this field has those of the login itself.
+   * Undefined outside a tenant.
+   */
   readonly part: Payer | undefined;
   /** Fires when the principal loses all permissions. The entry point MUST then close the principal's connections. */
   readonly revoked: RevokedSignal;
   readonly #grants: Grants;
   readonly #token: PrincipalInfo['token'];
-  /** Lazily created twin without `scope.topics`, for `allowsAtGateway`. */
+  /** A copy of this principal without `scope.topics`, which `allowsAtGateway` creates on first use. */
   #withoutTopics: Principal | undefined;
 
   constructor({
@@ -118,8 +122,11 @@ export class Principal {
   }
 
   /**
-   * Like `allows`, for a message that goes through the device gateway, which checks the message's device separately
-   * with the action `speak`. Ignores which devices the protocols assign to the topic.
+   * Like `allows`, for a message that goes through the broker's device gateway.
+   *
+   * For a principal that is restricted to some devices, `allows` refuses a topic that a device protocol assigns to
+   * other devices, or to many devices at once (`scope.topics`). The gateway checks the actual device of each message
+   * with the action `speak`, so this method skips that restriction.
    */
   allowsAtGateway(action: 'mqtt-publish' | 'mqtt-read', topic: string): boolean {
     if (this.allows(action, topic)) return true;
@@ -207,7 +214,8 @@ const scopeRestrictions: {
   subscribe: (topic, { scope }) => (hasTopic(scope, topic) ? topic : undefined),
   receive: (event, principal) => {
     const [{ scope }, { topic, value }] = [principal, event];
-    // An event about an MQTT client needs that client's device in scope, or the permission to view all clients.
+    // A principal that is restricted to some devices gets an event about an MQTT client only if that client is one of
+    // its devices, or if it may view all clients.
     return hasTopic(scope, topic, value) && (hasClient(scope, topic, value) || seesClients(principal))
       ? event
       : undefined;
@@ -226,8 +234,8 @@ const scopeRestrictions: {
   edge: (name) => name,
   'edge-publish': (topic, principal) =>
     isTenantStatusEventTopic(topic, principal) ? undefined : findWritable(topic, principal),
-  // A hub may collect the audit logs of its edges, which are on a system topic, if its stream names that topic
-  // explicitly (`isAskedFor`). A record is stored and not published, so no node acts on it.
+  // System topics are refused unless the stream names the topic explicitly, as when a hub collects the audit logs of
+  // its edges. That is safe because a record is only stored and not published, so no node acts on it.
   record: (record, { scope }) => {
     const isReserved = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
     return !isReserved && hasWrittenTopic(scope, record.topic, record.value) ? record : undefined;
@@ -249,7 +257,10 @@ const scopeRestrictions: {
   },
 };
 
-/** The `devices` permission does not restrict the console area `clients`. */
+/**
+ * Whether the principal may see all MQTT clients. The console area `clients` shows all of them, even to an account that
+ * is restricted to some devices.
+ */
 function seesClients(principal: Principal): boolean {
   return principal.allows('view', 'clients');
 }
@@ -267,10 +278,12 @@ const tenantAreas: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The restrictions for tenants, applied before `scopeRestrictions`. For each action, returns the subject under the tenant's own
- * name, or `undefined` if it does not belong to the tenant. The broker and the gateway pass cluster-wide names. Bus
- * topics and streams already have the tenant's own names, because a tenant reaches them only through a translating
- * view.
+ * The restrictions for tenants, applied before `scopeRestrictions`. For each action, returns the subject without the
+ * tenant's prefix, or `undefined` if it does not belong to the tenant or tenants may not use the action.
+ *
+ * MQTT topics, client ids and devices arrive with the prefix, which is checked and removed here. Bus topics and stream
+ * names arrive without it and pass unchanged: the tenant's view of the bus or the streams adds the prefix after this
+ * check.
  */
 const tenantLimits: { readonly [A in Action]: (subject: Subjects[A], tenant: string) => Subjects[A] | undefined } = {
   publish: (topic) => topic,
@@ -349,8 +362,8 @@ function findApplicationService(service: string): string | undefined {
 }
 
 /**
- * Checks whether a device is in scope. Device events have no prefix, so a principal with a prefix cannot act as a
- * device.
+ * Checks whether a device is in scope. The events of a device are published without a topic prefix, so a principal that
+ * is confined to a prefix cannot act as a device.
  */
 function hasDevice({ prefix, devices }: Scope, { product, id }: NamedDevice): boolean {
   if (findTenant(product) !== undefined) return false;

@@ -11,9 +11,9 @@ export interface RecordGrowth {
 }
 
 /**
- * Fill levels of the memory or store at which records may no longer grow. For the largest tenants: `asked` if the
- * sender can still be refused, `acknowledged` if it cannot, and `small` for small records. `others` applies to all
- * other tenants.
+ * Fill levels of the memory or store at which records may no longer grow. The largest tenants are stopped first, in
+ * three stages: changes whose sender can still get an error, then changes that were already acknowledged and would be
+ * lost, and then small records. All other tenants are stopped last.
  */
 const fillLimits = { asked: 0.65, acknowledged: 0.8, small: 0.85, others: 0.9 } as const;
 /**
@@ -23,8 +23,7 @@ const fillLimits = { asked: 0.65, acknowledged: 0.8, small: 0.85, others: 0.9 } 
 const smallBytes = 2048;
 
 /**
- * Fractions of the memory or store that records take. Below `some`, records cause no shortage. Below `main`, they are
- * not its main cause.
+ * Fractions of the memory or store that records must take to be blamed for a shortage: at all, and as its main cause.
  */
 const recordShareThresholds = { some: 0.025, main: 0.075 } as const;
 
@@ -85,7 +84,8 @@ export class RecordBytes {
     }
     // Reading the resident size opens a file, and `effectiveFillLevel` ignores it while the records are small.
     const residentBytes = allBytes / memory.limitBytes < recordShareThresholds.some ? 0 : memory.residentBytes;
-    // Reserve capacity for the records of a failed node, and for the second copy of each record in the state store.
+    // Add the size of the records twice, as a reserve: once for the records that this node takes over if another one
+    // fails, and once for their copies in the state store.
     const inMemory = { bytes: residentBytes + 2 * allBytes, bytesMax: memory.limitBytes };
     this.#fillLevel = Math.max(
       effectiveFillLevel(inMemory, allBytes),
@@ -102,8 +102,9 @@ export class RecordBytes {
 }
 
 /**
- * The fill level that counts against records. It is zero or capped if records are too small a part to cause the
- * shortage.
+ * Returns the fill level to compare with `fillLimits`. Records should not be stopped for a shortage that something else
+ * has caused. So the result is 0 if they take almost nothing. If they are not the main cause, it is capped at the first
+ * limit, so that only changes whose sender gets an error are refused.
  */
 function effectiveFillLevel({ bytes, bytesMax }: RecordCapacity, recordBytes: number): number {
   const [share, recordShare] = [bytes / bytesMax, recordBytes / bytesMax];

@@ -50,9 +50,11 @@ export interface LateChange {
 }
 
 /**
- * Age above which a change counts as late. Whoever changes a device waits one second for each node to apply the change;
- * this is half of that, and the other half is a margin for a slow clock. A change that arrives sooner revokes
- * everything without comparing clocks, so a login from just before it is never mistaken for a later one.
+ * Age above which a change counts as late. For a late change, a node compares timestamps to keep the logins made after
+ * it. A prompt change revokes all logins, so that clock skew cannot make an earlier login look like a later one.
+ *
+ * The caller that changes a device waits up to one second for each node to apply the change. This threshold is half of
+ * that, and the other half is a margin for a slow clock.
  */
 const lateThresholdMs = 500;
 
@@ -103,9 +105,15 @@ interface LastRevocation {
   /** The value of `Revocations.count` after this revocation. */
   readonly count: number;
   readonly revocation: Revocation;
-  /** The `count` of the last revocation that did not have `isByProgram`, or 0. */
+  /**
+   * The `count` of the last revocation of this name that the application on this node did not cause, or 0 if there was
+   * none.
+   */
   readonly lastExternalCount: number;
-  /** If this revocation exempts some logins, the last earlier one that exempted none. */
+  /**
+   * A revocation with `sparesSinceMs` exempts logins with a newer secret, but those must still notice an earlier
+   * revocation that applied to everyone. This is that earlier one.
+   */
   readonly lastUnconditional: LastRevocation | undefined;
 }
 
@@ -129,8 +137,8 @@ export class Revocations {
   }
 
   /**
-   * Returns the signal for a login that began when `count` was `since`. `secretSinceMs` is when its secret was created,
-   * if known.
+   * Returns the signal for a login. `since` is the value that `count` had when the login began, and only later
+   * revocations fire the signal. `secretSinceMs` is when the login's secret was created, if known.
    */
   signalOf(name: string, since: number = this.#count, secretSinceMs?: number): RevokedSignal {
     return new NameSignal(this, name, since, secretSinceMs);
@@ -162,9 +170,11 @@ export class Revocations {
   }
 
   /**
-   * Returns the `since` argument of `signalOf` for a login that an application hook has just admitted. It skips the
-   * revocations that the application itself made in the meantime. Otherwise a hook that renews the secret at each login
-   * would admit nobody.
+   * Returns the count to pass to `signalOf`, for a login that the application's authentication hook has just admitted.
+   * `since` is the count from before the hook ran.
+   *
+   * A hook may replace the device's secret during each login. That revokes the name, and would end the very login that
+   * the hook admits. So if all revocations in the meantime came from the application, they are skipped.
    */
   afterHook(name: string, since: number): number {
     return (this.#lastByName.get(name)?.lastExternalCount ?? 0) > since ? since : this.#count;

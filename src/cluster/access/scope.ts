@@ -31,7 +31,10 @@ export interface Scope {
   readonly hasHistory?: (() => boolean) | undefined;
   /** The topic prefixes of edges. Device topics are also recognized below these prefixes. */
   readonly edgePrefixes?: ReadonlySet<string> | undefined;
-  /** The MQTT topics of device protocols other than JSON, which also belong to devices. */
+  /**
+   * The topic layouts of the device protocols, which say to which device an MQTT topic belongs. The built-in JSON
+   * protocol is not listed, because its layout is checked in this file.
+   */
   readonly topics?: Pick<ClusterTopics, 'protocols'> | undefined;
 }
 
@@ -91,11 +94,14 @@ export function hasTopic(scope: Scope, topic: string, value?: unknown): boolean 
       topic.slice(prefix.length),
       value,
     );
-  // The topic must pass as it is, and also without each edge prefix with which it begins.
+  // A topic such as `/hall1/device/boiler/b1/report` belongs to a device only if `/hall1` is the prefix of an edge. So
+  // check the whole topic, and then the rest after each such prefix.
   return isTopicAllowed(scope, devices, topic, value) && listEdgePrefixes(scope, topic).every(isAllowedBelowPrefix);
 }
 
-/** Like `hasTopic`, for a topic to which the scope's prefix is added after the check. */
+/**
+ * Like `hasTopic`, for a topic that the principal writes to. If the scope has a prefix, `topic` does not have it yet.
+ */
 export function hasWrittenTopic(scope: Scope, topic: string, value?: unknown): boolean {
   const { devices, prefix } = scope;
   if (prefix === undefined) return hasTopic(scope, topic, value);
@@ -204,10 +210,12 @@ function hasGroupFilter(devices: DeviceSet, levels: readonly string[], topics: S
 }
 
 /**
- * Brokers may interpret one topic with different protocols, so every device that it could belong to must be in scope.
+ * Checks whether an MQTT topic belongs to no device outside `devices`. Brokers may interpret the same topic with
+ * different protocols, so every device that it could belong to must be in scope.
  */
 function hasMqttTopic({ topics }: Scope, devices: DeviceSet, topic: string): boolean {
-  // A delayed or direct message is also checked against the topic that it wraps.
+  // `$delayed/SECONDS/` and `$p2p/CLIENT/` are prefixes that make the broker deliver a message later, or to one client.
+  // The topic after them must be in scope too.
   const inner = topic.replace(/^(?:\$delayed\/\d+\/|\$p2p\/[^/]*\/)+/, '');
   if (inner !== topic && !hasMqttTopic({ topics }, devices, inner)) return false;
   for (const protocol of topics?.protocols ?? []) {

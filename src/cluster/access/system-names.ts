@@ -1,7 +1,7 @@
 /**
  * The topics, services, streams, groups and headers that scalebus reserves for itself. Nodes trust what arrives under
  * these names, so the permission checks and entry points use this file to keep callers from outside the cluster away
- * from them. The `sign…` functions add the reserved headers that say which account sent a message.
+ * from them. It also adds the reserved headers that say which account sent a message.
  *
  * An *edge* is a node or cluster in another place that exchanges events with this one.
  */
@@ -63,8 +63,8 @@ export function isBridgeStateTopic(topic: string): boolean {
 }
 
 /**
- * Prefix of the client id of `scalebus retained copy`; a number follows. It lets a broker recognize, in any MQTT
- * version, that the messages are old.
+ * Prefix of the client id of `scalebus retained copy`; a number follows. The client id exists in every MQTT version,
+ * and tells the broker that this client's messages are copies of old ones, and were not just sent by devices.
  */
 export const copierIdPrefix = 'scalebus-copy-';
 
@@ -101,11 +101,14 @@ export function createFileStreamRefusal(): ClusterError {
   });
 }
 
-/** The headers that each kind of sender cannot set. */
+/** For each kind of sender, a pattern for the names of the headers that it cannot set. */
 const systemHeaders = {
-  /** Another cluster may set the headers that prevent loops and detect duplicates. */
+  /** An edge has the fewest restrictions, because it must set the headers that prevent loops and detect duplicates. */
   edge: /^(?:scalebus-(?:user|route|noted|context|forwarded\/caller)|mqtt-retainer)$/,
-  /** A client may choose how MQTT delivers its message, and may be the bridge of another cluster. */
+  /**
+   * A client may set the `mqtt-` headers that control delivery, such as `mqtt-retain`. It may also be the bridge of
+   * another cluster, which needs `scalebus-id`, `scalebus-via` and `scalebus-from`.
+   */
   client:
     /^(?:scalebus-(?!(?:id|via|from)$)|dead-letter-|(?:via|trace-topic|rule-hops|rule-id|mqtt-id|mqtt-publisher|mqtt-retainer)$)/,
   device: /^(?:scalebus-|dead-letter-|mqtt-|(?:via|trace-topic|rule-hops|rule-id)$)/,

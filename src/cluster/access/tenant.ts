@@ -56,12 +56,12 @@ export interface Tenant extends Resolved<typeof tenantFields> {
 }
 
 /**
- * Returns the `Payer` for a login of a tenant, which says whose quotas its resource usage counts against. The tenant is
- * charged. `part` is the login itself, which is also counted against quotas of its own.
+ * Returns the `Payer` for a login of a tenant, which says whose quotas its resource usage counts against. The usage
+ * counts against the quotas of the tenant, and also against those of the login itself.
  */
 export function toTenantPayer(tenant: Pick<Tenant, 'name' | 'quotas'>, part: Payer | undefined): Payer {
-  // Entry points count some things only if the payer has that quota, so give the tenant an infinite one for each quota
-  // of the login.
+  // To save work, entry points count a resource only if the top-level payer has a quota for it. A quota that only the
+  // login has would thus be ignored, so give the tenant an infinite one in that case.
   const unlimitedQuotas = [...Object.values(quotaNames), 'messageBytesMax' as const]
     .filter((name) => part?.quotas[name] !== undefined)
     .map((name) => [name, Number.POSITIVE_INFINITY]);

@@ -48,8 +48,8 @@ interface TopicMatch {
 }
 
 /**
- * Maps the MQTT topics of one device protocol to devices, and decides which devices may publish and read them. The
- * first entry that matches a topic decides.
+ * Maps the MQTT topics of one device protocol to devices, and decides which devices may publish and read them. Each of
+ * its entries is one `TopicOwner` that the protocol has declared, and the first entry that matches a topic decides.
  */
 export class TopicOwners {
   readonly #entries: readonly Entry[];
@@ -101,8 +101,9 @@ export class TopicOwners {
   }
 
   /**
-   * Checks whether a topic is shared by several devices, and one of the devices that `has` accepts may be a sender
-   * there. A wildcard sender always counts.
+   * Checks whether a topic is shared by several devices, and at least one of the caller's devices may publish on it.
+   * `has` says whether a device is one of the caller's. If the senders are given by a wildcard, such as `meter/*`, the
+   * result is true without calling `has`.
    */
   isSharedWith(has: (device: string) => boolean, topic: string): boolean {
     const { entry, names } = this.#find(topic);
@@ -113,8 +114,8 @@ export class TopicOwners {
   }
 
   /**
-   * Returns the device of a topic if `parent` would send there on its behalf: `parent` has the entry's `parentProduct`,
-   * and is not itself a sender.
+   * Returns the child for which `parent` publishes on this topic, or `undefined`. That is the topic's device, if the
+   * entry accepts parents of this product, and `parent` may not publish there in its own right.
    */
   findChild(parent: string, topic: string): string | undefined {
     const { entry, device } = this.#find(topic);
@@ -198,8 +199,8 @@ function acceptsParent({ owner: { parentProduct }, device }: Entry, parent: stri
 }
 
 /**
- * The topics of the device protocols that the cluster's brokers support. They change without a revocation, so code that
- * caches a decision MUST listen to `changed`.
+ * The topics of the device protocols that the cluster's brokers support. A change affects what accounts may access, but
+ * does not revoke their logins. So code that caches an access decision MUST listen to `changed`.
  */
 export class ClusterTopics {
   readonly changed: Listeners<void> = new Listeners();
@@ -235,8 +236,8 @@ class DeviceTemplate {
   }
 
   /**
-   * Fills in the template. An unknown part stays empty. No device has such a name, so only a selector with `*` matches
-   * it.
+   * Fills in the template. A product or id that is `*`, or whose placeholder has no value, is left empty, as in
+   * `meter/`. No real device has such a name, so only an account with a wildcard such as `meter/*` gets access.
    */
   render(names: Placeholders): string {
     const [product = '', id = ''] = this.#parts.map((part) => {

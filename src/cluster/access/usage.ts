@@ -72,8 +72,8 @@ const publisherWaitMs = 30_000;
 /** Time without full queues after which other owners can be made to wait again. */
 const publisherWaitCooldownMs = 600_000;
 /**
- * A stream that holds at most this many bytes continues while a large stream of the same owner uses up the owner's
- * capacity.
+ * A response stream that holds at most this many bytes is exempt from the per-owner limit on open requests, so that one
+ * large stream does not make the owner's small ones fail.
  */
 const smallStreamBytes = 65_536;
 /** Bytes that a connection may always retain beyond its fixed cost, even while its owner is refused. */
@@ -86,14 +86,17 @@ const noShares: HeapShares = { used: 0, withCopies: 0 };
  *
  * Usage is charged to an *owner*: a login, or its tenant. A `Payer` is an owner with its quotas, and a *tally* is the
  * owner's current totals. Each connection, session or request charges through a `Holding`, which releases everything
- * when it closes. A *share* is a fraction of the available heap or memory; `nearlyFullShare`, `fullShare` and `lastResortShare` are
- * increasing thresholds. Work is refused for two reasons:
- * - A quota of the owner, or of the login within a tenant (`Payer.part`), would be exceeded.
- * - Memory is running out. From `nearlyFullShare`, the largest owners get nothing new; from `fullShare`, nobody does. Queued
- *   messages are refused last, because that loses them. If refusing is not enough, `HeapBackstop` closes connections.
+ * when it closes.
  *
- * `HeapShares.withCopies` counts stored data twice. That reserves capacity for the replicas that this node may have to
- * load when another node fails.
+ * Work is refused for two reasons:
+ * - A quota of the owner, or of the login within a tenant (`Payer.part`), would be exceeded.
+ * - The heap or the process's memory is running out. How full it is, is expressed as a fraction (a *share*). From
+ *   `nearlyFullShare`, the largest owners get nothing new; from `fullShare`, nobody does. Messages for the queues of
+ *   MQTT sessions are refused last, because that loses them. If refusing is not enough, `HeapBackstop` closes
+ *   connections.
+ *
+ * When another node fails, this node must load a part of its stored data. Most checks therefore count this node's
+ * stored data twice, which keeps a *reserve* free.
  *
  * Byte counts are estimates, which are compared with a measurement at most `readPeriodMs` old. Invariants: a tally is
  * the sum of its owner's open holdings, and is never removed while one is open. Every refusal is reported to
@@ -306,8 +309,8 @@ export class Usage {
     const { withCopies } = this.#readShares();
     if (this.#findMemoryShares(owner).withCopies >= share) return true;
     if (withCopies < share || this.#heap === undefined) return false;
-    // The queues must have the minimum size at which refusing helps (a largest size of 0 tests only that), and the
-    // owner must be among the largest.
+    // Blame the queues only if they are large enough for a refusal to help, and the owner is among the largest. With 0
+    // as the size of the largest owner, `isLargeOwner` tests only the minimum size.
     return isLargeOwner(queueBytes, 0, this.#heap) && this.#isAmongLargest(owner);
   }
 
@@ -333,8 +336,10 @@ export class Usage {
   }
 
   /**
-   * Checks whether the publishers of other owners must wait for full queues. Call it only while there are full queues.
-   * Unless `isIndefinite` is set, the wait is short and rare; otherwise one subscriber could stall a whole fleet.
+   * While one owner's queues are full, decides whether the clients of other owners must wait before they publish to
+   * those queues. Waiting loses no messages, but lets one stuck subscriber stall a whole fleet. So unless
+   * `isIndefinite` is set, they wait for at most `publisherWaitMs`, and again only after no queue has been full for
+   * `publisherWaitCooldownMs`. Call it only while there are full queues, because each call records that fact.
    */
   mustOtherPublishersWait(isIndefinite: boolean): boolean {
     const now = this.#deps.clock.now();
@@ -345,8 +350,8 @@ export class Usage {
 
   /**
    * Like `findRefusal`, for a message that is about to be queued in a client's session, where a refusal drops it. While
-   * all publishers are made to wait, the message may also use the capacity that is reserved for the replicas of other
-   * nodes. With `waitsIndefinitely`, that wait has no time limit.
+   * publishers are made to wait (see `mustOtherPublishersWait`), few messages arrive, so those may use up the reserve
+   * instead of being dropped.
    */
   findQueueingRefusal(payer: Payer, bytes: number, waitsIndefinitely: boolean): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
@@ -356,9 +361,9 @@ export class Usage {
   }
 
   /**
-   * Like `findQueueingRefusal`, for a strict session, which favours consistency over availability. Its publishers are
-   * refused much earlier, so a message that still arrives is already acknowledged, or is an MQTT will, which has no
-   * publisher to refuse.
+   * Like `findQueueingRefusal`, for a strict MQTT session, one that is configured to lose no messages. Its publishers
+   * are refused much earlier, so a message that still arrives is already acknowledged, or is an MQTT will, which has no
+   * publisher to refuse. It is dropped for lack of memory only when a crash is imminent.
    */
   findStrictRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
@@ -378,7 +383,8 @@ export class Usage {
     if (kind === 'queued') return this.hasFullQueues(owner);
     if (this.#backstop?.refuses(owner) === true) return true;
     const { used, withCopies } = this.#readShares();
-    // Connections ignore the reserve for replicas, because a client must connect to drain or end its stored session.
+    // A new connection may use the reserve, because a client must connect to drain or end its stored session, which
+    // frees memory.
     return (
       used >= fullShare ||
       ((kind === 'connections' ? used : withCopies) >= nearlyFullShare && this.#isAmongLargest(owner))
@@ -631,8 +637,8 @@ const noCounts: Record<ResourceKind, number> = {
 };
 
 /**
- * Returns the name that the manual uses for a quota. `retainedBytesMax` could be mistaken for the broker option of that
- * name.
+ * Returns the name that messages and the manual use for a quota, such as `retainedMax` for `retainedBytesMax`. The
+ * longer name could be mistaken for the broker option `retainedBytesMax`.
  */
 export function toQuotaName(field: string): string {
   return field.replace('BytesMax', 'Max');

@@ -210,8 +210,9 @@ export class BusCore implements EventBus {
   }
 
   /**
-   * On a node without request contexts, removes the `meta` header from what the application sends, even from headers
-   * that it forwards. With contexts, the application's view of the bus has already replaced that header.
+   * Keeps the application from sending the header that carries the metadata of a request context, for example by
+   * forwarding the headers of an event that it has received. The header stays in two cases: on a node with contexts,
+   * where the application's view of the bus has already replaced it, and if a built-in feature sends the event.
    */
   #stripMeta<Options extends PublishOptions>(options: Options): Options {
     const stripped = withoutMeta(options);
@@ -258,7 +259,7 @@ export class BusCore implements EventBus {
 
   publishConfirmed(topic: string, value: unknown, rawOptions: ConfirmOptions = {}): Promise<ConfirmReport> {
     const options = this.#stripMeta(rawOptions);
-    // An async function would add two promises for each event.
+    // The rare cases go to an async method. This one is not async, because that would add two promises for each event.
     if (this.#stopped || this.tracing !== undefined) return this.#confirmTraced(topic, value, options);
     return publishConfirmed(this.#publisher, this.#confirmDeps, { topic, value }, options);
   }
@@ -487,8 +488,9 @@ export class BusCore implements EventBus {
     const meter = measureEvery === 0 ? undefined : new HandlerMeter(this.#deps.clock, measureEvery);
     const wrapHandler = (inner: EventHandler): EventHandler =>
       hookHandler(this.#hooks, this.#wrapInContext(inner, resolved, order), resolved.id ?? String(order));
-    // Two internal options: `aroundDelivery` wraps the handler outside the hooks, and `awaited` is an alternative
-    // handler for events whose result somebody waits for.
+    // Built-in features can pass two internal options. `aroundDelivery` adds an outermost wrapper, which sees each
+    // event before the application's hooks. `awaited` is a second handler, which is called instead when the publisher
+    // waits for the result, and needs the same inner wrappers.
     const wrappedHandler = options[aroundDelivery]?.(wrapHandler(handler)) ?? wrapHandler(handler);
     const wrappedOptions =
       resolved.awaited === undefined ? resolved : { ...resolved, awaited: wrapHandler(resolved.awaited) };
@@ -521,8 +523,9 @@ export class BusCore implements EventBus {
         return result;
       });
       if (!handlerState.isOver || !isThenable(outcome)) return outcome;
-      // The handler is done and only a middleware is still running. Do not wait for it, or a burst would overflow the
-      // queue of a synchronous handler.
+      // The handler has finished synchronously, and only an asynchronous middleware is still running. Returning its
+      // promise would make later events queue up, and a burst could overflow a queue that the user never expected to
+      // need. So only watch the promise for errors.
       outcome.then(undefined, (thrown: unknown) =>
         this.reportFault({ kind: 'handler', subscription, topic, error: ClusterError.from(thrown, 'handler-failed') }),
       );

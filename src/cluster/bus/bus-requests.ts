@@ -55,8 +55,8 @@ export interface BusRequestsDeps {
  * of having failed are used only if no other responder is certain to serve the topic. The targets are fixed when the
  * request starts; an `OpenRequest` then collects their responses and enforces the deadline.
  *
- * A responder may serve only some topics of its pattern. Its node then first gets a *probe* (`isQuestion`), which runs
- * no handler and only checks the topic.
+ * A responder may serve only some topics of its pattern. Before its node gets the request, it then gets a *probe*,
+ * which runs no handler and only checks whether the topic is served there.
  *
  * A request is in `#openRequests` from its start until its caller stops reading, so that `stop` can fail it.
  */
@@ -211,7 +211,8 @@ export class BusRequests {
     const remote = this.#deps.outlet?.findResponders(topic) ?? [];
     const healthy = remote.filter(({ isSuspect }) => !isSuspect);
     const targets = this.#targetsAmong(healthy, topic, evaluated, options);
-    // A target with a `question` must be probed first. One without it is certain to serve the topic.
+    // These targets suffice if no node is suspected, or if one of them needs no probe and is thus certain to serve the
+    // topic.
     if (healthy.length === remote.length || targets.some(({ question }) => question === undefined)) return targets;
     // A suspected node is usually just slow, so do not report `no-responders` without trying it.
     return this.#targetsAmong(remote, topic, evaluated, options);
@@ -290,7 +291,7 @@ export class BusRequests {
       if (group === undefined || !isCandidate(responder, remote)) continue;
       const entry = groups.get(group.name) ?? { strategy: group.strategy, candidates: [] };
       groups.set(group.name, entry);
-      // This node is one candidate, with the order of its oldest member.
+      // The choice is between nodes, so this node is added only once, represented by its oldest member of the group.
       if (entry.candidates.length > 0) continue;
       entry.candidates.push({ ...responderToCandidate(responder), name: self.name, epoch: self.epoch });
     }
@@ -321,8 +322,8 @@ interface LocalSelection {
 }
 
 /**
- * Creates the target for a remote node. `ask` sends the request. `question` sends the probe, and is present if the
- * node's responders may not serve this topic (`isUnsure`).
+ * Creates the target for a remote node. It includes a probe if the node's responders serve only some topics of their
+ * pattern, unless the node must get the request anyway because it was chosen for a group.
  */
 function toTarget(outlet: Outlet, responder: RemoteResponder, request: BusRequest): RequestTarget {
   const target: RequestTarget = { node: responder.node, ask: (sink) => outlet.sendRequest(responder, request, sink) };

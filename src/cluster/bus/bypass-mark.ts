@@ -22,8 +22,9 @@ export const groupOnlyMark = 'group-only';
 export const groupOnlyCapability = 'group-only-1';
 
 /**
- * Creates the value of `bypassHeader`. It includes a hash of the topic, because a rule on an older node sees the header
- * and copies it to its outputs.
+ * Creates the value of `bypassHeader`. A node of an older release does not remove the header, so a rule there copies it
+ * to the events that it publishes, which would wrongly skip the same subscriptions. The mark therefore includes a hash
+ * of the topic, and is ignored on any other topic.
  */
 export function createMark(topic: string, subscriptions: readonly string[]): string {
   return `${hashText(topic)}\n${subscriptions.join('\n')}\n`;

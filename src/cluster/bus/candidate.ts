@@ -15,8 +15,9 @@ export function memberToCandidate(member: RouteMember): Candidate {
 }
 
 /**
- * Represents one lossless member on the chosen node. It has the same name on that node, so that all nodes make the same
- * choice.
+ * Represents one lossless member on the chosen node. Its name is the key of its lane, which is the name that the member
+ * has as a candidate on its own node. A strategy that hashes names, such as `by-key`, thus makes the same choice on
+ * every node.
  */
 export function laneToCandidate({ key, order, inFlight, hasCapacity }: RouteLane): Candidate {
   return { name: key, epoch: 0, order, local: true, members: 1, inFlight, isFull: !hasCapacity };

@@ -8,7 +8,10 @@ import { hasOwnLane } from '../subscribe-options.js';
 import type { Subscriber } from '../subscriber.js';
 import type { ClusterOutlet } from './cluster-outlet.js';
 
-/** Time by which a peer's last events can trail its response, because it sends events at the end of its turn. */
+/**
+ * Time to wait for a peer's last events after it has confirmed the withdrawal. A peer sends events in a batch at the
+ * end of its event loop turn, so they can arrive after the confirmation.
+ */
 const lateEventsMs = 10;
 
 /**
@@ -50,8 +53,8 @@ export class BusDrain {
     for (const part of this.#responders) this.#outlet.withdrawPart(part, 'requests');
     for (const part of parts) part.leave();
     const needsNoPeerWait = parts.length === 0 || this.#outlet.peers().length === 0;
-    // A peer that has not learned of the withdrawal still relies on the subscriptions, so they then stay open until the
-    // bus stops.
+    // If a peer has not confirmed in time, it may still send events and expect them to be handled. The subscriptions
+    // then keep accepting events from peers until the bus stops.
     if (needsNoPeerWait || (await this.#awaitPeers(timeoutMs))) this.#closeToPeers();
     this.#completionTargets = this.#listBusy().map((part) => ({ part, count: countEnded(part) + countRunning(part) }));
   }
@@ -69,13 +72,15 @@ export class BusDrain {
   }
 
   /**
-   * Restricts the subscriptions to local events, because peers keep sending the topics that a built-in subscription
-   * also matches.
+   * Restricts the withdrawn subscriptions to events from this node. The withdrawal alone is not enough: peers still
+   * send any topic that a built-in subscription needs, and the event would be delivered to every matching subscription
+   * here.
    */
   #closeToPeers(): void {
     for (const part of this.#subscribers) {
       const { group } = part.options;
-      // `hasOwnLane` is true for a subscription with `overflow: 'block'`, which gets remote events on its own channel.
+      // Group members, and subscriptions with a dedicated channel from each peer (`overflow: 'block'`), get only the
+      // events that a peer addresses to them, so they need no restriction.
       if (group === undefined && !hasOwnLane(part.options) && !part.stopped) this.#core.delivery.keepLocal(part);
     }
   }
@@ -110,8 +115,9 @@ export class BusDrain {
 }
 
 /**
- * Waits until the events that have arrived from peers, but were deferred to later turns of the event loop, are
- * delivered. A peer's response can overtake them. At the deadline, delivers the rest immediately.
+ * Waits until all events that have arrived from peers are delivered. A *lane*, the channel from a peer, defers events
+ * to later turns of the event loop when it is busy, so a peer's confirmation can be processed before its earlier
+ * events. At the deadline, the rest is delivered immediately.
  */
 export async function deliverArrived(outlet: ClusterOutlet, clock: Clock, deadline: MonotonicMs): Promise<void> {
   const listLanesWithDeferred = (): readonly InLane[] =>

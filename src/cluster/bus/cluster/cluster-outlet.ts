@@ -195,7 +195,8 @@ export class ClusterOutlet implements Outlet {
     if (peers.length === 0 && lanes.length === 0 && message.winners === undefined) return nothingSent;
     let event: OutEvent | undefined;
     try {
-      // A *basic* peer runs a release that needs a simpler encoding, which is then produced too.
+      // If a peer runs an older release that cannot read the current encoding, the event is also encoded in the older,
+      // basic form.
       event = this.#encoder.encode(message, this.#peers.hasBasicPeers);
     } catch (error) {
       this.#onUnsendable(message.topic, error);
@@ -348,8 +349,8 @@ export class ClusterOutlet implements Outlet {
   }
 
   /**
-   * Queues one copy on a lane, and returns false if it is refused. `won` lists the groups for which this peer was
-   * chosen.
+   * Queues one copy on a lane, and returns false if it is refused. The last argument lists the groups for which this
+   * peer was chosen.
    */
   #offer(peer: Peer, lane: OutLane | undefined, event: OutEvent | undefined, won?: readonly string[]): boolean {
     // A peer that has never had a link has no connection to resume, so nothing is queued for it.
@@ -385,8 +386,8 @@ export class ClusterOutlet implements Outlet {
   };
 
   /**
-   * An unsendable value does not make `publish` throw. Local subscriptions still get the event, so the publisher's
-   * result does not depend on who else is listening.
+   * Reports a value that cannot be encoded, without making `publish` throw. Values are encoded only if another node has
+   * subscribed, so the same call would otherwise succeed or throw depending on who is listening.
    */
   #onUnsendable(topic: string, thrown: unknown): void {
     this.#metrics.unsendable.add();

@@ -110,7 +110,8 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps
       const deadline = after(clock.now(), timeoutMs);
       outlet.leaveGroups();
       await waitFor(clock, timeoutMs, (done) => outlet.whenKnown(done));
-      // A peer sends events at the end of its turn, so they can arrive after its response.
+      // A peer sends events in a batch at the end of its event loop turn, so its last ones can arrive just after it has
+      // confirmed the change.
       await sleep(clock, pollIntervalMs);
       await deliverArrived(outlet, clock, deadline);
       while (members.some(({ queued }) => queued > 0) && clock.now() < deadline) await sleep(clock, pollIntervalMs);

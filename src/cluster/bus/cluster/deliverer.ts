@@ -19,8 +19,8 @@ import type { Subscriber } from '../subscriber.js';
  * recipient.
  *
  * Events arrive on *lanes*, the channels from a peer. The shared lane serves all ordinary subscriptions, and a
- * *lossless* subscription (`overflow: 'block'`) has a dedicated one. An event lists in `won` the groups for which its
- * publisher has chosen this node; one local member of each gets it.
+ * *lossless* subscription (`overflow: 'block'`) has a dedicated one. For each group, the publisher chooses one node. An
+ * event lists the groups for which this node was chosen, and one local member of each gets it.
  */
 export class Deliverer {
   readonly #core: BusCore;
@@ -35,8 +35,8 @@ export class Deliverer {
 
   /**
    * Delivers one event. `lossless` is the subscription on whose dedicated lane it arrived, if any. Returns a
-   * `handledCode`, the result that is reported to the publisher. If the publisher waits for the handlers
-   * (`head.confirm` is 2), it can return a `Barrier` instead: a countdown latch that opens when they are done.
+   * `handledCode`, the result that is reported to the publisher. If the publisher waits for the handlers, it can return
+   * a `Barrier` instead: a countdown latch that opens when they are done.
    */
   deliver(peer: Peer, lossless: Subscriber | undefined, arrived: ReceivedEvent): Barrier | number {
     this.#meter.received.add();
@@ -50,8 +50,10 @@ export class Deliverer {
     if (hasNoRecipient) return this.#reportNoRecipient(arrived);
     const event = this.#decode(peer, arrived, lossless !== undefined);
     if (event === undefined) return handledCode.failed;
+    // Confirmation mode 2 means that the publisher waits until the handlers have finished.
     const done = arrived.head.confirm === 2 ? new Barrier() : undefined;
     this.#core.delivery.deliver(recipients ?? noRecipients, chosen, event, done);
+    // The delivery is complete unless this node was chosen for a group that no longer has a member here.
     if (lossless !== undefined || chosen.length >= arrived.won.length) {
       // Release the barrier's initial count, so that it only waits for the handlers.
       done?.settle(true);
@@ -108,8 +110,8 @@ export class Deliverer {
   }
 
   /**
-   * Finds the matching subscriptions for an event on the shared lane (`foreign` in the cached plan). An event marked
-   * with `groupOnlyMark` is a retry for another group member, so subscriptions outside groups already have it.
+   * Finds the subscriptions that match an event on the shared lane, and that accept events from other nodes. An event
+   * marked with `groupOnlyMark` is a retry for another group member, so subscriptions outside groups already have it.
    */
   #findRecipients(arrived: ReceivedEvent): Recipients {
     const all = this.#findPlan(arrived)?.foreign ?? noRecipients;
@@ -127,7 +129,7 @@ export class Deliverer {
     }
   }
 
-  /** Chooses one local member of each group in `won`. */
+  /** Chooses one local member of each group for which the publisher has chosen this node. */
   #chooseMembers(recipients: Recipients | undefined, { won, head, topic }: ReceivedEvent): readonly Subscriber[] {
     if (recipients === undefined || won.length === 0) return noSubscribers;
     const chosen: Subscriber[] = [];

@@ -48,8 +48,9 @@ export class InterestWriter {
   /** The encoded value of a row with only plain subscriptions. Most rows have it, and share this array. */
   readonly #plainRowValue = writePatternInterest({ plain: 1, groups: [] });
   /**
-   * The current claims of subscriptions for which they cannot be derived from the filter: those with `only`, whose set
-   * the caller may mutate, and narrowed or withdrawn ones.
+   * The claims that a part has added, so that exactly those can be released. For most parts they are recomputed from
+   * the filter instead. That is not possible with `only`, whose set the caller may have mutated since, nor after
+   * `narrow` or `withdrawPart`.
    */
   readonly #storedClaims = new Map<InterestOwner, readonly Claim[]>();
   /** Number of subscriptions outside groups, by pattern row. */
@@ -97,7 +98,8 @@ export class InterestWriter {
     const old =
       this.#storedClaims.get(part) ?? (previousFilter === undefined ? noClaims : claimsOf(part, kind, previousFilter));
     const summary = this.#summaries.get(part);
-    // A complete summary covers all requested patterns, so the subscription's own patterns need no claims.
+    // For a part that was passed to `narrow`, the summary replaces its own broad patterns, unless some requested
+    // pattern did not fit into the summary.
     const claims = summary?.isComplete === true ? noClaims : claimsOf(part, kind, part.filter);
     if (part.filter.only === undefined && summary === undefined) this.#storedClaims.delete(part);
     else this.#storedClaims.set(part, claims);
@@ -313,8 +315,9 @@ export class InterestWriter {
   }
 
   /**
-   * Returns the ids of a row only if every plain subscription has one, because a peer skips this node when it bypasses
-   * all listed ids.
+   * Returns the ids of the subscriptions in a row that a publisher may skip. A peer that skips all the listed ids does
+   * not send the event to this node at all. So the ids are listed only if every plain subscription of the row has one;
+   * otherwise the others would miss the event.
    */
   #findIds(key: string): readonly string[] | undefined {
     const ids = this.#bypassableIds.get(key);
