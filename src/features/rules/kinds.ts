@@ -1,8 +1,12 @@
 /**
- * Runs rules and receivers as resources, which are documents in the registry that nodes start and update. A rule says
- * which events to take and what to do with them. A receiver sends alarms to a mailbox, a webhook or a chat. A draft is
- * a document that is being validated before its commit. It is checked more strictly than a stored one, which must still
- * start after the cluster has changed.
+ * Defines the resource kinds `rule` and `receiver`. A resource is a YAML document in the cluster's registry, and its
+ * kind tells each node how to validate, start, update and stop it. A rule says which events to take and what to do with
+ * them. A receiver sends alarms to a mailbox, a webhook or a chat.
+ *
+ * A *draft* is a document that is being validated before its commit. It is checked more strictly than a stored
+ * document, which must still start after the products or the limits of the cluster have changed.
+ *
+ * `document.source` is the YAML, and `document.texts` has its parsed fields, with each value as it was typed.
  */
 import { must } from '../../base/assert.js';
 import { base64ToBytes } from '../../base/base64.js';
@@ -48,6 +52,9 @@ const { name: _name, ...ownFields } = ruleFields.shape;
 /** A rule whose source is at most this long is compiled without yielding. */
 const shortLengthMax = 8192;
 
+/**
+ * The fields of a rule that contain steps. They are in lower case, because field names are normalized for the lookup.
+ */
 const stepLists: ReadonlySet<string> = new Set(['steps', 'parallel', 'else', 'escalate', 'onfailure']);
 
 /** The servers that a new rule may reach, and the heap that it may use. */
@@ -61,8 +68,8 @@ export const documentKinds = {
   rule: {
     fields: fields(ownFields),
     check: (document: ResourceDocument, extensions: RuleExtensions = {}) => {
-      // Only the cluster knows which servers a tenant may reach, so allow all. The ban on environment variables still
-      // applies.
+      // Only the cluster knows which servers a tenant may reach, so all are allowed here. `reach` is still set, because
+      // it marks the rule as a tenant's, and such a rule must not read environment variables.
       const limits = { reach: document.tenant === undefined ? undefined : { allowsServer: () => true } };
       const rule = checkTables(document, finishNow(compileDocument(document, { wallMs: () => 0 }, extensions, limits)));
       for (const warning of rule.findWarnings()) document.warn?.(warning);
@@ -85,10 +92,10 @@ export function createKinds(
 
 function createReceiverKind(host: FeatureHost): ResourceKind {
   return {
-    // A receiver starts before the rules whose alarms it gets.
+    // Resources start in stages. This stage precedes that of rules, so a receiver is ready for their first alarms.
     stage: 'storage',
     check: (document) => void documentToSettings(document, findReach(host, document)),
-    // `findLoss` describes the data that applying a change would delete.
+    // Removing a receiver deletes its queued messages. Updating it deletes nothing.
     findLoss: ({ before, after }) => before && toLoss(before, after === undefined ? ['any messages that wait'] : []),
     start: async (initialDocument) => {
       const { name, tenant } = initialDocument;
@@ -101,8 +108,8 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
           receiver.update(documentToSettings(document));
           mailError = await findMailError([document.texts]);
         },
-        // `trouble` is the error shown in the status of the resource. Only tenants see failed deliveries here. The
-        // operator gets a health warning instead.
+        // The error for the status of the resource. Failed deliveries appear here only for a tenant's receiver. For the
+        // operator's receivers, the queue raises a health warning instead.
         trouble: () => mailError ?? (tenant === undefined ? undefined : receiver.queue.findSendError()),
         stop: (reason) => receiversOf(host).stop(name, reason === 'removed'),
       };
@@ -111,8 +118,10 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
 }
 
 /**
- * Describes the data that a change loses. `limits` is undefined if the data is deleted immediately. That is so for a
- * tenant's state, because it is in memory and would not count against any quota.
+ * Describes the data that a change of a document discards. The `limits` of the result decide when that happens. An
+ * object, even an empty one, keeps the data for a grace period, so that a rollback can restore it. `undefined` deletes
+ * it immediately. A tenant gets no grace period, because its data would stay in memory without counting against any
+ * quota.
  */
 function toLoss({ tenant }: ResourceDocument, texts: readonly string[]): DataLoss {
   return { texts, limits: tenant === undefined ? {} : undefined };
@@ -123,6 +132,7 @@ async function findRuleLoss(
   { isCreated, before, after }: DocumentChange,
 ): Promise<DataLoss | undefined> {
   if (isCreated || before === undefined) return undefined;
+  // The rule is removed.
   if (after === undefined) return toLoss(before, ['its state, and any events and messages that wait']);
   const { clock } = host.parts;
   const language = { ...serveRules(host).language, ...host.options.resources, findModel: undefined };
@@ -139,6 +149,9 @@ async function findRuleLoss(
   return toLoss(before, dropsQueuedMessages ? [...texts, 'any messages that wait'] : texts);
 }
 
+/**
+ * Returns the ids of the receivers that the `notify` steps of a rule name. They must exist, and start before the rule.
+ */
 function findDependencies({ texts, tenant }: ResourceDocument): readonly string[] {
   const names = findNotifySteps(texts).map((step) => readField(step, 'receiver'));
   return names.filter((name) => typeof name === 'string').map((name) => `receiver/${toClusterName(tenant, name)}`);
@@ -170,6 +183,7 @@ export function createRuleKind(
   const compiled = new WeakMap<ResourceDocument, CompiledRule>();
   const capacity = new CompiledCapacity(clock, heapLimitBytes);
   function* compile(document: ResourceDocument): Sliced<CompiledRule> {
+    // A draft reserves heap while it compiles, and is rejected if the compiled rules of this node would need too much.
     const draft = document.isDraft === true ? capacity.open(document) : undefined;
     try {
       const limits = { reach: findReach(node, document), heap: draft?.heap };
@@ -186,6 +200,7 @@ export function createRuleKind(
   }
   const ruleOf = (document: ResourceDocument): CompiledRule => compiled.get(document) ?? finishNow(compile(document));
   return {
+    // When a product changes, the stored rules are checked against its new model.
     follows: followProducts(node),
     check: (document) => {
       if (document.source.length <= shortLengthMax) return void finishNow(compile(document));
@@ -218,7 +233,8 @@ export function createRuleKind(
           mailError = await findMailError(findNotifySteps(document.texts));
         },
         note: () => started.runner.findTenantHint() ?? started.runner.stats()[0]?.note,
-        // A rule that only moves to other nodes hands its state over.
+        // The reason is also `removed` if the rule only moves to other nodes. It then still exists, and its state is
+        // handed over to them instead of being deleted.
         stop: (reason) => {
           compatibility.stop();
           capacity.onStopped(newest);
@@ -238,7 +254,8 @@ function findReach({ parts }: HostNode, { tenant, isDraft, source }: ResourceDoc
   if (tenant === undefined || isDraft !== true) return undefined;
   const tenantRecord = parts.access.findTenant(tenant);
   let isOfOperator: boolean | undefined;
-  // A document that names its tenant comes from the operator, who may allow the server in the same commit.
+  // The operator may add a server to `allowedOrigins` in the same commit as the rule, and `tenantRecord` does not show
+  // that yet. A document from the operator, which is recognized by its field `tenant`, may therefore name any server.
   return {
     allowsServer: (url) =>
       tenantRecord === undefined ||

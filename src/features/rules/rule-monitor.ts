@@ -41,7 +41,9 @@ interface MonitorDeps {
 }
 
 interface Failures {
+  /** Detects that many recent events have failed before their actions. */
   readonly events: FailureStreak;
+  /** Detects that many recent actions have failed. */
   readonly actions: FailureStreak;
   /** The topics whose last event the alarm could not evaluate. */
   readonly topics: FailingTopics;
@@ -57,6 +59,7 @@ const queuedErrors = new WeakSet<Error>();
 
 const warnEveryMs = 3_600_000;
 const warnedKeysMax = 10_000;
+/** Stands for a rule that fails only for certain devices, in the result of `#findFailing`. */
 const someDevicesLabel = 'events of some devices';
 const lateReadingsMessage =
   'skipped readings that came too late, so alarms or results may be missing: let the device send its backlog oldest first and before its live readings; scalebus rule try --from shows what was missed';
@@ -93,13 +96,15 @@ class WarningLimit {
 /**
  * Records what one rule does on this node: its counters, its last error, its log messages and its health warnings.
  *
- * `RunningRule` creates one monitor for all versions of the rule. The processors and the rule's state call it with the
- * outcome of each event and output, and `watchers` receive these as traces. Each event is counted once in `in`, and
- * once under its outcome.
+ * `RunningRule` creates one monitor for all versions of the rule. The code that runs the rule calls it with the outcome
+ * of each incoming event, and of each *output*, which is a result for which the actions run. `watchers` receive these
+ * outcomes as traces. Each event is counted once in `in`, and once under its outcome. A *key* is the unit for which a
+ * rule keeps state, such as a device.
  *
  * Failures are tracked for the current version only. Tracking starts with the first failure, and `forgetFailures`
- * resets it. A rule that keeps failing raises a health warning if it belongs to the operator. A tenant's rule reports
- * that in its resource status instead. Log messages are rate-limited, because a broken rule can fail for every event.
+ * resets it. A rule that keeps failing raises a health warning if it belongs to the cluster's operator. A tenant's
+ * rule, which has a `#quota`, reports that in its resource status instead. Log messages are rate-limited, because a
+ * broken rule can fail for every event.
  */
 export class RuleMonitor {
   readonly counters: RuleCounters = createRuleCounters();
@@ -157,8 +162,9 @@ export class RuleMonitor {
   }
 
   /**
-   * Counts an event that failed before the actions. `isOfAlarm` means that the alarm of its key could not evaluate it.
-   * That failure lasts until `recordSuccess` is called for its topic.
+   * Counts an event that failed before the actions. An event that is only missing a field counts as filtered instead.
+   * `isOfAlarm` is true in a rule with an alarm. The topic of the event then counts as failing until `recordSuccess` is
+   * called for it.
    */
   failed(error: unknown, message: RuleMessage, isOfAlarm = false): void {
     const missing = findMissingField(error);
@@ -169,8 +175,9 @@ export class RuleMonitor {
     }
     this.counters.in += 1;
     this.counters.failed += 1;
-    // Alarm failures of a device are tracked per topic and end with its next success, so they do not count towards the
-    // rule's failure rate.
+    // In a rule with an alarm, the failures of a device are tracked by its topic, and end with its next success. They
+    // are kept out of the overall failure rate, so that one broken device does not make the whole rule count as
+    // failing.
     if (!isOfAlarm || findTopicDevice(this.#rule, message.topic) === undefined) {
       this.#ensureFailures().events.add(this.counters.in, this.#deps.clock.now());
     }
@@ -200,8 +207,8 @@ export class RuleMonitor {
   }
 
   /**
-   * Records that a node has gone which may still have had events for the rule. That counts as one lost event, so that
-   * the counter never misses a loss.
+   * Records that another node has gone, and may have taken undelivered events for the rule with it. Their number is
+   * unknown, so one is counted. A `lost` counter of 0 thus always means that nothing was lost.
    */
   mayHaveLost(peer: string): void {
     const { clock, logger } = this.#deps;
@@ -300,14 +307,18 @@ export class RuleMonitor {
     this.missingField = field;
   }
 
-  /** Counts an event for which a missing field leaves the rule without a result, regardless of `ifMissing`. */
+  /**
+   * Counts an event for which the rule has no result because of a missing field. Unlike `recordMissingField`, it is not
+   * called if the alarm option `ifMissing: evaluate` would have given a result.
+   */
   recordUnknownResult(): void {
     this.#noResultCount += 1;
   }
 
   /**
-   * True if the rule has had events, and none had a result because of missing fields. `matched` also counts the latest
-   * values that a new rule evaluates, which are not events.
+   * True if the rule has had events, and none had a result because of missing fields. A new rule also evaluates the
+   * stored latest values of its devices. Those are not counted in `in`, but can be in `matched`, so the larger count is
+   * used.
    */
   get lacksFields(): boolean {
     const { in: receivedCount, matched, out } = this.counters;
@@ -315,8 +326,9 @@ export class RuleMonitor {
   }
 
   /**
-   * Warns that an alarm without `ifMissing` has ignored an event. It warns only once per version, because most such
-   * events are partial reports.
+   * Warns that an alarm has ignored an event with a missing field, in a rule whose author has not chosen that with the
+   * option `ifMissing`. It warns only once per version, because such events are usually harmless: many devices report
+   * only the properties that have changed.
    */
   warnOfIgnoredEvent({ topic }: RuleMessage): void {
     if (this.#hasWarnedIfMissing) return;
@@ -374,8 +386,8 @@ export class RuleMonitor {
   }
 
   /**
-   * Warns that a rule with `time` has dropped a late event. A recent reading causes no warning, because it is usually a
-   * duplicate.
+   * Warns that a rule which orders events by their own timestamps has dropped one that came too late. If its timestamp
+   * is recent there is no warning, because it is then usually a duplicate.
    */
   late({ topic, value }: RuleMessage): void {
     const { clock, logger } = this.#deps;
@@ -399,8 +411,8 @@ export class RuleMonitor {
   }
 
   /**
-   * Warns the operator that an event was dropped for lack of capacity. Its report is acknowledged, so it will not be
-   * resent. Returns the error for the event.
+   * Warns the operator that an event was dropped for lack of capacity. The device still gets its acknowledgement, and
+   * will not send the event again. Returns the error for the event.
    */
   refuse(key: string, why: string, remedy: string): ClusterError {
     const { clock, logger, host } = this.#deps;
@@ -444,8 +456,8 @@ export class RuleMonitor {
   report(thrown: unknown, message?: RuleMessage): void {
     const text = ClusterError.from(thrown, 'handler-failed').message;
     const error = this.#quota === undefined ? text : copyText(text.slice(0, tenantFailure.charactersMax));
-    // Only a new cause and the first stack trace are logged. A broken rule fails for every message, and the counter
-    // shows how often.
+    // Log only an error message that was not logged recently, and the first stack trace. A broken rule fails for every
+    // message, and the counter shows how often.
     const stack = this.#hasLoggedStack ? {} : findStepStack(thrown);
     const hasStack = 'handlerStack' in stack;
     this.#hasLoggedStack ||= hasStack;
@@ -546,6 +558,6 @@ function findStepStack(thrown: unknown): LogFields {
   if (!(thrown instanceof ClusterError)) return thrownToStack(thrown);
   // A nested step wraps the error to prepend its path.
   const unwrapped = thrown.cause instanceof ClusterError ? thrown.cause : thrown;
-  // The error merely wraps what the step threw if both have the same message.
+  // If both have the same message, the `ClusterError` merely wraps what the step threw, so its stack trace is useful.
   return withoutCode(unwrapped.message) === errorText(unwrapped.cause) ? thrownToStack(unwrapped) : {};
 }

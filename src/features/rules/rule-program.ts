@@ -1,7 +1,9 @@
 /**
  * Builds the last part of a running rule: a function that passes a message through the remaining filters and then runs
- * the actions. These filters are `everyMs` in a rule without `each`, and the custom filters that the program has
- * registered. `RunningRule` builds the function once for each version of the rule.
+ * the actions. `RunningRule` builds the function once for each version of the rule.
+ *
+ * The filter `where` has already run by then. The remaining ones are the application's custom filters, and the throttle
+ * `everyMs` in a rule without `each`. With `each`, the throttle is part of the state that the rule keeps per key.
  */
 import { ClusterError } from '../../base/errors.js';
 import { findMissingField } from '../../expression/missing-fields.js';
@@ -27,8 +29,8 @@ const outputOf: RuleValue = (message) => message.output;
 
 /**
  * Builds the function for a stateful rule. It runs for each output, such as a closed window or an alarm change, once
- * the state change behind it is stored. A notification that `every` has delayed has passed the filters before, and
- * skips them.
+ * the state change behind it is stored. A `notify` step can delay its message, which then enters this function a second
+ * time. It has already passed the filters, and skips them.
  */
 export function buildForOutputs(
   rule: CompiledRule,
@@ -42,6 +44,7 @@ export function buildForOutputs(
     scheduler,
   );
   if (rule.filters.length === 0) return actions;
+  // The outcome of the event that caused an output has already been counted, so the filters get throwaway counters.
   const graph = chain(rule, { ...context, counters: createRuleCounters() }, actions);
   return (message) =>
     findDelay(message) === undefined
@@ -104,7 +107,8 @@ function withFilters(rule: CompiledRule, context: RuleContext, monitor: RuleMoni
     const pending = runBranch(link(filters, runActions), message, fail);
     const countIfDropped = (): void => {
       if (isCounted) return;
-      // `everyMs` is the first filter and is synchronous. It has already counted the event, so undo that.
+      // The throttle `everyMs` is the first filter and is synchronous, so if its counter has grown, it dropped this
+      // event. `recordOutcome` increments that counter too, so one increment is undone.
       const isThrottled = pending === undefined && counters.throttled > throttled;
       if (isThrottled) counters.throttled -= 1;
       monitor.recordOutcome(isThrottled ? 'throttled' : 'filtered', message);

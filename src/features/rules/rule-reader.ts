@@ -38,24 +38,36 @@ import { toClusterName } from '../../base/tenant-names.js';
 export interface CompiledRule extends RuleMemory {
   readonly name: string;
   readonly file: string;
-  /** The topic patterns of its events. A rule with `at` or `total` generates its own events, and has none. */
+  /**
+   * The topic patterns that the rule subscribes to. Empty for a rule that generates its own events, on a cron schedule
+   * (`at`) or as totals across devices (`total`).
+   */
   readonly from: readonly string[];
   readonly total: TotalPlan | undefined;
   readonly placement: RulePlacement;
+  /** Extracts the captures of an event, which are the values of the `{names}` in its topic pattern. */
   readonly capturesOf: CaptureReader;
   /** The device attributes, such as labels and settings, that the rule's expressions read. */
   readonly attributes: AttributesPlan;
-  /** Computes the key of the events that the rule publishes. */
+  /**
+   * Computes the `key` option with which the rule publishes events on the bus. It defaults to the key of the rule's
+   * state.
+   */
   readonly key: RuleValue<string> | undefined;
-  /** The filters that are not part of `plan`: `everyMs` without `each`, and the program's custom filters. */
+  /**
+   * The filters that are not part of `plan`: the throttle `everyMs` without `each`, and the application's custom
+   * filters.
+   */
   readonly filters: readonly CreateNode[];
   /**
-   * True if a filter or an action can still be running after all outputs that were sent synchronously have been stored.
+   * True if a filter or an action can wait for something other than the storage of its output, such as an HTTP
+   * response. With replication, such a rule must store an event before acknowledging it, or a crash would lose the
+   * remaining work.
    */
   readonly mayWait: boolean;
-  /** Limits how many evaluation steps the tenant's rules may use over time. Only a tenant's rule has one. */
+  /** Limits the CPU time that the tenant's rules may use for expressions. Only a tenant's rule has one. */
   readonly budget: Budget | undefined;
-  /** Counts evaluation steps, so that long work can yield. Only the operator's rules have one. */
+  /** Counts the work of expressions, so that a long evaluation can yield. Only rules without a tenant have one. */
   readonly meter: WorkMeter | undefined;
   /** Builds all actions, with their conditions, retries and failure paths. */
   buildActions(context: RuleContext, fail: OnFailure, scheduler?: RuleScheduler): RunActions;
@@ -89,6 +101,7 @@ export interface RuleReaderDeps {
   readonly expressionStepsMax?: number | undefined;
 }
 
+/** Number of steps of the rule file that are parsed between two pauses. */
 const stepsPerSlice = 25;
 /**
  * Estimated heap size of a rule without its expressions and names: a fixed part, plus `bytesPerCharacter` for its YAML
@@ -103,15 +116,16 @@ const bytesPerCharacter = 50;
 const bytesPerRow = 1000;
 
 /**
- * Compiles one YAML document into a `CompiledRule`. `RuleFile` calls `read` for each document.
+ * Compiles one YAML document into a `CompiledRule`. `RuleFile` calls `read` for each document. A *step* is a field that
+ * filters a message or acts on it, such as `where` or `http`. `deps.steps` has the built-in and the custom ones.
  *
- * `read` first reads the source of the events (`from`, `at` or `total`), because its captures define the variables of
- * the expressions. It then reads the state fields, the filters and the actions, and compiles the deferred expressions
- * last. It is a generator, so that a large rule does not block the event loop.
+ * `read` first reads where the events come from (`from`, `at` or `total`), because the `{names}` in the topic patterns
+ * become variables of the expressions. It then reads the fields for the state, the filters and the actions. Most
+ * expressions of a large rule are compiled last. It is a generator, so that such a rule does not block the event loop.
  *
  * Errors in the document are reported through `report` and not thrown. Reading continues where possible, so that the
- * author sees all errors together. The estimated heap size is accumulated along the way, and reading stops if it
- * exceeds the capacity.
+ * author sees all errors together. The estimated heap size is accumulated along the way, in a `RuleWeight`, and reading
+ * stops if it exceeds the capacity.
  */
 export class RuleReader {
   /** Fields that every rule can have. All others are steps. */
@@ -139,7 +153,8 @@ export class RuleReader {
     if (source === undefined) return undefined;
     const { from, total, patterns } = source;
     const scope = { expressions: source.expressions, patterns: source.written, weight };
-    // A custom step takes precedence over a built-in state field of the same name, which may have been added later.
+    // An application may have named a custom step like a state field that a later release introduced. The custom step
+    // then wins, so that field is hidden from the `PlanReader`.
     const planFields = ruleMap.map((one, fieldName) =>
       stateFields.includes(fieldName) && Object.hasOwn(steps, fieldName) ? undefined : one.with(scope),
     );
@@ -371,8 +386,9 @@ function usesProgramFilter(filters: readonly NamedStep[], field: RuleMap['option
 }
 
 /**
- * True if anything other than an expression may read the value of a message: a custom step or filter, or a named step.
- * The result of a named filter or delay is the value of its message.
+ * True if anything other than an expression may read the value of a message. A custom step or filter can do so
+ * directly. So can any step with a `name`, because the variable of that name gets the step's result, and the result of
+ * a filter or a delay is the unchanged value.
  */
 function mayReadValue({ hasProgramStep, names }: FlowPlan, hasProgramFilter: boolean): boolean {
   return hasProgramFilter || hasProgramStep || names.length > 0;

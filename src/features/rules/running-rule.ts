@@ -267,8 +267,8 @@ export class RunningRule {
       : this.#schedule(event, id, isOwn);
 
   /**
-   * Stage 2. No promise is returned to the bus for a tenant's event. Later events would otherwise wait in the bus's
-   * queue, where they do not count against the quota.
+   * Stage 2. For a tenant's plain event, the bus gets no promise. With promises pending, the bus would hold later
+   * events in its own queue, where they do not count against the tenant's memory quota.
    */
   readonly #schedule: TakeEvent = (event, id, isOwn) => {
     const { kind, queue } = this.#parts.tenancy;
@@ -287,8 +287,8 @@ export class RunningRule {
   readonly #process: TakeEvent = (event, id, isOwn) => {
     if (id !== undefined && !this.#isPaused) this.rule.budget?.checkCapacity('event');
     const result = this.#isPaused ? this.#dropWhilePaused(id) : this.#evaluate(event, id, isOwn);
-    // The removal event of a device would restart the timers of its key like any other event, so the key is deleted
-    // after it.
+    // When a device is removed, the rule deletes its key. If the rule also listens to the topic of the removal, that
+    // event would create the key again and restart its timers, so the key is deleted here, after the event.
     if (this.#version.removed.isReceivedAsEvent(event.topic)) {
       forgetRemoved(this.#removalTarget(), event.topic, this.monitor);
     }
@@ -348,8 +348,8 @@ export class RunningRule {
   }
 
   /**
-   * Counts an event that a paused rule drops. An event from the backlog counts as lost: a user who pauses a rule
-   * expects to miss new events, but not those that were already acknowledged.
+   * Counts an event that a paused rule drops. The backlog is a stream of events that were acknowledged while the rule
+   * was stuck. An event from there counts as lost: a user who pauses a rule expects to miss new events, but not those.
    */
   #dropWhilePaused(id: string | undefined): void {
     const { replication } = this.#parts;
@@ -358,7 +358,9 @@ export class RunningRule {
     } else this.monitor.counters.paused += 1;
   }
 
-  /** `facts` holds the device attributes, if the rule reads them. */
+  /**
+   * Converts a bus event to the form that expressions read. Stage 1 may have added the device attributes as `facts`.
+   */
   #toEvent(busEvent: BusEvent & Pick<RuleEvent, 'facts'>): RuleEvent {
     const { topic, value, headers, source, facts } = busEvent;
     const captures = this.rule.capturesOf(busEvent);
@@ -387,7 +389,7 @@ export class RunningRule {
   #createReplication({ sinks, clock, isPlain }: RuleRunnerDeps, quota: TenantQuota | undefined): Replication {
     if (sinks === undefined) return { kind: 'standalone' };
     const sink = new RuleSink(sinks, this.rule.name, this.#receive, quota?.idTables.create(clock));
-    // `isPlain` means that this node runs without replication.
+    // Without replication, the rule still accepts acknowledged events from nodes that have it.
     if (isPlain === true) return { kind: 'unreplicated', sink };
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     const deps = { sinks, clock, cancel: this.#cancel, tenant: quota?.budget.tenant, refused };
@@ -407,8 +409,8 @@ export class RunningRule {
   }
 
   /**
-   * The rule's replicated stores, each of which is a role in placement: its state, and the stored events of its
-   * stateless versions.
+   * Returns the rule's replicated stores: its state, and the stored events of its stateless versions. Each has a
+   * `role`, the name under which its keys are assigned to nodes.
    */
   #listRoles(): readonly KeyedRule[] {
     return [this.keyed, this.#stateless.storedRole].filter((role) => role !== undefined);
@@ -445,8 +447,8 @@ export class RunningRule {
       throw error;
     }
     const keepsState = this.keyed === oldState;
-    // Active alarms survive only if the state stays and the new version has an alarm. Otherwise clear them now, because
-    // reading them needs the old joins.
+    // Active alarms survive only if the state stays and the new version has an alarm too. Otherwise they are cleared.
+    // That begins before the old lookups (`with`) are closed, because reading the alarms needs them.
     const alarmState = next.plan.alarm && this.keyed;
     const clearing = alarmEnds.run(alarmState === oldState ? undefined : oldState, old.removed, alarmState);
     this.#closeJoins(joins);
@@ -460,8 +462,8 @@ export class RunningRule {
     this.#switchAttributes(old.rule, next);
     monitor.forgetFailures();
     monitor.note = undefined;
-    // `shape` is a hash of the fields that determine what the state means. `reset(0)` only logs that the state starts
-    // again, and counts no keys.
+    // The state starts again if it has a new store, or if the fields that determine its meaning, whose hash is `shape`,
+    // have changed. `reset(0)` logs that. The discarded keys are counted when they are loaded.
     if (oldState !== undefined && (!keepsState || old.rule.plan.shape !== next.plan.shape)) monitor.reset(0);
     this.#switchInputs(oldProcessor, cluster);
     await Promise.all([clearing, keepsState ? oldState?.state.reload(next.plan) : oldState?.erase()]);

@@ -37,8 +37,8 @@ export class StatefulProcessor {
   #latestFetched: Promise<unknown> | undefined;
 
   /**
-   * Joins placement. It takes over the feeds of the processor that it replaces, so that a total does not have to read
-   * all devices again.
+   * Registers the rule's state with placement. It takes over the feeds of the processor that it replaces, so that a
+   * total does not have to read all devices again.
    */
   constructor(parts: RuleParts, rule: CompiledRule, cluster: RuleCluster | undefined, replaced?: StatefulProcessor) {
     this.#parts = parts;
@@ -47,8 +47,9 @@ export class StatefulProcessor {
   }
 
   /**
-   * Fetches the values of `latest` joins from their owners. This node may respond to itself synchronously, so the new
-   * version MUST already be installed.
+   * Fetches the stored values of the topics that the rule looks up with `latest`, from the nodes that own them. One of
+   * those may be this node, which responds synchronously with the current version, so the new version MUST already be
+   * installed.
    */
   fetchLatest(): void {
     if (this.#parts.version().joins?.latest !== undefined) this.#latestFetched = this.keyed.fetchLatest();
@@ -81,11 +82,12 @@ export class StatefulProcessor {
       openUptime: host.openUptime,
       readReports: host.readReports && ((topic) => this.#readReports(topic)),
       isOfKey: (event, key) => findKey(version().rule, event) === key,
-      // Timers are frozen while the rule has a backlog: reports that were stored for it while it was stuck. Without the
-      // registry it is unknown whether there is one, and only a strict rule then assumes so.
+      // The backlog has the reports that were stored for the rule while it was stuck, and timers are frozen until it is
+      // empty. While the registry is unavailable, `sink.hasBacklog` is undefined. A strict rule, which prefers
+      // correctness to availability, then assumes that there is a backlog, and any other rule assumes that there is
+      // none.
       hasBacklog: () => sink !== undefined && (sink.hasBacklog ?? (strict && version().rule.from.length > 0)),
       findTimeMs: (id) => sink?.findTimeMs(id),
-      // True while accepted events wait for their device attributes.
       holdsTaken: () => attributes()?.holdsTaken === true,
       complete: (forwarded) =>
         attributes() === undefined ? forwarded.event : attributes()?.completeForwarded(forwarded, this.keyed),
@@ -96,8 +98,8 @@ export class StatefulProcessor {
   }
 
   /**
-   * Runs the actions for an output. An alarm change also goes to the history and the receivers (mail, webhook or chat),
-   * unless it is a message that `every` has delayed, which was sent there earlier.
+   * Runs the actions for an output. An alarm change also goes to the history and to the receivers (mail, webhook or
+   * chat). A `notify` step can delay its message, which then comes through here a second time, and skips both.
    */
   #runOutput(message: RuleMessage): Promise<void> | undefined {
     const { rule, removed } = this.#parts.version();

@@ -134,19 +134,21 @@ export class StatelessProcessor {
   #checkCapacity({ headers }: RuleEvent): void {
     const { deps, options, tenancy } = this.#parts;
     const { oldest } = this.#openSteps;
-    // The oldest `stream` or `bridge` action is stuck for another reason than a full target.
+    // If the oldest `stream` or `bridge` action is stuck although its target is not full, refuse new events regardless
+    // of the limits.
     if (oldest?.isFull === false && deps.clock.now() - oldest.sinceMs >= stuckAfterMs) {
       throw new ClusterError('overloaded', `its step waits for ${oldest.target.kind} ${oldest.target.name}`);
     }
-    // A factor from 1 to 2 for the limits. It grows with each rule that the event has passed, so that rules that feed
-    // each other cannot deadlock.
+    // The limits are multiplied by a factor from 1 to 2, which grows with each rule that the event has passed. If rules
+    // feed each other and all are full, an event further along the chain then still fits, so they cannot deadlock.
     const fillMax = findFillMax(headers);
     const areTargetsBehind =
       this.#load.storing >= options.queueMax * fillMax ||
       (tenancy.kind === 'tenant' && tenancy.openEvents.isFull(fillMax));
     if (!this.isFull && !areTargetsBehind) return;
-    // A rule that keeps rejecting events gets a backlog: a stream that buffers its reports. A slow or full target must
-    // apply backpressure to the devices instead.
+    // Normally, the reports for a rule that keeps rejecting them are diverted to a stream, its backlog, and
+    // acknowledged. `isBackpressure` prevents that if the real cause is a slow or full stream or bridge, which must
+    // slow down the devices instead.
     const details = { isBackpressure: !this.isFull || oldest?.isFull === true };
     throw new ClusterError('overloaded', 'too many events wait for the actions of the rule', { details });
   }
@@ -159,8 +161,8 @@ export class StatelessProcessor {
     const load = this.#load;
     load.storing += 1;
     const closeOpenEvent = tenancy.kind === 'tenant' ? tenancy.openEvents.add(findFillMax(event.headers)) : undefined;
-    // `outputs` tracks only what was sent so far, and an action that has yielded in a long expression has not sent
-    // anything yet.
+    // `outputs` tracks only what was sent so far. An action that has yielded in a long expression has not sent anything
+    // yet, so wait for it first, or the event would be acknowledged too early.
     const hasPaused = tenancy.kind === 'operator' && tenancy.queue.scheduler.isPausing;
     if (hasPaused) await running;
     const isStored = !(hasPaused && cancel.cancelled) && (await outputs.whenStored());

@@ -31,17 +31,17 @@ export interface DryRunSetup extends Pick<DryRunRequest, 'waitMs' | 'answers'> {
   /** Called with the names of the rules after compiling, before they open a table. */
   readonly onCompiled?: (names: readonly string[]) => void;
   /**
-   * Called with each warning about the rules, before they run. If undefined, a rule's first warning becomes its hint.
+   * Called with each warning about the rules, before they run. Without this callback, the first warning about a rule is
+   * returned as the `hint` in its summary.
    */
   readonly warn?: (warning: string) => void;
 }
 
-/**
- * The outcome of a dry run. `hasPlans` is true if timers are pending, so that more could happen in a longer run.
- * `lacking` names the rules for which every event was missing a field that they need.
- */
+/** The errors in the rules, and a summary for each rule that has run. */
 export type DryRunOutcome = Pick<TrialResult, 'faults' | 'rules'> & {
+  /** True if a longer run could have more outputs, because timers were still pending at the end. */
   readonly hasPlans: boolean;
+  /** The rules for which every event was missing a field that they need. */
   readonly lacking: readonly string[];
 };
 
@@ -58,7 +58,7 @@ class RuleDryRun {
   readonly #setup: DryRunSetup;
   readonly #clock: DryRunClock;
   readonly #bus: ReturnType<typeof createLocalBus>;
-  /** Up to 1000 topics of the input events, used for hints. */
+  /** Up to 1000 topics of the input events. They are used to explain to the author why a rule had no output. */
   readonly #topics = new Set<string>();
   /** Attributes of the simulated devices. Created only if a rule reads them. */
   #attributes: DryRunAttributes | undefined;
@@ -156,6 +156,7 @@ class RuleDryRun {
     if (local + groups === 0) this.#report({ ...event, outcome: 'unmatched', why: 'the topic is not in from' });
   }
 
+  /** Returns the counters of each rule and, if it probably does not work as intended, a `hint` that says why. */
   #summarize(runner: RuleRunner): TrialResult['rules'] {
     const rules = runner.compiled();
     return runner.stats().map((stats, index) => {
@@ -178,8 +179,9 @@ class RuleDryRun {
   }
 
   /**
-   * Returns a hint if an alarm is still active because no event has a field that `clear` reads. No counter shows such a
-   * misspelled field, because `raise` still has a result.
+   * Returns a hint if an alarm is still active because no event had a field that its `clear` condition reads. The field
+   * is then probably misspelled. No counter reveals that, because the `raise` condition can still be evaluated for
+   * those events.
    */
   #explainActive(alarm: AlarmPlan | undefined): string | undefined {
     const fields = this.#setup.events.flatMap(({ topic, value, headers = {} }) =>

@@ -1,3 +1,10 @@
+/**
+ * Replays the stored readings of devices through a rule. Two operations do that:
+ * - `tryHistory` compares the alarms of the *edited* rule, which comes with the request, with those of the *stored*
+ *   rule, which is the version that runs in the cluster.
+ * - `fill` writes the readings that the edited rule derives to the history, as if the rule had already run at that
+ *   time.
+ */
 import { boolean, fields, list, text } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
 import { parseYaml, withYaml } from '../../../config/yaml.js';
@@ -44,7 +51,7 @@ export interface PastService {
     compile: (sources: readonly RuleSource[]) => Promise<CompileResult>,
   ) => Promise<CompileResult>;
   readonly cancel: CancelToken;
-  /** True for `fill`, and false for `tryHistory`. */
+  /** True for the operation `fill`, and false for `tryHistory`. */
   readonly fills: boolean;
   /** Fetches the info of a running rule. Rejects with `not-found`. */
   readonly readInfo: (name: string) => Promise<RuleInfo>;
@@ -57,11 +64,7 @@ const runBytesMax = 96 * 2 ** 20;
 /** The tenant of each active run, by node. `undefined` stands for the operator. */
 const activeRunsByNode = new WeakMap<HostNode, (string | undefined)[]>();
 
-/**
- * Handles `tryHistory` and `fill`, which replay the stored readings of devices through the rule in the request, called
- * the edited rule. `tryHistory` compares its alarms with those of the running version, the stored rule. `fill` writes
- * the readings that it derives to the history. Rejects with `overloaded` while the node has too many runs.
- */
+/** Handles a `tryHistory` or `fill` request. Rejects with `overloaded` while the node has too many replays running. */
 export async function servePast(service: PastService, rawRequest: PastRequest): Promise<PastResult> {
   const { node } = service;
   const request = read(requestFields, rawRequest, { of: 'a run over the history' });
@@ -91,9 +94,12 @@ class PastCall {
   readonly #service: PastService;
   readonly #request: PastRequest;
   readonly #clock = new DryRunClock(0);
+  /** Remarks for the author of the rule, which are returned with the result. */
   readonly #notes: string[] = [];
+  /** The open lookups (`with`) of both rules. They are closed when the replay ends. */
   readonly #joins: RuleJoins[] = [];
   readonly #bytesMax: number;
+  /** The tenant of the caller or, if the operator calls, the tenant that the document of the rule names. */
   #tenant: string | undefined;
 
   constructor(service: PastService, request: PastRequest) {
@@ -144,7 +150,8 @@ class PastCall {
     const stored = info && (await this.#compile(info.text, false));
     if (stored?.kind === 'faulty') this.#notes.push('the stored rule cannot run here, so nothing is compared');
     const [storedRule] = stored?.kind === 'rules' ? stored.rules : [];
-    // A `total` aggregates over devices. Check whether the request or the account's scope limits it to some of them.
+    // A `total` aggregates over all devices of the rule. The replay sees only some of them if the request lists
+    // `devices`, or if the `scope` of the caller's account lacks the selector `*`, which allows all devices.
     if (rule.total !== undefined && (devices !== undefined || scope?.every((one) => toOwnName(one) !== '*') === true)) {
       // Totals over some of the devices would replace the stored totals over all devices.
       if (this.#service.fills) throw new ClusterError('invalid-options', 'a total needs all devices to fill the past');
@@ -190,7 +197,8 @@ class PastCall {
       );
     }
     if (this.#service.fills && rule.total?.maxAgeMs === Infinity) {
-      // The running rule counts a silent device forever. The replay cannot, and would overwrite correct totals.
+      // Without `maxAge`, a total includes the last value of each device, however old it is. The replay does not know
+      // the values from before its time range, so it would overwrite correct totals with wrong ones.
       throw new ClusterError(
         'invalid-options',
         'a total needs maxAge to fill the past, because the run cannot know older values',
@@ -200,8 +208,8 @@ class PastCall {
   }
 
   /**
-   * Compiles the edited or the stored rule. Expressions get a hard step limit, because a run cannot yield while it
-   * processes one event.
+   * Compiles the edited or the stored rule. The work of each expression is capped (`expressionStepsMax`), because a
+   * replay cannot yield to the event loop while it processes one event.
    */
   #compile(yaml: string, isEdited: boolean): Promise<CompileResult> {
     const { node, served, withSources } = this.#service;
@@ -219,7 +227,8 @@ class PastCall {
         ),
         findModel: isEdited ? (product) => findModel?.(toClusterName(tenant, product)) : undefined,
       };
-      // For a tenant, warnings are errors. All servers are allowed, because a replay sends no requests.
+      // In the edited rule of a tenant, warnings are collected and then thrown as an error. The check of which servers
+      // the tenant may reach always passes, because a replay sends no requests.
       const limits =
         tenant === undefined
           ? {}
@@ -240,6 +249,7 @@ class PastCall {
   async #openJoins(rule: CompiledRule): Promise<OpenRule> {
     const { node, served } = this.#service;
     const { codec } = createLocalHost(node.parts);
+    // `LatestValues` holds the last value of each topic that the rule looks up with `latest`.
     const joins = new RuleJoins(new LatestValues(codec, undefined, 4 * this.#bytesMax));
     this.#joins.push(joins);
     const openMap = async (name: string) => {
@@ -258,8 +268,8 @@ class PastCall {
 const passThrough: RuleNode = { kind: 'filter', handle: (message, output) => output(message) };
 
 /**
- * Replaces a filter step with one that passes every message. A program's own filter may have side effects, which must
- * not run for each stored report.
+ * Replaces a filter step with one that passes every message. A custom filter of the application may have side effects,
+ * which must not happen again for each stored reading.
  */
 function toPassThrough(step: RuleStep): RuleStep {
   if (step.role !== 'filter') return step;

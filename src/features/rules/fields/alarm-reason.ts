@@ -1,7 +1,10 @@
 /**
- * Generates the reason of an alarm from its `raise` condition and the values that the condition has read. For example,
- * `value.properties.co2 > 1000` with `for: 15m` gives `CO2 is 1,864 ppm, above 1,000 for 15 min`. Each value that the
- * sentence names is a reading. Titles and units come from the model of the device's product.
+ * Generates the sentence that tells people why an alarm was raised, from its `raise` condition and the values that the
+ * condition has read. For example, `value.properties.co2 > 1000` with `for: 15m` gives `CO2 is 1,864 ppm, above 1,000
+ * for 15 min`.
+ *
+ * Each value in the sentence is also returned as an `AlarmReading`, so that the console can show it on a chart. The
+ * title (`CO2`) and the unit (`ppm`) come from the model of the device's product.
  */
 import type { ASTNode } from '@marcbachmann/cel-js';
 import type { ParsedNode } from 'yaml';
@@ -23,28 +26,35 @@ import { findChild, pairsOf, textOf } from './yaml-nodes.js';
 
 /** Where the values of an alarm's conditions come from. */
 export interface AlarmSources {
-  /** The variables that hold readings. */
+  /** The variables of expressions that hold what devices report, such as `value` and `previous`. */
   readonly roots: readonly string[];
+  /** The aggregates of the rule's window. `kind` is the function, such as `avg`, and `text` the source of its input. */
   readonly aggregates: readonly { readonly name: string; readonly kind: string; readonly text: string }[];
-  /** The rule's `total` field. */
+  /**
+   * The YAML of the rule's `total`, which aggregates properties across devices, such as the sum of `watts` per site.
+   */
   readonly total: ParsedNode | undefined;
 }
 
 /** The parts of a rule from which the reason of an alarm is generated. */
 interface ExplainInput extends AlarmSources, Pick<AlarmPlan, 'times'> {
-  /** Source of the `raise` condition. Empty for an alarm with `silent`. */
+  /** Source of the `raise` condition. Empty for a `silent` alarm, which is raised when no events arrive. */
   readonly raise: string;
+  /** The topic patterns that the rule listens to. */
   readonly patterns: readonly string[];
   readonly expressions: ExpressionCompiler;
 }
 
-/** The origin of a value in a condition. Both paths are relative to the properties. */
+/**
+ * The device property from which a value in a condition is derived. Both paths are relative to the properties of the
+ * device. They can differ: a sum of `watts` has the unit of `watts`, but is far too large for its chart.
+ */
 interface Origin {
   /** The display name. If undefined, the title from the model is used. */
   readonly name?: string;
   /** Path of the property whose unit the value has. */
   readonly measured?: readonly string[] | undefined;
-  /** Path of the property on whose chart the limit can be drawn. */
+  /** Path of the property on whose chart the threshold of the condition can be drawn. */
   readonly charted?: readonly string[] | undefined;
 }
 
@@ -54,13 +64,17 @@ type Fields = Readonly<Record<string, ValueModel>> | undefined;
  * Maximum number of readings in a reason. It must stay short, because every record and message of an alarm contains it.
  */
 const readingsMax = 4;
+/** Maximum size of each name, string value and unit in a reason. */
 const wordBytesMax = 80;
-/** A longer condition gets no reason, because the work of explaining it does not count against any budget. */
+/** The values of a longer condition are not explained, because nothing else limits the CPU time that this takes. */
 const conditionLengthMax = 2000;
 const relations = { '<': 'below', '<=': 'at or below', '>': 'above', '>=': 'at or above' } as const;
-/** The fields that `findStateText` already shows. */
+/** The fields of a device state event that `findStateText` already describes, so that a reason must not repeat them. */
 const statePaths: ReadonlySet<string> = new Set(['value.state', 'value.reason']);
-/** Aggregates whose result has the unit and the scale of their input, so that a limit can be drawn on its chart. */
+/**
+ * Aggregates whose result has the unit and the scale of their input, so that a threshold fits on the chart of that
+ * input.
+ */
 const chartedKinds: ReadonlySet<string> = new Set(['avg', 'min', 'max', 'first', 'last']);
 /** Aggregates whose result has the unit of their input, but not its scale. */
 const summedKinds: ReadonlySet<string> = new Set(['sum', 'delta']);
@@ -119,6 +133,8 @@ function createFindOrigin({ aggregates, total, expressions }: ExplainInput): (pa
     const property = findProperty(path);
     if (property === undefined) {
       return {
+        // Shorten the path for display: `value.properties.x` and `value.x` give `x`, and `previous.properties.x` gives
+        // `previous.x`.
         name: path.join('.').replaceAll(/(?<![\w.])value\.(?:properties\.)?|(?<=\bprevious\.)properties\./g, ''),
       };
     }
@@ -126,6 +142,7 @@ function createFindOrigin({ aggregates, total, expressions }: ExplainInput): (pa
     if (path[0] === 'previous') return { name: `previous ${name}`, measured: property };
     if (!totals.has(name)) return { measured: property, charted: property };
     const measured = totals.get(name);
+    // A total that is named after its property, as in `watts: { sum: watts }`, gets the title of that property.
     return measured?.join('.') === name ? { measured } : { name, measured };
   };
 }
@@ -137,8 +154,9 @@ function findProperty([root, ...names]: readonly string[]): readonly string[] | 
 }
 
 /**
- * Finds the property models for a raised alarm. A window or a total has no device topic, so the product comes from the
- * patterns if they all name the same one.
+ * Creates the function that finds the property models of the product that a raised alarm is about. If all topic
+ * patterns of the rule name the same product, it is that one. Otherwise the product comes from the topic of the
+ * message, which the result of a window or a total may not have.
  */
 function createFindFields(patterns: readonly string[]): (raised: RaiseContext) => Fields {
   const products = new Set(patterns.map((one) => /^\/?device\/([^/*{,]+)\//.exec(one)?.[1]));

@@ -23,20 +23,25 @@ import { FieldMap } from './field-map.js';
 import type { HeapShare, RuleWeight } from './rule-weight.js';
 import { describe, positionIn, positionOfTag } from './yaml-nodes.js';
 
-/** How the secrets of one rule file are resolved, and the limits that apply to its rules. */
+/** The settings that come with one rule file: how its secrets are resolved, and which limits apply to its rules. */
 export interface SecretSource {
-  /** Returns the content for `!file`, or throws. Undefined in a check or a dry run. */
+  /** Returns the content of the file that a YAML tag `!file` names, or throws. Undefined in a check or a dry run. */
   readonly readFile?: (name: string) => string;
-  /** True if the rule was stored by a release that did not resolve placeholders, so that they stay literal text. */
+  /**
+   * True if `${NAME}` must stay literal text, because the rule was stored by a release in which it was not a secret.
+   */
   readonly keepsPlaceholders?: boolean | undefined;
   readonly warn?: ((message: string) => void) | undefined;
   /** Limits the heap of the compiled rules. Stored rules have no limit. */
   readonly heap?: HeapShare | undefined;
-  /** The servers that the rule may reach. Set only for a new rule of a tenant. */
+  /** The servers that the rule may send requests to. Set only while a tenant's rule is validated before its commit. */
   readonly reach?: TenantReach | undefined;
 }
 
-/** Lets `apply` reject a tenant's rule for a request that `toTenantDeps` would refuse at run time. */
+/**
+ * The servers that the operator allows a tenant to use. Requests to others are refused at run time anyway. This check
+ * reports the mistake earlier, when the rule is applied.
+ */
 export interface TenantReach {
   allowsServer(url: string): boolean;
 }
@@ -46,7 +51,7 @@ export interface FieldScope {
   readonly document: YamlDocument;
   readonly report: ReportError;
   readonly expressions: ExpressionCompiler;
-  /** The valid patterns of `from`, as they were written. */
+  /** The topic patterns that the rule listens to (`from`), as they were written. Invalid ones are omitted. */
   readonly patterns: readonly string[];
   readonly secrets: SecretSource;
   /** Accounts for the heap that the compiled rule will use. */
@@ -59,11 +64,14 @@ interface FieldLocation {
   readonly offset: number;
   /** The name of the field in error messages. */
   readonly name: string;
-  /** True if the field was written without its `Ms` suffix, so that its value needs a unit. */
+  /**
+   * True if a duration was written under its short name, such as `timeout` for `timeoutMs`, so that its value needs a
+   * unit.
+   */
   readonly needsUnit?: boolean;
 }
 
-/** A map of a rule file with these declarations. */
+/** A YAML map in a rule file, whose fields `S` declares. */
 export type FileMap<S extends Shape> = FieldMap<S, FileField>;
 
 /**
@@ -95,7 +103,10 @@ export class FileField implements RuleField {
     return isMap(this.node);
   }
 
-  /** Returns the value of the field according to its declaration, or a placeholder after an error. */
+  /**
+   * Returns the value of the field, or a placeholder after an error. `declared.form` gives the expected type: a `group`
+   * is a map with fixed field names, and `either` offers a choice of several types.
+   */
   read<F extends Field>(declared: F): Resolved<F>;
   read(declared: Field): unknown {
     const { form } = declared;
@@ -111,11 +122,15 @@ export class FileField implements RuleField {
     );
   }
 
-  /** Opens the field as a map that may have only these names. By default they are the fields of the group. */
+  /**
+   * Opens the field as a YAML map, and reports each key that is repeated or is not one of `names`. `group` declares the
+   * fields of the map, and by default all of them are allowed.
+   */
   open<S extends Shape>(group: Group<S>, names: readonly string[] = Object.keys(group.shape)): FileMap<S> {
     const { node, scope } = this;
     const shape: Shape = group.shape;
-    // Durations can also be written without `Ms`, unless a custom step has that shorter name.
+    // A duration such as `timeoutMs` can also be written as `timeout`, and errors show that short name. It is not
+    // available if `names` already has it, as when a custom step is called `timeout`.
     const displayNames = names.map((name) => {
       const short =
         Object.hasOwn(shape, name) && shape[name] !== undefined ? unitNameOf(shape, name, shape[name]) : undefined;
@@ -126,7 +141,8 @@ export class FileField implements RuleField {
     for (const { key, value } of isMap(node) ? node.items : []) {
       const writtenName = isScalar(key) ? String(key.value) : '';
       const spelling = findSpelling(writtenName, [...names, ...displayNames]);
-      // Both lists have the same order, so the remainder is the field's index in either. It is -1 for an unknown name.
+      // `names` and `displayNames` are parallel lists, so the remainder is the index of the field in both. An unknown
+      // name gives -1.
       const index = [...names, ...displayNames].indexOf(spelling ?? '') % names.length;
       const [name, short = ''] = [names[index], displayNames[index]];
       const position = scope.document.placeAt(key.range[0]);
@@ -244,8 +260,9 @@ export class FileField implements RuleField {
   }
 
   /**
-   * Accounts for the heap of a new variable name that follows `earlierCount` others. If that exceeds a limit, it reports an
-   * error and returns false. The number of names is limited only in a new rule of a tenant, which has `reach`.
+   * Reserves heap for a new variable, which is a named step or an entry of `with`. `earlierCount` is the number of such
+   * variables so far. If a limit is exceeded, this reports an error and returns false. Their number is limited only in
+   * a new rule of a tenant, which is recognized by having `reach`.
    */
   takeCapacityForName(earlierCount: number): boolean {
     const { secrets, weight, expressions } = this.scope;
@@ -363,8 +380,8 @@ function isCompiled(form: object): form is Compiled {
 }
 
 /**
- * Describes an unknown field name without revealing a secret. YAML parses part of a value as a name after a colon
- * without a space, or after a comma, and that value may be a secret.
+ * Describes an unknown field name without revealing a secret. A typing mistake can make YAML parse a secret as a field
+ * name: `{ password:abc }` has the field `password:abc`, and `{ password: abc,def }` has the field `def`.
  */
 function describeName(writtenName: string, validNames: readonly string[], mayBeSecret: boolean): string {
   if (writtenName.includes(':')) return 'a colon without a space after it';
@@ -382,8 +399,8 @@ function describeTimes({ min, max }: { readonly min: number; readonly max: numbe
 /** Maximum number of named steps, and of `with` entries, in a new rule of a tenant. */
 const tenantNamesMax = 200;
 /**
- * Heap per visible name. Each new name creates a compiler that holds all earlier names, so the memory grows
- * quadratically.
+ * Heap that a new variable needs for each variable that is already in scope. It gets an expression compiler of its own
+ * that holds all the earlier names, so the memory grows quadratically.
  */
 const bytesPerName = 200;
 

@@ -36,9 +36,13 @@ const stateNames: readonly string[] = ['key', 'previous', 'elapsedMs', 'publishe
 /** The compiled stages that a rule runs before its actions. */
 export interface RuleMemory {
   readonly plan: RulePlan;
+  /** Computes the key of an event, such as its device id. */
   readonly each: RuleValue<string> | undefined;
+  /** The lookups of `with`, which add values to each event. */
   readonly joins: readonly JoinPlan[];
-  /** True if `where` can be evaluated before the captures of an event are extracted. */
+  /**
+   * True if `where` needs none of the `{names}` that the topic pattern captures, and can run before they are extracted.
+   */
   readonly isWhereFirst: boolean;
   /**
    * The name under which the rule's state is assigned to nodes and replicated, or `undefined` if the rule is stateless.
@@ -81,8 +85,8 @@ export class PlanReader {
   /** True if the rule has any of `stateFields`, so that its expressions have `stateNames`. */
   readonly #hasStateFields: boolean;
   /**
-   * The names used by the expressions up to `aggregate`. For an alarm without a window, the names used by all
-   * expressions before the actions.
+   * The variables that the expressions read before a window closes or, in a rule with an alarm and no window, before
+   * the actions run. From there on, `#expressions.used` collects the variables of the later expressions.
    */
   #namesUsedEarly: readonly string[] = [];
   #isWhereFirst = false;
@@ -103,10 +107,11 @@ export class PlanReader {
     );
     const eachText = this.#readShapeText('each');
     this.#each = mapDefined(fields.get('each'), toKey);
-    // Called only to add the source of `time` to `#shapeParts`.
+    // The source of `time` is not needed here, but it must be part of the hash.
     this.#readShapeText('time');
     const time = mapDefined(fields.get('time'), toEventTime);
     if (this.#hasStateFields) this.#addStateNames(eachText);
+    // If a table is looked up by the key of the rule, a `silent` alarm also watches the keys that this table lists.
     this.#joins = readJoins(find('with'), find('alarm') === undefined ? [] : [eachText, 'key']);
     this.eventExpressions = this.#addNames(this.#joins.map(({ name }) => name));
     const where = fields.get('where');
@@ -143,8 +148,9 @@ export class PlanReader {
   }
 
   /**
-   * Call it after all expressions have been compiled, because a key stores only what some expression uses. `readsValue`
-   * means that a step may read the value of its message without an expression.
+   * Completes the plan. Call it after all expressions have been compiled, because a key stores only what some
+   * expression uses. `readsValue` is true if a step, such as a custom one, may read the value of its message without an
+   * expression.
    */
   finish(name: string, readsValue: boolean, escalateMs: readonly number[]): RuleMemory {
     const { alarm, window, time, nextAt } = this.#plan;
@@ -174,8 +180,9 @@ export class PlanReader {
   }
 
   /**
-   * Returns the variables that hold what devices report, where a field may be missing. A field that is missing from a
-   * setting or a table is an error, and still fails the event.
+   * Returns the variables that hold what devices report. A device may omit a field, so a condition that reads a missing
+   * field of these variables is merely unknown. A field that is missing from any other variable, such as a table row,
+   * is an error and fails the event.
    */
   #findReadings(): readonly string[] {
     const named = [...this.#joins.filter(({ kind }) => kind === 'latest'), ...this.#aggregates];
@@ -187,7 +194,12 @@ export class PlanReader {
     return readAlarm(field, sources, this.#whereText);
   }
 
-  /** In a rule with an alarm, `evaluatedWhere` is `where` as it would behave under `ifMissing: evaluate`. */
+  /**
+   * Returns the `where` filter of the plan. By default, a rule with an alarm ignores an event whose field is missing or
+   * `null`. The alarm option `ifMissing: evaluate` ignores it only if the expression fails. `evaluatedWhere` always
+   * behaves in that second way, so that the rule can warn when the default has ignored an event that would have
+   * counted.
+   */
   #planWhere(
     where: RuleValue<boolean> | undefined,
     alarm: RulePlan['alarm'],
@@ -201,8 +213,9 @@ export class PlanReader {
   }
 
   /**
-   * Wraps `where` for a rule with an alarm: its result is unknown (`undefined`) if the event is missing a field that
-   * `where` or an aggregate needs. With `unknownIf` set to `missing`, a `null` field counts as missing too.
+   * Wraps `where` so that its result is unknown (`undefined`) if the event is missing a field that `where` or an
+   * aggregate needs. If `unknownIf` is `missing`, a `null` field counts as missing too. If it is `failing`, it does
+   * not.
    */
   #skipMissing(where: RuleValue<boolean> | undefined, unknownIf: UnknownIf): RulePlan['where'] {
     const expressions = this.eventExpressions;
@@ -222,9 +235,10 @@ export class PlanReader {
     if (strict === true && !hasState) {
       this.#find('strict')?.refuse('strict in a rule with at, alarm or window', 'a rule without state');
     }
-    // Replication does not change the role name, so that a rule keeps its state when replication is turned on. `total`
-    // does change it: a node of an earlier release may still run the version without the total, and must not own its
-    // keys.
+    // Nodes share the state of a rule only if they use the same role name. Turning on replication can make a rule
+    // strict, but only an explicit `strict` changes the name, so the rule keeps its state. Adding `total` does change
+    // the name: a node of an earlier release may still run the rule without the total, and must not own the keys of the
+    // new version.
     const source = (['at', 'total'] as const).find((one) => this.#find(one) !== undefined);
     const role: RoleName = `rule${source === undefined ? '' : (`-${source}` as const)}${strict === true ? '-strict' : ''}/${name}`;
     return hasState ? { name: role, strict } : undefined;
@@ -289,7 +303,9 @@ export class PlanReader {
     return { ...bounds, aggregates, having: this.#fields.get('having') };
   }
 
-  /** Moves the names used so far to `#namesUsedEarly`, so that `used` then collects only those of later expressions. */
+  /**
+   * Moves the variables used so far to `#namesUsedEarly`, so that `used` then collects only those of later expressions.
+   */
   #snapshotUsedNames(): void {
     const { used } = this.#expressions;
     this.#deferred.afterEarlier(() => {
@@ -329,17 +345,20 @@ const fieldDependencies = [
 ] as const;
 
 /**
- * True if an out-of-order reading could undo a change of the alarm. That is impossible with `silent`, which any event
- * ends, and with `times` without `clear`, which only counts. `order` is the rule's `time`, window or total, which order
- * events themselves.
+ * True if the alarm must drop a delayed report, because it could undo what a newer one did, such as clear an alarm that
+ * the newer report has raised. That cannot happen with a `silent` alarm, which has no `raise`, nor with `times` without
+ * `clear`, which only counts events. `order` is the `time`, `window` or `total` of the rule, if it has one. Those deal
+ * with the order of events themselves.
  */
 function canBeUndone(alarm: RulePlan['alarm'], order: unknown): boolean {
   return order === undefined && alarm?.raise !== undefined && (alarm.times === undefined || alarm.clear !== undefined);
 }
 
 /**
- * Creates the check for a report that must not become `previous`: it is missing a property that the rule needs, and has
- * none of the properties that `where` reads from `previous`.
+ * Creates the check for a report that must not replace the value of the variable `previous`. Devices often report only
+ * some of their properties. If `where` compares the temperature with the previous one, a report of only the humidity
+ * must be skipped, or the next temperature would have nothing to be compared with. The check is true if the report is
+ * missing a property that the rule needs, and has none of the properties that `where` reads from `previous`.
  */
 function toIsPropertyMissing(
   expressions: ExpressionCompiler,
@@ -353,8 +372,8 @@ function toIsPropertyMissing(
 }
 
 /**
- * `ordersReadings` makes the alarm drop out-of-order readings, which is possible only if each key is one device.
- * `hasOwnKeys` means that each key belongs to one device or one topic.
+ * Works out from `each` and the topic patterns how keys relate to devices and topics. Delayed reports can be recognized
+ * (`ordersReadings`) only if each key is one device, because the reports of different devices have no order.
  */
 function analyzeKeys(rule: RuleMap, needsOrder: boolean): Pick<RulePlan, 'ordersReadings' | 'hasOwnKeys'> {
   const each = rule.optional('each');
@@ -364,6 +383,7 @@ function analyzeKeys(rule: RuleMap, needsOrder: boolean): Pick<RulePlan, 'orders
 
 /** True if all events come from devices, and each device has its own key. */
 function isKeyOfDevice(each: FileField | undefined, rule: RuleMap): boolean {
+  // Matches each pattern up to `device/PRODUCT/ID` or `device-state/PRODUCT/ID`, and captures the product and the id.
   const devices = itemsOf(rule.optional('from')?.node).map((node) =>
     /^(?:.*?\/)?device(?:-state)?\/([^/]+)\/([^/]+)/.exec(textOf(node)),
   );
@@ -372,6 +392,8 @@ function isKeyOfDevice(each: FileField | undefined, rule: RuleMap): boolean {
   return devices.every((found) => {
     if (found === null) return false;
     const [whole, , id = ''] = found;
+    // The rule listens to one fixed device, so any key will do. Otherwise `each` must read something that names the
+    // device.
     if (hasSingleDevicePattern && !/[*{]/.test(whole)) return true;
     return names.some((name) => name === 'topic' || name === 'value.device' || `{${name}}` === id);
   });
@@ -381,6 +403,7 @@ function isKeyOfDevice(each: FileField | undefined, rule: RuleMap): boolean {
 function isKeyOfTopic(each: FileField | undefined, rule: RuleMap): boolean {
   const [pattern = '*', ...others] = itemsOf(rule.optional('from')?.node).map((node) => textOf(node));
   const names = namesIn(each);
+  // Remove the captures that `each` reads. If no wildcard or capture remains, the key determines the whole topic.
   const unkeyedPattern = names.reduce((text, name) => text.replace(`{${name}}`, ''), pattern);
   return names.includes('topic') || (others.length === 0 && !/[*{]/.test(unkeyedPattern));
 }

@@ -15,8 +15,8 @@ import type { FileField } from './file-field.js';
 import { findChild, textOf } from './yaml-nodes.js';
 
 /**
- * The subtopics of a device on which nodes publish. Such events do not come from the device, so they do not end its
- * silence.
+ * The subtopics of a device on which nodes publish. A `silent` alarm is raised when a device sends nothing for some
+ * time. These events do not come from the device, so they must not restart that timer.
  */
 const nodeSubtopics = ['offline', 'registered', 'command-result'];
 const deviceSubtopic = /\/device\/[^/]+\/[^/]+\/[^/]+$/;
@@ -25,10 +25,10 @@ const deviceSubtopic = /\/device\/[^/]+\/[^/]+\/[^/]+$/;
  * Compiles the `alarm` field of a rule into the plan that `AlarmMachine` runs. `where` is the source of the rule's
  * `where` condition.
  *
- * Devices often report only some of their properties, so the conditions are compiled to be partial: they return
- * `undefined` (unknown) for an event that lacks a field, and the alarm then stays as it is. By default that includes a
- * `null` field and `has(x) && x > 80` without `x` (the mode `guarded`). With `ifMissing: evaluate`, only a condition
- * that cannot be evaluated is unknown (`failing`).
+ * Devices often report only some of their properties, so the conditions are compiled to be *partial*: they return
+ * `undefined` (unknown) for an event that is missing a field, and the alarm then stays as it is. There are two modes:
+ * - `guarded`, the default. A `null` field counts as missing, and `has(x) && x > 80` is unknown without `x`.
+ * - `failing`, with `ifMissing: evaluate`. A condition is unknown only if its evaluation fails without the field.
  */
 export function readAlarm(field: FileField, sources: AlarmSources, where: string): AlarmPlan {
   const fields = field.open(alarmFields);
@@ -55,13 +55,16 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     mode = unknownIf,
   ): PartialCondition | undefined =>
     compiled && unknownIfExpiredDiffers(expressions.toPartial(text, compiled, sources.roots, mode));
-  // The condition as it would behave under `ifMissing: evaluate`. It is used to detect events that the default ignores.
+  // Compiles a condition in the mode `failing`, whatever the rule has chosen. With it, the rule can warn its author
+  // when the default mode has ignored an event that would otherwise have counted.
   const toEvaluated = (text: string, compiled: RuleValue<boolean> | undefined): PartialCondition | undefined => {
     const condition = toPartial(text, compiled, 'failing');
     return condition && ((message) => tryEvaluate(condition, message));
   };
   const conditions = [raiseText, clearText, where].filter((text) => text !== '');
+  // The argument `true` also finds a field that only one branch of `&&`, `||` or `?:` needs.
   const missingFinders = conditions.map((one) => expressions.toMissingFieldFinder(one, true, unknownIf));
+  // `severity` is either a fixed severity or a map from severities to their conditions.
   const levels = alarmSeverities.flatMap((name) => {
     if (typeof severity === 'string') return [];
     const holds = toPartial(textOf(findChild(fields.optional('severity')?.node, name)), severity[name]);
@@ -79,6 +82,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     findMissingForClear: clear && expressions.toMissingFieldFinder(clearText, false, 'failing'),
     // Whether a report has a property that the conditions read from the variable `previous`.
     servesAsPrevious: expressions.toServesAsPrevious(conditions),
+    // Whether the absence of a field has a meaning for the alarm, as in `!has(value.properties.heartbeat)`.
     readsAbsence: () =>
       [raiseText, clearText].some((text) => text !== '' && usesAbsence(expressions.parse(text))) ||
       (where !== '' && readsAbsence(expressions.parse(where), true)),
@@ -93,17 +97,18 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     escalateMs: [],
     severity: (message, currentSeverity) => {
       if (typeof severity === 'string') return severity;
-      // Choose the first level whose condition holds. If a condition is unknown, the alarm stays at that level if it is
-      // already there.
+      // Choose the first severity whose condition holds. A condition that is unknown counts as true only for the
+      // current severity, so that a report without the field does not lower it.
       return levels.find(({ name, holds }) => holds(message) ?? name === currentSeverity)?.name ?? 'warning';
     },
   };
 }
 
 /**
- * Wraps a condition for a rule with `total`, which aggregates across devices. `withExpired` has the aggregates as they
- * would be if the values of silent devices still counted. The result is unknown unless it is the same for both, so that
- * silence does not clear an alarm.
+ * Wraps a condition for a rule with `total`, which aggregates across devices and omits values older than its `maxAge`.
+ * A sum can thus fall only because some devices have stopped reporting, and that must not clear an alarm. Such an event
+ * has the field `withExpired`, which holds the totals including the old values. The condition is evaluated for both
+ * sets of totals, and is unknown if the results differ. Any other event is evaluated as usual.
  */
 function unknownIfExpiredDiffers(condition: PartialCondition): PartialCondition {
   return (message) => {
@@ -116,16 +121,19 @@ function unknownIfExpiredDiffers(condition: PartialCondition): PartialCondition 
 }
 
 /**
- * True if a missing field can make the condition true. That is not so if each presence test is only a guard, as in
- * `has(t) && t > 80`. `mayGuard` is true where a presence test can be such a guard: inside `&&`, or in `where`.
+ * True if a missing field can make the condition true, as in `!has(t)`. That is not so if each presence test is only a
+ * guard, as in `has(t) && t > 80`. `mayGuard` is true where a presence test can be such a guard: inside `&&`, or in
+ * `where`.
  */
 function readsAbsence(node: ASTNode, mayGuard: boolean): boolean {
   const { op, args } = node;
   if (op === '&&' || op === '||') return args.some((side) => readsAbsence(side, mayGuard || op === '&&'));
   if (op === '<' || op === '<=' || op === '>' || op === '>=') {
+    // `testsPresence` is also true for the function `valueAt`, but in a comparison that function only reads the field.
     return args.some((side) => !isCall(side, 'valueAt') && testsPresence(side));
   }
   if (!mayGuard) return testsPresence(node);
+  // `'t' in x`, `t != null` and `has(t)` are guards here, so only a presence test inside their operands counts.
   if (op === 'in' || (op === '!=' && args[1].op === 'value' && args[1].args === null)) return args.some(testsPresence);
   return !isCall(node, 'has') && testsPresence(node);
 }

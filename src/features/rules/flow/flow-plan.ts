@@ -49,19 +49,20 @@ export type StepWork =
       readonly create: CreateNode;
       readonly wait: StepWait;
       /**
-       * True for a custom step. It may have a side effect before it evaluates an expression, so it is never rerun after
-       * a pause.
+       * True for a custom step. A built-in step whose expression runs too long is interrupted and later run again from
+       * the start. A custom step may already have had a side effect by then, so it is never interrupted.
        */
       readonly isOfProgram?: boolean;
     }
   | { readonly kind: 'steps' | 'parallel'; readonly steps: readonly StepPlan[] };
 
 /**
- * How long a step waits.
+ * How long a step waits. With replication, the event that caused the step is acknowledged to its sender only when its
+ * outputs are stored.
  *
  * - `none`: the step completes synchronously.
- * - `kept`: the step waits until its output is stored, and so does the acknowledgement of its event.
- * - `open`: the step waits, but the acknowledgement does not wait for it.
+ * - `kept`: the step waits until a stream or bridge has stored its output. The acknowledgement waits for that too.
+ * - `open`: the step waits for something else, such as an HTTP response. The acknowledgement does not wait for it.
  */
 export type StepWait = 'none' | 'kept' | 'open';
 

@@ -1,3 +1,10 @@
+/**
+ * Parses the actions of a rule from its YAML into a `FlowPlan`. An action, such as `to` or `http`, is either a field of
+ * the rule itself or an item of a list: `steps` runs its items in order, and `parallel` runs them concurrently. An item
+ * can have modifiers such as `if` and `retry`, and can contain further lists.
+ *
+ * `RuleSteps` holds the step types by field name. It has the built-in types and the custom ones of the application.
+ */
 import { findSpelling } from '../../../config/similar-names.js';
 import type { Retry } from '../../../base/time/backoff.js';
 import type { Sliced } from '../../../base/time/slices.js';
@@ -47,12 +54,14 @@ class FlowReader {
   }
 
   *read(find: FindField): Sliced<FlowPlan> {
-    // A step with the same name takes precedence over a built-in field such as `retry` or `steps`.
+    // If the application has a custom step type with the name of a built-in field, such as `retry`, the field belongs
+    // to that custom step.
     const findBuiltInField: FindField = (name) => (Object.hasOwn(this.#steps, name) ? undefined : find(name));
     this.#retry = readRetry(findBuiltInField('retry'));
     const actions: StepPlan[] = [];
     for (const [path, step] of Object.entries(this.#steps)) {
       const field = find(path);
+      // Filters are not actions. A step type with a default also runs in a rule that does not mention it.
       if (step.role === 'filter' || (field === undefined && step.default === undefined)) continue;
       if (step === delay) {
         field?.refuse('delay as an item of "steps"', 'it beside the actions, which do not wait for it');
@@ -91,6 +100,7 @@ class FlowReader {
       if (afterMs <= (timesMs.at(-1) ?? 0)) {
         after?.refuse('a later time than in the step before; each counts from the raise', describe(after.node));
       }
+      // Escalation levels start at 1, so the level is the new length of the list.
       const escalation = timesMs.push(afterMs);
       this.#variablesInScope = [];
       actions.push({ ...(yield* this.#readItem(item, `escalate.${escalation}`, ['after'])), escalation });
@@ -103,7 +113,7 @@ class FlowReader {
     return [...new Set([...Object.keys(this.#steps), ...listFields])].filter((name) => !modifierNames.includes(name));
   }
 
-  /** Returns how long a step waits, and whether it is a custom step of the application (`isOfProgram`). */
+  /** Returns how long a step of this type waits, and whether it is a custom step. Also sets `#hasCustomStep`. */
   #classifyStep(step: RuleStep): { readonly wait: StepWait; readonly isOfProgram: boolean } {
     const isOfProgram = !Object.values(builtInSteps).includes(step);
     this.#hasCustomStep ||= isOfProgram;

@@ -1,8 +1,9 @@
 /**
- * Wraps the actions of a tenant's rule, so that one tenant cannot use up the CPU or the memory of a node. CPU is
- * charged to the tenant's `Budget` in budget steps, which are units of work and not the steps of the rule file. The
- * memory of waiting actions is charged to the `steps` account of its `TenantQuota`. While the tenant is suspended,
- * asynchronous actions wait.
+ * Wraps the actions of a tenant's rule, so that one tenant cannot use up the CPU or the memory of a node.
+ *
+ * - CPU is charged to the tenant's `Budget`, in abstract units of work.
+ * - The memory that an action retains while it waits is charged to the tenant's `TenantQuota`.
+ * - While the tenant is suspended, asynchronous actions do not start.
  */
 import type { Budget } from '../../../expression/budget.js';
 import type { RuleValue } from '../api.js';
@@ -11,10 +12,10 @@ import { withQuota } from '../quota/shared-times.js';
 import { TenantQuota } from '../quota/tenant-quota.js';
 import type { CreateNode, FlowPlan, StepPlan, StepWork } from './flow-plan.js';
 
-/** Fixed cost of running one action, in budget steps. */
+/** Fixed CPU cost of running one action. */
 const actionSteps = 30;
 
-/** Cost of reporting that a step has failed for one `forEach` item, in budget steps. */
+/** CPU cost of reporting that a step has failed. Each `forEach` item is charged as if all its steps failed. */
 const failureSteps = 200;
 
 /** Estimated heap size of the promises and the timer of a waiting step. */
@@ -37,7 +38,7 @@ export function meterFlow(flow: FlowPlan, budget: Budget): FlowPlan {
   return { ...flow, actions: meterList(flow.actions), onFailure: flow.onFailure && meterList(flow.onFailure) };
 }
 
-/** Makes a filter of a tenant's rule count its keys against the memory quota of that tenant. */
+/** Passes the tenant's quota to a filter. A filter that throttles (`every`) charges its table of timestamps to it. */
 export function meterFilter(create: CreateNode, budget: Budget): CreateNode {
   return (context) => create(withQuota(context, TenantQuota.of(budget)));
 }
@@ -51,8 +52,9 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
       const node = work.create(
         withQuota({ ...context, select: context.select && meterValue(context.select, budget) }, quota),
       );
-      // If the tenant is suspended when a `delay` ends, the delay lasts until the suspension is over, because the next
-      // step might publish synchronously without a check. Other steps have already had their effect, and must complete.
+      // A `delay` that ends during a suspension is extended until the suspension is over. Otherwise the next step could
+      // be a synchronous one, such as a publish, which does not check for a suspension. Any other action has already
+      // had its effect when it ends, so it completes as usual.
       const awaitSuspensionEnd = () => (suspension.isOn ? suspension.whenOver(context.cancel) : undefined);
       return {
         kind: node.kind,
@@ -60,14 +62,16 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
           budget.spendOutsideEvaluation(actionSteps);
           // `weigh` charges the budget in proportion to the size of a value.
           budget.weigh(message.headers);
-          // Without `select` the action sends the value of the event, which no expression has been charged for.
+          // The result of `select` is charged in `meterValue`. Without `select`, the action sends the value of the
+          // event, so that is charged here.
           if (context.select === undefined) budget.weigh(message.value);
           // The step completes synchronously, so it retains no memory.
           if (work.wait === 'none') return node.handle(message, output);
           // A waiting step retains the event and the results of all earlier steps.
           const bytes = waitBytes + messageToHeapBytes(message);
           if (!steps.hasCapacity(bytes)) throw steps.refuse();
-          // An action that started before a suspension waits at its next step.
+          // A sequence of steps may have begun before the suspension. It then pauses here, before its next asynchronous
+          // step.
           const running = suspension.isOn
             ? suspension.whenOver(context.cancel).then(() => node.handle(message, output))
             : node.handle(message, output);
@@ -82,7 +86,10 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
   };
 }
 
-/** Limits the size of the whole value, because a YAML map or list can combine many expressions and constants. */
+/**
+ * Charges for the size of the whole result of `select`, and throws if it is too large. Each expression has a limit of
+ * its own, but a YAML map or list can combine many expressions and constants.
+ */
 function meterValue(valueOf: RuleValue, budget: Budget): RuleValue {
   return (message) => {
     const value = valueOf(message);
@@ -93,7 +100,8 @@ function meterValue(valueOf: RuleValue, budget: Budget): RuleValue {
 }
 
 /**
- * Charges for all items before the first one runs, because optional steps continue even when the quota is exhausted.
+ * Charges for all items of a `forEach` before the first one runs. Charging them one by one would not stop the loop when
+ * the budget runs out, because a step with `optional` ignores that error and continues with the next item.
  */
 function meterItems(itemsOf: RuleValue, costPerItem: number, budget: Budget): RuleValue {
   return (message) => {

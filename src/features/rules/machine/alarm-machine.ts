@@ -21,13 +21,21 @@ export const alarmTimers: readonly Timer[] = ['for', 'silent', 'clearFor', 'with
 /**
  * State machine for the alarm of one key of a rule, such as one device. `RuleMachine` feeds it events, window results,
  * timers and user requests. All state is in the `KeyState`. A method that changes the alarm returns the change as an
- * output, for which the rule's actions run.
+ * output, for which the rule's actions run. For example, this alarm is raised after 30 s above 80, and clears after a
+ * minute below 75:
+ *
+ * ```yaml
+ * alarm: { raise: value.t > 80, for: 30s, clear: value.t < 75, clearFor: 1m }
+ * ```
+ *
+ * With `times: 3` and `within: 10m` in place of `for`, `raise` must be true for three events in ten minutes. An event
+ * for which it is true is called a *hit*. With `silent: 10m` in place of `raise`, the alarm is raised after ten minutes
+ * without an event.
  *
  * States:
- * - Inactive: no alarm, or a cleared one. It is raised when `raise` is true (for the time `for`, or `times` times), or
- *   after `silent` without events.
- * - Active: it repeats and escalates until it is acknowledged (`seen`), and its severity can change. It clears when its
- *   cause ends (for the time `clearFor`), or on request.
+ * - Inactive: there is no alarm, or a cleared one.
+ * - Active: the alarm repeats and escalates until a user acknowledges it, which sets `alarm.seen`. Its severity can
+ *   change. It clears when its cause ends, or on request.
  * - Active and muted, as during maintenance: nothing repeats or escalates. The end of the mute announces the alarm.
  *
  * Invariants:
@@ -38,14 +46,14 @@ export const alarmTimers: readonly Timer[] = ['for', 'silent', 'clearFor', 'with
  * `nowMs` is the clock of the node. *Key time* follows the timestamps of the key's events: it is `nowMs + skewMs` in a
  * rule with `time`, and otherwise equals `nowMs`.
  *
- * Fields of the state:
- * - `holdsMs`: the key time at which a running `for` or `clearFor` wait began.
- * - `heardMs`: the start of the `silent` wait.
- * - `toldMs`: the time of the last notification.
- * - `unseenMs`: the time from which escalations count.
- * - `hits`: the key times of the last events for which `raise` was true.
- * - `cause`: the last evaluated message, which timers pass to the actions.
- * - `isQuiet`: an empty window has been evaluated, so further empty ones are skipped.
+ * The timers count from these fields of the state:
+ * - `for` and `clearFor` from `holdsMs`, the key time since which their condition has been true.
+ * - `silent` from `heardMs`, when the device was last seen.
+ * - `repeat` from `toldMs`, the last notification.
+ * - `escalate` from `unseenMs`, which is set by the raise.
+ * - `within` from the last hit.
+ *
+ * A timer has no event of its own, so its output is based on `state.cause`, the last relevant message.
  */
 export class AlarmMachine {
   readonly #rule: RulePlan;
@@ -85,8 +93,9 @@ export class AlarmMachine {
   }
 
   /**
-   * Whether an `unknown` event would affect the alarm or its wait under `ifMissing: evaluate`. Returns `undefined` if
-   * it would still be unknown.
+   * Called for an event that was ignored because it is missing a field. Returns whether it would have affected the
+   * alarm or its `for` timer under the option `ifMissing: evaluate`, which evaluates such events where possible.
+   * Returns `undefined` if the conditions would have no result then either.
    */
   wouldCount({ alarm, holdsMs }: KeyState, message: RuleMessage): boolean | undefined {
     const { raise, clear } = this.#plan.evaluated;
@@ -133,8 +142,9 @@ export class AlarmMachine {
   }
 
   /**
-   * Evaluates the results of the first empty window. An active alarm clears unless the conditions say that it stays. An
-   * empty window never raises an alarm.
+   * Evaluates the first window without events. An active alarm clears unless the conditions say that it stays. An empty
+   * window never raises an alarm. If the alarm stays as it is, `isQuiet` is set, because further empty windows would
+   * give the same result. `bounds` has the variables for the start and the end of the window.
    */
   evaluateEmpty(
     state: KeyState,
@@ -151,7 +161,8 @@ export class AlarmMachine {
       output: results,
     });
     const empty = withResults(results);
-    // A missing average does not cancel the `for` wait: the device may simply report less often than once per window.
+    // The `for` timer is cancelled only if `raise` is definitely false. A condition on an average has no result for an
+    // empty window, and the device may simply report less often than once per window.
     if (alarm?.active !== true) state.isQuiet = !evaluatesTo(raise, empty, false);
     else state.isQuiet = clear === undefined ? evaluatesTo(raise, empty, true) : evaluatesTo(clear, empty, false);
     if (state.isQuiet) return undefined;
@@ -185,8 +196,8 @@ export class AlarmMachine {
   }
 
   /**
-   * Deadline of the `for` or `silent` timer. A message from the device would stop these timers, so cluster downtime,
-   * during which it cannot send one, does not count.
+   * Deadline of the `for` or `silent` timer. A message from the device could stop these timers, but the device cannot
+   * send one while the cluster is down. The deadline is therefore extended by the downtime.
    */
   #raiseDueMs(state: KeyState, sinceMs: number, wait: AlarmWait | undefined): number {
     const dueMs = endOfWait(state, sinceMs, wait);
@@ -296,8 +307,9 @@ export class AlarmMachine {
   }
 
   /**
-   * Returns the timestamp for a change caused by events. While a backlog is replayed this is the time of the device, if
-   * its clock has a plausible date. Otherwise it is `nowMs`.
+   * Returns the timestamp for a change that events have caused. Usually it is `nowMs`. If the key time lags far behind,
+   * the device is sending buffered events, and the change gets the time at which they happened. That requires a
+   * plausible date: a device time before `unsetBeforeMs` means that its clock is not set.
    */
   #toEventMs({ skewMs = 0 }: KeyState, nowMs: number): number {
     const isBacklog = skewMs < -this.#rule.lateMs && this.#plan.silentMs === undefined;
@@ -433,8 +445,9 @@ export class AlarmMachine {
   }
 
   /**
-   * Updates the alarm from an event. With a shared key, the event may be from another device or tenant. `reason` and
-   * `readings` are then dropped: they would blame the wrong device, and show another device's readings to its accounts.
+   * Updates the alarm from an event. Several devices can share one key, so the event may be from another device or
+   * tenant than the one that raised the alarm. `reason` and `readings` are then dropped. They describe the earlier
+   * device, so they would blame the wrong one, and be shown to accounts that may see only the new one.
    */
   #withValue(before: Alarm, message: RuleMessage): Alarm {
     const alarm = this.#withEvent(before, message);
@@ -444,8 +457,8 @@ export class AlarmMachine {
   }
 
   /**
-   * Sets `value`, `tenant` and `device` from an event. The key and the value use names local to the tenant of the
-   * event, so the alarm records that tenant.
+   * Sets `value`, `tenant` and `device` from an event. A rule of the operator can get the events of tenants. The device
+   * names in such an event are unique only within its tenant, so the alarm records that tenant.
    */
   #withEvent({ tenant: _tenant, device: _device, ...alarm }: Omit<Alarm, 'value'>, message: RuleMessage): Alarm {
     const [value, tenant] = [this.#valueOf(message), findEventTenant(this.#rule, message)];
@@ -481,8 +494,8 @@ export class AlarmMachine {
 }
 
 /**
- * Returns the value for `Alarm.tenant`. It is undefined in a tenant's own rule, which sees only that tenant's topics,
- * whatever their prefix.
+ * Returns the tenant that an event comes from, for `Alarm.tenant`. Only a rule of the operator needs that. A tenant's
+ * own rule sees no other events than those of its tenant, so the result is then `undefined`.
  */
 export function findEventTenant({ name }: RulePlan, { topic }: RuleMessage): string | undefined {
   return findTenant(name) === undefined ? findBusTenant(topic) : undefined;

@@ -1,12 +1,16 @@
 /**
  * Decides which of two messages of a device is newer, and detects a device clock that was set back. A stateful rule
  * drops old messages, so that a delayed report cannot clear an alarm. Without this detection it would drop all reports
- * of a device whose clock has been reset.
+ * of a device whose clock has been reset. The state of a rule is kept per key, which here is one device.
  *
- * A `Reading` is the position of a message: `[deviceHash, order, mustStore]`. Its `order` is
- * `[connection, arrival, arrivedMs, ownMs]`: the number of the device's connection (0 if unknown), the count of reports
- * at the gateway (0 if it passed none), the arrival time, and the device's own timestamp. `mustStore` means that the
- * order cannot be recovered from the latest values of the device.
+ * The position of a message is a `Reading`, the tuple `[deviceHash, order, mustStore]`. `mustStore` is true if the rule
+ * has to store the position itself, because the cluster does not keep it with the latest values of the device.
+ *
+ * `order` is a tuple too:
+ * - 0: the number of the device's connection, or 0 if it is unknown.
+ * - 1: the sequence number that the gateway gave the report, or 0 if the report passed no gateway.
+ * - 2: the arrival time.
+ * - 3: the device's own timestamp, if it sent one.
  */
 import { hashText } from '../../../base/hash.js';
 import { findOrder, isOlder } from '../../devices/api/machine/report-order.js';
@@ -24,14 +28,15 @@ const lateRunMin = 3;
 const lateRunMsMin = 60_000;
 
 /**
- * Returns the newest time that a key has seen, or `-Infinity` for a new key. It considers the events in the reorder
- * buffer (`held`), the last event, the end of the last window, and the device's timestamp in the last reading.
+ * Returns the newest time that a key has seen, or `-Infinity` for a new key. It is the latest of these times: that of
+ * the last event in the reorder buffer, that of the last processed event, the end of the last closed window, and the
+ * device's timestamp in the last position.
  */
 export function newestMs({ held, eventMs = -Infinity, closedMs = -Infinity, reading }: KeyState): number {
   return Math.max(held?.at(-1)?.[0] ?? -Infinity, eventMs, closedMs, reading?.[1][3] ?? -Infinity);
 }
 
-/** Returns the ordering information of a device report or device event, or `undefined` for any other message. */
+/** Returns the position of a report or an event of a device, or `undefined` for any other message. */
 export function findReading(message: RuleMessage, nowMs: number): Reading | undefined {
   const order = findOrder(message, nowMs);
   if (order === undefined) return undefined;
@@ -42,12 +47,12 @@ export function findReading(message: RuleMessage, nowMs: number): Reading | unde
   return [hashText(topic.slice(0, topic.indexOf('/message/'))), order, hasOrder && !isRecoverable];
 }
 
-/** True if both readings are from the same device, and `next` is older than `last`. */
+/** True if both positions are from the same device, and `next` is older than `last`. */
 export function isOlderReading(next: Reading | undefined, last: Reading | undefined): boolean {
   return next !== undefined && next[0] === last?.[0] && isOlder(next[1], last[1]);
 }
 
-/** Returns the reading with its arrival time capped at `limitMs`. */
+/** Returns the position with its arrival time capped at `limitMs`. */
 export function limitArrival(reading: Reading, limitMs: number): Reading {
   const [source, [connection, arrival, arrivedMs, ...deviceTime], mustStore] = reading;
   return arrivedMs <= limitMs ? reading : [source, [connection, arrival, limitMs, ...deviceTime], mustStore];
@@ -64,8 +69,7 @@ export function isClockReset(state: KeyState, timeMs: number): boolean {
  * event do not advance.
  */
 export function recordLateEvent(state: KeyState, timeMs: number, nowMs: number): boolean {
-  // `lateRun` is the current streak of late events: the arrival time and the timestamp of its first event, and its
-  // length.
+  // The current streak of late events has the arrival time and the timestamp of its first event, and its length.
   const [sinceMs, firstMs, count] = state.lateRun ?? [nowMs, timeMs, 0];
   const [passedMs, movedMs] = [nowMs - sinceMs, timeMs - firstMs];
   const followsRealTime = movedMs > 0 && movedMs <= 2 * passedMs;

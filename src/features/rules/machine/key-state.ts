@@ -4,9 +4,9 @@ import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 
 /**
- * Template that is sliced instead of using an array literal, to avoid V8's allocation-site pretenuring. Decoded keys
- * survive until the next write, so a young-generation collection can find nearly all of them alive. V8 would then
- * allocate every later object of that literal in the old space, where it stays long after the write.
+ * Each new key copies this empty array instead of using the literal `[]`. V8 tracks how long the objects of each
+ * literal live. Decoded keys live until the next write, so a garbage collection can find nearly all of them alive. V8
+ * would then allocate all later arrays of that literal in the old generation, where they remain long after the write.
  */
 const noWindows: readonly OpenWindow[] = [];
 /**
@@ -47,14 +47,14 @@ export type HeldEvent = readonly [
  */
 export type LateRun = readonly [sinceMs: number, timeMs: number, count: number];
 
-/** The position of a report or event among those of its device, by which an alarm recognizes an older message. */
+/** The position of a message among those of its device. An alarm compares positions to recognize a delayed message. */
 export type Reading = readonly [
   /** Hash of the device, because devices of two products can share a key. */
   source: number,
   order: ReportOrder,
   /**
-   * True if the next owner of the key cannot recover this order from the latest values of the device, so the record
-   * must store it.
+   * True if the record of the key must store this position. Otherwise the next node that owns the key can recover it
+   * from the latest values that the cluster stores for the device.
    */
   mustStore: boolean,
 ];
@@ -73,7 +73,7 @@ export class KeyState {
   isStored: boolean = false;
   /** When the last event arrived. */
   usedMs: number = 0;
-  /** When the timer next checks the key. Never later than its next deadline. */
+  /** When the timer of the rule next checks the key. It is never later than the next deadline of the key. */
   wakeMs: number | undefined = undefined;
   /** Offset of the key time: key time = node clock + `skewMs`. Set only in rules with `time`. */
   skewMs: number | undefined = undefined;
@@ -96,8 +96,8 @@ export class KeyState {
   /** When the alarm was last announced, or when the `everyMs` throttle last let an output pass. */
   toldMs: number | undefined = undefined;
   /**
-   * Base time for the escalations of the alarm. If undefined, they count from `alarm.raisedMs`, which is not shifted to
-   * the clock of a new owner.
+   * The time from which the delays of the alarm's escalations count. Unlike `alarm.raisedMs`, which is the fallback, it
+   * is adjusted when the key moves to a node with another clock.
    */
   unseenMs: number | undefined = undefined;
   /** Counter for output ids, used when the time alone does not make an id unique. */
@@ -116,11 +116,12 @@ export class KeyState {
   /** True if the alarm has evaluated an empty window since the last non-empty one. */
   isQuiet: boolean = false;
   /**
-   * Meter state of the `delta` aggregates, unrelated to `reading`. It has five sections, one for each field of a
-   * `Meter`, with one entry per aggregate in each.
+   * The state of the `delta` aggregates, which compute the consumption from the readings of cumulative meters. It is
+   * unrelated to the field `reading`. The array has five consecutive sections, one for each field of a `Meter`, and
+   * each section has one entry per aggregate.
    */
   readings: (number | undefined)[] | undefined = undefined;
-  /** Key times of the last events for which `raise` was true. */
+  /** Key times of the last events for which `raise` was true. Set only if the alarm counts such events (`times`). */
   hits: number[] | undefined = undefined;
   /** Value of the previous event, for the variable `previous`. */
   previous: unknown = undefined;
@@ -131,7 +132,10 @@ export class KeyState {
   /** The message that the alarm last evaluated. A timer passes it to the actions. */
   cause: RuleMessage | undefined = undefined;
   alarm: Alarm | undefined = undefined;
-  /** Alarms that were active until a merge or a rule change ended them, and whose end has not been announced yet. */
+  /**
+   * Alarms whose end has not been announced yet. They were ended by a new version of the rule, or by the merge of two
+   * states after a network partition.
+   */
   ended: Alarm[] | undefined = undefined;
 
   constructor(key: string) {
@@ -145,12 +149,17 @@ export class KeyState {
     return (this.readings ?? this.hits ?? this.event ?? this.cause ?? this.alarm ?? this.ended) !== undefined;
   }
 
-  /** True if the state has a field that the original layout of the record does not have. */
+  /**
+   * True if the state has a field that was added to the record format later. Such fields are encoded in an extra list.
+   */
   get hasEventOrder(): boolean {
     return this.isQuiet || (this.held ?? this.lateRun ?? this.unseenMs ?? this.reading ?? this.waitMs) !== undefined;
   }
 
-  /** True if the state is equivalent to that of a new key, and so needs no record. `reading[2]` is its `mustStore`. */
+  /**
+   * True if the state is equivalent to that of a new key, and so needs no record. A position counts only if its flag
+   * `mustStore`, at index 2, is set.
+   */
   get isBlank(): boolean {
     const number = this.wakeMs ?? this.closedMs ?? this.eventMs ?? this.toldMs ?? this.serial;
     return number === undefined && !this.hasValues && this.reading?.[2] !== true;

@@ -1,8 +1,11 @@
 /**
- * Merges the state of one key of a rule when a network partition heals. Unless the rule is strict, both sides have kept
- * running it, so each may have its own windows and alarm for the key. One state wins. An active alarm that loses is put
- * into `ended`, so that it is announced as cleared. In a state, `usedMs` is the time of its last event, and `heardMs`
- * is set only for a `silent` alarm.
+ * Merges the state of one key of a rule, such as one device, when a network partition heals. Unless the rule is strict,
+ * both sides have kept running it, so each may have its own windows and alarm for the key. One state wins, and the
+ * alarms of the others are merged into it. People may have been notified of an active alarm that loses, so it is added
+ * to the winner's list of ended alarms, and is later announced as cleared.
+ *
+ * Two times of a state matter here. `usedMs` is when its last event arrived. `heardMs` is set only if the rule has a
+ * `silent` alarm, which is raised when a device stops sending.
  */
 import type { Alarm } from '../api/rule-state.js';
 import { isOlderReading } from './device-clock.js';
@@ -38,13 +41,16 @@ export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedS
   );
   const wasActive = state.alarm?.active;
   for (const other of others) mergeAlarms(state, other);
-  // `holdsMs` is the start of the `clearFor` wait while the alarm is active, and of the `for` wait otherwise. If the
-  // merge has cleared the alarm, the first must not be mistaken for the second.
+  // While an alarm is active, `holdsMs` is the start of the delay before it clears. Otherwise it is the start of the
+  // delay before a raise. If the merge has cleared the alarm, the old value would start a raise, so it is reset.
   if (wasActive === true && state.alarm?.active === false) state.holdsMs = undefined;
   return { state, hasDropped };
 }
 
-/** Returns a positive number if `left` has the older reading, and 0 if the readings cannot be compared. */
+/**
+ * Compares the last device messages that two states have evaluated. Returns a positive number if that of `left` is
+ * older, and 0 if they cannot be compared.
+ */
 function compareReadings({ reading: left }: KeyState, { reading: right }: KeyState): number {
   return Number(isOlderReading(left, right)) - Number(isOlderReading(right, left));
 }
@@ -57,7 +63,10 @@ export function needsHistory({ alarm, nextAt }: RulePlan): boolean {
   return alarm?.silentMs === undefined && nextAt === undefined;
 }
 
-/** True if a state has accumulated data that a later event would not replace. */
+/**
+ * True if a state has data that a later event would not replace: open windows, buffered events, or the count or the
+ * timer of an alarm condition.
+ */
 function hasAccumulatedData({ windows, held, hits, holdsMs }: KeyState): boolean {
   return windows.length > 0 || (held ?? hits ?? holdsMs) !== undefined;
 }
@@ -79,9 +88,10 @@ export function mergeAlarms(winner: KeyState, other: KeyState): void {
     return;
   }
   const wasSeenLater = winner.heardMs !== undefined && winner.usedMs > other.usedMs;
-  // The other side's active alarm loses if the silent device has reported since, if the winner has its own active
-  // alarm, or if the winner is at least as recent and cleared its alarm after the other one was raised. Otherwise it is
-  // adopted.
+  // The other side has an active alarm that the winner does not know. It is adopted, except in three cases:
+  // - It is a `silent` alarm, and the winner has seen the device since.
+  // - The winner has an active alarm of its own.
+  // - The winner's last event is at least as recent, and its own alarm cleared after the other one was raised.
   if (wasSeenLater || (ours !== undefined && (ours.active || (!isWinnerOlder && ours.atMs > theirs.raisedMs)))) {
     announceEnd(winner, theirs);
     return;

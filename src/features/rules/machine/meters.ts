@@ -19,7 +19,8 @@ export function toIncreases(
   for (let index = 0; index < length; index += 1) {
     const reading = inputs[index];
     if (aggregates[index]?.kind !== 'delta' || typeof reading !== 'number') continue;
-    // The array has five sections, one per `Meter` field. An earlier release reads only the first section.
+    // The array stores one `Meter` per aggregate, in five sections: first all `from` values, then all `step` values,
+    // and so on. This layout is compatible with an earlier release, which knows only the first section.
     const readings = (state.readings ??= []);
     while (readings.length < 5 * length) readings.push(undefined);
     const baseline = readings[index];
@@ -51,6 +52,7 @@ export function toIncreases(
  * nothing yet, and stays at 0.
  */
 function subtractUsage({ windows }: KeyState, index: number, usage: number, timeMs: number): void {
+  // A window has two numbers per aggregate: its count, and then its sum.
   const at = 2 * index + 1;
   for (const { endMs, numbers } of windows) if (endMs > timeMs) numbers[at] = Math.max(0, (numbers[at] ?? 0) - usage);
 }

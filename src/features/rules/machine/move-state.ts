@@ -6,13 +6,14 @@ import { KeyState } from './key-state.js';
 import type { RulePlan } from './rule-plan.js';
 
 /**
- * Converts a state to a clock that is `shiftMs` ahead. Each timer keeps its remaining time, and calendar-aligned times
- * stay aligned. If `skewMs` is set, the times of events and windows follow the device's clock, so only that offset
- * changes for them.
+ * Converts a state to a clock that is `shiftMs` ahead of the one that wrote it, so that each timer keeps its remaining
+ * time. There are two exceptions:
+ * - A state with `skewMs` has the times of its events and windows on the device's clock. They stay, and only `skewMs`,
+ *   the offset of that clock from the node's, changes.
+ * - The times of calendar windows and of a cron schedule stay, so that a window still ends on the full hour.
  */
 export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): void {
-  // These times are on the node's clock: the last event, the start of the silence, the last notification, the base of
-  // the escalations, and the arrival time in `lateRun`.
+  // These times are always on the node's clock. Of the streak of late events, only the first entry is a node time.
   state.usedMs += shiftMs;
   if (state.heardMs !== undefined) state.heardMs += shiftMs;
   if (state.toldMs !== undefined) state.toldMs += shiftMs;
@@ -26,8 +27,8 @@ export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): vo
   if (state.holdsMs !== undefined) state.holdsMs += shiftMs;
   state.hits &&= state.hits.map((hitMs) => hitMs + shiftMs);
   const isAligned = plan.nextAt !== undefined || plan.window?.calendar !== undefined;
-  // Aligned times are shifted only for a large step back. Otherwise a clock that was far ahead would stall the key
-  // until the correct clock catches up.
+  // Even aligned times are shifted if the new clock is far behind. Otherwise they would lie far in its future, and the
+  // key would do nothing until the clock had caught up.
   if (isAligned && shiftMs > -backwardShiftMsMax) return;
   if (state.closedMs !== undefined) state.closedMs += shiftMs;
   for (const window of state.windows) {
@@ -60,8 +61,8 @@ export function adaptState(plan: RulePlan, state: KeyState, shape: number): KeyS
 }
 
 /**
- * Drops the parts of the alarm state that the new version has no use for. `holdsMs` is the start of a `for` or
- * `clearFor` wait, `heardMs` that of a `silent` wait, and `hits` are the times counted for `times`.
+ * Drops the parts of the alarm state that the new version has no use for. `holdsMs` belongs to the option `for`, or to
+ * `clearFor` while the alarm is active. `heardMs` belongs to `silent`, and `hits` to `times`.
  */
 function adaptAlarm({ alarm }: RulePlan, state: KeyState): void {
   if (alarm === undefined) {
@@ -75,5 +76,6 @@ function adaptAlarm({ alarm }: RulePlan, state: KeyState): void {
   if ((state.alarm?.active === true ? alarm?.clearForMs : alarm?.forMs) === undefined) state.holdsMs = undefined;
   if (alarm?.silentMs === undefined) state.heardMs = undefined;
   if (alarm?.times === undefined) state.hits = undefined;
+  // An alarm with `times` can clear some time after its last counted event, so an active one needs such an event.
   else if (state.alarm?.active === true) state.hits ??= [state.eventMs ?? state.usedMs];
 }

@@ -23,39 +23,50 @@ export interface RuleEffects {
   join(message: RuleMessage, variables: Record<string, unknown>): void;
   /**
    * Emits an output. Its actions MUST run only after the state of the key has been stored and confirmed. `isFired` is
-   * true unless the output is the direct result of an event.
+   * false for the direct result of an event.
    */
   output(key: string, output: KeyOutput, isFired: boolean): void;
   /** Reports a failed expression whose error cannot be thrown to the sender of an event. */
   failed(error: unknown, message: RuleMessage): void;
+  /**
+   * Increments a counter of the rule:
+   * - `matched`: an event has passed the filter `where`.
+   * - `future`: the timestamp of an event was too far in the future, and was replaced.
+   * - `truncated`: the list of a `collect` or `distinct` aggregate was full.
+   * - `unknown`: the conditions of the alarm had no result for an event.
+   */
   count(event: 'matched' | 'future' | 'truncated' | 'unknown'): void;
   /** Called instead of `count('unknown')` when the name of the missing field is known. */
   readonly lacked?: ((field: string) => void) | undefined;
   /**
-   * Called when an event is missing a field, and the rule would have no result for it under any `ifMissing` setting.
+   * Called when the conditions cannot be evaluated for an event that is missing a field, even with the alarm option
+   * `ifMissing: evaluate`. That option evaluates such events where possible, instead of ignoring them.
    */
   readonly unjudged?: (() => void) | undefined;
-  /** Called when an alarm without `ifMissing` has ignored an event that would count with `ifMissing: evaluate`. */
+  /**
+   * Called when an alarm has ignored an event because of a missing field, although the event would have counted with
+   * `ifMissing: evaluate`. It is not called if the rule sets `ifMissing`, because its author has then made a choice.
+   */
   readonly ignored?: ((event: RuleMessage) => void) | undefined;
   /** Called when an alarm has evaluated an event, or a window has accepted one. */
   readonly worked?: ((event: RuleMessage) => void) | undefined;
   /** Called when the device clock of a key was reset and shows `timeMs`. Its event is treated as happening now. */
   onClockReset(key: string, timeMs: number): void;
   /**
-   * Whether events may be held for reordering. False while a node of an earlier release could take over a key, because
-   * it would not see the held events.
+   * Whether events may wait in the key's reorder buffer for older ones to arrive. False while a node of an earlier
+   * release could take over a key, because it does not know that buffer and would lose the events in it.
    */
   mayHold(): boolean;
-  /** Finds the value for `Alarm.device`. If `cause` is undefined, the device must follow from the key alone. */
+  /** Finds the device that an alarm is about, from the message that caused it or, without one, from its key alone. */
   readonly findDevice?: ((alarm: Alarm, cause: RuleMessage | undefined) => string | undefined) | undefined;
   /** Finds the model of a product. If undefined, the reason of an alarm has no titles and units. */
   readonly findModel?: RaiseContext['findModel'];
   /**
-   * Returns the deadline of a wait for a device, extended by the downtime of the cluster. If undefined, the deadline is
-   * `dueMs`.
+   * Extends the deadline `dueMs` of a timer that a message of the device could stop, such as `silent`, by the time for
+   * which the cluster was down. `waitMs` is the length of the timer. Without this callback, deadlines are not extended.
    */
   readonly extendWait?: ((dueMs: number, waitMs: number, cause: RuleMessage | undefined) => number) | undefined;
-  /** Finds the mute of an alarm. If undefined, no alarm is muted. */
+  /** Finds the maintenance window that silences an alarm. Without this callback, no alarm is muted. */
   readonly findMute?: FindMute | undefined;
 }
 

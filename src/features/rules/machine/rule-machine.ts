@@ -20,7 +20,9 @@ import { keyToMessage, type RuleEffects, type RuleEvent, type KeyOutput } from '
 import { type RulePlan, type WindowPlan, windowsMax } from './rule-plan.js';
 import { dayMs } from './window-calendar.js';
 
-/** If `at` is overdue by more than this, all missed times fire only once. */
+/**
+ * If the cron schedule of a rule (`at`) is overdue by more than this, it fires once instead of once per missed time.
+ */
 const catchUpMs = 60_000;
 
 /**
@@ -29,14 +31,14 @@ const catchUpMs = 60_000;
  * (`advance`). The machine mutates that state, and emits outputs for the rule's actions through `RuleEffects`. It has
  * no mutable state of its own.
  *
- * Depending on the plan, an event goes into windows, to the `AlarmMachine`, or through `where` and `select`. Window
- * results can feed the alarm. A rule with `at` runs on its schedule. The outcome `held` means that an event was
- * accepted without causing an output.
+ * Depending on the plan, an event goes into windows, to the `AlarmMachine`, or only through the filter `where` and the
+ * projection `select`. Window results can feed the alarm. A rule with `at` has no events, and runs on a cron schedule.
+ * The outcome `'held'` means that an event was accepted without causing an output, whether or not it was buffered.
  *
- * Times are whole milliseconds since 1970. In a rule with `time`, each key has its own *key time*, which is the node
- * clock plus `KeyState.skewMs`. Events then wait in a reorder buffer (`KeyState.held`) for `late`, so that windows get
- * them in order of event time. An event is late, and is dropped, if it precedes the end of the last closed window or,
- * without windows, the newest event.
+ * Times are whole milliseconds since 1970. A rule with `time` takes the time of each event from the event itself. Each
+ * key then has its own *key time*, which is the node clock plus `KeyState.skewMs`. Events wait in a reorder buffer for
+ * `lateMs`, so that windows get them in order of event time. An event is late, and is dropped, if it precedes the end
+ * of the last closed window or, without windows, the newest event.
  *
  * Invariants:
  * - Timers that are due fire in order of deadline, and before the next event is processed.
@@ -76,8 +78,8 @@ export class RuleMachine {
   advance(state: KeyState, nowMs: number): void {
     const { window, nextAt } = this.plan;
     for (let dueMs = this.dueMs(state); dueMs <= nowMs; dueMs = this.dueMs(state)) {
-      // `ended` holds alarms that a merge or a rule change has ended. They are due immediately, and are announced
-      // first.
+      // First announce the alarms in `state.ended`, which a new version of the rule or a merge after a partition has
+      // ended.
       if (state.ended !== undefined && this.#alarm !== undefined) {
         for (const output of this.#alarm.announceEnded(state, nowMs)) this.#emitFired(state, output);
       } else if (nextAt !== undefined) this.#fireAt(state, dueMs, nowMs);
@@ -97,12 +99,12 @@ export class RuleMachine {
   }
 
   /**
-   * Starts the timer of a key that needs no event: the key of an `at` rule, or a table row that is monitored for
-   * silence.
+   * Starts the timer of a key that has had no event: the schedule of an `at` rule, or the `silent` timer of a device
+   * that only a lookup table lists.
    */
   watch(state: KeyState, nowMs: number): void {
     if (this.plan.nextAt !== undefined) state.closedMs ??= nowMs;
-    // `heardMs` is the start of the `silent` wait.
+    // The silence of the device counts from now.
     else if (state.alarm === undefined) state.heardMs ??= nowMs;
   }
 
@@ -117,7 +119,7 @@ export class RuleMachine {
     return this.#alarm?.show(state, nowMs);
   }
 
-  /** Releases all held events to their windows immediately. */
+  /** Releases all events of the reorder buffer to their windows immediately. */
   releaseAll(state: KeyState, nowMs: number): void {
     if (this.plan.window !== undefined) this.#releaseBuffered(state, this.plan.window, Infinity, nowMs);
   }
@@ -144,8 +146,9 @@ export class RuleMachine {
   }
 
   /**
-   * Processes an event of a rule without window or alarm. A report that is rejected and is missing a property does not
-   * become `previous`.
+   * Processes an event of a rule without window or alarm. Every event normally becomes the variable `previous` for the
+   * next one. That is undone for a report that was filtered out or failed because it is missing a property, so that the
+   * next report is compared with the last one that had the property.
    */
   #processPlainEvent(state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
     // `usedMs` is the arrival time of the current event, which `take` has set.
@@ -190,8 +193,8 @@ export class RuleMachine {
   }
 
   /**
-   * Reports an event without a result because of a missing field. `wouldCount` says whether it would have had an effect
-   * under `ifMissing: evaluate`, and is `undefined` if it would have no result then either.
+   * Reports an event that was ignored because it is missing a field. `wouldCount` says whether it would have had an
+   * effect under the alarm option `ifMissing: evaluate`, and is `undefined` if it could not be evaluated then either.
    */
   #reportUnknown(event: RuleEvent, wouldCount: boolean | undefined): void {
     if (wouldCount === undefined) this.#effects.unjudged?.();
@@ -202,16 +205,18 @@ export class RuleMachine {
    * True if a device's message is older than the last evaluated one, and must be dropped. If the device clock was set
    * back, the key accepts the new clock instead.
    *
-   * `reading[1]` is the order of the message: `[connection, arrival, arrivedMs, ownMs]`. `arrival` is 0 if it passed no
-   * gateway, and `ownMs` is the device's own timestamp.
+   * Index 1 of a position is the order of the message. In that tuple, index 1 is the sequence number from the gateway
+   * (0 if the message passed none), 2 is the arrival time, and 3 is the device's own timestamp.
    */
   #isOlder(state: KeyState, reading: Reading): boolean {
     if (!isOlderReading(reading, state.reading)) return false;
     const { usedMs: nowMs, reading: last } = state;
-    // The clock that recorded the arrival of the last reading was ahead, so that arrival time is meaningless.
+    // The last message seems to have arrived in the future, so the clock of the node that received it was ahead.
+    // Compare again without that arrival time.
     const wasAhead = last !== undefined && last[1][2] > nowMs + skewMsMax;
     if (wasAhead && !isOlderReading(reading, limitArrival(last, 0))) return false;
-    // No gateway has validated the time of the last reading, and the clock of the node that accepted it was ahead.
+    // The last message passed no gateway, which would have checked its timestamp, and that timestamp is in the future.
+    // Accept the new message, or all messages would be dropped until that time.
     if (last?.[1][1] === 0 && (last[1][3] ?? 0) > nowMs + skewMsMax) return false;
     const timeMs = reading[1][3] ?? reading[1][2];
     if (!isClockReset(state, timeMs) && !recordLateEvent(state, timeMs, nowMs)) return true;
@@ -226,8 +231,9 @@ export class RuleMachine {
     if (time === undefined) return Math.max(nowMs, state.closedMs ?? nowMs);
     const timeMs = this.#checkTime(state, time(event), nowMs);
     if (timeMs === undefined) return undefined;
-    // If nothing depends on the key time, it restarts at this event. That keeps the windows open for the events of a
-    // backlog.
+    // The key time must not go back while a window is open, an event is buffered or an alarm timer is running.
+    // Otherwise it restarts at the time of this event. If a device sends hours of old events, their windows then stay
+    // open for the rest of those events, instead of closing immediately.
     const dependsOnKeyTime = state.windows.length > 0 || (state.held ?? state.holdsMs) !== undefined;
     state.skewMs = Math.max(timeMs - nowMs, dependsOnKeyTime ? (state.skewMs ?? 0) : -Infinity);
     this.advance(state, nowMs);
@@ -264,7 +270,8 @@ export class RuleMachine {
     event.variables = variables;
     if (time === undefined || timeMs >= eventMs) {
       if (keeps.previous) state.previous = checkSize('previous', event.value);
-      // In the other cases, `addToWindows` sets `eventMs` when the event enters its windows.
+      // `eventMs` is the time of the newest event. If the rule has `time` and a window, and needs neither `previous`
+      // nor `elapsedMs`, it is set later, when the event leaves the reorder buffer.
       if (keeps.elapsed || (time !== undefined && (window === undefined || keeps.previous))) state.eventMs = timeMs;
     }
     this.#effects.join(event, variables);
@@ -281,13 +288,14 @@ export class RuleMachine {
   }
 
   /**
-   * Adds an event to its windows. With `time`, the event is first held for `late`, so that the windows get all events
-   * in order of event time.
+   * Adds an event to its windows. With `time`, the event first waits in the reorder buffer, so that the windows get all
+   * events in order of event time.
    */
   #addOrBufferEvent(state: KeyState, plan: WindowPlan, event: RuleEvent, timeMs: number): RuleOutcome {
     const { lateMs } = this.plan;
     const { usedMs: nowMs, skewMs = 0 } = state;
-    // A rule that needs `previous` holds the whole event. An event that is too large to hold is added immediately.
+    // The buffer is bypassed if the rule does not wait for late events, if buffering is not allowed now, or if the
+    // whole event would have to be buffered and is too large.
     if (
       lateMs === 0 ||
       !this.#effects.mayHold() ||
@@ -303,6 +311,8 @@ export class RuleMachine {
       );
       return isWindowFull ? this.#emit(state, this.#closeOldestWindow(state, plan, event, nowMs), 'held') : 'held';
     }
+    // If expressions depend on the previous event, they can run only in the final order, so the whole event is
+    // buffered. Otherwise they run now, and usually only the inputs of the aggregates are buffered.
     if (this.#needsOrder) hold(state, timeMs, undefined, event);
     else if (!this.#passes(state, event, timeMs)) return 'filtered';
     else {
@@ -317,7 +327,7 @@ export class RuleMachine {
     return 'held';
   }
 
-  /** Releases the held events up to the key time `untilMs` to their windows. */
+  /** Releases the buffered events up to the key time `untilMs` to their windows. */
   #releaseBuffered(state: KeyState, plan: WindowPlan, untilMs: number, nowMs: number): void {
     for (let held = takeHeld(state, untilMs); held !== undefined; held = takeHeld(state, untilMs)) {
       const [timeMs, , inputs, storedEvent] = held;
@@ -361,11 +371,11 @@ export class RuleMachine {
     return window === undefined ? Infinity : this.#nextStepMs(state, window) + lateMs - (state.skewMs ?? 0);
   }
 
-  /** Returns the key time at which the next window closes or the next held event is due. */
+  /** Returns the key time at which the next window closes or the next buffered event is due. */
   #nextStepMs(state: KeyState, plan: WindowPlan): number {
     let heldMs = oldestHeldMs(state);
-    // In a calendar-aligned window, a held event has no effect before the window closes, so it needs no timer of its
-    // own.
+    // In a calendar-aligned window, a buffered event has no effect before the window closes, so it needs no timer of
+    // its own.
     if (heldMs < Infinity && plan.calendar !== undefined && !this.#needsOrder) {
       heldMs = plan.calendar.spansAt(heldMs)[0]?.endMs ?? heldMs;
     }
@@ -373,6 +383,10 @@ export class RuleMachine {
     return Math.min(heldMs, state.windows[0]?.endMs ?? Infinity, emptyMs);
   }
 
+  /**
+   * Does the next thing that is due: releases buffered events, closes a window, or lets the alarm evaluate an empty
+   * window. A window excludes its end, so it closes before an event with exactly that time is released.
+   */
   #fireWindowTimer(state: KeyState, plan: WindowPlan, nowMs: number): void {
     const stepMs = this.#nextStepMs(state, plan);
     const heldMs = oldestHeldMs(state);
@@ -426,12 +440,12 @@ export class RuleMachine {
   }
 
   /**
-   * Applies the `everyMs` throttle and `select`, and assigns the id of the output. `alignedMs` is a calendar time that
-   * identifies this output, and that every owner of the key would compute alike.
+   * Applies the `everyMs` throttle and `select`, and assigns the id of the output. `alignedMs` is the end of a calendar
+   * window or the time of a schedule. It makes the id the same on any node that computes this output.
    */
   #select(state: KeyState, message: RuleMessage, nowMs: number, alignedMs?: number): KeyOutput | undefined {
     const { name, everyMs, select, keeps } = this.plan;
-    // `toldMs` is when the throttle last let an output pass.
+    // Drop the output if the previous one, which passed at `toldMs`, is too recent.
     if (everyMs !== undefined && nowMs - (state.toldMs ?? -Infinity) < everyMs) return undefined;
     const output = select === undefined ? (message.output ?? message.value) : select(message);
     if (keeps.published) state.published = checkSize('published', output);

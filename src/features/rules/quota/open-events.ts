@@ -8,8 +8,8 @@ const openEventsMax = 8192;
 /** A rule whose oldest open event has this age counts as stuck, and so as a cause of the overload. */
 const stuckAgeMs = 1000;
 /**
- * Number of open events that a rule may always have for each hop count. Otherwise rules that feed each other could
- * deadlock once the tenant exceeds every limit.
+ * Number of open events that a rule may have for each hop count, even when its tenant is over the limit. Without this
+ * minimum, a full tenant could refuse the very events that its open events are waiting for.
  */
 const guaranteedEvents = 4;
 
@@ -26,12 +26,14 @@ class OpenEvent implements Live<OpenEvent> {
 }
 
 /**
- * Applies backpressure to the rules of a tenant whose targets are stuck. An event is open while its sender waits for an
- * acknowledgement and the rule's outputs for it are not stored yet. Each rule has one instance, and all rules of a
- * tenant share one limit.
+ * Applies backpressure to the rules of a tenant whose streams or bridges are stuck. An event is *open* while its sender
+ * waits for an acknowledgement and the rule's outputs for it are not stored yet. Each rule has one instance, and all
+ * rules of a tenant share one limit.
  *
- * `fillMax` is a factor from 1 to 2 for that limit. It grows with the number of rules that the event has passed
- * through, its hop count, so that rules that feed each other cannot deadlock.
+ * Rules can feed each other: an event of rule A stays open until rule B has accepted A's output. If the open events of
+ * A used up the limit, B would refuse those outputs and nothing would ever complete. The limit is therefore multiplied
+ * by `fillMax`, a factor from 1 to 2 that grows with the *hop count*, the number of rules that an event has passed
+ * through.
  */
 export class OpenEvents {
   readonly #clock: Clock;
@@ -47,8 +49,8 @@ export class OpenEvents {
   }
 
   /**
-   * True if the rule must refuse another event. A rule whose outputs make progress is not throttled because of other
-   * rules.
+   * True if the rule must refuse another event, because the tenant is at its limit and this rule is stuck. A rule whose
+   * outputs make progress is not throttled because of other rules.
    */
   isFull(fillMax: number): boolean {
     if (this.#tenantTotal.count < openEventsMax * fillMax) return false;
@@ -69,9 +71,11 @@ export class OpenEvents {
   }
 
   /**
-   * Makes a new version of the rule start as not stuck, by forgetting the ages of its open events. Those events still
-   * count for the tenant. Once the tenant has `tenantWaitingMax` of them, the ages are kept too, because each new
-   * version of a stuck rule would otherwise add more.
+   * Called for a new version of the rule, which may have repaired the cause of being stuck. It forgets the ages of the
+   * open events, so that the rule accepts events again. The old events still count for the tenant.
+   *
+   * Each update of a rule that is still stuck thus lets more events in. To bound that, nothing is forgotten once the
+   * tenant has `tenantWaitingMax` open events.
    */
   forgetAges(): void {
     if (this.#tenantTotal.count < tenantWaitingMax) this.#events.clear();

@@ -11,15 +11,18 @@ const pageMax = 500;
 
 /**
  * Reconciles the queue of a receiver, which sends alarms to a mailbox, webhook or chat, with the cluster's list of
- * active alarms. The queue can miss changes that predate the receiver, that came from nodes of an earlier release, or
- * that arrived while it was full. Such raises and clears are added. Does nothing unless this node owns the queue.
+ * active alarms. The queue can miss alarm changes: those from before the receiver existed, those from nodes of an
+ * earlier release, and those that arrived while it was full. This function adds the missing raises and clears. It does
+ * nothing unless this node owns the queue.
  *
- * The queue has the last change of each alarm under its `place`, which is the rule and the key. The argument `''`
- * selects these alarm changes, as opposed to the messages of `notify` steps.
+ * The queue keeps the last change of each alarm, even after sending it. Its id there is `placeOf(alarm)`, which
+ * consists of the rule and the key, such as a device id.
  */
 export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: string | undefined): Promise<void> {
   const { own: localQueue } = queue;
   if (localQueue === undefined) return;
+  // The argument `''` selects the alarm changes, as opposed to the messages of `notify` steps. Each alarm that the
+  // cluster lists is removed from this snapshot, so the active ones that remain may have cleared.
   const unlisted = new Map(localQueue.list('').map((message) => [message.place, message]));
   const { list } = activeAlarms(node);
   // The rule names of a tenant share a prefix, so they are contiguous in the list.
@@ -32,8 +35,9 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
       unlisted.delete(placeOf(alarm));
       if (alarm.muted !== undefined) return [];
       if (queued === undefined || queued.atMs < alarm.atMs) return toQueuedAlarm(alarm);
-      // The queue says cleared, but the list says active. If the queue already had that message before the list was
-      // fetched, the list is more recent, whatever the timestamps say.
+      // The queue says cleared, but the list says active. If the queue already had that change before the list was
+      // fetched, the list is more recent, whatever the timestamps say. The alarm is then queued with a later timestamp,
+      // so that it wins.
       const isWronglyCleared = !partial && queued === queuedBefore && queued.alarm?.active === false;
       return isWronglyCleared ? toQueuedAlarm({ ...alarm, atMs: queued.atMs + 1 }) : [];
     });
@@ -54,8 +58,8 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
 }
 
 /**
- * Creates the `cleared` change for an alarm that is no longer listed. It gets the earliest possible time, so that any
- * real change since then wins.
+ * Creates the `cleared` change for an alarm that is no longer listed. Its time is just after that of the queued change,
+ * `atMs`, so that any real change since then wins.
  */
 function toCleared({ by: _by, note: _note, ...alarm }: Alarm, atMs: number): Alarm {
   return { ...alarm, change: 'cleared', active: false, atMs: atMs + 1, value: null };

@@ -74,8 +74,9 @@ export class RuleMessages implements StepMessages {
   async use(steps: NotifySteps): Promise<void> {
     this.#steps = steps;
     if (steps.senders.size > 0 || this.#queue === undefined) return this.#queue?.retryNow();
-    // Any node may be the first to delete the queue, so each one queries its size first. If the query fails, the owner
-    // still logs what it deletes.
+    // Every node with the rule gets here, and any of them may be the first to delete the queue. Each one therefore
+    // fetches the number of waiting messages first, to report it. If that fails, the node that owns the queue still
+    // logs how many it deletes.
     const [summary] = await Promise.allSettled([this.#queue.summarize()]);
     await this.stop(true);
     const count = summary.status === 'fulfilled' ? summary.value.waiting : 0;
@@ -125,8 +126,8 @@ export class RuleMessages implements StepMessages {
   }
 
   /**
-   * Stores a message for a retry after a failed attempt. After the last attempt, only the outcome is recorded. Never
-   * rejects.
+   * Stores a message for a retry after its step has failed to send it. If `isLast` is true, there is no retry, and only
+   * the outcome is recorded. Never rejects.
    */
   async failed(stepMessage: StepMessage, cause: ClusterError, isLast: boolean): Promise<void> {
     const error = withoutCode(cause.message);
@@ -148,8 +149,9 @@ export class RuleMessages implements StepMessages {
   }
 
   /**
-   * Records that a step has sent a message, so that no older queued message follows it. If it went to a receiver, the
-   * queue of that receiver reports its delivery status.
+   * Records that a step has sent a message. The record replaces an older message that still waits, which would
+   * otherwise arrive after the newer one. For a message to a receiver, the record omits the alarm, because the queue of
+   * that receiver already reports the delivery status.
    */
   sent(stepMessage: StepMessage, isForReceiver: boolean): void {
     const sentMs = Math.floor(this.#deps.clock.wallMs());
@@ -195,20 +197,19 @@ export class RuleMessages implements StepMessages {
     }
   }
 
-  /**
-   * Converts the message of a step for a queue. `place` is its subject and `line` its source, and a newer message with
-   * the same pair replaces it. Messages of one `group` can be joined into a batch, of which each fills the fraction
-   * `share`.
-   */
+  /** Converts the message of a step to the form in which a queue stores it. */
   #toQueued(stepMessage: StepMessage): QueuedMessage {
     const { context, text, limitKey, address, joinedBytesMax } = stepMessage;
     const { step = '', clock } = context;
     const { event, target, marks } = toStored(stepMessage);
     const alarm = findAlarm(stepMessage);
     return {
-      // Of the messages with the same limit key, only the newest is useful.
+      // A newer message replaces a waiting one with the same `place` and `line`. `place` is what the message is about:
+      // its alarm, or else the key by which it is throttled, because only the newest message for such a key is useful.
       place: alarm === undefined ? `${this.#rule} ${toHash(limitKey ?? event.id)}` : placeOf(alarm),
+      // The sender: the step, with its recipients and its `forEach` item.
       line: `${step} ${toHash(`${target} ${toStepItemId(step, event)}`)}`,
+      // Messages of one group can be joined into one batch. `share` is the fraction of a batch that this message fills.
       group: `${step} ${toHash(`${target} ${address} ${limitKey ?? ''}`)}`,
       share: joinedBytesMax === undefined ? 1 : (utf8Length(text) + 1) / joinedBytesMax,
       atMs: alarm?.atMs ?? clock.wallMs(),
@@ -232,8 +233,8 @@ export class RuleMessages implements StepMessages {
     if (send === undefined) return refuse(`the rule no longer has the step ${step}`);
     try {
       const newest = must(event, 'the event of a message that waits');
-      // A joined message drops its alarm. Otherwise the end of that one alarm would remove the whole message from the
-      // queue of a receiver.
+      // The output of the newest event is its alarm, and is omitted if several messages are joined. Otherwise the queue
+      // of a receiver would take the whole text to be about that one alarm, and drop it when that alarm clears.
       const pauseMs = await send(
         messages.length > 1 ? { ...newest, output: undefined } : newest,
         text,
@@ -265,8 +266,9 @@ function findAlarm({ context, event }: StepMessage): Alarm | undefined {
 }
 
 /**
- * Returns what a queue stores of the event and the step of a message. The result of an earlier step may be a token, so
- * a variable is stored only if sending needs it.
+ * Returns what a queue stores of the event and the step of a message. Variables hold the results of earlier steps,
+ * which may be secrets such as an access token, so only those that sending needs are stored. `target` is a hash of the
+ * step's recipients, and `marks` are fingerprints that identify the step in later versions of the rule.
  */
 function toStored({ context, event }: StepMessage) {
   const { step = '', services } = context;

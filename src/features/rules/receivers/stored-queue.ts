@@ -47,20 +47,22 @@ export interface StoredQueueDeps {
   readonly placement: Pick<Placement, 'join' | 'call'> | undefined;
   isSuspended(): boolean;
   /**
-   * Called when messages were dropped: they passed their `untilMs`, or there was no room to retry their deferred
-   * addresses.
+   * Called when messages were dropped. Either they had expired, or a mail server had temporarily rejected some of their
+   * addresses and the queue had no room for the retry.
    */
   expired(count: number): void;
   /**
-   * Returns how many chat-sized batches of `notify` messages fit into one message of this receiver. It limits the sum
-   * of their `share`.
+   * Returns the limit on the sum of `share` in a batch of `notify` messages. The `share` of such a message is its
+   * length as a fraction of one chat message, so a receiver that takes longer texts, such as mail, has a limit above 1.
    */
   textShares?(): number;
   /** Makes one attempt to send a batch. Never rejects. */
   send(batch: Batch, cancel: CancelToken): Promise<SendResult>;
   /**
-   * Set only for a receiver, because only receivers send alarm changes as messages. `matches` matches an alarm against
-   * the routes, and never rejects.
+   * Set only for a receiver, because only receivers send alarm changes as messages.
+   * - `matches` decides whether the receiver is configured to get an alarm. It never rejects.
+   * - `waitMs` returns how long an alarm change waits for others to join its batch.
+   * - `loaded` is called when this node becomes the owner of the queue.
    */
   readonly routing?: { matches(alarm: Alarm): Promise<boolean>; waitMs(): number; loaded(): void };
 }
@@ -93,7 +95,7 @@ const scanDelayMs = 50;
 const standbyMs = 1000;
 /** Number of consecutive failures at which a warning is raised. */
 const failingMin = 2;
-/** The key under which calls are routed to the owner. Its record is not a message. */
+/** Placement routes each call by a record key, so all calls use this one. A record under it is not a message. */
 const callKey = 'queue';
 const droppedLogLine = 'a notification that could not be sent is left out, because its alarm has changed';
 
@@ -125,12 +127,15 @@ export async function queryDeliveries(
 
 /**
  * The durable, replicated queue of outgoing notifications of a rule or of a receiver (a resource that sends alarms to a
- * mailbox, a webhook or a chat). It drives a `MessageQueue`, which decides what to send. The records are stored through
- * placement, as a role with a single slot, so the whole queue has one owner node. Every node with that receiver or rule
- * has an instance, and routes its calls to the owner. Only the owner sends.
+ * mailbox, a webhook or a chat). It drives a `MessageQueue`, which decides what to send.
+ *
+ * The messages are stored by the placement service. That service divides a named set of records, a *role*, into
+ * *slots*, and assigns each slot to an owner node. A queue is a role with the single slot 0, so one node owns all of
+ * it. Every node with that receiver or rule has an instance, and routes its calls to the owner. Only the owner sends.
  *
  * A message is identified by its `place`, which is its subject, such as the rule and key of an alarm, and by its
- * `line`, which is its source: a `notify` step, or `''` for an alarm change.
+ * `line`, which is its source: a `notify` step, or `''` for an alarm change. A message with an `outcome` is *finished*:
+ * it is no longer sent, and is kept only for deduplication and for the delivery status.
  *
  * States:
  * - Not the owner: the instance only forwards calls.
@@ -191,10 +196,8 @@ export class StoredQueue {
   }
 
   /**
-   * Resolves when the message is stored or dropped. A finished message (one with an `outcome`) is silently dropped if
-   * the queue is at least half full and has no record for it to replace. A waiting message rejects with `overloaded` if
-   * the queue is full, unless it replaces a record and has no `content`.
-   * A duplicate, or a message older than the stored one, is ignored.
+   * Adds a message, and resolves when it is stored. A duplicate, or a message older than the stored one, is ignored.
+   * Rejects with `overloaded` if the queue is too full for it; see `#add`.
    */
   async add(arrival: Arrival): Promise<void> {
     await this.#callOwner(['add', arrival], updateTimeoutMs);
@@ -247,7 +250,7 @@ export class StoredQueue {
       name: queueToRole(kind, name),
       slots: 1,
       delaysStartup: false,
-      // The last remaining node must still notify people.
+      // Writes are confirmed even without a replica, because the last remaining node must still notify people.
       confirmAlone: true,
       isLossless: true,
       merge: (_key, sides) => mergeSides(codec, sides),
@@ -318,13 +321,15 @@ export class StoredQueue {
   }
 
   /**
-   * Adds a message, or returns false if the queue is full and the message may enlarge it. A finished message that needs
-   * a new record is dropped from half of the capacity on, because waiting messages matter more. That returns true.
+   * Adds a message. A message that only replaces a record of similar size always fits. For any other:
+   * - A message that has yet to be sent is refused if the queue is full. Only then is the result false.
+   * - A finished message matters less, and is silently dropped once the queue is half full.
    */
   #add(arrival: Arrival): boolean {
     const { message } = arrival;
     const machine = this.#getMachine();
-    // The message of a step can arrive before the alarm change that it is about.
+    // A step message can arrive before the alarm change that it is about, so it also removes the messages that this
+    // change contradicts.
     if (this.#deps.routing !== undefined && message.line !== '' && message.alarm !== undefined) {
       this.#dropContradicted(message.alarm);
     }
@@ -457,8 +462,9 @@ export class StoredQueue {
 }
 
 /**
- * Merges the records of a message after a partition: the newest wins. If another side has an older alarm change, that
- * may have been delivered last, so the newest is sent again.
+ * Merges the versions of a message after a network partition: the newest wins. If another side has an older alarm
+ * change, it may have sent that one last, and left people with a stale state. The outcome of the newest change is then
+ * removed, so that it is sent again.
  */
 function mergeSides(codec: Codec, sides: readonly RecordSide[]): Uint8Array | undefined {
   const messages = sides.map(({ value }) => readList<[QueuedMessage]>(codec, value)[0]);

@@ -12,8 +12,9 @@ export interface KeyQueueDeps {
   readonly monitor: RuleMonitor;
   readonly scheduler?: RuleScheduler | undefined;
   /**
-   * Processes an event, and never throws. A slot is a group of keys that moves between nodes as a whole. `slot` is
-   * passed during a call or a handover, when it may be modified even if it is not serving.
+   * Processes an event, and never throws. A slot is a group of keys that moves between nodes as a whole. If `slot` is
+   * given, the event is applied to it directly, because the caller is serving a call for that slot or is handing it
+   * over. Otherwise this function looks up who owns the key now.
    */
   run(forwarded: ForwardedEvent, slot?: OwnedSlot): void;
   /** Called when `oldestMs` has changed. */
@@ -26,18 +27,18 @@ interface Entry {
   hasRun: boolean;
 }
 
-/** An event larger than this waits for a turn with steps left, even if its rule has had no long work yet. */
+/** Once the budget of a turn is used up, an event larger than this waits, even if its rule has never been expensive. */
 const smallBytesMax = 4096;
 
 /**
  * Keeps a stateful rule from blocking the event loop on the node that owns its keys (the units of its state, such as
- * devices). Rules may use only a limited number of expression steps per turn of the event loop. A state change cannot
- * be paused or repeated, so the node can only yield between events. Those that arrive when no steps are left wait here.
- * This applies only to the operator's rules, and to events that need no acknowledgement.
+ * devices). Rules may use only a limited amount of CPU, counted in expression steps, per turn of the event loop. A
+ * state change cannot be paused or repeated, so the node can only yield between events. Those that arrive when no steps
+ * are left wait here. This applies only to rules without a tenant, and to events that need no acknowledgement.
  *
- * Nothing may overtake the queued events of a key, or the result could be a false alarm or an event in the wrong
- * window. Timers can wait, and use `oldestMs` to do so. An acknowledged event, a request or a handover to another node
- * cannot wait, so it first flushes the events of its keys.
+ * Nothing may overtake the queued events of a key. A timer that did so could raise an alarm for silence although a
+ * report is waiting, so timers wait for `oldestMs`. An acknowledged event, a user's request or a handover to another
+ * node cannot wait, so it first runs the queued events of its keys (`flush`).
  *
  * Each entry is therefore in two queues: that of the rule and that of its key. A flush removes it only from the queue
  * of its key and sets `hasRun`, so that the queue of the rule skips it later.
@@ -56,7 +57,7 @@ export class KeyQueue {
         if (!hasRun) this.#runNext(taken.key);
         deps.onOldestChanged();
       },
-      // An entry that has already run must not count as lost.
+      // The queue counts a dropped entry as lost unless this returns true, and one that has already run is not lost.
       refuse: ({ hasRun }) => hasRun,
     });
   }

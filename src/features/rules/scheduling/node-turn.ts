@@ -27,13 +27,18 @@ type ReadRecords = (bytesMax: number) => number;
  * Keeps rules from blocking the event loop, with budgets that all rules of a node share in one turn of that loop. A
  * limit per rule would be multiplied by the number of rules.
  *
- * - Expression steps (about one per operator of an expression), for the rules that belong to no tenant; each tenant has
- *   its own budget. While a turn has steps left, work runs synchronously. After that, pausable work moves to `slices`,
- *   and queues wait in `scheduleQueue`. Once the turn `isOverdue`, stateful rules with long work also delay their timers and
- *   refuse events that await an acknowledgement.
- * - Bytes of records to decode, for all rules. A record is the stored state of one key, such as a device. There are
- *   three budgets, so that an alarm that is due waits neither for a rule that is loading its keys, nor for a thousand
- *   windows that closed earlier.
+ * The first budget is in *steps*, of which an expression needs about one per operator. It applies to the rules of the
+ * cluster's operator, whereas each tenant has a budget of its own.
+ * 1. While a turn has steps left, work runs synchronously.
+ * 2. After that, work that can pause moves to `slices`, and event queues wait for a later turn (`scheduleQueue`). Work
+ *    that cannot pause continues on an *overdraft*.
+ * 3. Once the overdraft is used up too, expensive stateful rules also delay their timers, and refuse events whose
+ *    sender will retry.
+ *
+ * The other budgets limit the bytes of records that all rules decode. A record is the stored state of one key, such as
+ * a device. There are three: for loading keys, for timers and outputs that have just become due, and for those left
+ * over from earlier turns. A due alarm thus waits neither for a rule that is loading, nor for a thousand windows that
+ * closed earlier.
  */
 export class NodeTurn {
   static readonly of: (clock: Clock) => NodeTurn = perClock((clock) => new NodeTurn(clock));
@@ -106,7 +111,10 @@ export class NodeTurn {
     endTurnWith(this.#clock, () => this.#runQueues());
   }
 
-  /** Queues skip a turn that has no steps left, but never two in a row, because new events may use up every turn. */
+  /**
+   * The queues skip a turn that has no steps left. They never skip two in a row, because new events could otherwise use
+   * up every turn and starve them.
+   */
   #runQueues(): void {
     this.#hasSkipped = this.stepsLeft === 0 && !this.#hasSkipped;
     try {

@@ -6,8 +6,8 @@ import type { RuleScheduler } from './rule-scheduler.js';
 type Output = Parameters<RuleNode['handle']>[1];
 
 /**
- * Fixed costs of an action and of a condition, in evaluator steps, besides their expressions. Without them, nested
- * `forEach` over actions without expressions would never pause.
+ * Fixed CPU costs of an action and of a condition, in addition to those of their expressions. Without them, nested
+ * `forEach` loops over actions that have no expressions would never use up the budget, and so never pause.
  */
 const actionSteps = 200;
 const conditionSteps = 50;
@@ -44,8 +44,8 @@ function sliceWork(work: Exclude<StepWork, { steps: unknown }>, scheduler: RuleS
     ...work,
     create: (context) => {
       const node = work.create(context);
-      // `isOfProgram` marks a custom step. It may have side effects before its expressions, so it cannot be paused and
-      // repeated.
+      // Work pauses by being aborted and run again from its start. A custom step may already have had a side effect by
+      // then, so its cost is only counted, and it is never aborted.
       const run: RuleNode['handle'] =
         work.isOfProgram === true
           ? (message, output) => scheduler.runOnce(meter, () => node.handle(message, output))

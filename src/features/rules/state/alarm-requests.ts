@@ -23,8 +23,8 @@ export function readAlarmRequest(rule: string, key: string, input: unknown): Ala
 }
 
 /**
- * Puts the authenticated account first in `by`, because the history presents that field as trustworthy. An account may
- * act for a person, as in `panel for ann`.
+ * Makes `by` begin with the authenticated account. The caller can write any name there, but the alarm history shows the
+ * field as a fact. If the account `panel` sends `by: ann`, the result is `panel for ann`.
  */
 export function inNameOfAccount(request: AlarmRequest, headers: BusEvent['headers']): AlarmRequest {
   const account = headers[userHeader];
@@ -34,9 +34,12 @@ export function inNameOfAccount(request: AlarmRequest, headers: BusEvent['header
 }
 
 /**
- * Checks the request of a caller who is restricted to some devices. The entry point has verified only that the key
- * names one of them, so the request is bound to the id of `alarm`, the current alarm of that key. Throws `not-found` if
- * there is none, or if the alarm belongs to a tenant that the key does not name.
+ * Checks the request of a caller who may access only some devices. The node that accepted the request has verified that
+ * the key names one of them, but has not seen the alarm. A rule of the operator can get the events of tenants, so the
+ * alarm under that key may be about a tenant's device of the same name.
+ *
+ * `alarm` is the current alarm of the key. Throws `not-found` if there is none, or if it belongs to a tenant that the
+ * key does not name. Otherwise the request is bound to its id, so that it cannot affect a later alarm.
  */
 export function toCheckedRequest(request: AlarmRequest, alarm: Alarm | undefined): AlarmRequest {
   const { rule, key, id } = request;

@@ -4,8 +4,8 @@
  * an event that would make a state too large, and to detect reports that arrive out of order. It is unrelated to the
  * command `rule try`.
  *
- * The `reading` of a key is not a measured value. It is the position, in the order of its device's reports, of the
- * newest report that the alarm has evaluated.
+ * For the last purpose, `KeyState.reading` holds the *position* of the newest report that the alarm has evaluated: its
+ * place in the order of its device's reports.
  */
 import { ByteWriter, sameBytes } from '../../../base/bytes.js';
 import type { Codec } from '../../../io/codec/api.js';
@@ -28,16 +28,19 @@ import { smallRecordBytes } from './state-capacity.js';
 export type UnchangedOutcome = 'filtered' | 'held' | 'throttled';
 
 /**
- * True if an event can leave its key unchanged; false if the rule stores something for nearly every event. Only the
- * latter rules mutate the arrays of a key in place, which `isSameState` would not detect.
+ * True if an event can leave its key unchanged. That is false for a rule that stores something for nearly every event,
+ * such as one with a window. `isSameState` must not be used for those rules: they mutate the arrays of a key in place,
+ * which a shallow copy does not reveal.
  */
 export function mayStayUnchanged({ window, time, nextAt, keeps, alarm }: RulePlan): boolean {
   return (window ?? time ?? nextAt ?? alarm?.silentMs) === undefined && !keeps.elapsed;
 }
 
 /**
- * Compares the state of a key with a shallow copy from before an event. It ignores the time of the last use (`usedMs`),
- * a value that no action can see, and a `reading` whose flag `mustStore` (index 2) is false.
+ * Compares the state of a key with a shallow copy from before an event. It ignores differences that need no write:
+ * - The time of the last event (`usedMs`).
+ * - The position of the last report (`reading`), unless its flag `mustStore`, at index 2, is set.
+ * - The last message of an active alarm (`cause`), as far as no action can see the difference.
  */
 export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, codec: Codec): boolean {
   for (const [name, value] of Object.entries(before)) {
@@ -47,7 +50,7 @@ export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, c
     if (name !== 'previous' || !isStoredAlike(newValue, value, codec)) return false;
   }
   if (before.cause === after.cause) return true;
-  // Until the alarm is raised, its cause determines the value that it will have.
+  // An alarm that is not active yet will take its value from the last message, so any new message counts as a change.
   return after.alarm?.active === true && isStoredAlike(toShown(before.cause, plan), toShown(after.cause, plan), codec);
 }
 
@@ -93,7 +96,8 @@ export class DryRun {
       findMute: real.findMute,
       extendWait: real.extendWait,
       worked: real.worked,
-      // An ignored event changes nothing, so no real run follows that would report it.
+      // This warning is passed on. An ignored event changes nothing, so it is never run for real, and would go
+      // unreported.
       ignored: real.ignored,
     };
     this.#machine = new RuleMachine(plan, effects);
@@ -129,25 +133,27 @@ export class DryRun {
   }
 
   /**
-   * True if an event would change the alarm of a key, or its progress toward being raised or cleared. Modifies `state`,
-   * which may be a shallow copy if the rule orders readings.
+   * True if an event would change the alarm of a key, or its progress toward being raised or cleared. Modifies `state`.
+   * A shallow copy is enough for a rule with `ordersReadings`, because such a rule mutates no arrays in place.
    */
   changesAlarm(state: KeyState, event: RuleEvent, nowMs: number): boolean {
-    // `holdsMs` is the start of a `for` or `clearFor` wait, and `hits` are the matches counted for `times`.
+    // The progress is the time since which a condition has held, and the list of events that have met it.
     const { alarm, holdsMs, hits } = state;
     this.#tryApply(state, event, nowMs);
     return state.alarm !== alarm || state.holdsMs !== holdsMs || state.hits !== hits;
   }
 
   /**
-   * Returns the `reading` of a report that was rebuilt from the latest values of a device. The result is `undefined`
-   * unless the alarm can evaluate the report, or the report has replaced a value that the alarm may have evaluated.
+   * Used after this node has taken over a key, to find out which report the earlier owner evaluated last. `event` is a
+   * report that was rebuilt from the latest values of the device. Returns its position, or `undefined` if the report is
+   * irrelevant to the alarm, such as one that has only other properties.
    */
   findReading(key: string, event: RuleEvent, nowMs: number): Reading | undefined {
     const state = new KeyState(key);
     if (!this.#tryApply(state, event, nowMs)) return findReading(event, nowMs);
     if (state.reading !== undefined) return state.reading;
-    // If the missing field is nested in a property that the report does have, the report has replaced that property.
+    // Suppose the alarm reads `motor.heat`, and the report has `motor` without `heat`. The report has then overwritten
+    // a value that the alarm may have evaluated, so its position stands in for that of the lost report.
     const property = /^value\.properties\.([^.]+)\./.exec(this.plan.alarm?.findMissing(event) ?? '')?.[1];
     const isReplaced =
       property !== undefined && readField(readField(event.value, 'properties'), property) !== undefined;

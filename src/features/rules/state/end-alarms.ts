@@ -1,3 +1,8 @@
+/**
+ * Ends the active alarms of a rule that was deleted, or changed so that its state is discarded. A rule keeps one alarm
+ * per *key*, such as a device. Each key is stored as an encoded *record*, and a node owns keys in groups called
+ * *slots*.
+ */
 import { countSteps, finishWithPauses, type Sliced } from '../../../base/time/slices.js';
 import { nextTurn } from '../../../base/time/waiting.js';
 import type { Alarm } from '../api/rule-state.js';
@@ -15,8 +20,8 @@ import type { RemovedDevices } from './removed-devices.js';
 const [bytesPerSlice, alarmBytes, snapshotBytes] = [262_144, 1024, 128];
 
 /**
- * Publishes `cleared` for the active alarms of a changed or deleted rule, so that displays drop them. No action runs,
- * because the cause may persist.
+ * Publishes `cleared` for the active alarms of a changed or deleted rule, so that displays drop them. The actions of
+ * the rule do not run for that change, because the problem that raised an alarm may still exist.
  */
 export class AlarmEnds {
   readonly #deps: RuleRunnerDeps;
@@ -38,11 +43,11 @@ export class AlarmEnds {
   readonly isRunning = (): boolean => this.#runningCount > 0;
 
   /**
-   * Clears the alarms that this node holds for `keyed`, the old version of the rule. `removed` maps its keys to
-   * devices, for the history. `next` is the new version, whose events are held back meanwhile.
+   * Clears the alarms that this node holds in the state of the old version of the rule. The second argument finds the
+   * device of a key, for the history. Events for the state of the new version are held back meanwhile.
    *
-   * The first slice runs synchronously, and each further one in its own turn. The state of the rule may be changed or
-   * erased as soon as this call returns its promise.
+   * The first slice runs synchronously and takes a snapshot, so the caller may change or erase the old state as soon as
+   * this call returns its promise. Each further slice runs in its own turn.
    */
   async run(keyed: KeyedRule | undefined, removed: RemovedDevices, next?: KeyedRule): Promise<void> {
     if (keyed === undefined) return;
@@ -50,7 +55,8 @@ export class AlarmEnds {
     try {
       const work = endAlarms(keyed, this.#deps, removed, this.#monitor);
       const clearing = finishWithPauses(work, () => nextTurn(this.#deps.clock));
-      // Another node may own a key of the next version, and would raise its alarm before this node has cleared it.
+      // In the new version, another node may own the same key. If an event reached it now, it could raise the alarm
+      // before this node has published the end of the old one.
       next?.holdEvents(clearing);
       this.#announce(await clearing);
     } finally {
@@ -74,7 +80,7 @@ function* endAlarms(
   } as const;
   const ended: Alarm[] = [];
   const shouldYield = countSteps(bytesPerSlice);
-  // Snapshot the alarms before the first pause, grouped by slot, the unit in which a node owns keys.
+  // Take the snapshot before the first pause.
   const slots = keyed.freezeAlarms();
   if (shouldYield(slots.reduce((sum, { keys }) => sum + keys.length * snapshotBytes, 0))) yield;
   for (const { keys, isServed } of slots) {
@@ -83,7 +89,7 @@ function* endAlarms(
       try {
         const { alarm, cause } = key.read() ?? {};
         if (alarm?.active !== true) continue;
-        // `notes` records alarm changes in the device history.
+        // Record the end in the device history, if that is enabled.
         if (host?.notes?.isOn === true) {
           noteAlarm(host.notes, removed, { ...alarm, ...clearFields }, isServed ? cause : undefined);
         }

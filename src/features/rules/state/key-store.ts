@@ -3,6 +3,9 @@
  * grouped into *slots*. *Placement*, the cluster's replicated store for small state, assigns each slot to one owner
  * node, and stores each key as an encoded *record*. This file converts between those records and the states on which
  * the rule works.
+ *
+ * The *last use* of a key (`usedMs`) is the time of its last event. To save writes, an event that changes nothing else
+ * may update that time only in memory.
  */
 import { ByteWriter, emptyBytes, sameBytes } from '../../../base/bytes.js';
 import { toLiveBytes } from '../../../base/heap-bytes.js';
@@ -153,20 +156,21 @@ export class KeyStore {
   }
 
   /**
-   * True if the new `usedMs` of a stored key need not be written. A merge needs the exact time, and the search for
-   * alarms of removed devices needs a recent one.
+   * True if an event that changes only the last use of a stored key needs no write. For an active alarm, the stored
+   * time must stay recent, because `MissedRemovals` uses it to decide whether a removed device is still sending.
    */
   maySkipUseTimeWrite(state: KeyState, nowMs: number): boolean {
     const { placed, monitor } = this.#deps;
     if (!this.#maySkipUseTimeWrites()) return false;
     if (state.alarm?.active !== true) return true;
-    // Someone is watching the rule live, and sees the last event that matched an alarm when the actions run. So it must
-    // be written.
+    // Someone is watching a live trace of the rule. When the actions of an alarm run, the trace shows the last event
+    // that matched it, so that event must be written.
     if (monitor.watchers.size > 0) return false;
     const record = placed.read(state.key);
     return record !== undefined && Math.max(nowMs, state.usedMs) - readRecordTimes(record).usedMs < alarmUseLagMs;
   }
 
+  /** Returns a state together with its last use, including one that is known only in memory. */
   findUse(slot: OwnedSlot, state: KeyState): KeyUse {
     const usedMs = slot.findLastUseMs(state.key, state.usedMs);
     return {
@@ -223,8 +227,9 @@ export class KeyStore {
   }
 
   /**
-   * Call it before all keys are shifted by `stepMs`, a jump of the wall clock. An unread key from another node is
-   * already corrected by the offset between the two clocks (`aheadOf`), and must not be shifted twice.
+   * Call it before the times of all keys are shifted by `stepMs`, a jump of this node's wall clock. A key that another
+   * node wrote, and that is still unread, will be converted with the offset between the two clocks. That offset already
+   * includes the jump, so the shift is cancelled out for such a key.
    */
   compensateClockJump({ unread }: OwnedSlot, stepMs: number): void {
     const { placed, cluster } = this.#deps;
@@ -331,17 +336,19 @@ export class KeyStore {
   }
 
   /**
-   * Retains a record of another version of the rule for a later rollback. After a rollback, returns the record that
-   * this version had before.
+   * Supports the rollback of a rule change that has reset the state. If `stored` is from another version of the rule,
+   * it is set aside, in case that version comes back. If the current version has itself come back by a rollback, this
+   * returns the record that was set aside for it.
    */
   #swapRetained({ index }: OwnedSlot, key: string, stored: Uint8Array | undefined): Uint8Array | undefined {
-    // `spared` holds the retained records of earlier versions, and `listUndone` returns those that a rollback restores.
-    // A record fits this version if it has the same `shape`, a hash of the fields that determine what the state means.
+    // A record belongs to this version if it has the same `shape`, a hash of the fields that determine what the state
+    // means.
     const retained = this.#deps.cluster?.spared;
     const isOfThisVersion = (record?: Uint8Array): boolean =>
       record !== undefined && readRecordHead(record).shape === this.machine.plan.shape;
     if (retained === undefined) return undefined;
     try {
+      // `listUndone` returns the tables of records that a rollback restores.
       const table = retained.listUndone(this.#resourceId, index).find((one) => isOfThisVersion(one.get(key)));
       const earlier = table?.get(key)?.slice();
       table?.delete(key);
@@ -356,8 +363,9 @@ export class KeyStore {
   }
 
   /**
-   * Makes an alarm that a rollback has restored be announced as raised, because people were notified that it had ended.
-   * It does so with a mute that has already expired.
+   * When the rule was changed, people were notified that its alarms had ended. If a rollback restores such an alarm, it
+   * must be announced as raised again. It is therefore marked as if it had been raised during a mute that is now over,
+   * because the end of a mute announces such an alarm.
    */
   #raiseAgain(state: KeyState): void {
     const { alarm } = state;
@@ -391,8 +399,9 @@ export class KeyStore {
   }
 
   /**
-   * True if an event that changes only `usedMs` may go unwritten. That needs a strict rule, whose records are never
-   * merged, and one without a tenant.
+   * True if an event that changes only the last use may go unwritten. The rule must have no tenant, and must be strict,
+   * which means that a key never has two owners. Otherwise records may be merged after a partition, and the merge needs
+   * the exact time.
    */
   #maySkipUseTimeWrites(): boolean {
     return this.#deps.placed.isStrict && this.memory === undefined;
@@ -419,8 +428,9 @@ export class KeyStore {
     const usedMs = slot?.findUnwrittenUseMs(key, state.usedMs);
     if (isActive && usedMs !== undefined) state.usedMs = usedMs;
     shiftState(plan, state, shiftMs + (cluster?.aheadOf(clock) ?? 0));
-    // If this version of the rule adds `times` to the alarm, the period `within` starts at the last event. If that time
-    // is uncertain, the alarm clears late rather than early.
+    // An alarm with `times` clears when it has had no matching event for the period `within`. If this version of the
+    // rule adds `times` to an active alarm, that period starts at the last event. If the time of that event may be
+    // unwritten, its upper bound is used, so that the alarm clears late rather than early.
     if (isActive && this.#maySkipUseTimeWrites() && plan.alarm?.times !== undefined && plan.time === undefined) {
       state.hits ??= [slot !== undefined && usedMs === undefined ? toLatestUseMs(slot, state) : state.usedMs];
     }

@@ -113,8 +113,8 @@ export class KeyedRule {
   readonly #role: RuleRole;
   readonly #forwarder: EventForwarder;
   /**
-   * Undefined for a tenant's rule, which sends no change queries because it would pay twice for the expressions of an
-   * event.
+   * Checks whether events would change their keys before they are forwarded. Undefined for a tenant's rule, which would
+   * be charged twice for the expressions of each event that does.
    */
   readonly #queries: ChangeQueries | undefined;
   readonly #stopServingQueries: Unlisten | undefined;
@@ -151,7 +151,7 @@ export class KeyedRule {
           };
     this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots, queue: this.#keyQueue }, plan);
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
-    // `questions` is the transport of change queries, which check at the owner whether an event would change its key.
+    // A change query is a read-only call that asks the owner whether an event would change its key, to avoid a write.
     const peers = quota === undefined && !keepsEvents ? cluster?.questions : undefined;
     const evaluateQuery = (events: readonly ForwardedEvent[]): ChangeQueryResult =>
       deps.holdsTaken?.() === true || this.state.time.isStopped ? [] : this.state.evaluateQuery(events);
@@ -420,7 +420,8 @@ export class KeyedRule {
 
   #flush(index: number): void {
     const slot = this.state.wholeSlot(index);
-    // A record is deleted by the second sweep after its output has finished.
+    // The outbox deletes the record of a finished output in its second sweep. Run both now, so that the next owner does
+    // not repeat those outputs.
     if (this.state.outbox.sweep()) this.state.outbox.sweep();
     if (slot === undefined) return;
     // Run the queued events now. Later events go straight to the next owner, and would overtake them.
@@ -438,8 +439,9 @@ export class KeyedRule {
   }
 
   /**
-   * Serves a call as the owner. If a report may be out of order, the call first waits for the latest values of its
-   * device (`recoverReading`), and later calls for the slot wait behind it.
+   * Serves a call as the owner. After this node has taken over a key, it does not know which report the earlier owner
+   * evaluated last, and so cannot tell whether a report is outdated. The call then first waits until that is recovered
+   * from the latest values of the device. Later calls for the slot wait behind it, to stay in order.
    */
   #handle({ key, slot: index, body }: OwnedCall): CallResult | Promise<CallResult> {
     const { codec } = this.#deps;
@@ -547,8 +549,8 @@ export class KeyedRule {
   }
 
   /**
-   * True if an event keeps its original time. Only a backlog explains an age above `forwardMsMax`; otherwise a clock is
-   * wrong.
+   * True if an event of this age keeps its original time. Forwarding takes at most `forwardMsMax`, so an older event
+   * must come from the backlog. Any other age means that a clock is wrong, and the current time is used instead.
    */
   #keepsTime(ageMs: number, id: string | undefined): boolean {
     return ageMs >= 0 && (ageMs <= forwardMsMax || (id !== undefined && this.state.hasBacklog));
@@ -573,8 +575,9 @@ export class KeyedRule {
   }
 
   /**
-   * Processes or queues one event. The id of a report that is skipped for a newer one is removed from `ids`: the newer
-   * report may be its own retransmission on a new connection, which must still count.
+   * Processes or queues one event. `ids` are the ids that will be stored as processed. The id of a report that is
+   * skipped as outdated is removed from them. A device that reconnects may send the same report again with that id, and
+   * the retransmission must not be discarded as a duplicate.
    */
   #takeOne(slot: OwnedSlot, forwarded: ForwardedEvent, ids: Set<string>): void {
     const { event, id } = forwarded;

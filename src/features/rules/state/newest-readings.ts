@@ -10,7 +10,7 @@ interface Entry {
   /** Identifies the period in which this node owns the slot. An entry from an earlier period is ignored. */
   readonly ownership: symbol;
   reading: Reading | undefined;
-  /** True if no earlier owner of the key has evaluated a newer reading. */
+  /** True if no earlier owner of the key has evaluated a newer report. */
   isNewest: boolean;
 }
 
@@ -19,12 +19,15 @@ const tenantEntriesMax = 20_000;
 const entriesByTenant = new WeakMap<TenantQuota, BoundedMap<string, Entry>>();
 
 /**
- * Keeps a device report that arrives out of order from changing an alarm, without a write for every report. The
- * `reading` of a *key*, such as a device, is the position of the newest report that its alarm has evaluated. A report
- * that changes nothing else is not written, so `RuleState` caches that position here.
+ * Keeps a device report that arrives out of order from changing an alarm, without a write for every report.
+ *
+ * A rule keeps state per *key*, such as a device. To recognize an old report, it needs the *position* of the newest
+ * report that the alarm has evaluated, which is that report's place in the order of its device's reports
+ * (`KeyState.reading`). The position changes with every report, while the rest of the state usually does not, so
+ * `RuleState` caches it here instead of writing it.
  *
  * Keys are owned by a node in groups called *slots*. After this node takes over a slot, or evicts an entry, the missing
- * reading can be recovered from the latest values of the device.
+ * position can be recovered from the latest values of the device.
  */
 export class NewestReadings {
   readonly #entries: BoundedMap<string, Entry>;
@@ -37,22 +40,22 @@ export class NewestReadings {
     if (quota !== undefined) entriesByTenant.set(quota, this.#entries);
   }
 
-  /** True if the cached reading is known to be at least as new as any that an earlier owner has evaluated. */
+  /** True if the cached position is known to be at least as new as any that an earlier owner has evaluated. */
   isNewest(slot: OwnedSlot, key: string): boolean {
     return this.#find(slot, key)?.isNewest === true;
   }
 
-  /** Sets the cached reading on a state, whose record may have an older one or none. */
+  /** Copies the cached position into a state, whose record may have an older one or none. */
   restore(slot: OwnedSlot, state: KeyState): void {
     const entry = this.#find(slot, state.key);
     if (entry !== undefined) state.reading = entry.reading;
   }
 
   /**
-   * Caches the reading of a state that went through `restore` and has processed an event.
+   * Caches the position of a state that went through `restore` and has processed an event.
    *
-   * `reading[2]` is true if the key's record stores the reading, which then needs no new entry. `reading[1]` is the
-   * order of the report, with its arrival time and, if it has one, its own timestamp.
+   * A position is a tuple. Index 1 is the order of the report, with its arrival time and, if it has one, its own
+   * timestamp. Index 2 is true if the key's record stores the position, which then needs no new entry here.
    */
   note(slot: OwnedSlot, { key, reading }: KeyState): void {
     const existing = this.#find(slot, key);
@@ -66,10 +69,14 @@ export class NewestReadings {
     entry.isNewest ||= (deviceMs === undefined ? arrivedMs : deviceMs - skewMsMax) > slot.ownedMs;
   }
 
-  /** Caches the newest reading found in the latest values, for a state that went through `restore`. */
+  /**
+   * Caches the position that was recovered from the latest values, unless the state already has a newer one. The state
+   * must have gone through `restore`.
+   */
   adopt(slot: OwnedSlot, { key, reading }: KeyState, found: Reading | undefined): void {
     const entry = this.#find(slot, key) ?? this.#add(slot, key);
-    // A reading that an earlier owner evaluated arrived before the takeover, whatever the clock of its gateway said.
+    // A report that an earlier owner evaluated arrived before this node took over the slot. Its arrival time is capped
+    // at that moment, in case the clock of the node that received it was ahead.
     entry.reading = found === undefined || isOlderReading(found, reading) ? reading : limitArrival(found, slot.ownedMs);
     entry.isNewest = true;
   }

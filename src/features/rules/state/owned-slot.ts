@@ -43,8 +43,8 @@ export class OwnedSlot {
   /** Identifies this period of ownership without keeping the slot object in memory. */
   readonly ownership: symbol = Symbol('ownership');
   /**
-   * The last call that waits for the latest values of a device, or behind such a call. Later calls wait for it, to stay
-   * in order. It never rejects.
+   * Keeps the calls for this slot in order. A call may have to wait until the latest values of a device have been read,
+   * and later calls must then wait too. This is the last of those waiting calls. It never rejects.
    */
   lastCall: Promise<unknown> | undefined = undefined;
   /**
@@ -52,7 +52,9 @@ export class OwnedSlot {
    * slot accepts events. `released`: this node no longer owns it.
    */
   phase: 'new' | 'stale' | 'loaded' | 'released' = 'new';
-  /** Time by which the next load shifts the timers of the slot. */
+  /**
+   * The duration by which the next load postpones the timers of the slot, after a pause of the rule or a clock jump.
+   */
   shiftMs: number = 0;
   /**
    * Stored keys that the rule has not loaded yet, each with the time by which to shift its timers. They are not
@@ -61,7 +63,9 @@ export class OwnedSlot {
   unread: Map<string, number> | undefined = undefined;
   /** Timers wait until this time, so that events that were waiting for the slot run first. */
   quietUntilMs: number = 0;
-  /** When this node started loading the slot. It knows the last use of every key that had an event since. */
+  /**
+   * When this node took over the slot. For any key with an event since then, it knows the exact time of the last one.
+   */
   ownedMs: number = 0;
   keyCount: number = 0;
   /** The `number` of the next output. */
@@ -71,13 +75,13 @@ export class OwnedSlot {
   /** The keys whose last write the replicas have not confirmed yet. */
   readonly unconfirmedKeys: UnconfirmedKeys = new UnconfirmedKeys();
   /**
-   * Unwritten last-use times of stored keys for which an event changed nothing else. They decide which key is evicted
-   * first.
+   * By key, the time of its last event, if that event changed nothing else and so was not written. These times decide
+   * which key is evicted first.
    */
   readonly usedMs: SmallMap<string, number> = new SmallMap();
   /**
-   * Like `usedMs`, for events that a read-only change query has found to change nothing. It is separate because the
-   * time of an event is rounded up to the last use of its key, and a query must not move that time.
+   * Like `usedMs`, for events that were only checked by a read-only query, which found that they change nothing. It is
+   * separate because an event is never processed at a time before `usedMs`, and a query must not have that effect.
    */
   readonly queriedMs: SmallMap<string, number> = new SmallMap();
   /** Changes for the next write to records that are not the state of a key: outputs, latest values and event ids. */

@@ -104,8 +104,9 @@ export class PresentState {
     this.#joinSources = rule.joins.flatMap(({ kind, source }) =>
       kind === 'latest' && hasCurrentValues(source) ? [source] : [],
     );
-    // Windows and `times` count events, and backfilled events are not new. For a shared key, the result would depend on
-    // the order of the list.
+    // The alarm is not backfilled if it counts events, with a window or with `times`, because old events must not be
+    // counted as new ones. Nor is it if several topics share a key, because the result would depend on the arbitrary
+    // order in which their values are read.
     const backfillsAlarm = alarm !== undefined && (window ?? alarm.times) === undefined && hasOwnKeys;
     this.#alarmSources = backfillsAlarm ? rule.from.filter(hasCurrentValues) : [];
     this.#alarmPatterns = this.#alarmSources.flatMap((text) => parsePattern(text));
@@ -128,9 +129,9 @@ export class PresentState {
   }
 
   /**
-   * True for a `node-lost` event of a device, which is left to the last round. A node that restarts after a crash
-   * reports its former devices as lost only after its rules have started, and they get the same grace period to
-   * reconnect.
+   * True for an event that says a device is offline because its node was lost. A node that restarts after a crash
+   * publishes such events for its former devices after its rules have started. Those devices are probably about to
+   * reconnect, so the events are skipped, and the last round evaluates the devices that are still offline.
    */
   readonly #isOfLostNode = ({ topic, value }: RuleEvent): boolean => {
     if (!topic.startsWith('/device-state/') || readField(value, 'reason') !== 'node-lost') return false;
@@ -199,8 +200,8 @@ export class PresentState {
   }
 
   /**
-   * Evaluates the last reports of a device again after its attributes change, because the setting that made them fail
-   * may now be correct.
+   * Evaluates the last reports of a device again after its attributes have changed, if the alarm failed on them. The
+   * failure may have been due to a wrong setting of the device, which is now corrected.
    */
   #onChange(device: string): void {
     const { readReports, monitor, keyed } = this.#deps;
@@ -251,7 +252,7 @@ export class PresentState {
       for await (const present of this.#eachPresentTopic(this.#alarmSources)) {
         const { topic, sinceMs, mayReturn } = present;
         const template = this.#toMessage(filter, topic, null);
-        // `mayReturn` marks a device that has lost its node and may still reconnect.
+        // A device that has lost its node may still reconnect, so it is left to the last round.
         if ((mayReturn === true && !isLast) || !this.#mayNeed(template, sinceMs)) continue;
         await this.#evaluate(template, (await present.read()).parts, (key) => state.needsBackfill(key, sinceMs));
       }
@@ -261,9 +262,9 @@ export class PresentState {
   }
 
   /**
-   * False if the key of a topic needs no backfill. `template` is a message with that topic and no value, and `sinceMs` is
-   * when its state began. Most keys follow from the topic alone, which avoids reading the values for keys that have a
-   * state or another owner.
+   * False if the key of a topic is known to need no backfill. `template` is a message with that topic and no value, and
+   * `sinceMs` is when the current state of the topic began. The key usually follows from the topic alone, so this check
+   * avoids reading the values for keys that already have a state or belong to another node.
    */
   #mayNeed(template: RuleMessage, sinceMs: number | undefined): boolean {
     const { rule, keyed } = this.#deps;
@@ -284,8 +285,8 @@ export class PresentState {
     const begin = (message: RuleMessage): undefined => {
       this.#backfillKey(message, mayBackfill);
     };
-    // Only the newest part is a complete report. An older one is missing the fields that were reported again, and its
-    // own fields may have been omitted since.
+    // Only the newest part is a complete report. An older one has lost the fields that were reported again later. An
+    // alarm that reacts to the absence of a field would be misled by that, so it gets only the newest part.
     for (const part of parts.slice(0, rule.plan.alarm?.readsAbsence() === true ? 1 : Infinity)) {
       const message = { ...template, ...part };
       // Throws once the outbox is half full, so that the backfill leaves room for live events.

@@ -46,6 +46,7 @@ export class RemovedDevices {
   /** The rule's patterns under `deviceRoots`, by `product/id`, where either part may be `*`. */
   readonly #byDevice = new Map<string, TopicPattern[]>();
   readonly #patternCount: number;
+  /** True if all patterns of the rule are under `deviceRoots`. */
   readonly #hasOnlyDevices: boolean;
 
   constructor(rule: CompiledRule) {
@@ -113,6 +114,7 @@ export class RemovedDevices {
   findDeviceOfKey(key: string): Omit<RemovedDevice, 'topic'> | undefined {
     const named = Array.from(this.#byDevice.keys(), (name) => name.split('/'));
     const [, productPart = '*', idPart = ''] = /^([^/]+)\/(.+)$/s.exec(key) ?? [];
+    // Try the key as the id in each pattern, and then as `product/id`. It names a device if exactly one candidate fits.
     const candidates = [
       ...named.map(([product = '*', id = '*']) => `${product}/${id === '*' ? topicSegment(key) : id}`),
       `${productPart === '*' ? productPart : topicSegment(productPart)}/${topicSegment(idPart)}`,
@@ -125,8 +127,9 @@ export class RemovedDevices {
   }
 
   /**
-   * Finds the value for `Alarm.device`. Permissions depend on it, so a key does not identify a device if other topics
-   * can produce the same key.
+   * Finds the device of an alarm, for `Alarm.device`. That field decides which accounts may see the alarm, so it must
+   * not be a guess. The key alone is used only if all patterns are device topics, because another topic could produce a
+   * key that merely looks like a device id.
    */
   findForAlarm({ key, value, tenant }: Alarm, cause: RuleMessage | undefined): string | undefined {
     const named = findValueDevice(value);
@@ -136,8 +139,9 @@ export class RemovedDevices {
   }
 
   /**
-   * Returns the cluster-wide name of the device that a key belongs to exclusively. Outside of `/device`, the key must
-   * be `product/id`.
+   * Returns the name of the device that a key belongs to exclusively, including its tenant. If the last event (`cause`)
+   * names a device but its topic is not under `/device`, the key must contain the id of that device as one of its
+   * `/`-separated parts.
    */
   findName({ key, cause }: { readonly key: string; readonly cause?: RuleMessage | undefined }): string | undefined {
     const { name: rule, plan } = this.#rule;
@@ -162,6 +166,7 @@ export class RemovedDevices {
       named.filter(({ index }) => index < 3).map(({ name, index }) => [name, names[index] ?? '']),
     );
     const topic = `/${[...names.map((name) => topicSegment(name)), ...segments.slice(3)].join('/')}`;
+    // Mimic how real events name their device: in two fields under `/device`, and in one under `/device-state`.
     const value = names[0] === 'device' ? { product, device } : { device: `${product}/${device}` };
     const message: RuleMessage = { topic, value, headers: {}, source: '', captures };
     try {

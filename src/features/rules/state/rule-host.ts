@@ -47,9 +47,12 @@ export interface RuleHost {
    * Returns the reports that make up the latest values of a device, newest first. `device` is the cluster-wide name.
    */
   readonly readReports?: (device: string) => Promise<readonly PresentEvent[]>;
-  /** Tracks the uptime of the cluster. If undefined, downtime of the cluster counts toward the waits of alarms. */
+  /**
+   * Tracks the uptime of the cluster, so that a device does not count as silent while it had no cluster to report to.
+   * If undefined, the timers of alarms ignore downtime.
+   */
   readonly openUptime?: (() => Uptime) | undefined;
-  /** The device feed, which only rules with `total` need. */
+  /** Lists devices and follows their changes. Only a rule with `total`, which aggregates across devices, needs it. */
   readonly devices?: DeviceFeed;
   /** Finds the model of a product by its cluster-wide name, for the titles and units in the reason of an alarm. */
   readonly findModel?: FindModel | undefined;
@@ -62,7 +65,7 @@ export interface RuleHost {
    * this process.
    */
   readonly queues?: QueueHost;
-  /** The health warnings of the node. If undefined, a full rule only logs. */
+  /** The health warnings of the node. If undefined, a rule that fails or runs out of capacity only logs that. */
   readonly concerns?: Pick<NodeHealth, 'raise' | 'addCheck'>;
 }
 

@@ -1,15 +1,14 @@
 /**
- * Runs a stateful rule on the node that owns its state. The terms of this file:
+ * Runs a stateful rule on the node that owns its state. The rule keeps state per *key*, such as a device. Keys are
+ * grouped into *slots*, and *placement* assigns each slot to an owner node and replicates its records. An *output* is
+ * what the rule passes to its actions, such as a raised alarm.
  *
- * - A *key* is the unit for which the rule keeps state, such as a device. A *slot* is a group of keys with one owner
- *   node. *Placement* assigns the slots and replicates their records.
- * - An *output* is what the rule passes to its actions, such as a raised alarm.
- * - A *reading* is the position of a report in the order of its device's reports. It keeps an older report from undoing
- *   a newer one.
- * - A *change query* is a read-only check of whether an event would change its key. If not, the event needs no write.
- * - The *backlog* is a stream in which acknowledged reports wait while the rule is stuck.
- * - A *backfill* (`PresentState`) feeds a rule that has just started with conditions that already hold.
- * - A *turn* is one iteration of the event loop, and *steps* are the unit of its CPU budget.
+ * Besides processing events, this file deals with four special cases:
+ * - A report may arrive after a newer one, and must not undo its effect. The rule therefore tracks the *position* of
+ *   each key's newest report, in the order of its device's reports.
+ * - Many events change nothing. A *change query* is a read-only check for that, which saves their write.
+ * - While the rule is stuck, acknowledged reports wait in a stream, its *backlog*. They keep their original times.
+ * - A rule that has just started gets a *backfill* (`PresentState`) with the conditions that already hold.
  */
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
 import { must } from '../../../base/assert.js';
@@ -70,7 +69,8 @@ export interface RuleStateDeps
 /** Delay before writing changes that have no output. */
 const writeAfterMs = 150;
 /**
- * With this many changed keys the write happens early, because short-lived objects are cheap for the garbage collector.
+ * With this many changed keys the write happens early. Changed keys stay decoded until then, and objects that die young
+ * are cheaper for the garbage collector.
  */
 const changedMax = 1024;
 /** Cost of registering a record without decoding it, in equivalent bytes read. */
@@ -172,8 +172,8 @@ export class RuleState {
   }
 
   /**
-   * True if change queries are useful. False if every event must really reach its key, because it would change the key
-   * or the rule has watchers.
+   * True if change queries are useful. They are not if nearly every event changes its key, or while someone watches a
+   * live trace of the rule, for which each event must really be processed.
    */
   get mayQuery(): boolean {
     return mayStayUnchanged(this.store.machine.plan) && this.#deps.monitor.watchers.size === 0;
@@ -278,8 +278,9 @@ export class RuleState {
   }
 
   /**
-   * True if this node serves a key that has no state, or no change since `sinceMs`, and so needs a backfill. The time
-   * check keeps a restart from raising an alarm that a person has cleared.
+   * True if this node serves a key, and the key needs a backfill: it has no state, or its state is older than
+   * `sinceMs`, when the condition of its device began. If a person has cleared the alarm since then, the state is
+   * newer, so a restart does not raise that alarm again.
    */
   needsBackfill(key: string, sinceMs = -Infinity): boolean {
     const { placed } = this.#deps;
@@ -334,7 +335,7 @@ export class RuleState {
     return changesAlarm;
   }
 
-  /** Recovers the newest reading of a key from the latest values of its device. Never rejects. */
+  /** Recovers the position of the newest report of a key from the latest values of its device. Never rejects. */
   async recoverReading(slot: OwnedSlot, { key, event }: ForwardedEvent): Promise<void> {
     const { readReports, isOfKey, clock, scheduler } = this.#deps;
     const pendingReports = Promise.resolve(readReports?.(event.topic));
@@ -358,8 +359,9 @@ export class RuleState {
    * write, and otherwise `null`.
    */
   evaluateQuery(events: readonly ForwardedEvent[]): readonly (UnchangedOutcome | null)[] {
-    // Keys with a change, whose events are all forwarded. Later events are not evaluated, because their reading would
-    // make the earlier ones late.
+    // The keys for which an event would change something. The sender forwards all events of such a key, so the rest are
+    // not evaluated here. Evaluating a later report would advance the key's position, and the earlier report would then
+    // be dropped as outdated when it is forwarded.
     const changed = new Set<string>();
     if (this.#writeMs === Infinity) this.#followClock();
     const nowMs = this.time.now();
@@ -387,8 +389,8 @@ export class RuleState {
   }
 
   /**
-   * Stores an event of a stateless rule until its actions have completed. Each event is its own key, so none retains
-   * the record of another.
+   * Stores an event of a stateless rule until its actions have completed. The outbox deletes the records of one key
+   * only in order, so each event gets its own key, and a slow event does not delay the deletion of others.
    */
   storeEvent(slot: OwnedSlot, event: KeyOutput): void {
     this.#addOutput(slot, event.id, event);
@@ -527,8 +529,8 @@ export class RuleState {
   }
 
   /**
-   * Returns the slot of a key if every later owner would find the key in its current state, and this turn has steps
-   * left for a query.
+   * Returns the slot of a key if a change query can be evaluated for it. That requires CPU budget, and that the key has
+   * no queued event and no unconfirmed change, so that a later owner would find the same state.
    */
   #findConfirmed(key: string): OwnedSlot | undefined {
     const { placed, scheduler, queue } = this.#deps;
@@ -553,7 +555,7 @@ export class RuleState {
       scheduler?.close();
       return state;
     }
-    // `heardMs` is the start of the wait of a `silent` alarm.
+    // Check whether the event would have restarted the timer of a `silent` alarm.
     if (state.heardMs !== undefined && grown.heardMs !== state.heardMs) {
       // The event is refused, but it still shows that the device is not silent.
       state.heardMs = grown.heardMs;
@@ -755,7 +757,8 @@ export class RuleState {
 
 /**
  * True if `later` is a later report of the same connection: index 0 of an order is the connection, and index 1 the
- * arrival on it. Such a report is still on its way to the rule, so it must not hide the earlier one.
+ * arrival on it. Such a report can already be in the latest values while it is still on its way to the rule. It must
+ * not be taken for one that was evaluated, or the earlier report would be dropped as outdated.
  */
 function isLaterOnConnection(later: ReportOrder | undefined, first: ReportOrder | undefined): boolean {
   return later !== undefined && later[0] === first?.[0] && later[1] > first[1];

@@ -1,8 +1,16 @@
 /**
  * The logic of the queue in which notifications wait for a mailbox, a webhook or a chat. It batches the changes of many
- * alarms into few messages, and retries while the server is down. A message is either an alarm change, which only the
- * queue of a receiver (a resource that is configured to send alarms) has, or a step message, which is the text of a
- * rule's `notify` step.
+ * alarms into few messages, and retries while the server is down.
+ *
+ * A queue belongs either to a receiver, which is a resource that is configured to send alarms, or to a rule. It holds
+ * two kinds of messages:
+ * - An *alarm change*, such as a raise or a clear. Only the queue of a receiver has these.
+ * - A *step message*, which is the text of a rule's `notify` step. If the step names a receiver, the message goes to
+ *   the queue of that receiver. If the step has its own address, it first tries to send directly, and the message goes
+ *   to the queue of the rule if that fails or is throttled.
+ *
+ * The fields of `QueuedMessage` are stored and sent between nodes, so their names cannot change. A message is
+ * identified by `place` (what it is about) and `line` (who sends it).
  */
 import { hashText } from '../../../../base/hash.js';
 import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
@@ -48,8 +56,8 @@ export interface QueuedMessage {
 }
 
 /**
- * The content of a message from a `notify` step. From `event`, the step can compute its address and secrets again for a
- * retry.
+ * The content of a step message. Only a step with its own address stores `event`. From it, the step computes its
+ * address and secrets again for a retry.
  */
 export interface StepContent {
   readonly text: string;
@@ -85,10 +93,11 @@ export interface Batch {
 }
 
 /**
- * The result of sending a batch.
+ * The result of sending a batch. `pauseMs` is the time until the group may send its next batch.
  *
- * - `sent`: delivered. `deferred` lists the mail addresses that need another attempt.
- * - `held`: a repeat limit prevented the attempt.
+ * - `sent`: delivered. `deferred` lists the mail addresses that the server has temporarily rejected, which need another
+ *   attempt.
+ * - `held`: no attempt was made, because the step is throttled (`every`).
  * - `failed`, `too-large`: the messages are retried.
  * - `refused`: a permanent failure, which is not retried.
  */
@@ -122,13 +131,13 @@ interface Group {
   /** Earliest time for the next regular batch. */
   dueMs: number;
   /**
-   * When the first new critical alarm since the last batch has waited long enough for others to join it. `Infinity` if
-   * there is none.
+   * The earlier time at which a batch is due because of a new critical alarm: its arrival, plus the short delay in
+   * which other alarms can join it. `Infinity` if there has been no such alarm since the last batch.
    */
   urgentMs: number;
   /**
-   * True if the next batch may be sent at `urgentMs`, because the last one had no critical alarm and was not early
-   * itself. Flapping thus adds at most one batch per interval.
+   * True if the next batch may be sent at `urgentMs`. That requires that the last batch had no critical alarm and was
+   * not early itself. An alarm that keeps raising and clearing thus adds at most one batch per interval.
    */
   mayLeaveEarly: boolean;
   /** Record keys of the batch in flight, if there is one. */
@@ -144,8 +153,8 @@ export const sendBackoff: Backoff = { backoffMs: 5000, backoffMaxMs: 120_000 };
 /** Maximum number of batches of one queue in flight. Further groups wait. */
 const sendingMax = 16;
 /**
- * How long a finished message about a cleared alarm is retained, because the next owner of its key may repeat the
- * raise.
+ * How long a finished message about a cleared alarm is retained. After a failover, the node that takes over the alarm
+ * may repeat the earlier raise, and the retained message shows that this raise is obsolete.
  */
 const endedRetentionMs = 600_000;
 /** Suffix of the `line` of a message that is retried for deferred addresses. */
@@ -229,7 +238,8 @@ export class MessageQueue {
     const { message, waitMs } = arrival;
     const existing = this.find(message.place, message.line);
     if (existing !== undefined && !isNew(message, existing)) return;
-    // An older message in flight may be delivered after this one, which must then be sent again.
+    // A message that arrives with an outcome has already been sent by its step. If the older message is still in
+    // flight, it may reach the recipient last. The outcome is then dropped, so that the newer message is sent again.
     const isOvertaking = existing !== undefined && this.#isInFlight(existing);
     const sentMs = message.sentMs ?? (existing?.alarm?.id === message.alarm?.id ? existing?.sentMs : undefined);
     const outcome = isOvertaking ? undefined : message.outcome;
@@ -241,9 +251,10 @@ export class MessageQueue {
   }
 
   /**
-   * Deletes the step messages that this alarm change contradicts. With `keepsUnattempted`, a message that is only waiting for
-   * its first attempt stays as outdated; otherwise nobody would learn of a short alarm. Returns the number of deleted
-   * messages that failures had delayed.
+   * Deletes the older step messages that this alarm change contradicts, such as "too hot" after the alarm has cleared.
+   * With `keepsUnattempted`, a message that is only waiting for its first attempt is kept and marked as outdated,
+   * because otherwise nobody would learn of a short alarm. Returns how many of the deleted messages were still waiting
+   * because sending had failed.
    */
   dropContradicted(alarm: Alarm, keepsUnattempted: boolean, nowMs: number): number {
     const lines = this.#messagesByPlace.get(placeOf(alarm));
@@ -343,8 +354,8 @@ export class MessageQueue {
   }
 
   /**
-   * Drops expired and outdated messages after a failure. After the backoff, an outdated message could arrive after the
-   * one that contradicts it.
+   * Drops expired and outdated messages after a failed attempt. An outdated message is not retried, because after the
+   * backoff it could arrive later than the message that contradicts it.
    */
   #dropExpired({ waiting, failures, error }: Group, nowMs: number, wallMs: number): Losses {
     const losses = { ...noLosses };
@@ -358,8 +369,8 @@ export class MessageQueue {
   }
 
   /**
-   * Corrects `earlierCount` of the messages that were added while this batch was in flight: it includes alarms that the
-   * batch has now reported.
+   * Corrects `earlierCount` of the alarm changes that replaced a message while it was in flight. That count assumed
+   * that the replaced message would never be sent, but its alarms have now been reported.
    */
   #discountReported(messages: readonly QueuedMessage[], nowMs: number): void {
     for (const { place, line, alarm, earlierCount = 0 } of messages) {
@@ -448,8 +459,9 @@ export class MessageQueue {
 }
 
 /**
- * True if a message supersedes `existing`. With equal times it does so if it brings the outcome or has no alarm: two
- * changes of an alarm never share a time.
+ * True if a message replaces `existing`, which normally requires a later time. Two changes of an alarm never share a
+ * time, so a message with the same time and an alarm is a duplicate, unless it reports the outcome of sending. A
+ * message without an alarm also wins with the same time.
  */
 function isNew({ atMs, outcome, alarm }: QueuedMessage, existing: QueuedMessage): boolean {
   return atMs === existing.atMs ? outcome !== undefined || alarm === undefined : atMs > existing.atMs;
@@ -475,8 +487,8 @@ function isCritical({ alarm }: QueuedMessage): boolean {
 }
 
 /**
- * True if a message notifies a receiver that an alarm has become critical. A message of a step with its own address is
- * never urgent: its pauses are repeat limits, which apply to every severity.
+ * True if a message notifies a receiver that an alarm has become critical. A message of a step with its own address,
+ * which has `content.event`, is never urgent: it waits because of the step's throttle, which applies to every severity.
  */
 function isUrgent(message: QueuedMessage, existing: QueuedMessage | undefined): boolean {
   if (!isCritical(message) || message.outcome !== undefined || message.content?.event !== undefined) return false;
@@ -491,8 +503,9 @@ function dueMsOf({ dueMs, urgentMs, mayLeaveEarly, failures, waiting }: Group): 
 function chooseBatch({ waiting, capacity, failures }: Group, stepSharesMax: number): readonly QueuedMessage[] {
   const [first] = waiting.values();
   const sharesMax = Math.min(capacity, first?.content === undefined ? 1 : stepSharesMax);
-  // Only the message of a step with its own address has `content.event`. Skip sorting such messages by urgency:
-  // unbatched ones are sent without a pause, and after a failure `moveToEnd` has chosen the order.
+  // The messages of a step with its own address, which have `content.event`, stay in queue order in two cases. If each
+  // fills a whole batch, they are sent one after the other without a pause, so sorting would gain little. After a
+  // failure, sorting would undo the order that `moveToEnd` has chosen.
   if (first?.content?.event !== undefined && (first.share >= 1 || failures > 0)) {
     return takeWhileFitting(waiting.values(), sharesMax);
   }
@@ -532,8 +545,8 @@ function moveToEnd({ waiting }: Group, failed: readonly QueuedMessage[]): void {
 }
 
 /**
- * Returns the alarm or topic within which the order of messages matters. The messages of a receiver have none, so they
- * all keep their order.
+ * Returns the alarm or topic within which the order of messages matters. It is `undefined` for all messages of a
+ * receiver, so they move together and keep their order.
  */
 function findSubject({ alarm, place, content }: QueuedMessage): string | undefined {
   return content?.event && (alarm === undefined ? content.event.topic : place);
