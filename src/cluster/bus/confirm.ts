@@ -1,12 +1,11 @@
 /**
  * Implements `publishConfirmed`, which publishes an event and reports which nodes have confirmed it at the requested
  * level: `written`, `delivered` or `handled`. The event travels to other nodes on *lanes*, the channels that carry
- * events to a peer, and a *copy* is the event on one lane. The `wheel…` fields belong to the timer wheel that enforces
- * the deadlines.
+ * events to a peer, and a *copy* is the event on one lane. A *group* is a set of subscriptions of which only one gets
+ * each event. The `wheel…` fields belong to the timer wheel that enforces the deadlines.
  *
- * A `Barrier` is a countdown latch for the local handlers. It starts with one count, which `settle(true)` releases once
- * all handlers have the event. It records how many `failed`, whether a full queue dropped the event (`hasDropped`), and
- * whether a retry would be useless (`isFinal`).
+ * At the level `handled`, a `Barrier` waits for the handlers on this node. It is a countdown latch with one count for
+ * each running handler, and one initial count that keeps it from opening while the event is still being handed out.
  */
 import { after, type Clock } from '../../base/clock.js';
 import type { TimerWheel, WheelEntry } from '../../base/time/timer-wheel.js';
@@ -24,8 +23,10 @@ export interface ConfirmDeps {
 }
 
 /**
- * Publishes and waits until all nodes have confirmed, or until the deadline. `choose`, if given, selects groups and
- * subscriptions that must not get the event. Every error becomes a rejection.
+ * Publishes and waits until all nodes have confirmed, or until the deadline. Every error becomes a rejection.
+ *
+ * Only internal callers pass `choose`. It selects the groups and subscriptions that the bus must skip, because the
+ * caller delivers the event to them itself.
  */
 export function publishConfirmed(
   publisher: Pick<Publisher, 'publishLocal' | 'publishWatched'>,
@@ -81,6 +82,7 @@ class LocalConfirmation implements WheelEntry {
     const done = this.#done;
     if (done === undefined || this.#receipt.local === 0) return this.#report(noMissing);
     done.settle(true);
+    // The initial count is now released, so the barrier is still closed only if a handler has not finished.
     if (!done.isOpen) this.#deps.deadlines.set(this, after(this.#deps.clock.now(), timeoutMs));
     done.whenOpen(() => this.#end(done));
   }
@@ -94,6 +96,8 @@ class LocalConfirmation implements WheelEntry {
     const { deadlines, self } = this.#deps;
     deadlines.cancel(this);
     if (failed === 0) return this.#report(noMissing);
+    // `isFinal` tells the caller that a retry would fail in the same way. That is not so if a full queue dropped the
+    // event.
     this.#report([{ node: self, why: 'handler-failed', ...(isFinal && !hasDropped && { isFinal }) }]);
   }
 
@@ -201,6 +205,7 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
   #outcome(): Pick<ConfirmReport, 'confirmed' | 'missing' | 'resent'> {
     const resent = this.#resent;
     if (this.#pendingNodes.length === 0 && this.#missing === undefined && this.#confirmed.length === 1) {
+      // Fast path for the common case, in which the only recipient has confirmed.
       return { confirmed: this.#confirmed, missing: noMissing, resent };
     }
     const reasonsByNode = (this.#missing ??= new Map());
@@ -218,8 +223,8 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
   }
 
   /**
-   * Records that a local subscription got the event. This node confirms immediately or, with `done`, when its handlers
-   * finish.
+   * Records that a local subscription got the event. At the level `handled`, this node confirms when the barrier of its
+   * handlers opens. At the other levels there is no barrier, and it confirms immediately.
    */
   #trackLocal(done: Barrier | undefined): void {
     if (done === undefined) {
@@ -229,6 +234,7 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
     this.#pendingNodes.push(this.#self);
     const copy = { node: this.#self, won: noGroups };
     done.whenOpen(() => {
+      // `invalid` means that the same event would fail again, and `handler-dropped` that a subscription dropped it.
       const errorOutcome = done.isFinal ? 'invalid' : 'handler-failed';
       const failure = done.hasDropped ? 'handler-dropped' : errorOutcome;
       this.#recordOutcome(copy, done.failed > 0 ? failure : 'confirmed');
@@ -247,14 +253,14 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
   }
 
   #recordFailure(copy: EventCopy, outcome: Exclude<ConfirmOutcome, 'confirmed'>): void {
-    // The public API promises `handler-failed` for a full queue too. Only the internal `BusBypass.publish`, which
-    // passes `choose`, reports `dropped`.
+    // If a subscription with a full queue dropped the event, the public API reports `handler-failed`. Internal callers,
+    // which are recognized by passing `choose`, get the more precise `dropped`.
     const dropped = this.choose === undefined ? 'handler-failed' : 'dropped';
     const why = outcome === 'handler-dropped' ? dropped : outcome;
     (this.#missing ??= new Map()).set(copy.node, why === 'unsent' ? 'link-lost' : why);
     if (outcome !== 'unsent' && outcome !== 'refused' && outcome !== 'dropped') return;
-    // This copy was certainly not handled, so the groups for which its node was chosen (`won`) may choose another
-    // member.
+    // No handler has seen this copy. Each group that relied on this node can therefore choose a member elsewhere,
+    // without the risk of handling the event twice.
     const excludedNodes = (this.#excludedNodes ??= new Set()).add(copy.node);
     const retry = this.#sendResult?.regroup(copy.won, excludedNodes);
     if (retry === undefined) return;

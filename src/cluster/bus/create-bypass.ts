@@ -17,9 +17,13 @@ export interface BypassDeps extends ConfirmDeps {
 }
 
 /**
- * Creates the internal bus API for features that take over part of the delivery. Its `publish` skips, or *bypasses*,
- * the streams, rules and bridges to which the caller delivers a device report itself, with retries, so that they do not
- * get it twice. Its `passOn` hands an event that one member of a group has not handled to another member.
+ * Creates the internal bus API for features that deliver events to some subscribers themselves.
+ *
+ * The bus can lose events, but an acknowledged device report must reach the streams, rules and bridges that select it.
+ * Its publisher therefore delivers it to those directly, with retries. They also subscribe to the bus, so the `publish`
+ * of this API skips, or *bypasses*, the subscriptions that `choose` selects, and they do not get the report twice.
+ *
+ * `redeliverToGroup` hands an event that one member of a subscription group has not handled to another member.
  */
 export function createBypass(deps: BypassDeps): BusBypass {
   const { core, audience, publisher, checkRunning } = deps;
@@ -42,6 +46,8 @@ export function createBypass(deps: BypassDeps): BusBypass {
       checkRunning();
       return publishConfirmed(
         {
+          // Reuse the confirmation logic with a substitute publisher. It declines the fast path for local delivery, and
+          // sends the event only to the group.
           publishLocal: () => undefined,
           publishWatched: (_topic, _value, _options, watch) => publisher.passOn(event, group, except, watch),
         },
@@ -52,7 +58,8 @@ export function createBypass(deps: BypassDeps): BusBypass {
     },
     // Returns the member that a group would choose, without publishing.
     findMember: (...choice) => publisher.findMember(...choice),
-    // Applies the `onDeliver` hook, for a caller that delivers an event to subscription `id` itself.
+    // Returns the event as subscription `id` would see it after the `onDeliver` hook. A caller that bypasses the bus
+    // must apply that hook itself.
     viewOf: onDeliver && ((event, id) => assertSynchronous('onDeliver', onDeliver(event, id))),
   };
 }

@@ -6,6 +6,8 @@
  * A plan depends on where the event comes from, because a subscription can exclude events of this node (`local: false`)
  * or of other nodes (`broker: false`). The *shared lane* is the channel on which another node sends the events for all
  * subscriptions except those with `overflow: 'block'`, which have lanes of their own.
+ *
+ * Most subscriptions have none of these special cases (`Subscriber.isPlain`), and get simpler plans.
  */
 import type { Receipt } from './api.js';
 import { hasOwnLane, usesSharedLane } from './subscribe-options.js';
@@ -48,10 +50,9 @@ export const emptyReceipt: Receipt = Object.freeze({ local: 0, nodes: 0, groups:
 
 /**
  * Returns the plan for a single matching subscription, or `undefined` if the plan depends on the topic. That is so with
- * the option `only`, which accepts just some values of a topic segment.
+ * `filter.only`, which restricts a topic segment to a set of values, such as certain device ids.
  */
 export function buildPlanOfOne(subscriber: Subscriber): DeliveryPlan | undefined {
-  // `isPlain` means no group, no `only`, no dedicated lane, and events from both this node and others.
   if (subscriber.isPlain) return new SinglePlan(subscriber);
   if (subscriber.filter.only !== undefined) return undefined;
   let plan = plansOfOne.get(subscriber);
@@ -74,7 +75,8 @@ export function invalidatePlanOfOne(subscriber: Subscriber): void {
 const plansOfOne = new WeakMap<Subscriber, DeliveryPlan>();
 
 /**
- * Builds the plan for all subscriptions that match a topic. `topic` is undefined for a broadcast, which ignores `only`.
+ * Builds the plan for all subscriptions that match a topic. A broadcast is addressed to a pattern, so it has no `topic`
+ * to check against `filter.only`.
  */
 export function buildPlan(subscribers: readonly Subscriber[], topic: string | undefined): DeliveryPlan {
   if (subscribers.length === 0) return emptyPlan;
@@ -99,8 +101,8 @@ export function buildPlan(subscribers: readonly Subscriber[], topic: string | un
 }
 
 /**
- * Checks whether all subscriptions are plain, have the same priority and are already sorted. This fast path needs one
- * pass; with thousands of subscriptions scattered in memory, each further pass is slow.
+ * Checks whether no subscription is a special case, and all have the same priority and are already sorted. This fast
+ * path needs one pass; with thousands of subscriptions scattered in memory, each further pass is slow.
  */
 function arePlainAndSorted(subscribers: readonly Subscriber[]): boolean {
   const priority = subscribers[0]?.options.priority;
@@ -118,8 +120,8 @@ function toPlainRecipients(plain: readonly Subscriber[]): Recipients {
 }
 
 /**
- * The plan of one plain subscription, which is also its own list of recipients. Every unique topic creates one, so it
- * is a single small object.
+ * The plan of a single subscription without special cases. Every unique topic creates one, so it is one small object,
+ * which serves as the plan and as both of its `Recipients`.
  */
 class SinglePlan implements DeliveryPlan, Recipients {
   readonly only: Subscriber;

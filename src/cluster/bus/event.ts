@@ -41,10 +41,7 @@ export class SharedEvent implements BusEvent {
     this.#packed = metadata.packed;
   }
 
-  /**
-   * Returns the value as encoded by `packInSlices`, if the event was published with `packedOption` or arrived in that
-   * form.
-   */
+  /** Returns the value as MessagePack bytes, if the publisher supplied them or the event arrived in that form. */
   static findPacked(event: BusEvent): Uint8Array | undefined {
     return #packed in event ? event.#packed : OwnEvent.findPacked(event);
   }
@@ -56,8 +53,9 @@ export class SharedEvent implements BusEvent {
   }
 
   /**
-   * Checks whether the subscription with this id must skip the event. A stream skips a device report that the
-   * publishing node delivers to it directly, with retries.
+   * Checks whether the subscription with this id must skip the event, because its publisher delivers it by other means.
+   * For example, a device report reaches a stream through calls that are retried, and the stream must not store the bus
+   * event as well.
    */
   isBypassing(subscription: string | undefined): boolean {
     return this.#mark !== undefined && isBypassed(this.#mark, this.topic, subscription);
@@ -70,9 +68,7 @@ export interface EventMetadata {
   readonly source: string;
   readonly expiresAt: MonotonicMs | undefined;
   readonly isPromised?: boolean;
-  /**
-   * Encodes the ids of the subscriptions that must skip the event, because the publisher delivers it to them directly.
-   */
+  /** The value of the internal bypass header, which lists the ids of the subscriptions to skip. See `isBypassing`. */
   readonly mark?: string | undefined;
   readonly packed?: Uint8Array | undefined;
 }
@@ -123,7 +119,8 @@ export class OwnEvent implements BusEvent {
   #readCaptures(): Readonly<Record<string, string>> {
     for (const pattern of this.#patterns) {
       const captures = readCaptures(pattern, this.topic);
-      // Uses the first pattern that captured something; several patterns may match.
+      // Several patterns may match. The loop body runs only if `captures` is not empty, so the first pattern that
+      // captured something is used.
       for (const _ in captures) return captures;
     }
     return noHeaders;

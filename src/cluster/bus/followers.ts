@@ -31,8 +31,9 @@ export class Followers {
   }
 
   /**
-   * Returns false if certainly nobody follows the traces that begin on this topic. A topic without a leading slash is
-   * not normalised yet, so it cannot be ruled out.
+   * Returns false if certainly nobody follows the traces that begin with an event on this topic. For example, a
+   * subscription to `/trace/room/{id}` follows the traces of `/room/1`. The prefixes have a leading slash, so a topic
+   * that was written without one cannot be ruled out.
    */
   mayFollow(topic: string): boolean {
     this.#tracedPrefixes ??= [
@@ -63,21 +64,22 @@ export function isTelemetryTopic(topic: string): boolean {
 }
 
 /**
- * Checks whether a topic carries *notes*: the commands and alarms that nodes report to a history. Any tenant or prefix
- * may precede it.
+ * Checks whether this is one of the internal topics on which nodes report commands and alarms to the device history,
+ * such as `/scalebus/history/boiler/b1/alarm`. A tenant or another prefix may precede it.
  */
 export function isNoteTopic(topic: string): boolean {
   return namesNotes(topic) && /\/scalebus\/history\/(?:[^/]+\/[^/]+\/(?:command|alarm)|alarm)\/?$/.test(topic);
 }
 
-/** Checks whether a pattern names the topics of notes explicitly. Only such a pattern receives them. */
+/** Checks whether a pattern names the internal topics of the device history explicitly. `/**` does not receive them. */
 export function namesNotes(pattern: string): boolean {
   return pattern.includes('/scalebus/history/');
 }
 
 /**
- * Checks whether an event is a span, a log line or a note for the history. Nodes publish these with an empty
- * `traceTopicHeader`, which an application's own events on the same topics do not have.
+ * Checks whether scalebus itself has published the event as a span, a log line or a record for the device history. Only
+ * subscriptions that name such topics explicitly get it. Nodes mark these events with an empty `traceTopicHeader`,
+ * which an application's own events on the same topics do not have.
  */
 export function isForFollowers({ topic, headers }: Pick<BusEvent, 'topic' | 'headers'>): boolean {
   return headers[traceTopicHeader] === '' && (isTelemetryTopic(topic) || isNoteTopic(topic));

@@ -75,8 +75,8 @@ export class LocalDelivery {
     subscriber.state.revision += 1;
     for (const pattern of filter.patterns) this.#trie.add(pattern, subscriber);
     for (const pattern of old.patterns) if (!retained.has(pattern.text)) this.#trie.remove(pattern, subscriber);
-    // Invalidate cached plans, because an unchanged pattern may have other captures, or other allowed values in the
-    // option `only`.
+    // Invalidate cached plans even if the patterns match the same topics. The update may have changed the names of
+    // their captures, or the set of values to which `filter.only` restricts a segment.
     this.#trie.invalidate();
   }
 
@@ -88,9 +88,10 @@ export class LocalDelivery {
   }
 
   /**
-   * Delivers an event to the subscriptions outside groups and to the `chosen` group members. `done` is a countdown
-   * latch, which each of them keeps closed until its handler has finished. Returns how many accepted the event. A
-   * re-entrant call queues the event, and returns the number of recipients.
+   * Delivers an event to the subscriptions outside groups and to the `chosen` group members. If the publisher waits for
+   * the handlers, it passes a `Barrier`, a countdown latch that stays closed until each of them has finished. Returns
+   * how many subscriptions accepted the event. A re-entrant call queues the event, and returns the number of
+   * recipients.
    */
   deliver(recipients: Recipients, chosen: readonly Subscriber[], event: SharedEvent, done?: Barrier): number {
     if (this.#delivering) return this.#defer({ recipients, chosen, event, done, context: captureContext() });
@@ -138,10 +139,8 @@ function deliverNow(
   if (event.headers !== noHeaders && isForFollowers(event)) {
     return offerToFollowers(recipients.plain.concat(chosen), event, done);
   }
-  // `tiered` means that the recipients have different priorities.
   if (recipients.tiered) return deliverTiers([...recipients.plain, ...chosen].toSorted(byPriority), event, done);
   let acceptedCount = 0;
-  // `plain` lists the subscriptions outside groups, and `only` is set if there is exactly one.
   const { only } = recipients;
   if (only !== undefined) acceptedCount = only.offer(event, undefined, done) ? 1 : 0;
   else acceptedCount = offerEach(recipients.plain, event, done);
@@ -152,8 +151,9 @@ function deliverNow(
 }
 
 /**
- * Delivers spans, log lines and notes (the commands and alarms for a device history) only to patterns that name them
- * explicitly. A rule or bridge for all topics must not start acting on the log just because an operator is watching it.
+ * Delivers an event that scalebus itself publishes: a span, a log line, or a command or alarm for the device history.
+ * Only subscriptions whose pattern names such topics explicitly get it. For example, nodes publish their log lines
+ * while an operator subscribes to `/logging/**`, and a rule for `/**` must not start acting on them because of that.
  */
 function offerToFollowers(all: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
   const isNamed = isTelemetryTopic(event.topic) ? isTelemetryTopic : namesNotes;
@@ -193,8 +193,9 @@ function deliverTiers(sorted: readonly Subscriber[], event: SharedEvent, done: B
 }
 
 /**
- * Ends a tier: releases the count with which its barrier started, so that it opens when its handlers finish, and
- * forwards its result to `done`.
+ * Called when all subscriptions of a tier have been offered the event. A barrier starts with one count, so that it
+ * cannot open early. This releases that count, and makes the publisher's barrier wait for the tier and take over its
+ * result.
  */
 function closeTier(tier: Barrier | undefined, done: Barrier | undefined): void {
   if (tier === undefined) return;
@@ -220,7 +221,8 @@ export function isFull(subscriber: Subscriber): boolean {
 
 function memberToCandidate(member: Subscriber): Candidate {
   return {
-    // Other nodes know a `block` member under this name too, so all publishers choose the same member for a key.
+    // `by-key` hashes this name. Other nodes choose among `block` members themselves and know them by the same creation
+    // number, so every publisher maps a key to the same member.
     name: String(member.order),
     epoch: 0,
     order: member.order,

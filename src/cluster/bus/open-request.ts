@@ -9,11 +9,11 @@ import type { ResponseSink, ResponseSource } from './responses.js';
 /** A recipient of a request: a responder of this node, or another node. */
 export interface RequestTarget {
   readonly node: string;
-  /** Sends the request. `sink` receives the responses, and the returned source grants credit for more or cancels. */
+  /** Sends the request. `sink` receives the responses, and the returned handle grants credit for more or cancels. */
   readonly ask: (sink: ResponseSink) => ResponseSource;
   /**
-   * Probes whether the node has a responder for the topic. If this is defined, the request is sent with `ask` only
-   * after a yes.
+   * Checks whether the node has a responder for the topic, without running a handler. Ending without an error means
+   * yes. If this is defined, the request itself is sent only after a yes.
    */
   readonly question?: (sink: ResponseSink) => ResponseSource;
 }
@@ -33,22 +33,23 @@ export interface OpenRequestOptions {
  * The requester's state for one bus request to one or more targets. `BusRequests` calls `start` once, and reads the
  * buffered responses with `next`. Each response that is read gives its target *credit* to send one more.
  *
- * A node that serves only some topics of its pattern first gets a *probe* (`question`), which checks the topic and runs
- * no handler. So a target is being probed, is running the request, or has ended. The request ends at its deadline,
- * after a pause of `stallMs`, after `answersMax` responses, on cancellation, or when all targets have ended. Targets
- * that are still running are then cancelled, and later responses are ignored.
+ * A node may serve only some topics of its pattern, such as the commands for the devices that are connected to it. Such
+ * a node first gets a *probe*, which checks the topic and runs no handler. So a target is being probed, is running the
+ * request, or has ended. The request ends at its deadline, after a pause of `stallMs`, after `answersMax` responses, on
+ * cancellation, or when all targets have ended. Targets that are still running are then cancelled, and later responses
+ * are ignored.
  *
  * If no target was ever sent the request itself, the deadline gives `no-responders` instead of `deadline-exceeded`,
  * because the request has certainly not run.
  */
 export class OpenRequest {
   readonly #options: OpenRequestOptions;
-  /** The source of each running target, by target index. */
+  /** The handle for granting credit to each running target or cancelling it, by target index. */
   readonly #sources = new Map<number, ResponseSource>();
   /** Responses that have not been read yet, each with the index of its target. */
   readonly #responses: { readonly event: BusEvent; readonly source: number }[] = [];
   readonly #cleanups: (() => void)[] = [];
-  /** Indexes of the targets that have ended. A target can end before its source is registered. */
+  /** Indexes of the targets that have ended. A target can end before its handle is registered. */
   readonly #ended = new Set<number>();
   /** Number of targets that have not ended. */
   #openCount = 0;
@@ -80,7 +81,8 @@ export class OpenRequest {
     const deadline = after(clock.now(), timeoutMs);
     this.#cleanups.push(
       clock.setTimer(deadline, () => {
-        // A node that never got the request cannot run it, so it does not make the outcome unknown.
+        // `deadline-exceeded` tells the caller that a handler may still be running. That is not so if all remaining
+        // targets are only being probed.
         if (this.#openCount === this.#probingCount) this.#endWithoutTargets();
         else this.#end(new ClusterError('deadline-exceeded', `no answer on ${topic} within ${timeoutMs} ms`));
       }),
@@ -159,7 +161,7 @@ export class OpenRequest {
   }
 
   /**
-   * Registers the source of a target, unless the request or the target ended synchronously while it was being started.
+   * Registers the handle of a target, unless the request or the target ended synchronously while it was being started.
    */
   #trackSource(index: number, source: ResponseSource): void {
     if (this.#hasEnded) source.cancel();

@@ -3,8 +3,8 @@
  *
  * A *route* lists the other nodes that subscribed to a topic. Events travel to them on *lanes*, channels with a bounded
  * queue, and a *copy* is one event on one lane. Each peer has one shared lane, and one more for each of its *lossless*
- * subscriptions, those with `overflow: 'block'`. Only one member of a *group* gets each event; the publisher chooses
- * its node, the *winner*.
+ * subscriptions, those with `overflow: 'block'`. Only one member of a *group* of subscriptions gets each event; the
+ * publisher chooses its node, the *winner*.
  */
 import type { TopicPattern } from '../../base/topic.js';
 import type { ConfirmLevel, ConfirmReport, CurrentGroupStrategy, Receipt } from './api.js';
@@ -31,8 +31,8 @@ export interface Outlet {
   /** Queues one copy for each node of the route, with the groups that the node was chosen for. */
   send(message: Outgoing): SendResult;
   /**
-   * Fast path of `send`, for an event without options on a plain route. Returns the number of nodes for which the event
-   * was accepted. Throws `invalid-value`.
+   * Fast path of `send`, for an event without options and groups whose route uses only shared lanes (`Route.isPlain`).
+   * Returns the number of nodes for which the event was accepted. Throws `invalid-value`.
    */
   sendPlain(route: Route, topic: string, value: unknown): number;
   /** Returns the linked nodes that respond to requests on a topic. */
@@ -97,7 +97,7 @@ export interface RouteMember {
   /** False while the node's link is down or the node is suspected. */
   readonly usable: boolean;
   /**
-   * False while many events are queued for the node: another member is preferable, and a lossless source should pause.
+   * False while many events are queued for the node. Another member is then preferable, and `publishFrom` should pause.
    */
   readonly hasCapacity: boolean;
   /** The lanes of the node's lossless members. If empty, the node chooses the member itself. */
@@ -143,13 +143,13 @@ export interface Outgoing {
   readonly winners: Winners | undefined;
   readonly confirm: ConfirmListener | undefined;
   /**
-   * If set, the event may be held back for batching until this function calls `send`, or until a later event flushes
-   * the lane.
+   * Lets the publisher batch events. If set, the lane does not schedule its own flush, but calls this function with a
+   * callback that does. Any later event without this option flushes the lane too.
    */
   readonly later?: ((send: () => void) => void) | undefined;
   /**
-   * Ids of the subscriptions to skip, because the publisher delivers the event to them directly, as it does with a
-   * device report for a stream. A node that has no other subscription gets no copy.
+   * Ids of the subscriptions to skip, because the publisher delivers the event to them by other means. For example, a
+   * device report reaches a stream through calls that are retried. A node that has no other subscription gets no copy.
    */
   readonly bypassed?: readonly string[] | undefined;
 }

@@ -47,10 +47,13 @@ export interface PublisherDeps {
  * recipients and the route to other nodes, chooses one member of each group, sends, delivers locally, and returns the
  * receipt. It keeps no state between events.
  *
- * The `Outlet` sends to other nodes on *lanes*, and a *copy* is one event on one lane. Each peer has one shared lane,
- * and one more for each *lossless* subscription (`overflow: 'block'`). Choosing the group members for an event is its
- * *election*. A *plain* route uses only shared lanes for subscriptions outside groups. Recipients and routes are cached
- * with a precomputed `receipt`, whose `local` and `nodes` count the receivers outside groups.
+ * A *group* is a set of subscriptions, on any nodes, of which only one gets each event. Choosing those members is the
+ * event's *election*. The `Outlet` sends to other nodes on *lanes*, and a *copy* is one event on one lane. Each peer
+ * has one shared lane, and one more for each *lossless* subscription (`overflow: 'block'`).
+ *
+ * Recipients and routes are cached with the `receipt` that a successful publish returns. So `recipients.receipt.local`
+ * is the number of local subscriptions outside groups, and `route.receipt.nodes` the number of peers that have such
+ * subscriptions on their shared lane. `route.isPlain` means that none outside groups needs a lane of its own.
  *
  * `#publishRouted` is the general path. Fast paths skip it for events without hooks or groups that stay on this node,
  * or that have no options and use only shared lanes.
@@ -82,7 +85,6 @@ export class Publisher {
     if (options !== noOptions) checkPublishOptions(options);
     if (this.#hasHooks) return this.#publishHooked(topic, value, options);
     const found = this.#delivery.find(topic);
-    // `own` lists the local recipients of an event that this node publishes.
     const recipients = found.match.own;
     const route = this.#outlet?.find(found.topic);
     const hasGroups = isElecting(recipients.groups, route, options);
@@ -125,8 +127,8 @@ export class Publisher {
   }
 
   /**
-   * Publishes a confirmed event. `watch.confirming` receives the outcomes from other nodes, and `watch.done` stays
-   * closed until the local handlers have finished.
+   * Publishes an event whose publisher waits for a confirmation. The observer gets the outcomes from other nodes, and
+   * its barrier stays closed until the local handlers have finished.
    */
   publishWatched(topic: string, value: unknown, options: PublishOptions, watch: PublishObserver): ObservedPublish {
     const draft = this.#runHooks(topic, value, options);
@@ -150,7 +152,8 @@ export class Publisher {
    * other nodes.
    */
   publishLocal(topic: string, value: unknown, options: PublishOptions, done: Barrier | undefined): Receipt | undefined {
-    // A value function may add subscriptions while it runs.
+    // A value may be given as a function, which could add subscriptions when it is called. The recipients that are
+    // looked up below would then be out of date.
     if (this.#hasHooks || typeof value === 'function') return undefined;
     const found = this.#delivery.find(topic);
     const recipients = found.match.own;
@@ -162,8 +165,9 @@ export class Publisher {
   }
 
   /**
-   * Publishes an event, but skips the groups and subscriptions that `choose` selects. The caller delivers it to those
-   * itself, as with a device report that streams, rules and bridges must not miss.
+   * Publishes an event, but skips the groups and subscriptions that `choose` selects, because the caller delivers it to
+   * those itself. For example, an acknowledged device report reaches streams, rules and bridges through calls that are
+   * retried, and they must not get it from the bus as well.
    */
   publishWithBypass(topic: string, value: unknown, options: PublishOptions, choose: ChooseBypassed): Receipt {
     checkHookedOptions(options);
@@ -194,7 +198,8 @@ export class Publisher {
       mark: groupOnlyMark,
     };
     const { sent, isLocal, done } = this.#sendAgain(routed, value, [group], new Set(except));
-    // The barriers are countdown latches. Keep the caller's closed until the new local handler is done.
+    // The barriers are countdown latches. If a member on this node was chosen, it has a new barrier: keep the caller's
+    // closed until that one opens, and release the count with which the new one started.
     watch.done?.hold();
     done?.whenOpen(() => watch.done?.settle(done.failed === 0));
     done?.settle(true);
@@ -327,7 +332,7 @@ export class Publisher {
     });
   }
 
-  /** Chooses new members for groups whose copy certainly never arrived, excluding the `excludedNodes` nodes. */
+  /** Chooses new members for groups whose copy certainly never arrived, and sends the event only to those. */
   #sendAgain(
     routed: Omit<RoutedEvent, 'recipients' | 'route'>,
     value: unknown,
@@ -357,7 +362,8 @@ export class Publisher {
     // The barrier of the first attempt may already be open.
     const done = routed.watch?.done === undefined ? undefined : new Barrier();
     const event = new SharedEvent(routed.topic, value, this.#metadataOf(routed.options));
-    // This runs in the async context of the first member's failure, which is not the publisher's.
+    // The current async context belongs to whatever reported the failure of the first member, not to the publisher. The
+    // new handler must not inherit it.
     const isLocal = runOutside(() => this.#delivery.deliver(retry.recipients, election.chosen, event, done)) > 0;
     return { sent, isLocal, done };
   }
@@ -371,8 +377,8 @@ export class Publisher {
       return { chosen: soleMembers, groups: soleMembers.length, dropped: 0, winners: undefined };
     }
     const tenant = findBusTenant(routed.topic);
-    // Charge the tenant: each rule is a group, and choosing its member costs this node time even if another node runs
-    // it.
+    // Each of a tenant's rules is a group, so one event can need hundreds of choices. They take time on this node even
+    // if the rules run elsewhere, so they count against the tenant's share of the event loop.
     if (tenant !== undefined) {
       tenantTurnsOf(this.#deps.clock).count(tenant, recipients.groups.length + remoteGroups.length);
     }
@@ -494,7 +500,7 @@ export interface ObservedPublish {
   readonly receipt: Receipt;
   readonly accepted: readonly EventCopy[];
   readonly refused: readonly EventCopy[];
-  /** Chooses new members for groups whose copy certainly never arrived, excluding the `lost` nodes. */
+  /** Chooses new members for groups whose copy certainly never arrived, and sends the event to them. */
   readonly regroup: (groups: readonly string[], lost: ReadonlySet<string>) => Regrouped;
 }
 
@@ -527,7 +533,7 @@ interface PlainTargets {
   readonly route: Route;
 }
 
-/** The members that were chosen for an event's groups: `chosen` on this node, and `winners` on other nodes. */
+/** The members that were chosen for an event's groups. `winners` has those on other nodes. */
 interface Election {
   readonly chosen: readonly Subscriber[];
   readonly groups: number;

@@ -120,8 +120,9 @@ export class Responder {
       return new ClusterError('overloaded', `responder ${this.id} is already answering ${concurrencyMax} requests`);
     }
     if (this.#abandonedHandlers?.isNearLimit !== true) return undefined;
-    // Small requests are admitted anyway. A bus request does not identify its sender, so all requesters share one
-    // memory budget, which one of them could use up.
+    // A bus request does not identify its sender, so all requesters share this responder's memory budget. One of them
+    // could use it up with large requests that it abandons. Small requests are admitted anyway, so that the others are
+    // not locked out.
     const isSmall = this.inFlight < smallCountMax && toLiveBytes(event.value, smallBytes, true) <= smallBytes;
     return isSmall ? undefined : this.#abandonedHandlers.findRefusal(this.#toWork(event));
   }
@@ -167,7 +168,8 @@ export class Responder {
     const context = new HandlerContext(run.cancelled);
     if (this.#contexts === undefined) return this.#handler(event, context);
     const handle = (): unknown => this.#handler(event, context);
-    // A built-in handler may serve many requests together, so it runs outside any request context.
+    // A handler of scalebus itself may do shared work for many requests, which must not be bound to the deadline and
+    // signal of one of them. So it runs outside any request context.
     if (this.options.isBuiltIn === true) return this.#contexts.runWithoutContext(handle);
     const { clock } = this.#host;
     const deadlineAt = clock.now() + timeoutMs;
@@ -198,6 +200,7 @@ const [smallCountMax, smallBytes] = [256, 4096];
 
 export interface ResponderSetup {
   readonly host: Pick<SubscriberHost, 'clock' | 'tracing' | 'onProgress'>;
+  /** Tracks and limits the memory of abandoned handlers on this node. */
   readonly late?: LateHandlers | undefined;
   readonly logger?: Logger | undefined;
   readonly contexts?: NodeContexts | undefined;
@@ -225,7 +228,13 @@ class HandlerContext implements BusRespondContext {
   }
 }
 
-/** One execution of a handler. Sends its responses as far as the sink has granted credit. */
+/**
+ * One execution of a handler. Sends its responses as far as the requester has granted credit. It has three roles:
+ * - The requester calls `request` to grant credit, and `cancel` (`ResponseSource`).
+ * - The `SourceReader`, which reads an async iterable that the handler has returned, calls `whenReady`, `take` and
+ *   `onEnd` (`SourceSink`).
+ * - `Responder.streams` lists it while that iterable is being read (`OpenStream`).
+ */
 class HandlerRun implements ResponseSource, SourceSink, OpenStream {
   readonly cancelled = new CancelSource();
   /** Called if the requester cancels before the last response. */

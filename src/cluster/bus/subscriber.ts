@@ -91,14 +91,15 @@ export class Subscriber implements SubscriptionStats {
   }
 
   /**
-   * True if the subscription has no group, gets the events of both this node (`local`) and others (`broker`), and needs
-   * no special routing. That excludes `only`, which restricts a topic segment to a set of values, and `overflow:
-   * 'block'`, which needs a dedicated channel (*lane*) from each peer.
+   * True if the subscription needs no special routing: it has no group, and gets the events of both this node (`local`)
+   * and others (`broker`). It also has neither the option `only`, which restricts a topic segment to a set of values,
+   * nor `overflow: 'block'`, which needs a dedicated channel (*lane*) from each peer.
    */
   get isPlain(): boolean {
     const { local, broker, group } = this.options;
     if (!local || !broker || group !== undefined || hasOwnLane(this.options)) return false;
-    // `only` needs a capture, so a subscription without captures has no `only`.
+    // Check the flag first, which saves reading the filter. `only` restricts a captured segment, and a subscription
+    // that uses the shared event has no captures.
     return this.#usesSharedEvent || this.#filter.only === undefined;
   }
 
@@ -173,11 +174,12 @@ export class Subscriber implements SubscriptionStats {
   }
 
   /**
-   * Accepts an event, or returns false if it is dropped or the subscription has stopped. An event that is marked to
-   * skip this subscription counts as accepted, because its publisher delivers it directly.
+   * Accepts an event, or returns false if it is dropped or the subscription has stopped. A publisher can mark an event
+   * to skip this subscription, because it delivers the event by other means. That counts as accepted.
    *
-   * Both barriers are countdown latches. `before` is that of the previous priority, and the handler starts only after
-   * it opens. `done` lets the publisher or the next priority wait: an accepted event adds a hold to it and settles that
+   * A `Barrier` is a countdown latch: `hold` adds a count, and `settle`, `refuse` or `drop` releases one. The handler
+   * starts only after `before` has opened, which is when the subscriptions with an earlier priority have handled the
+   * event. The publisher or the next priority waits on `done`: an accepted event adds one count to it and releases that
    * exactly once, whatever happens to the event.
    */
   offer(event: SharedEvent, before?: Barrier, done?: Barrier): boolean {
@@ -268,9 +270,10 @@ export class Subscriber implements SubscriptionStats {
     }
     const { state } = this;
     state.running += 1;
-    // A handler may return the same promise for many events, as that of a stream does for one write. These events then
-    // share one callback. Only a native promise can be shared: `#await` wraps that of a subclass, so its first event
-    // would finish after the others.
+    // A handler may return the same promise for many events. For example, a stream stores a batch of events with one
+    // write, and returns the promise of that write for each. The first event waits in `#await`, and all further ones
+    // share one callback. This needs a native promise. `#await` wraps any other in `Promise.resolve`, which delays its
+    // callback, so the first event would finish after the others.
     if (result === state.lastResult && isNativePromise(result)) {
       const sharedResult = (state.sharedResult ??= this.#awaitShared(result));
       sharedResult.topics.push(event.topic);
@@ -291,6 +294,10 @@ export class Subscriber implements SubscriptionStats {
     void (isNativePromise(result) ? result : Promise.resolve(result)).then(onHandled, onFailed);
   }
 
+  /**
+   * Creates the callbacks for a handler's promise. Without a barrier they depend only on the topic, so they are cached
+   * for the next event, and `onHandled` is reused even for another topic.
+   */
   #createSettleCallbacks(topic: string, barrier: Barrier | undefined): SettleCallbacks {
     const { state } = this;
     const onHandled = barrier === undefined ? state.settleCallbacks?.onHandled : undefined;
@@ -431,8 +438,9 @@ export class Subscriber implements SubscriptionStats {
         this.#drop(next);
         continue;
       }
-      // Counts as running during the call, so that an event which the handler publishes to its own subscription waits.
-      // `offer` needs no such count, because `LocalDelivery` holds back nested events.
+      // `running` is raised during the call below, so that an event which the handler publishes to its own subscription
+      // respects `concurrencyMax`. `offer` need not do that: it runs inside `LocalDelivery`, which defers the events
+      // that handlers publish.
       if (next.arrivedAt !== undefined) state.meter?.waited(next.arrivedAt);
       state.running += 1;
       try {
@@ -530,7 +538,7 @@ const dropWarning =
   'a subscription is full and drops events: make its handler faster, raise queueMax, use publishFrom with overflow block, or set overflow to drop-oldest to accept the loss';
 
 /**
- * Maximum number of extra queue slots that a `block` subscription has for other nodes: one batch each for a thousand
- * peers.
+ * Maximum number of extra queue slots that a `block` subscription has for other nodes. Each peer adds space for one
+ * batch of up to 64 events, so this is enough for a thousand peers.
  */
 const laneCapacityMax = 65_536;

@@ -22,8 +22,9 @@ export const turnDeliveriesMax = 250;
 export const tenantSliceMs = 10;
 
 /**
- * Like `turnDeliveriesMax`, for the pending messages of a connection that its reconnecting client takes over. These
- * cannot wait for a later turn, so the excess is dropped.
+ * Replaces `turnDeliveriesMax` when an MQTT client reconnects and its old connection still has unprocessed messages.
+ * The old connection is closing, so those cannot wait for a later turn. Up to this many deliveries are made
+ * immediately, and the rest are dropped.
  */
 export const takeoverDeliveriesMax = 4000;
 
@@ -44,7 +45,8 @@ const waitMsMax = 1000;
 
 /**
  * Why the senders of a tenant wait:
- * - `steps`: `holdSenders` is in effect, because its rules have used up their quota of steps.
+ * - `steps`: its rules have used up their quota of computation, which is measured in steps, so `holdSenders` is in
+ *   effect.
  * - `answers`: too many of its deliveries are unacknowledged.
  * - `slices`: it uses up its time slice in each turn.
  */
@@ -56,7 +58,10 @@ interface TimeSlice {
   readonly sinceMs: number;
 }
 
-/** Outstanding work that can block a tenant's senders: unacknowledged deliveries, or calls of `holdSenders`. */
+/**
+ * A count that blocks a tenant's senders when it is too high: of unacknowledged deliveries, or of active calls of
+ * `holdSenders`.
+ */
 interface Outstanding {
   count: number;
   /** Cancels the `waitMsMax` timer. Defined while the senders are blocked; only the end of a turn clears it. */
@@ -67,7 +72,7 @@ interface Outstanding {
 
 /**
  * Fair scheduling of tenants on one node. A tenant decides how many rules each message triggers, and the bus cannot
- * pause in the middle of a delivery, so the tenant's senders are paused instead.
+ * pause between the recipients of one message, so the tenant's next messages are delayed instead.
  *
  * Each tenant gets one time slice per turn of the event loop, limited by `turnDeliveriesMax` and `tenantSliceMs`. Two
  * kinds of callers wait for it:
@@ -76,17 +81,21 @@ interface Outstanding {
  *   is in effect.
  * - *Work* (`run`) has been accepted already. It waits only for a slice, never for other nodes.
  *
- * At the end of a turn, `#renewSlices` resets the slices and resumes both kinds, each in FIFO order. It is scheduled only
- * while `#slices` is not empty, so `count(tenant, 0)` is used to request it. See docs/decisions/0071-share-of-rules.md.
+ * At the end of a turn, `#renewSlices` resets the slices, checks the blocked tenants again, and resumes both kinds of
+ * callers, each in FIFO order. So that an idle node does nothing, it is scheduled only by the first `count` of a turn.
+ * Code that needs it without charging anything calls `count(tenant, 0)`. See docs/decisions/0071-share-of-rules.md.
  */
 export class TenantTurns {
   readonly #clock: Clock;
   /**
-   * Unacknowledged deliveries, by tenant. The end of a turn removes overdue entries, so their late responses change
-   * nothing.
+   * Unacknowledged deliveries, by tenant. When the senders have been blocked for `waitMsMax`, the tenant's entry is
+   * removed and counting starts again at 0. Acknowledgements that arrive later only change the removed entry.
    */
   readonly #unacknowledged = new Map<string, Outstanding>();
-  /** Active calls of `holdSenders`, by tenant. Unlike in `#unacknowledged`, overdue entries stay. */
+  /**
+   * Active calls of `holdSenders`, by tenant. An entry stays after `waitMsMax`: the senders get one turn, and are then
+   * blocked again.
+   */
   readonly #holds = new Map<string, Outstanding>();
   readonly #slices = new Map<string, TimeSlice>();
   /**
@@ -182,7 +191,8 @@ export class TenantTurns {
   admit<Result>(tenant: string | undefined, work: () => Result | Promise<Result>): Result | Promise<Result> {
     if (tenant === undefined || !this.mustWait(tenant)) return work();
     const attempt = async (): Promise<Result> => {
-      // Count work without receivers too, or everything that has waited would run in one turn.
+      // Count at least one delivery. Messages without recipients would otherwise cost nothing, and all that have waited
+      // would run in one turn.
       this.count(tenant, 1);
       return work();
     };
@@ -203,8 +213,8 @@ export class TenantTurns {
 
   /**
    * Wraps a timer callback so that it is scheduled through `run`, because a tenant can have hundreds of timers that are
-   * due together. Calls while it is queued are coalesced. Timers have their own time slices, so that they neither wait
-   * behind a backlog nor starve it.
+   * due together. Calls while it is queued are coalesced. A tenant's timers are accounted as if they were a separate
+   * tenant, so that they neither wait behind its other queued work nor starve that.
    */
   toTimedWork(tenant: string, work: () => void): () => void {
     const name = `timers of ${tenant}`;
@@ -251,7 +261,8 @@ export class TenantTurns {
   }
 
   readonly #renewSlices = (): void => {
-    // The oldest slice tells how long this turn has been running.
+    // The first slice in the map is the oldest, and tells how long this turn has been running. Without any, the turn
+    // counts as short.
     const [{ sinceMs } = { sinceMs: Infinity }] = this.#slices.values();
     // If this turn is already long, postpone the new time slices to the next one.
     this.#hasSkipped = !this.#hasSkipped && this.#clock.now() - sinceMs >= 1.5 * tenantSliceMs;
@@ -266,10 +277,12 @@ export class TenantTurns {
       else if (!isOverdue) this.#blockSenders(tenant, holds);
     }
     this.#isWorkFirst = !this.#isWorkFirst;
+    // Whoever runs first may use up the new slices, so queued work and senders take turns at going first.
     if (this.#isWorkFirst) this.#runQueuedWork();
     this.#runSenders();
     this.#runQueuedWork();
-    // Block the senders of tenants whose holds were overdue or are new; they have just had their turn.
+    // Block the senders of all tenants that still have holds. That includes those whose `waitMsMax` had passed, and
+    // which have just had their one turn.
     for (const [tenant, holds] of this.#holds) if (holds.count > 0) this.#blockSenders(tenant, holds);
   };
 

@@ -9,10 +9,12 @@ const dialTimeoutMs = 2000;
 const namesMax = 256;
 
 /**
- * Opens additional connections to nodes by address, as the embedded registry needs them, besides the one regular link
- * that each pair of members shares. Each belongs to its caller alone: gossip neither opens nor closes it, and no other
- * module sees it. It takes the same route as the regular link to the member at that address. If that link is *relayed*
- * through a third member, because the two cannot reach each other, so is this one.
+ * Opens private connections to nodes by address. Each pair of members shares one regular link, and the embedded Raft
+ * registry needs connections of its own besides that. "Direct" means that such a connection belongs to its caller
+ * alone: gossip neither opens nor closes it, and no other module sees it.
+ *
+ * It takes the same route as the regular link to the member at that address. If that link is *relayed* through a third
+ * member, because the two cannot reach each other, so is this one.
  */
 export class DirectLinks {
   readonly #deps: DialDeps;
@@ -21,7 +23,8 @@ export class DirectLinks {
   /** The cancel function of each dial in progress, mapped to the name of the member it dials. */
   readonly #dials = new Map<() => void, string | undefined>();
   /**
-   * The name of the node last reached at each address. Callers may use a different address than the member announces.
+   * The name of the node last reached at each address. Relays are looked up by name, and a caller may dial a different
+   * address than the member announces, so the regular links do not always reveal the name.
    */
   readonly #namesByAddress = new BoundedMap<string, string>(namesMax);
   readonly #relayed = new WeakSet<RsocketLink>();
@@ -40,7 +43,8 @@ export class DirectLinks {
     const via = name === undefined ? undefined : this.#findRelay(name);
     const deps = name === undefined || via === undefined ? this.#deps : dialThrough(this.#deps, via, name);
     return new Promise((resolve, reject) => {
-      // An `exchange` connection does not replace the regular link. The empty `wanted` accepts a node of any name.
+      // The purpose `exchange` tells the other node that this connection does not replace the regular link. The empty
+      // name accepts any node.
       const dial = new Dial(deps, { purpose: 'exchange', insists: false, wanted: '' }, (outcome) => {
         this.#dials.delete(stop);
         if (outcome.kind === 'welcome') {

@@ -52,8 +52,8 @@ export class Exchanger {
       this.#clock.afterTurn(stop);
       return;
     }
-    // An `exchange` connection does not replace the regular link. `wanted` is the name that the other node must have;
-    // empty accepts any.
+    // The purpose `exchange` tells the other node that this connection does not replace the regular link. An empty name
+    // accepts any node.
     const intent = { purpose: 'exchange', insists: false, wanted: request.name ?? '' } as const;
     const dial = new Dial(this.#dialDeps, intent, (outcome) => {
       if (outcome.kind !== 'welcome') {

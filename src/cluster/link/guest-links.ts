@@ -47,7 +47,7 @@ export class GuestLinks implements Links {
   readonly #hub: LinkHub;
   readonly #dialDeps: DialDeps;
   readonly #exchanger: Exchanger;
-  /** Lets `stop` wait for open streams. It checks again whenever a connection makes progress (`onMoved`) or ends. */
+  /** Lets `stop` wait for open streams. It checks again whenever a connection makes progress or ends. */
   readonly #drain: StreamDrain;
   /** The cancel function of each dial in progress. */
   readonly #dials = new Set<() => void>();
@@ -89,8 +89,7 @@ export class GuestLinks implements Links {
         reject(stoppedError());
       };
       this.#dials.add(stop);
-      // `insists` makes the node prefer this connection to an existing one. The empty `wanted` accepts a node of any
-      // name.
+      // `insists` makes the node prefer this connection to an existing one. The empty name accepts any node.
       const dial = new Dial(this.#dialDeps, { purpose, insists: true, wanted: '' }, (outcome) => {
         this.#dials.delete(stop);
         if (outcome.kind === 'welcome') {
@@ -181,8 +180,9 @@ function toError(
   if (why === 'no-node' || why === 'silent' || why === 'reset') {
     return new ClusterError('unavailable', `what listens at ${address} ${nonNodeMessages[why]}`, { details: why });
   }
-  // For an edge, `unauthorized` comes after its key was accepted, so the certificate is the cause. A guest without a
-  // key also gets it from an older release that requires one.
+  // A node refuses a wrong key with `wrong-key`. So if an edge gets `unauthorized`, its key was accepted and its TLS
+  // certificate is the cause. For other guests it is treated like a wrong key below, because an older release sends it
+  // to a guest that has no key.
   if (why === 'unauthorized' && account !== undefined) {
     const remedy = `give it a certificate that contains the name ${account}`;
     return new ClusterError(why, `the node at ${address} refuses the TLS certificate of this edge: ${remedy}`);

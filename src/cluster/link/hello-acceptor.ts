@@ -92,7 +92,7 @@ export class HelloAcceptor {
       refuseHello(stream, 'other-cluster');
       return;
     }
-    // `wanted` is the name that the dialer expects this node to have; empty accepts any.
+    // An empty name means that the dialer accepts any node.
     if (message.wanted !== '' && message.wanted !== self.name) {
       refuseHello(stream, 'wrong-name');
       return;
@@ -145,8 +145,8 @@ export class HelloAcceptor {
 
   /**
    * The keys that are valid for the dialer now: its account's, or the cluster's. They are read again for the proof,
-   * which can come seconds after the hello. Returns `undefined` if the account was deleted, because an empty list means
-   * that no key is needed.
+   * which can come seconds after the hello. If the account was deleted meanwhile, this returns `undefined`. An empty
+   * list would mean that no key is needed, and would let anybody in.
    */
   #findKeys(): readonly Uint8Array[] | undefined {
     const { options } = this.#deps;
@@ -156,9 +156,10 @@ export class HelloAcceptor {
   }
 
   /**
-   * Describes the attempt for the limit on wrong keys. *Edges*, the nodes at other sites that connect as guests with an
-   * account name, are counted separately. One whose account is missing then does not lock out the nodes and
-   * command-line clients at its address.
+   * Describes the attempt for the limit on wrong keys, which locks out an address after too many. An *edge* is a node
+   * at another site that connects as a guest under the name of its account. Edges are counted separately from nodes and
+   * command-line clients. Otherwise an edge whose account does not exist would keep failing, and lock out everything
+   * else at its address.
    */
   #toLogin(message: HelloMessage): LoginAttempt {
     const isNamedGuest = message.role === 'guest' && !message.name.startsWith(guestNamePrefix);

@@ -46,8 +46,8 @@ export interface HelloIntent {
    */
   readonly purpose: 'link' | 'exchange';
   /**
-   * True if this connection should replace an existing link, regardless of the tie-break by name that decides between
-   * two connections of one pair.
+   * True if this connection should replace an existing link. Otherwise a tie-break decides between two connections of
+   * one pair of nodes: the one that the node with the smaller name has dialed wins.
    */
   readonly insists: boolean;
   /** The name that the other node must have; empty accepts any. */
@@ -135,6 +135,8 @@ export class HelloDialer {
 
   #onChallenge(response: Uint8Array): void {
     const decoded = decodeHello(response);
+    // With `dialerFirst`, the acceptor waits for this side's proof, and the response is just the challenge. An acceptor
+    // of an older release does not set that flag, and appends its own proof right away.
     const challenge = decoded?.message.dialerFirst === true ? response : splitProof(response)?.body;
     if (challenge === undefined || decoded?.kind !== 'challenge') {
       this.fail('malformed');
@@ -157,8 +159,9 @@ export class HelloDialer {
     } else if (version === undefined) {
       this.fail('incompatible');
     } else if (this.#epochs !== undefined && message.lastEpoch > this.#self.epoch) {
-      // This node's clock was set back, so its epoch is below an earlier one. The next dial uses a higher epoch, but
-      // only an authenticated node may cause that.
+      // Epochs come from the clock. The other node remembers a higher one for this node's name, so the clock was set
+      // back. Fail this handshake, and adopt a higher epoch for the next dial. An impostor must not be able to cause
+      // that, so the other node has to prove its key first, unless it already did with the challenge.
       const learn = (): void => {
         this.#epochs?.learn(message.lastEpoch);
         this.fail('stale');
@@ -172,8 +175,8 @@ export class HelloDialer {
   }
 
   /**
-   * Calls `next` when both sides have proved their key. The kind `question` requests only the acceptor's proof, and no
-   * link.
+   * Sends this side's proof, and calls `next` when both sides have proved their key. With the message kind `proof`, the
+   * acceptor then makes the connection a link. With `question`, it only returns its own proof.
    */
   #prove(kind: 'proof' | 'question', { dialerFirst }: HelloMessage, transcript: Transcript, next: () => void): void {
     const proof = prove(this.#secrets, this.#options.keys[0] ?? emptyBytes, 'dialer', transcript);
@@ -205,8 +208,9 @@ export class HelloDialer {
     const { end } = this.#link;
     if (reason === 'silent' || reason === 'reset') return reason;
     if (end === undefined) return 'no-node';
-    // `end` describes the ERROR frame that ended the connection. Codes below `connectionError` reject the SETUP frame,
-    // which only a server that is not a node does.
+    // `end` describes the ERROR frame that ended the connection. If this side sent it, the other side broke the
+    // protocol. If the other side sent a code below `connectionError`, it rejected the SETUP frame. A scalebus node
+    // does neither.
     return end.by === 'self' || end.code < connectionErrorCodes.connectionError ? 'no-node' : 'closed';
   }
 
@@ -258,8 +262,9 @@ export function commonVersion(message: HelloMessage, ownVersions: WireVersions):
 
 /**
  * True if two members belong to different clusters because one was restored from a backup. A restored cluster has the
- * node names and keys of the original, and differs only in its *label*. Gossip already checks the label, but registry
- * voters and static member lists dial by address, so the handshake checks it too.
+ * node names and keys of the original, and differs only in its *label*, the name that keeps clusters apart. Gossip
+ * already rejects other labels. But the voters of the Raft registry and the nodes of a fixed member list are dialed by
+ * address without any gossip, so the handshake checks the label too.
  */
 export function isOtherCluster(message: HelloMessage, self: Introduction, options: LinkOptions): boolean {
   const [theirs, ours] = [message, options].map(({ capabilities }) =>
@@ -282,7 +287,10 @@ export function isCertifiedAs(link: RsocketLink, name: string, options: LinkOpti
   return certificate !== undefined && checkCertificate(certificate, name, link.isDialer ? 'dialed' : 'accepted');
 }
 
-/** Describes the other side from its handshake message, with the negotiated version and capabilities. */
+/**
+ * Describes the other side from its handshake message. Its capabilities are those that both sides support, plus those
+ * with `traitPrefix`, which only describe the other node and need no support here.
+ */
 export function toPeer(message: HelloMessage, version: number, ownCapabilities: readonly string[]): LinkPeer {
   return {
     name: message.name,

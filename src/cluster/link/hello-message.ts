@@ -34,8 +34,9 @@ export interface HelloMessage {
   readonly capabilities: readonly string[];
   readonly nonce: Uint8Array;
   /**
-   * True if this connection should replace an existing link between the two nodes, which their names would otherwise
-   * decide. For example, the sender has no link although its last hello was refused as a duplicate.
+   * True if this connection should replace an existing link between the two nodes. Normally the connection that the
+   * node with the smaller name has dialed wins. A node sets this flag, for example, if its last hello was refused as a
+   * duplicate although it has no link, which means that the other side still holds a half-open connection.
    */
   readonly insists: boolean;
   /** The name that the dialer expects; empty for any. */

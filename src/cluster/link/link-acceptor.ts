@@ -46,8 +46,8 @@ export interface LinkAcceptorOwner {
  * the regular link of its peer.
  *
  * Members and guests authenticate in a handshake, the *hello*, and RSocket clients with their SETUP frame. Until then,
- * a connection counts against the limit of unauthenticated clients (`link.stranger`). When two members dial each other,
- * `judgeHello` decides which connection stays.
+ * a connection counts against the limit of unauthenticated clients. When two members dial each other, `judgeHello`
+ * decides which connection stays.
  */
 export class LinkAcceptor {
   readonly #deps: LinkAcceptorDeps;
@@ -134,7 +134,8 @@ export class LinkAcceptor {
   #onAuthenticated(link: RsocketLink, hello: AuthenticatedHello): void {
     const { message, peer } = hello;
     const { faults } = this.#deps;
-    // No certificate can contain the random name of a guest. TLS has already verified the issuer.
+    // With TLS, a peer's certificate must contain its name. A guest without an account is exempt, because its name is
+    // random. For it, the issuer check that TLS has already made is enough.
     const isAnonymous = message.role === 'guest' && peer.account === undefined && peer.name.startsWith(guestNamePrefix);
     // An *edge* is a node or cluster at another site that connects with an account. Its link may be named
     // `account/node`, and all its nodes may share the certificate of their account.
@@ -171,8 +172,9 @@ export class LinkAcceptor {
   #decideHello(link: RsocketLink, hello: AuthenticatedHello): void {
     const { peer, message } = hello;
     const { self, epochs } = this.#deps.hello;
-    // An *epoch* is higher with each start of a node. If the peer remembers a higher one for this node's name, the
-    // clock was set back: raise the epoch, and let the peer dial again.
+    // An *epoch* comes from the clock, and must be higher with each start of a node. If the peer remembers a higher one
+    // for this node's name, this node's clock was set back. Adopt a higher epoch and refuse the hello, so that the peer
+    // dials again and sees the new one.
     if (epochs !== undefined && message.lastEpoch > self.epoch) {
       epochs.learn(message.lastEpoch);
       hello.refuse('stale');
@@ -255,6 +257,7 @@ export class LinkAcceptor {
     const { hub, membership } = this.#deps;
     const guestsMax = this.#options.acceptedMax + this.#options.pendingHellosMax;
     const { size } = hub.connections;
+    // The first comparison only avoids building the member list for each connection.
     return size >= guestsMax && size >= guestsMax + membership.members().length;
   }
 }

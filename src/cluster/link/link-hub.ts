@@ -124,9 +124,9 @@ export class LinkHub implements LinkOwner {
    */
   bringUp(link: RsocketLink, peer: LinkPeer, isCurrentLink: boolean): void {
     link.bringUp(peer);
-    // Private links between members carry the traffic of the registry, the cluster's consistent store. Give them
-    // reserved read time: if its heartbeats waited behind the data of all peers, an overload would cost each node its
-    // registry session.
+    // Private connections between members carry the traffic of the registry, the cluster's Raft store. Reserve time for
+    // reading them. Under overload, its heartbeats would otherwise wait behind the data of all peers, and each node's
+    // registry session would expire.
     if (!isCurrentLink && peer.role === 'peer') link.connection.reserveReadTime?.();
     if (!isCurrentLink) return;
     this.#currentLinks.set(peer.name, link);

@@ -78,6 +78,7 @@ export class LinkManager implements Links {
   readonly self: Introduction;
   /** Dials private connections that belong to one module, beside the shared links. */
   readonly direct: DirectLinks;
+  /** Detects silent links, and routes them through a relay. */
   readonly watch: LinkWatch;
   /** Logs link errors that an operator must fix. */
   readonly faults: LinkErrorLog;
@@ -91,7 +92,10 @@ export class LinkManager implements Links {
   readonly #acceptor: LinkAcceptor;
   readonly #drain: StreamDrain;
   readonly #dialers = new Map<string, PeerDialer>();
-  /** Members whose last link ended with a bare FIN, which the operating system sends when a process exits. */
+  /**
+   * Members whose last link ended with a *bare FIN*: a TCP close without the RSocket ERROR frame that a running node
+   * sends first. The operating system closes connections this way when a process exits.
+   */
   readonly #closedByFin = new Map<string, LinkPeer>();
   readonly #exitListeners = new Listeners<LinkPeer>();
   #unlisten: Unlisten | undefined;
@@ -246,6 +250,7 @@ export class LinkManager implements Links {
   #createEpochMemory(): EpochMemory {
     const { membership } = this.#deps;
     return {
+      // 0 means that no earlier epoch is reported, as for a node to which there is a link.
       findLast: (name) => (this.#hub.findLink(name) === undefined ? (membership.findLastEpoch?.(name) ?? 0) : 0),
       learn: (epoch) => {
         membership.learnOwnEpoch?.(epoch);
@@ -261,7 +266,8 @@ export class LinkManager implements Links {
     const { clock } = this.#deps;
     if (member.name === this.self.name) this.#onOwnEpoch(member.epoch);
     if (kind === 'failed') this.#closeLinkUpToEpoch(member);
-    // A leaving member closes its links itself after its last responses, which gossip may overtake.
+    // Do not close the link of a leaving member yet. The gossip that it has left can arrive before its last responses,
+    // and it closes its links itself after those.
     if (kind === 'left') clock.setTimer(after(clock.now(), leftDrainMs), () => this.#closeLinkUpToEpoch(member));
     this.#reconcile();
   }
@@ -384,8 +390,9 @@ export class LinkManager implements Links {
    */
   #onWelcome(link: RsocketLink, peer: LinkPeer, insists: boolean): void {
     const ownHello = { name: this.self.name, epoch: peer.epoch, insists };
-    // Apply the tie-break as the peer did. This node sent the hello, so `ownHello` has this node's name. It has the peer's
-    // epoch, which is compared with that of the current link.
+    // Both ends must keep the same connection, so repeat the peer's decision, with the peer as the judge and this node
+    // as the sender of the hello. The epoch is the exception: `judgeHello` compares it with what this node knows about
+    // the peer, so it must be the peer's epoch.
     const verdict = judgeHello(peer, ownHello, this.#acceptor.describeLink(peer.name, false));
     if (verdict === 'duplicate' || verdict === 'stale') {
       link.close('replaced');
@@ -429,8 +436,8 @@ export class LinkManager implements Links {
     this.#drain.check();
     const { peer } = link;
     if (peer.role !== 'peer' || peer.name === '') return;
-    // Report a silent link as a reset: a static membership has no other way to learn that a machine has lost power or
-    // network.
+    // Report a link that timed out as a reset, unless another has replaced it. With a fixed member list there is no
+    // gossip, so this is the only way to learn that a machine has lost power or network.
     const isLost = reason === 'silent' && this.#hub.findLink(peer.name) === undefined;
     if (reason === 'reset' || isLost) this.#reportEvidence(peer, 'reset');
     else if (reason === 'closed' || reason === 'left') this.#reportEvidence(peer, 'closed');

@@ -154,13 +154,14 @@ export class LinkWatch {
   }
 
   /**
-   * Tries a relay immediately after a member's port has refused a dial. A static membership declares such a member dead
-   * within a second, although the cause may be a firewall.
+   * Tries a relay immediately after a member's port has refused a dial. The cause may be a firewall between the two
+   * nodes. With a fixed member list, such a member is declared failed within a second, which is before the periodic
+   * checks would try a relay.
    */
   onPortRefused(name: string): void {
     const route = this.#routes.get(name);
     const { hub } = this.#deps.dial;
-    // `isWinner` is true for the node with the smaller name, which dials first.
+    // Only the node with the smaller name does this, so that the two do not dial at the same time.
     if (route === undefined || hub.findLink(name) !== undefined || !isWinner(hub.self.name, name)) return;
     // There is no hurry for a member that has been unreachable for some time, or whose epoch is 0 because it has never
     // been reached.
@@ -205,8 +206,6 @@ export class LinkWatch {
     const members = isUnresponsive
       ? [...this.#routes.keys()].flatMap((name) => this.#findMember(name) ?? [])
       : undefined;
-    // `isHeard` means that some link has received data, and `unanswering` lists all members if none has responded to
-    // its KEEPALIVE.
     this.#linkless.onCheck({ isHeard: quietChecks === 0, isSilent: quietChecks >= silentChecks, unanswering: members });
   }
 
@@ -229,7 +228,8 @@ export class LinkWatch {
       route.link = link;
     }
     const hasReceived = link !== undefined && link.receivedBytes !== route.receivedBytes;
-    // Report the recovery now. The link itself would do so up to two seconds later.
+    // The membership was told that this link is silent, so report now that data has arrived. The link's own keep-alive
+    // timer would do so up to two seconds later.
     if (hasReceived && route.quietChecks >= reportChecks) this.#report(link.peer, 'heard');
     route.receivedBytes = link?.receivedBytes ?? 0;
     route.quietChecks = hasReceived ? 0 : route.quietChecks + 1;
@@ -240,7 +240,8 @@ export class LinkWatch {
 
   #notifyListener(name: string, route: MemberRoute): void {
     if (route.link === undefined) {
-      // Withdraw the notification: the member may be dead, and a member of a static list is watched forever.
+      // Without a link, the member may be dead. A fixed member list never removes it, so the notice that it is relayed
+      // would otherwise stay forever.
       route.withdrawNotice?.();
       route.withdrawNotice = undefined;
     } else if (route.via !== undefined) route.withdrawNotice ??= this.#listener?.(name, route.via);
@@ -280,8 +281,9 @@ export class LinkWatch {
   }
 
   /**
-   * Redials each silent link directly. TCP backs off, so after a partition an old connection can stay silent for as
-   * long again, and miss every period in which a flapping network is up.
+   * Redials each silent link directly. TCP doubles the pause between retransmissions, so after a partition an old
+   * connection can stay silent for as long as the partition lasted. If the network is up only for short periods, it can
+   * miss all of them.
    */
   #redialSilent(): void {
     for (const [name, route] of this.#routes) {
@@ -294,14 +296,17 @@ export class LinkWatch {
   }
 
   /**
-   * Reports a silent link to the membership, if another link works. Gossip alone is slow to detect two members that
-   * fail together: one is asked to probe the other indirectly and does not respond, so the prober doubts its own health
-   * and lengthens its timeouts.
+   * Reports a silent link to the membership, which then suspects the member. This needs another working link, as
+   * evidence that this node's own network is fine.
+   *
+   * Gossip alone is slow to detect two members that fail together. A node asks one of them to probe the other and gets
+   * no response at all, so it assumes that it is unhealthy itself and lengthens its timeouts.
    */
   #reportSilent(peer: LinkPeer, quietChecks: number): void {
-    // After the first two reports, keep reporting only while the member is suspect, because it has otherwise refuted
-    // the suspicion. The second report is needed for a member that has lost all its links: it still refutes the first
-    // suspicion, because it only starts to ignore gossip with the second datagram.
+    // After two reports, continue only while the member is suspect. Otherwise it has refuted the suspicion by gossip,
+    // and is alive. One report is not enough for a member that has lost all its links. Such a member stops responding
+    // to gossip in order to be removed (see `LinklessWatch`), but only from the second datagram on, so it still refutes
+    // the first suspicion.
     if (quietChecks > reportChecks + 1 && this.#findMember(peer.name)?.status !== 'suspect') return;
     if (this.#hasHealthyLink) this.#report(peer, 'silent');
   }
@@ -311,9 +316,10 @@ export class LinkWatch {
   }
 
   /**
-   * Tests the direct route without replacing the link. When the network recovers, the dials of both sides complete at
-   * the same moment, and each would close the other's link. So the node with the larger name only tests, and replaces
-   * the link much later if the other has not.
+   * Tests the direct route without replacing the link. If both nodes dialed a new link when the network recovers, their
+   * dials would complete at the same moment, and each would close the other's. So the node with the smaller name dials,
+   * and the other one only runs this test. If the test succeeds and the link is still relayed much later, the first
+   * node evidently cannot dial, and the second one does.
    */
   #testDirectRoute(name: string, route: MemberRoute): void {
     const { dial: deps } = this.#deps;
@@ -328,7 +334,8 @@ export class LinkWatch {
   }
 
   /**
-   * Dials a member to replace its link: through the relay at the other end of `via`, or directly if that is undefined.
+   * Dials a member to replace its link. With `via`, the link to another member, that member relays the connection.
+   * Otherwise it is direct.
    */
   #dial(name: string, route: MemberRoute, via: Link | undefined): void {
     const member = this.#findMember(name);
@@ -337,11 +344,12 @@ export class LinkWatch {
     const { link: oldLink, receivedBytes } = route;
     const isUnchanged = (): boolean => (direct.hub.findLink(name) ?? oldLink) === oldLink;
     let isWelcomed = false;
-    // The other side replaces its link when it gets the last handshake message, the proof of the key. Until that is
-    // written, data on the old link aborts the attempt.
+    // A relayed attempt is aborted if the old link receives data or is replaced meanwhile. This is checked before each
+    // write, because the other side drops the old link as soon as it gets the last handshake message.
     const mayWrite = (): boolean => isWelcomed || (isUnchanged() && (oldLink?.receivedBytes ?? 0) === receivedBytes);
-    // A member that was only blocked responds on both routes at the same time, and the relayed response may arrive
-    // first. Delay it, so that the old link gets a chance to show data.
+    // If the member's event loop was only blocked, it responds on the old link and through the relay at the same time,
+    // and the relayed response may arrive first. Delay that one, so that data on the old link can still abort the
+    // attempt.
     const holdMs = oldLink === undefined ? 0 : direct.hello.options.watchMs / 2;
     const deps = via === undefined ? direct : dialThrough(direct, via, name, { holdMs, mayWrite });
     const dial = new Dial(deps, { purpose: 'link', insists: true, wanted: name }, (outcome) => {

@@ -14,7 +14,10 @@ const quietChecksMax = 7;
  * firewall that only allows incoming connections.
  */
 const outageChecksMax = 120;
-/** Maximum delay between the first datagram of a member that was only blocked and data on its link. */
+/**
+ * A member whose event loop was only blocked resumes both gossip and its link. Its link gets this long after the first
+ * datagram to show data too.
+ */
 const graceMs = 100;
 
 export interface LinklessWatchDeps {

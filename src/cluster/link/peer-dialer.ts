@@ -87,7 +87,6 @@ export class PeerDialer {
     const { options } = this.#deps;
     const dial = new Dial(
       this.#deps.dial,
-      // `wanted` is the name that the other side must have.
       { purpose: 'link', insists: this.#wasDuplicate, wanted: this.#target.name },
       (outcome) => this.#onOutcome(outcome),
     );
@@ -110,7 +109,7 @@ export class PeerDialer {
   #waitMs(): number {
     const { options, random, self } = this.#deps;
     const spreadMs = spreadMsPerMember * this.#deps.memberCount();
-    // `isWinner` is true for the node with the smaller name, whose dial wins if both dial.
+    // If both nodes dial, the connection of the one with the smaller name wins, so the other one waits longer.
     const yieldMs = isWinner(self.name, this.#target.name) ? 0 : options.dialYieldMs;
     // Spread the first dial over a short time, so that the nodes of a large starting cluster do not all dial together.
     if (this.#failureCount === 0) return jitterMs(random, spreadMs + yieldMs, 0.5);

@@ -381,7 +381,6 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
 
   #begin(interaction: Interaction, payload: JsPayload, endpoints: JsEndpoints): RsocketJsStream {
     const stream = new RsocketJsStream(this, interaction, false);
-    // `down` is the library's subscriber for this side's items, and `up` its subscription to the peer's items.
     stream.down = endpoints.down;
     stream.up = endpoints.up;
     stream.sendCredit = endpoints.credit;

@@ -1,7 +1,7 @@
 /**
  * The requesting side of the adapter for the rsocket-js library, an alternative to the built-in RSocket engine. It
- * connects a stream that this side opens to the library's reactive types: `stream.up` is the subscription to the peer's
- * items, and `stream.down` is the subscriber for this side's items.
+ * connects a stream that this side opens to the library's reactive types: a subscription to the peer's items, and a
+ * subscriber for this side's items.
  */
 import type { Flowable } from 'rsocket-flowable';
 import { emptyBytes } from '../../base/bytes.js';

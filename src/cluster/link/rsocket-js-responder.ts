@@ -16,8 +16,8 @@ import type { JsPayload, JsSubscriber, JsSubscription, RsocketJsStream } from '.
 export type BeginStream = (interaction: Interaction, payload: JsPayload, endpoints: JsEndpoints) => RsocketJsStream;
 
 /**
- * The library's subscriber (`down`, for outgoing items) and subscription (`up`, for incoming items) of a stream that a
- * peer opened.
+ * The library's objects for a stream that a peer opened: the subscriber for this side's items, and the subscription to
+ * the peer's items.
  */
 export interface JsEndpoints {
   readonly down?: JsSubscriber;

@@ -186,7 +186,8 @@ export class RsocketLink implements Link, RsocketEffects {
       this.#intake?.throttle(peer.account ?? peer.name);
       if (this.#unread !== undefined) this.#slowReader = new SlowReader(this.#unread, () => this.#abort());
     } else this.#intake = undefined;
-    // Lift the frame size limit for unauthenticated peers. An account gets its own payload limit.
+    // The peer is authenticated, so the small frame size limit of the handshake ends. An account gets its own payload
+    // limit.
     this.engine.trust(peer.capabilities, peer.account === undefined ? undefined : this.#options.accountPayloadMaxBytes);
   }
 
@@ -217,7 +218,8 @@ export class RsocketLink implements Link, RsocketEffects {
     }
     this.#closeReason = reason;
     const { connectionError, connectionClose } = connectionErrorCodes;
-    // CONNECTION_CLOSE promises other RSocket peers that open streams may end first (Error Codes).
+    // In RSocket, CONNECTION_CLOSE means that open streams may still finish. They will not here, so a peer that is not
+    // a scalebus program gets CONNECTION_ERROR instead if it has any.
     const abortsStreams = this.#peer.role === 'stock' && this.engine.streamCount > 0;
     this.engine.shut(reason === 'protocol' || abortsStreams ? connectionError : connectionClose, why ?? reason);
   }
@@ -271,7 +273,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#onProgress();
   };
 
-  /** Flushes within the time slice that limits writing to clients. */
+  /** Flushes within the time that this node may spend per event loop turn on writing to clients. */
   readonly #flushInTimeSlice = (): void => findWriteTimeSlice(this.#clock).write(this.#flush);
 
   #onBytes(bytes: Uint8Array): void {
@@ -379,8 +381,9 @@ export class RsocketLink implements Link, RsocketEffects {
         if (this.#lastReceivedAt === lastReceivedAt) this.#finish('silent', true);
       });
     }
-    // An RSocket server expects KEEPALIVE from its client. Between two nodes one side is enough, because the other
-    // responds.
+    // With a peer that is not a scalebus program, RSocket requires the side that dialed to send KEEPALIVE regularly.
+    // Between scalebus programs, one is needed only if nothing has arrived lately, because the other side responds to
+    // it.
     const needsKeepAlive =
       this.#peer.role === 'stock' ? this.isDialer : now - lastReceivedAt > this.#options.keepAliveMs / 2;
     if (needsKeepAlive) this.engine.keepAlive();

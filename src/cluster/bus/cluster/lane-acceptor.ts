@@ -30,8 +30,9 @@ export interface LaneAcceptorDeps {
  * were lost on the way, to the affected subscriptions.
  *
  * A *lane* is an RSocket channel on which a peer sends numbered events, and its *window* tracks those numbers across
- * reconnects. Each lane has a key. The empty key means the shared lane, which serves all ordinary subscriptions. Any
- * other key is the `order` of a *lossless* subscription (`overflow: 'block'`), which has its own lane from each peer.
+ * reconnects. Each lane has a key. The empty key means the shared lane, which serves all ordinary subscriptions. A
+ * *lossless* subscription (`overflow: 'block'`) has its own lane from each peer, whose key is the subscription's
+ * creation number (`order`).
  */
 export class LaneAcceptor {
   readonly #deps: LaneAcceptorDeps;
@@ -70,10 +71,9 @@ export class LaneAcceptor {
     }
     const { key } = hello;
     peer.inLanes.get(key)?.close();
-    // `known` is true if the window continues from an earlier connection, `old` is the window that it replaces, and
-    // `reports` holds the handler results that are sent back to the peer.
     const { window, reports, known, old } = peer.openWindow(hello);
-    // The sender has abandoned its old window. An unknown number of events in transit are lost.
+    // The peer has restarted its numbering without ending the old window. Any events that it sent after the last
+    // received one are lost, and their number is unknown.
     if (old !== undefined && !old.finished) this.#reportGap(peer, key, { from: old.last + 1, to: undefined });
     const { clock, meter, deliverer } = this.#deps;
     const host = {
@@ -101,8 +101,8 @@ export class LaneAcceptor {
   }
 
   /**
-   * Reports gaps for a peer that is gone or has restarted. Its events in transit are lost, unless it sent its final
-   * number.
+   * Reports gaps for a peer that is gone or has restarted. A peer that stops gracefully sends the last sequence number
+   * of each lane, which marks the window as `finished`. On any other lane, events may have been lost in transit.
    */
   onPeerEnded(peer: Peer): void {
     for (const [key, window] of peer.windows) {
@@ -144,8 +144,9 @@ interface LostRange {
 
 /**
  * Number of frames (batches of events) that a peer may send on the shared lane before it needs new credit. It must
- * cover all frames of one event loop turn: with values of 4 KiB a frame holds only three events, and with less credit
- * both sides would wait for each other. The link limits the bytes.
+ * cover all frames that the peer produces in one event loop turn, or the peer would stall in each turn until new credit
+ * arrives. Those can be many: with values of 4 KiB, a frame holds only three events. The connection has its own limit
+ * on buffered bytes.
  */
 const sharedCredit = 256;
 

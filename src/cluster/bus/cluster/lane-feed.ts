@@ -3,13 +3,17 @@ import type { Subscriber } from '../subscriber.js';
 
 /**
  * Backpressure across nodes for one subscription with `overflow: 'block'`. Each peer sends to it on its own channel, or
- * *lane*, and may send a *frame*, one batch of events, only when it has *credit* for it. This class shares the
- * subscription's queue among the lanes, and grants credit for a frame only when the queue has space for a full batch.
+ * *lane*, and may send a *frame*, one batch of up to `#batchMax` events, only when it has *credit* for it. This class
+ * grants credit for a frame only after it has reserved queue space for a full batch, so no event has to be dropped.
  *
- * Each lane adds space for one frame of its own, so that idle lanes cannot starve the others. A quarter of the shared
- * space is left for local events. The subscription's `state` has the counters, in events:
- * - `laneCapacity`: the space that all lanes have added.
- * - `laneCapacityWithheld`: the part of that space that is set aside for lanes that have no credit now.
+ * An idle peer never uses its credit, so a few idle peers could reserve the whole queue and starve the others. Each
+ * lane therefore enlarges the queue by one batch, which only that lane may use. Credit for further frames comes from
+ * the subscription's normal capacity, the *shared space*. Lanes may reserve three quarters of it, and the rest is left
+ * for events that this node publishes.
+ *
+ * The subscription's `state` has the counters, in events:
+ * - `laneCapacity`: the space that all lanes have added, one batch each.
+ * - `laneCapacityWithheld`: the added space of those lanes that have no credit now. Nobody else may use it.
  * - `reserved`: the space for frames that have credit and have not arrived yet.
  */
 export class LaneFeed {
@@ -81,8 +85,9 @@ export class LaneFeed {
   }
 
   /**
-   * Checks whether a lane can get credit for another frame. Its first frame uses the lane's own space. Further frames
-   * need shared space, which excludes that of lanes without credit.
+   * Checks whether a lane can get credit for another frame. A lane without credit uses the space that it has added
+   * itself. A further frame needs shared space: it must stay within `#reservedMax`, and must not take the space that is
+   * withheld for lanes without credit.
    */
   #canGrant(granted: number): boolean {
     const { capacity, state } = this.#subscriber;

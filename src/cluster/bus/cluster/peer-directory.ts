@@ -17,7 +17,7 @@ export interface PeerDirectoryDeps {
   readonly lanes: OutLaneHost;
   /** Called when a peer is gone or has a newer epoch. Its lanes have ended. */
   onEnded(peer: Peer): void;
-  /** Called when a row shows that a peer has members in these groups. */
+  /** Called when a peer announces that it has members in these subscription groups. */
   onGroups(peer: Peer, groups: readonly GroupInterest[]): void;
   /** Called when a subscription of the peer cannot be parsed, and so gets no events. */
   onMalformedRow(peer: Peer, key: string): void;
@@ -45,14 +45,17 @@ export class PeerDirectory {
   readonly #deps: PeerDirectoryDeps;
   readonly #peers = new Map<string, Peer>();
   #nextWindowId = 1;
-  /** Number of peers whose release does not have all capabilities of the codec. */
+  /** Number of peers that run an older release, which cannot decode all features of the value codec. */
   #basicPeers = 0;
 
   constructor(deps: PeerDirectoryDeps) {
     this.#deps = deps;
   }
 
-  /** True if some peer runs an older release that cannot read everything the codec writes. */
+  /**
+   * True if some peer runs an older release. Events must then also be encoded in a *basic* form, without the optional
+   * features of the value codec.
+   */
   get hasBasicPeers(): boolean {
     return this.#basicPeers > 0;
   }
@@ -131,7 +134,8 @@ export class PeerDirectory {
     if (change.kind === 'removed') this.routes.remove(peer, change.key);
     else if (!this.routes.set(peer, change.key, change.value)) this.#deps.onMalformedRow(peer, change.key);
     const key = findInterestKey(change.key);
-    // These rows announce a lossless subscription: `member` if it belongs to a group, and `lane` if it does not.
+    // Both kinds of row announce a lossless subscription, which needs its own lane. The kind `member` is for one that
+    // belongs to a group.
     if (key?.kind === 'lane' || key?.kind === 'member') this.#syncLane(peer, change.key, key.lane);
     const interest = peer.interest.get(change.key);
     if (interest?.kind === 'pattern' && interest.interest.groups.length > 0) {
@@ -150,7 +154,6 @@ export class PeerDirectory {
     this.#peers.clear();
   }
 
-  /** Records whether a peer is *basic*: its release is missing some capabilities of the codec. */
   #setBasic(peer: Peer, isBasic: boolean): void {
     if (peer.isBasic !== isBasic) this.#basicPeers += isBasic ? 1 : -1;
     peer.isBasic = isBasic;
@@ -202,8 +205,8 @@ export class PeerDirectory {
 }
 
 /**
- * Stops a lane whose subscription has ended. It stays in `peer.retired` while the peer may still report results for its
- * events.
+ * Stops a lane whose subscription has ended. The peer may still send the results of its handlers for events in flight,
+ * so the lane is retained for those. Lanes that were retired earlier and have nothing in flight are removed here.
  */
 function retire(peer: Peer, lane: OutLane): void {
   lane.retire();

@@ -9,8 +9,8 @@ import type { LaneHello } from '../lanes/lane-hello.js';
 import type { OutLane } from '../lanes/out-lane.js';
 
 /**
- * The state that the bus keeps for another node during one *epoch*, which is one start of that node: the lanes in both
- * directions, and its *interest*, the subscriptions that it has announced.
+ * The state that the bus keeps for another node: the lanes in both directions, and the subscriptions that the node has
+ * announced. A node gets a higher *epoch* each time it starts, and each epoch has its own `Peer`.
  *
  * A *lane* is a channel that carries numbered events in one direction. Lanes are stored by key: the shared lane has the
  * empty key, and each *lossless* subscription (`overflow: 'block'`) has a lane with a key of its own.
@@ -23,14 +23,16 @@ export class Peer {
   readonly shared: OutLane;
   /** The outgoing lanes for the peer's lossless subscriptions, by key. */
   readonly ownLanes: Map<string, OutLane> = new Map();
-  /** Lanes whose subscription has ended, but on which the peer may still report results. */
+  /** Outgoing lanes whose subscription has ended, but on which the peer may still send the results of its handlers. */
   retired: readonly OutLane[] = [];
   readonly inLanes: Map<string, InLane> = new Map();
   /** The sequence numbers received on each incoming lane. They outlive the link, so that the next one can resume. */
   readonly windows: Map<string, ReceiveWindow> = new Map();
   /** The results of this node's handlers for events whose publisher waits for them, by incoming lane. */
   readonly reports: Map<string, HandledReports> = new Map();
-  /** The peer's interest, by row key. */
+  /**
+   * The peer's subscriptions and responders. It announces them as rows of a replicated table; the key is the row's key.
+   */
   readonly interest: Map<string, PeerInterest> = new Map();
   /** The metadata that all of the peer's events without options share. */
   readonly plainMetadata: EventMetadata;
@@ -39,7 +41,10 @@ export class Peer {
   wasLinked = false;
   /** True while the failure detector suspects that the peer is down. */
   isSuspect = false;
-  /** True if the peer's release is missing some capabilities of the codec. This never changes within an epoch. */
+  /**
+   * True if the peer runs an older release that cannot decode all features of the value codec, so that its events must
+   * be encoded without them. This never changes within an epoch.
+   */
   isBasic = false;
 
   constructor(id: NodeId, vocabulary: PeerDictionary, shared: OutLane) {
@@ -49,7 +54,10 @@ export class Peer {
     this.plainMetadata = { headers: noHeaders, source: id.name, expiresAt: undefined };
   }
 
-  /** Groups choose a peer only while its link is up and the membership does not suspect it. */
+  /**
+   * True if a publisher may choose a group member on this peer. A *group* is a set of subscriptions of which only one
+   * gets each event.
+   */
   get isUsable(): boolean {
     return this.link !== undefined && !this.isSuspect;
   }
@@ -60,14 +68,16 @@ export class Peer {
   }
 
   /**
-   * Returns the receive window of a lane, creating it if necessary. If a different window was open, it has ended and is
-   * returned as `old`.
+   * Returns the *receive window*, which tracks the received sequence numbers, for a lane that the peer has just opened.
+   * If the peer names the same `windowId` as on its last connection, the existing window is returned. Otherwise the
+   * peer has restarted its numbering, and a new window replaces the existing one.
    */
   openWindow({ key, windowId, hasSent }: LaneHello): OpenedWindow {
     const existing = this.windows.get(key);
     const isSame = existing?.windowId === windowId;
     const window = isSame ? existing : new ReceiveWindow(windowId, hasSent);
-    // A window cannot be resumed if the peer sent events in it that this node no longer remembers (`isForgotten`).
+    // This node may have lost track of events that the peer sent earlier, for example because it had declared the peer
+    // failed. Resuming such a window could deliver those events twice.
     const known = isSame && !window.isForgotten;
     const reports = (known ? this.reports.get(key) : undefined) ?? new HandledReports();
     this.windows.set(key, window);
@@ -97,8 +107,11 @@ export interface OpenedWindow {
 }
 
 /**
- * One row of a peer's interest, ready for routing: a `pattern` with its subscriptions and groups, the `lane` of a
- * lossless subscription, or a pattern that is restricted to a set of hashed `values`.
+ * One announcement of a peer, parsed for routing:
+ * - `pattern`: the subscriptions or responders for the topic pattern `text`.
+ * - `lane`: one lossless subscription, and the key of its lane.
+ * - `values`: subscriptions to only some topics of the pattern `text`, such as those of certain device ids. The peer
+ *   sends hashes of the accepted values, because there may be very many.
  */
 export type PeerInterest =
   | { readonly kind: 'pattern'; readonly peer: Peer; readonly text: string; readonly interest: PatternInterest }
@@ -109,5 +122,6 @@ export type PeerInterest =
       readonly text: string;
       /** Index of the topic segment whose hash is looked up, or -1 for the whole topic. */
       readonly index: number;
+      /** The accepted hashes, partitioned by `bucketOf(hash)`. */
       readonly buckets: Map<number, Uint32Array>;
     };

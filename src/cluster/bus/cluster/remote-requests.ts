@@ -46,7 +46,8 @@ export function sendRemoteRequest(
     data = request.packed ?? codec.encode(request.value);
     assertFits(link, 'the request', metadata.length + data.length);
   } catch (error) {
-    // Fail only this target: local responders can still respond.
+    // A request may have several targets. End only this one, because the responders on this node need no encoding and
+    // can still respond.
     sink.onEnd(ClusterError.from(error, 'invalid-value'));
     return noResponses;
   }
@@ -167,6 +168,7 @@ function beginAfterDecoding(
 class ResponseStream implements StreamSink {
   readonly #host: ResponderHost;
   readonly #stream: IncomingStream['stream'];
+  /** The handle through which the local responders get credit for more responses, or are cancelled. */
   readonly #source: ResponseSource;
   /** Encoded responses that are waiting for credit. */
   readonly #pendingResponses: Uint8Array[] = [];
@@ -275,12 +277,15 @@ function assertFits(link: Link, what: string, bytes: number): void {
   throw new ClusterError('too-large', `${what} takes ${bytes} bytes; at most ${bytesMax} are allowed`);
 }
 
-/** Set if the responders outside groups should respond too. */
+/**
+ * Set if the responders that belong to no group should respond too. In each group that the request lists, only one
+ * member responds.
+ */
 const flagPlain = 1;
 /**
- * Marks a probe (`isQuestion` in a request), which only checks whether the node serves the topic and runs no handler.
- * It is sent only to nodes that have announced responders for just some topics of a pattern, so earlier releases never
- * get it.
+ * Marks a *probe*, which runs no handler and only checks whether the node serves the topic. It is sent only to a node
+ * that has announced a responder for just some topics of a pattern. Earlier releases, which do not know this flag,
+ * never announce one.
  */
 const flagProbe = 2;
 

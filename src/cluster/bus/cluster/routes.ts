@@ -32,8 +32,9 @@ export interface PeerRoute extends Route, NumberedTopic {
 }
 
 /**
- * Returns the part of a route that remains without the subscriptions whose ids are in `bypassed`. The publisher
- * delivers to those directly, as it does with a device report for a stream.
+ * Returns the part of a route that remains without the subscriptions whose ids are in `bypassed`. A publisher bypasses
+ * a subscription when it delivers the event to it by other means. For example, a device report reaches a stream through
+ * calls that are retried, so a peer whose only subscription is that stream needs no bus event.
  */
 export function withoutBypassed(
   route: PeerRoute,
@@ -46,7 +47,10 @@ export function withoutBypassed(
   return { peers, lanes: route.lanes };
 }
 
-/** Checks whether a row includes an ungrouped subscription on the shared lane that is not bypassed. */
+/**
+ * Checks whether a row includes a subscription that is in no group, uses the shared lane, and is not bypassed. A row
+ * lists its subscription `ids` only if all of them can be bypassed.
+ */
 function hasRemainingSubscription(row: PeerInterest, bypassed: readonly string[]): boolean {
   if (row.kind !== 'pattern') return row.kind !== 'lane';
   const { plain, ids } = row.interest;
@@ -63,19 +67,19 @@ export interface PeerRouteGroup extends RouteGroup {
  * as *interest rows* in a replicated table. `PeerDirectory` updates this index as rows change, and `ClusterOutlet`
  * looks up topics in it.
  *
- * The resulting *route* lists peers, groups and lanes. A *lane* is a channel for events to a peer: ordinary
- * subscriptions share one, and each *lossless* subscription (`overflow: 'block'`) has its own.
+ * The resulting *route* lists peers, groups and lanes. A *group* is a set of subscriptions of which only one, chosen by
+ * its *strategy*, gets each event. A *lane* is a channel for events to a peer: ordinary subscriptions share one, and
+ * each *lossless* subscription (`overflow: 'block'`) has its own.
  *
- * Events and requests have one topic trie each. The route of a topic is built on first use, and cached until a row
- * changes. A route has only what follows from the rows. The state of links and lanes is read live through `PeerMember`,
- * so that changes to it do not invalidate the cache.
+ * Events and requests have one topic trie each, which always contains exactly the rows in the peers' `interest` maps.
+ * The route of a topic is built on first use, and cached until a row changes. The state of links and lanes changes more
+ * often, so it is not cached: `PeerMember` reads it on each access.
  *
- * The tries always contain exactly the entries of the peers' `interest` maps. Large sets of topics are announced as
- * hashes, which can match a topic by collision, so the receiving node checks each event again. Rows and patterns of a
- * later release are ignored.
+ * A peer announces a large set of topics as hashes, split into *buckets* of one row each. A hash can match a topic by
+ * collision, so the receiving node checks each event again. Rows and patterns of a later release are ignored.
  */
 export class Routes {
-  /** Gets the peers' patterns too, to track who subscribes to traces and logs. */
+  /** Tracks who subscribes to traces and logs. Every event pattern of a peer is passed to it. */
   followers: Followers | undefined;
   /** Called when rows change. */
   onChange: (() => void) | undefined;
@@ -95,8 +99,11 @@ export class Routes {
   }
 
   /**
-   * Lists the linked peers that respond to a topic. `plain` counts a peer's responders outside groups. `isUnsure` is
-   * true if all of those serve only some topics of their pattern, so that the peer must be probed first.
+   * Lists the connected peers that respond to requests on a topic.
+   *
+   * A responder may serve only some topics of its pattern, such as the commands for those devices that are connected to
+   * its node. If that applies to all ungrouped responders of a peer, `isUnsure` is true, and the requester must first
+   * query whether the peer serves this topic.
    */
   findResponders(topic: string): readonly RemoteResponder[] {
     if (this.#requests.size === 0) return [];
@@ -215,8 +222,8 @@ const wholeTopic = { text: '/**', index: -1 };
 /** One node's members of a group. The getters read the peer's current state, so a cached route stays valid. */
 export class PeerMember implements RouteMember {
   readonly peer: Peer;
-  /** `epoch` identifies one start of the node. */
   readonly node: string;
+  /** Identifies one start of the node. */
   readonly epoch: number;
   /** The creation number of the node's oldest member. */
   readonly order: number;
@@ -324,8 +331,7 @@ function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): P
     }
   }
   if (peers.size + lanes.length + groups.size === 0) return emptyRoute;
-  // `isPlain` means that no dedicated lane is needed outside groups. `number` caches the topic's wire id, and is 0
-  // until the encoder assigns one. `hasOldName` means that a member used the strategy's deprecated name.
+  // The topic's id on the wire (`number`) is 0 until the event encoder assigns one.
   return {
     empty: false,
     isPlain: lanes.length === 0,
@@ -351,15 +357,19 @@ function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): P
 }
 
 /**
- * Checks whether a row may receive *notes*, the commands and alarms that nodes report to a device history. The sender
- * filters, because a node of an earlier release would deliver them to a subscriber of all topics.
+ * Nodes report commands and alarms to the device history on internal topics below `/scalebus/history/`. Only a
+ * subscription that names those topics explicitly may get them, so one to `/**` must not. This is checked at the
+ * sender, because a receiver of an earlier release would deliver them to every matching subscription.
  */
 function subscribesToNotes(row: PeerInterest): boolean {
   if (row.kind === 'lane') return row.interest.patterns.some((text) => namesNotes(text));
   return row.kind === 'values' || namesNotes(row.text);
 }
 
-/** Checks a topic against the hashes of a row, whose pattern alone matches too much. */
+/**
+ * Checks a topic against the hashes of a `values` row. Its pattern, such as `/device/{id}/report`, matches every
+ * device, and the hashes say which ids the peer subscribed to. Other kinds of row always pass.
+ */
 function matchesHashes(row: PeerInterest, topic: string): boolean {
   if (row.kind !== 'values') return true;
   const hash = hashText(row.index < 0 ? topic : (topicToSegments(topic)[row.index] ?? ''));

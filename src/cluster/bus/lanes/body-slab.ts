@@ -34,9 +34,10 @@ export class BodySlab {
     if (writer.buffer !== open.chunk.bytes) this.#rewrapGrownBuffer(open);
     const { chunk } = open;
     chunk.hold();
-    // A buffer above `retainedBytesMax` holds one very large event. Do not adapt to it: each following event, however
-    // short, would get a chunk of this size, and a lane has space for only one. Do not release the slab's hold either:
-    // the link sends such a chunk by reference, so it must never be reused.
+    // A buffer above `retainedBytesMax` (1 MiB) has grown for one very large event. Do not adapt the chunk size to it:
+    // each following event, however short, would get a huge chunk, which would quickly use up the byte limit of its
+    // lane. Do not release the slab's own hold either: the connection sends such a chunk without copying it, so it must
+    // never be reused.
     if (writer.buffer.length > retainedBytesMax) return chunk;
     if (eventBytes + headBytes > this.#expectedBytes) this.#setExpectedSize(eventBytes + headBytes);
     if (writer.buffer.length - writer.length >= this.#expectedBytes) this.#current = open;
@@ -50,7 +51,8 @@ export class BodySlab {
   }
 
   /**
-   * Wraps the writer's grown buffer in a new chunk. Otherwise earlier events would retain memory that no lane counts.
+   * The writer has replaced its buffer with a larger one, which becomes a new chunk. Earlier events keep the old chunk.
+   * If they shared the new one, they would retain more memory than their lanes have counted for them.
    */
   #rewrapGrownBuffer(open: OpenChunk): void {
     open.chunk.release();
@@ -62,14 +64,16 @@ export class BodySlab {
   #close(chunk: BodyChunk, eventBytes: number): void {
     chunk.release();
     if (this.#expectedBytes <= capacityMinBytes) return;
-    // Above `chunkMaxBytes` a chunk closes after a few short events, so a slow decrease would waste many long chunks.
+    // While the expected size exceeds `chunkMaxBytes`, a chunk is just large enough for one such event, and so is
+    // closed after a few short ones. A slow decay would waste many large chunks, so the old estimate is dropped
+    // immediately.
     const earlierBytes = this.#expectedBytes > chunkMaxBytes ? 0 : this.#expectedBytes * decayFactor;
     this.#setExpectedSize(Math.max(capacityMinBytes, eventBytes + headBytes, earlierBytes));
   }
 
   #setExpectedSize(expectedBytes: number): void {
-    // Cap the size: `give` skips all adaptation for chunks above `retainedBytesMax`, so a larger size would never
-    // decrease again.
+    // `giveBack` returns early for chunks above `retainedBytesMax`, before it could lower the expected size. Without
+    // this cap, a larger size would therefore stay forever.
     const capacityBytes = Math.min(expectedBytes, retainedBytesMax);
     this.#expectedBytes = capacityBytes;
     const targetBytes = Math.max(
@@ -137,8 +141,9 @@ class FreeChunks {
       lists = { bytes: 0, bySize: new Map() };
       this.#lists = new WeakRef(lists);
     }
-    // At the limit, discard all chunks, because they may have sizes that are no longer needed. Replacing the lists
-    // would not free them, because a `WeakRef` retains its target until the end of the turn.
+    // At the limit, discard all chunks, because they may have sizes that are no longer needed. The lists are emptied in
+    // place: a `WeakRef` keeps its target alive until the end of the turn, so replaced lists could not be freed before
+    // then.
     if (lists.bytes + length > freeBytesMax) {
       lists.bySize.clear();
       lists.bytes = 0;
@@ -160,7 +165,7 @@ const chunkMinBytes = 8192;
 const chunkMaxBytes = 65_536;
 /** Chunk sizes are multiples of this, so that there are few sizes and a free chunk usually fits. */
 const stepBytes = 4096;
-/** Size limit of the pool, equal to the default window of one lane. */
+/** Size limit of the pool. It equals the default limit on the unacknowledged bytes of one lane. */
 const freeBytesMax = 8_388_608;
 /** Number of events that should fit into a chunk, as long as it stays below `chunkMaxBytes`. */
 const eventsMin = 8;

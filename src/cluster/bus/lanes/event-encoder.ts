@@ -12,11 +12,11 @@ import type { OutEvent } from './out-event.js';
 import type { Outgoing } from '../outlet.js';
 
 /**
- * Caches the number that replaces a topic string between nodes. It is stored in the topic's route, so that it is not
- * looked up for each event.
+ * Caches the id that replaces a topic string on the wire. The cached route of each topic implements this interface, so
+ * that the id is not looked up for each event.
  */
 export interface NumberedTopic {
-  /** The topic's number, or 0 if it has none yet. */
+  /** The topic's id, or 0 if it has none yet. */
   number: number;
 }
 
@@ -76,15 +76,11 @@ export class EventEncoder {
     writeEventHead(open.writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
     event.rest = writeValue(values, message.value, message.packed, open.writer);
     event.confirm = confirm;
-    // `later` lets the publisher postpone the flush of the lane, to batch events.
     event.later = message.later;
     return this.#finish(open, event);
   }
 
-  /**
-   * Checks the size, writes the length prefix, and records where the event lies in its chunk. `rest` is a large encoded
-   * value that stays outside the chunk.
-   */
+  /** Checks the size, writes the length prefix, and records where the event lies in its chunk of memory. */
   #finish(open: OpenChunk, event: MutableOutEvent): OutEvent {
     const { writer } = open;
     const { rest } = event;
@@ -94,7 +90,8 @@ export class EventEncoder {
     if (rest === undefined) writer.endBlock(event.bodyStart);
     else endBeforeRest(writer, event, totalBytes);
     const end = writer.length;
-    // The writer may have reallocated its buffer, and may have shifted a long body.
+    // Read the buffer and the offsets again. The writer may have grown into a new buffer, and it moves a long body to
+    // make room for a longer length prefix.
     event.chunk = this.#slab.giveBack(open, end - event.start);
     event.bytes = writer.buffer;
     event.bodyStart = end - length;
@@ -113,7 +110,10 @@ export function releaseEncoded(event: OutEvent): void {
 
 type MutableOutEvent = { -readonly [Name in keyof OutEvent]: OutEvent[Name] };
 
-/** Begins the record of an event. The encoder completes this object, so that an event needs only one. */
+/**
+ * Writes the first bytes of an event's record, and returns an incomplete `OutEvent`. The caller fills in that same
+ * object, which saves an allocation per event.
+ */
 function beginEvent(
   { chunk, writer }: OpenChunk,
   encoder: LaneEncoder,
@@ -152,7 +152,8 @@ function writeValue(
   preEncoded: Uint8Array | undefined,
   writer: ByteWriter,
 ): Uint8Array | undefined {
-  // Reuse an existing encoding if the codec allows it: the caller's, or one that was cached when the value was decoded.
+  // If the codec can send ready-made MessagePack bytes (`takesPacked`), avoid encoding the value again. Such bytes come
+  // from the caller, or from a cache that was filled when the value was decoded (`findKnownBytes`, `packKnown`).
   const packed = values.takesPacked === true ? (preEncoded ?? (findKnownBytes(value) && packKnown(value))) : undefined;
   if (packed !== undefined && packed.length > retainedBytesMax) return packed;
   if (packed !== undefined) writePacked(packed, writer);

@@ -91,11 +91,15 @@ export interface InLaneHost {
  * consists of *records* such as events and topic definitions.
  *
  * `LaneAcceptor` creates an `InLane` for each channel that a peer opens. The `ReceiveWindow`, which tracks the sequence
- * numbers, and the `HandledReports` outlive it, so the next connection resumes where this one stopped.
+ * numbers, and the `HandledReports`, which remembers the latest handler results, outlive it. The next connection thus
+ * resumes where this one stopped.
  *
- * A frame is normally processed synchronously. It is deferred to later turns of the event loop if it is large, if this
- * turn's budget of group deliveries is spent, or if an earlier frame is still deferred. A *group delivery* is one event
- * for one of the groups for which the publisher chose this node (`won`).
+ * A *group* is a set of subscriptions of which only one gets each event. The publisher chooses a node for each group,
+ * and names those groups in a record of the kind `recordKind.won`. Each rule is a group, so one event can cause
+ * hundreds of *group deliveries*, and their number per turn of the event loop is limited.
+ *
+ * A frame is normally processed synchronously. It is deferred to later turns if it is large, if this turn's budget of
+ * group deliveries is spent, or if an earlier frame is still deferred.
  *
  * Invariants:
  * - Events are delivered in order, and none is acknowledged before it is delivered.
@@ -173,11 +177,9 @@ export class InLane {
   }
 
   /**
-   * Sends the `resume` record with the last sequence number received. The sender sends no events before it has that
-   * record.
-   *
-   * @param known - True if the window continues from an earlier connection.
-   * @param credit - Number of frames that the sender may send at first.
+   * Sends the `resume` record, which says whether the window continues from an earlier connection, and gives the last
+   * sequence number received. The sender sends no events before it has that record. `credit` is the number of frames
+   * that it may send at first.
    */
   begin(known: boolean, credit: number): void {
     scratchWriter.reset();
@@ -281,7 +283,7 @@ export class InLane {
     return isWellFormed;
   }
 
-  /** True if the record is an event for groups (kind `won`) and this turn's budget of group deliveries is spent. */
+  /** True if the record is an event for groups, and this turn's budget of group deliveries is spent. */
   #mustPause(kind: number): boolean {
     return kind === recordKind.won && this.#deliveryBudget.left <= 0;
   }
@@ -289,7 +291,8 @@ export class InLane {
   /** Charges an event that goes to several groups to the delivery budget of this turn. */
   #chargeGroupDeliveries({ topic, won }: ReceivedEvent): void {
     const hasTenant = findBusTenant(topic) !== undefined;
-    // The tenant's publishers are throttled until this event is acknowledged.
+    // A tenant is a customer who shares the cluster. The sending node pauses a tenant's publishers while too many of
+    // its group deliveries are unacknowledged, so a delayed acknowledgement would slow them down.
     if (hasTenant) this.#ackNow = true;
     else if (won.length < countedGroupsMin) return;
     this.#deliveryBudget.spend(won.length * (hasTenant ? laneDeliveryWeight : 1));
@@ -333,7 +336,7 @@ export class InLane {
 
   #reportMissing(range: MissingRange | undefined): void {
     if (range === undefined) return;
-    // Like handlers, gap listeners must not inherit the `AsyncLocalStorage` stores of the connection.
+    // Gap listeners must not see the `AsyncLocalStorage` values of whichever request opened the connection.
     createEmptyContext().runInAsyncScope(this.#notifyGap, undefined, range);
   }
 
@@ -379,8 +382,8 @@ export class InLane {
   }
 
   /**
-   * Numbers and delivers the next event, which is `undefined` if it could not be read. With `head.confirm` 1 it is
-   * acknowledged without delay, and with 2 the result of its handlers is reported too.
+   * Numbers and delivers the next event, which is `undefined` if it could not be read. `head.confirm` says what the
+   * publisher waits for: 0 for nothing, 1 for an immediate acknowledgement, and 2 for the result of the handlers too.
    */
   #handleEvent(event: ReceivedEvent | undefined): void {
     const number = this.window.event();
@@ -394,9 +397,11 @@ export class InLane {
     if (event.won.length > 1) this.#chargeGroupDeliveries(event);
     const { confirm } = event.head;
     if (confirm > 0) this.#ackNow = true;
-    // Run in an empty async context: the connection carries the stores of the request that opened it, and `enterWith`
-    // in a handler must not leak into the next event.
+    // Run in an empty async context. The connection's callbacks carry the `AsyncLocalStorage` values of whichever
+    // request opened it, which handlers must not see. A new context per event also keeps a handler's `enterWith` from
+    // affecting the next event.
     const done = createEmptyContext().runInAsyncScope(this.#host.onEvent, undefined, event);
+    // `refused` and `partial` mean that a group for which this node was chosen has no member here any more.
     if (confirm === 2) this.#reportLater(number, done);
     else if (done === handledCode.refused || done === handledCode.partial) this.#reportGroupLoss(number, done);
   }
@@ -425,8 +430,9 @@ export class InLane {
   }
 
   /**
-   * Records the handler result for the sender, immediately or when the barrier opens. `isFinal` marks a failure that a
-   * retry cannot fix, and `hasDropped` a full subscription queue.
+   * Records the result of an event's handlers for the sender. It is either a `handledCode`, or a `Barrier` (a countdown
+   * latch) that opens when the handlers are done. The barrier's `isFinal` marks a failure that a retry cannot fix, and
+   * `hasDropped` an event that a subscription dropped.
    */
   #reportLater(number: number, done: Barrier | number): void {
     this.#reports.begin();
@@ -483,7 +489,8 @@ export class InLane {
     if (!this.#isOpen || this.#isAckWaiting) return;
     const number = this.window.takeAck();
     if (number === undefined) return;
-    // Results go first, so that the acknowledgement does not confirm an event that a group lost.
+    // Results go first. If one says that a group had no member here, the sender must see it before the acknowledgement,
+    // which would confirm that event as delivered.
     this.#respond((frame) => {
       this.#writeResults(frame);
       writeNumberRecord(frame, recordKind.ack, number);

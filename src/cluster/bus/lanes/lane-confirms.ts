@@ -35,8 +35,8 @@ export class LaneConfirms {
   }
 
   /**
-   * Registers the confirmation of an event that was accepted with sequence number `number`. `won` lists the groups for
-   * which the peer was chosen.
+   * Registers the confirmation of an event that was accepted with sequence number `number`. A *group* is a set of
+   * subscriptions of which only one gets each event, and `won` lists those for which the publisher chose this peer.
    */
   add(number: number, listener: ConfirmListener, won: readonly string[] | undefined): void {
     const pending = this.#levelOf(listener);
@@ -69,12 +69,15 @@ export class LaneConfirms {
   }
 
   /**
-   * Handles the peer's result for one event, a `handledCode`. Returns true if the caller must report that a group has
-   * lost the event, because no confirmation is waiting that would report it.
+   * Handles the peer's result for one event, a `handledCode`.
+   *
+   * The result may say that a group for which the peer was chosen has no member there any more, so that the group never
+   * got the event. A waiting confirmation passes that on to its publisher. If none is waiting, this method returns
+   * true, and the caller must report the loss.
    */
   handled(number: number, code: number): boolean {
-    // `refused` means that the chosen group has no member on the peer any more. It fails a confirmation of any level,
-    // and arrives before the acknowledgement that would confirm it.
+    // `refused` means that nobody on the peer got the event. It fails a confirmation of any level, and arrives before
+    // the acknowledgement that would confirm it. Other results matter only at the level `handled`.
     const pending =
       code === handledCode.refused ? this.#levels().find((level) => level.find(number)) : this.#awaitingHandled;
     const entry = pending?.find(number);

@@ -47,8 +47,8 @@ export class LaneFrames {
       return true;
     }
     pendingRecords.write();
-    // The last events were dropped. Send a `base` record, or the receiver would not notice the gap before the next
-    // event.
+    // The window has dropped its newest events, which used up their numbers. Announce the next number now, or the
+    // receiver would not notice the gap until another event arrives.
     if (this.#window.peek() === undefined && this.lastAnnounced < this.#window.last) {
       writeNumberRecord(frameWriter, recordKind.base, this.#window.last + 1);
       this.lastAnnounced = this.#window.last;
@@ -75,7 +75,6 @@ export class LaneFrames {
     beginFrame(frameWriter, this.wireVersion);
     let bytes = 0;
     for (let events = 0; event !== undefined && events < this.#batchMax; events += 1) {
-      // `rest` is a large value that is stored apart from the record.
       bytes += event.end - event.start + (event.rest?.length ?? 0);
       if (events > 0 && bytes > frameBytesTarget) break;
       this.#writeEvent(event, window.nextNumber, events === 0);
@@ -94,8 +93,8 @@ export class LaneFrames {
       writeNumberRecord(frameWriter, recordKind.base, number);
     }
     if (number <= this.#window.sent) this.#onResent(event);
-    // `won` lists the groups for which the peer was chosen. They differ by peer, so such an event gets its own header
-    // before the shared body.
+    // An event for subscription groups names those for which this peer was chosen. They differ by peer, so such an
+    // event gets its own header before the body, which all lanes share.
     if (event.won === undefined) {
       pendingRecords.add(event.bytes, event.start, event.end);
     } else {

@@ -5,28 +5,31 @@ import type { Link } from '../../link/api.js';
 import { tenantTurnsOf } from '../tenant-turns.js';
 
 /**
- * Capability that a node announces if it immediately acknowledges each event of a tenant that goes to several groups.
- * Nodes without it delay the acknowledgement by up to 100 ms, so their deliveries get a lower weight, which allows more
- * in flight.
+ * A node announces this capability if it immediately acknowledges a tenant's event that goes to several groups. Older
+ * nodes delay the acknowledgement by up to 100 ms, which would pause the tenant for that long. Events for them are
+ * therefore charged with the weight 1 instead of `laneDeliveryWeight`, so that more can be in flight.
  */
 export const groupAcksCapability = 'group-acks-1';
 
 /**
- * Weight of a tenant's delivery on a lane, relative to an ordinary one. It is higher because the events of other
- * tenants wait behind it.
+ * A *delivery* is one event for one recipient, and is the unit in which a tenant's work is limited. One that travels to
+ * a peer counts this many times, because the events of other tenants wait behind it.
  */
 export const laneDeliveryWeight = 4;
 
 interface ChargedEvent {
   readonly number: number;
-  /** Releases the charge. */
   readonly end: () => void;
 }
 
 /**
- * Keeps one tenant from flooding a *lane*, the channel that carries the events of all tenants to a peer. Each rule is a
- * group, so an event for many groups causes much work on the peer. Until the peer acknowledges such an event, it is
- * charged to its tenant in `TenantTurns`, which pauses the tenant's senders when too much is outstanding.
+ * Keeps one tenant, a customer who shares the cluster, from flooding a *lane*, the channel that carries the events of
+ * all tenants to a peer.
+ *
+ * A *group* is a set of subscriptions of which only one gets each event, and each of a tenant's rules subscribes as a
+ * group. With hundreds of rules, a single event therefore causes much work on the peer. Until the peer acknowledges
+ * such an event, it is charged to its tenant in `TenantTurns`, which pauses the tenant's publishers when too much is
+ * outstanding.
  *
  * This class never delays an event itself, because the lane's send buffer would then fill sooner and drop part of a
  * burst.

@@ -16,7 +16,7 @@ export interface OutEvent {
   /** Offset of the record body, after the kind and the length. */
   readonly bodyStart: number;
   readonly end: number;
-  /** Continuation of the record after `end`: a large value that was already encoded. */
+  /** A large value that was already encoded, and is not copied into `bytes`. It continues the record after `end`. */
   readonly rest: Uint8Array | undefined;
   readonly topic: string;
   /** Id of the topic, or 0 if the body contains the topic as a string. */
@@ -40,7 +40,10 @@ export interface OutEvent {
   readonly later: Outgoing['later'];
 }
 
-/** Writes the start of a `won` record: kind, length and the chosen groups. The body of the event MUST follow. */
+/**
+ * Writes the start of a record of the kind `recordKind.won`, which names the groups for which the publisher chose the
+ * receiving node. The body of the event MUST follow.
+ */
 export function writeWonHead(frame: ByteWriter, event: OutEvent, won: readonly string[]): void {
   bodyWriter.reset();
   bodyWriter.varint(won.length);

@@ -20,7 +20,9 @@ export interface OutLaneHost {
   onUnknown(lane: OutLane, range: NumberRange): void;
   /** Reports accepted events that were certainly never sent. */
   onUnsent(lane: OutLane, count: number): void;
-  /** An event arrived, but its group no longer has a member on the peer. */
+  /**
+   * An event arrived, but the subscription group for which the publisher chose the peer no longer has a member there.
+   */
   onRefused(lane: OutLane): void;
   /** The peer sent a malformed frame. */
   onMalformed(lane: OutLane): void;
@@ -76,7 +78,7 @@ export class OutLane implements LaneStreamOwner {
   readonly #window: SendWindow<OutEvent>;
   readonly #frames: LaneFrames;
   readonly #confirms: LaneConfirms;
-  /** Charges unacknowledged events to their tenants, for fair scheduling. */
+  /** Counts unacknowledged events against their tenants, so that a tenant who floods the lane can be paused. */
   readonly #load: LaneLoad;
   /** Confirms events once the operating system has accepted them. */
   readonly #writtenWatch: WrittenWatch;
@@ -94,7 +96,7 @@ export class OutLane implements LaneStreamOwner {
   #isFlushScheduled = false;
   /** True if `hasCapacity` returned false and `onCapacity` has not been called since. */
   #wasFull = false;
-  /** The shared memory chunk that was last charged to the window. */
+  /** The chunk of memory that `#bytesOf` has last counted in full. */
   #lastChargedChunk: Uint8Array | undefined;
   /** Bytes accepted since frames were last written. */
   #unsentBytes = 0;
@@ -141,9 +143,10 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /**
-   * True if another event may be sent: the distance from the last acknowledged number to the last one sent on this
-   * connection (`lastAnnounced`) is below the limit. With more in flight than the window holds, some could not be
-   * resent after a lost link. Events lost with an earlier connection do not count.
+   * True if another event may be sent. Limits the events that are sent and not acknowledged to about the size of the
+   * window, because the window would have to evict any further ones, and could not resend them after a lost link. It
+   * counts up to `lastAnnounced`, the last number sent on this connection, so events that were lost with an earlier
+   * connection do not count.
    */
   #canSendMore(): boolean {
     return this.#frames.lastAnnounced - this.#window.acked < Math.max(this.#options.window.eventsMax, inFlightLimitMin);
@@ -165,7 +168,6 @@ export class OutLane implements LaneStreamOwner {
       return false;
     }
     this.accepted += 1;
-    // `won` lists the groups for which the publisher chose this peer.
     if (event.won !== undefined) this.#load.add(number, event.topic, event.won.length, this.#link);
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
     this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
@@ -175,8 +177,9 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /**
-   * Memory to charge to the window for an event. Events share chunks, and the first event in a chunk is charged for all
-   * of it. A large chunk has only one event. `rest` is a large value that is stored outside the chunk.
+   * Memory that an event counts against the window's byte limit. Many events are encoded into one chunk of memory
+   * (`bytes`), and any one of them retains all of it. So the first event of a chunk counts for the whole chunk, and the
+   * others only for their overhead. A chunk above `retainedBytesMax` has only one event.
    */
   #bytesOf({ bytes, rest }: OutEvent): number {
     if (rest !== undefined) return entryBytes + bytes.length + rest.length;
@@ -312,8 +315,9 @@ export class OutLane implements LaneStreamOwner {
     const stream = this.#stream;
     if (stream === undefined || stream.isReady || this.#phase === 'retired') return;
     this.#frames.resetDictionary();
-    // Release the tenants' charges for all sent events now. Some may have been evicted, and those are acknowledged only
-    // with a later event.
+    // Stop counting the sent events against their tenants now. The window may have evicted some, which are never
+    // resent. Only the acknowledgement of a later event would cover those, and until then their tenants could stay
+    // paused.
     this.#load.settle(this.#window.sent);
     if (isWindowKnown) {
       const uncertainRange = this.#window.resume(received);
@@ -432,13 +436,14 @@ function releaseChunk(event: OutEvent): void {
 }
 
 /**
- * Number of unacknowledged events that may always be in flight, however small the window. The peer acknowledges a
- * quarter of them at a time.
+ * Number of unacknowledged events that may always be in flight, however small the window. The peer acknowledges after
+ * `ackEventsMax` events or else after a delay, so with a lower limit the lane would keep waiting for that delay.
  */
 const inFlightLimitMin = 4 * ackEventsMax;
 
 /**
- * Unsent bytes at which frames are written immediately. After two such frames, the link starts to send within the turn.
+ * Unsent bytes at which frames are written without waiting for the end of the turn. The link starts to send within a
+ * turn once it has buffered 16 KiB, which two frames of this size exceed.
  */
 const eagerFlushBytes = 8300;
 

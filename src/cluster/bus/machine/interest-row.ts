@@ -3,8 +3,9 @@
  * table, so that publishers send it only the events and requests that it needs. `InterestWriter` writes the rows, and
  * `Routes` reads those of the peers.
  *
- * A *lane* is a channel on which a peer sends events. Ordinary subscriptions share one, and a subscription with
- * `overflow: 'block'` has its own.
+ * A *group* is a set of subscriptions or responders of which only one gets each event or request. A *lane* is a channel
+ * on which a peer sends events. Ordinary subscriptions share one, and a subscription with `overflow: 'block'` has its
+ * own.
  */
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { topicAlternativesMax, topicLengthMax } from '../../../base/limits.js';
@@ -63,13 +64,14 @@ export interface PatternInterest {
   /** Number of subscriptions or responders outside groups. */
   readonly plain: number;
   /**
-   * True if these responders serve only some topics of the pattern, so a requester must first query whether its topic
-   * is served.
+   * True if the responders outside groups serve only some topics of the pattern, such as those of the devices that are
+   * connected to this node. A requester must then first query whether its topic is served.
    */
   readonly isUnsure?: boolean;
   /**
-   * The ids of these subscriptions, if all of them can also get events directly from a publisher, as streams do with
-   * device reports. Such a publisher then sends no bus event to this node. At most `rowIdsMax`.
+   * The ids of the subscriptions outside groups, at most `rowIdsMax`. Set only if a publisher can reach all of them
+   * without the bus, as it reaches a stream that stores device reports. A publisher that does so for every listed id
+   * need not send the bus event to this node.
    */
   readonly ids?: readonly string[] | undefined;
   readonly groups: readonly GroupInterest[];
@@ -81,7 +83,7 @@ export interface GroupInterest {
   readonly strategy: CurrentGroupStrategy;
   /** True if the group's first member specified the strategy by its legacy name. */
   readonly hasOldName?: boolean;
-  /** Age of the oldest member: smaller is older. */
+  /** Creation number of the node's oldest member. A smaller number is older. */
   readonly order: number;
   readonly members: number;
 }
@@ -131,7 +133,7 @@ export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefi
     const strategy = groupStrategies[reader.u8()];
     const order = reader.varint();
     const members = reader.varint();
-    // Past the end the reader returns 0, and the check after the loop rejects the row.
+    // A group with an unknown strategy keeps its place as `undefined`, because the flag bytes below are positional.
     parsedGroups.push(strategy && { name, strategy, order, members: Math.max(1, members) });
   }
   if (!reader.ok) return undefined;

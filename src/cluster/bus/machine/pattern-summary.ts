@@ -9,19 +9,21 @@ export type SummaryChange = (row: InterestKey, hash: number | undefined, by: 1 |
 /**
  * Summarizes a very large set of topic patterns, such as the filters of all MQTT clients of a node, in a bounded number
  * of *interest rows*: the replicated table rows in which a node announces to its peers which events it needs.
- * `InterestWriter` writes the rows that `onChange` reports.
+ * `InterestWriter` writes the rows that `onChange` reports. The patterns MUST be in normal form, without captures.
  *
- * Exact topics become hashes. Wildcard patterns that differ in one segment become one pattern plus the hashes of that
- * segment, such as the device id in patterns that each select the topics of one device. The patterns MUST be in normal
- * form, without captures.
+ * The first few exact topics get a row each, and further ones are announced as hashes.
+ *
+ * Wildcard patterns that differ in one segment share a *template*, which has `{}` in place of that segment. For
+ * example, `/device/a/**` gets a row of its own. `/device/b/**` then fits its template `/device/{}/**`, and is
+ * announced as that template plus the hash of `b`. Hashes are spread over buckets, with one row for each.
  */
 export class PatternSummary {
   readonly #onChange: SummaryChange;
   readonly #entries = new Map<string, Entry>();
   readonly #rows = new Map<string, Row>();
   /**
-   * Reference counts of the templates of all wildcard rows. A template is a pattern with `{}` in place of one segment.
-   * A new pattern that fits a template is announced as a hash.
+   * Reference counts of all templates of the wildcard patterns that have a row of their own. A new pattern that fits
+   * one of them is announced as a hash.
    */
   readonly #templates = new Map<string, number>();
   /** The templates that have hash rows, with the number of those rows. */
@@ -99,7 +101,8 @@ export class PatternSummary {
    * pattern gets a row of its own.
    */
   #findWildcardPosition(pattern: string, segments: readonly string[]): RowPosition | undefined {
-    // Older nodes ignore a hash row whose pattern contains a Unicode line separator.
+    // Older nodes ignore a hash row whose pattern contains a Unicode line separator, so such a pattern gets no template
+    // and needs a row of its own.
     const templates = /[\u2028\u2029]/.test(pattern) ? [] : toTemplates(pattern, segments);
     let template = templates.find(({ text }) => this.#usedTemplates.has(text));
     if (template === undefined && this.#wildcardRowCount + this.#usedTemplates.size >= wildcardsMax) return undefined;

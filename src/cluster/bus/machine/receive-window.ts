@@ -38,7 +38,7 @@ export class ReceiveWindow {
     return this.#duplicates;
   }
 
-  /** True once the sender's `handleFinal` record has arrived. */
+  /** True once the sender's `final` record, with which it ends the lane, has arrived. */
   get finished(): boolean {
     return this.#finished;
   }
@@ -48,8 +48,8 @@ export class ReceiveWindow {
   }
 
   /**
-   * Handles a `handleBase` record: the following events start at `number`. Returns the gap before it, which then counts as
-   * received.
+   * Handles a `base` record, which says that the following events are numbered from `number`. Returns the gap before
+   * it, which then counts as received.
    */
   handleBase(number: number): MissingRange | undefined {
     this.#cursor = number - 1;
@@ -67,7 +67,7 @@ export class ReceiveWindow {
     return this.#last;
   }
 
-  /** Handles a `handleFinal` record: the sender sends nothing after `number`. Returns the gap up to it. */
+  /** Handles a `final` record, which says that the sender sends nothing after `number`. Returns the gap up to it. */
   handleFinal(number: number): MissingRange | undefined {
     this.#finished = true;
     return this.#skipTo(number);

@@ -157,7 +157,7 @@ function firstSlotOf(hash: number, capacity: number): number {
   return Math.floor(((hash >>> 0) / 0x1_0000_0000) * capacity);
 }
 
-/** Reserved hash values for an empty slot and a tombstone (`tombstoneHash`). `hashOf` never returns them. */
+/** Reserved hash values for an empty slot and for a deleted entry. `hashOf` never returns them. */
 const emptyHash = 0;
 const tombstoneHash = 1;
 

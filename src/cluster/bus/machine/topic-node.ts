@@ -28,14 +28,17 @@ export class TrieNode<T extends object> implements ValueSet<T> {
 
 /** The children of a node. */
 interface Children<T extends object> {
-  /** The segment of the only literal child (`child`), while there is just one. */
+  /** While a node has just one literal child, these two fields hold its segment and its node, which saves a map. */
   segment: string | undefined;
   child: TrieNode<T> | undefined;
   /**
-   * All literal children by segment, once there are two. To save memory, a leaf with one value and the tail `leafTail`
-   * is stored as a *bare value*: the value itself, without a node.
+   * All literal children by segment, once there are two. A child is either a node or a *bare value*.
+   *
+   * With patterns such as `/device/ID/report/**`, one node has a child for each of very many ids, and each child has
+   * one value and the same tail. To save memory, such a child is stored as just its value, without a node.
    */
   literals: Map<string, TrieNode<T> | T> | SegmentTable<TrieNode<T> | T> | undefined;
+  /** The tail that all bare values in `literals` share. */
   leafTail: PatternTail | undefined;
   star: TrieNode<T> | undefined;
   doubleStar: TrieNode<T> | undefined;
@@ -147,7 +150,8 @@ export function addLeaf<T extends object>(
   const { below } = node;
   const isLiteral = segment !== '*' && segment !== '**';
   if (isLiteral && tail !== undefined && below?.literals !== undefined) {
-    // Each bare value holds a reference to `leafTail`, so a tail without references can be replaced.
+    // Tails are reference-counted, and each bare value counts as one use. Without uses, no bare value depends on the
+    // old tail, so it can be replaced.
     if (below.leafTail === undefined || below.leafTail.uses === 0) below.leafTail = tail;
     if (below.leafTail === tail) {
       setLiteral(below, segment, value);

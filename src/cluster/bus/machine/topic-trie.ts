@@ -52,7 +52,9 @@ export class TopicTrie<T extends object, M> {
   readonly #cached: Slot<T, M>[] = [];
   /** Slots by topic as callers write it, which may differ from the normal form. Cleared when there are too many. */
   readonly #spellings = new Map<string, Slot<T, M>>();
-  /** Admission filter of the cache: hashes of recently seen topics. */
+  /**
+   * Hashes of recently looked up topics, which `#isRepeated` uses to admit a topic to the cache on its second lookup.
+   */
   readonly #seen = new Uint32Array(admissionFilterSize);
   readonly #scan = new TopicScan();
   /** Scratch array for the matches of the current topic. */
@@ -234,7 +236,7 @@ export class TopicTrie<T extends object, M> {
     const slot = this.#slots.get(topic);
     if (slot === undefined || !removeFrom(slot, value)) return false;
     slot.generation = 0;
-    // A cached slot is removed later, by the cache.
+    // A slot in the cache ring stays until it is evicted from there.
     if (hasNoValues(slot) && !slot.cached) this.#drop(slot);
     this.#exactCount -= 1;
     return true;
@@ -256,7 +258,8 @@ export class TopicTrie<T extends object, M> {
     // `normalizeTopic` throws with the reason.
     const topic = scan.read(spelling) ? scan.normal : normalizeTopic(spelling);
     const isRepeated = this.#cacheMax > 0 && this.#isRepeated(scan.hash);
-    // Without exact topics, a one-off topic cannot have a slot, so skip the map lookup and its string hashing.
+    // A topic has a slot only if it was looked up before or has exact values. If neither is possible, skip the map
+    // lookup, which would have to hash the string.
     const slot =
       isRepeated || this.#exactCount > 0 ? (this.#slots.get(topic) ?? this.#promoteToSlot(topic)) : undefined;
     if (slot !== undefined) {
@@ -292,7 +295,8 @@ export class TopicTrie<T extends object, M> {
     if (this.#wildcardCount > 0) walkTopic(this.#root, this.#scan, 0, found);
     const first = found[0];
     const isOnlyMatch = found.length === 1 && (slot === undefined || hasNoValues(slot));
-    // Fast path for exactly one matching value. `one` is a node's value if it has just one.
+    // Fast path for exactly one matching value. A match is either a value or a trie node, and a node's `first.one` is
+    // set only if it has a single value.
     const one = first instanceof TrieNode ? first.one : first;
     if (!isOnlyMatch || one === undefined) return this.#matchAll(slot, topic);
     return this.#buildOne(one) ?? this.#matchAll(slot, topic);

@@ -34,15 +34,18 @@ export class Outgoing {
   #isChoked = false;
   #isFlushDue = false;
   /**
-   * Frames written since the last read. `#framesInPreviousInterval` is the count of the previous such interval that had any. If
-   * both are 1, single writes alternate with reads, as in one call after another, so a flush need not wait for more
-   * frames.
+   * Frames written since bytes last arrived from the peer.
+   *
+   * A flush normally waits for the end of the event loop turn, so that several frames share one write. That only adds
+   * latency for a caller that awaits one call after another. This pattern is recognized by exactly one frame between
+   * two reads, both in the current interval and in the previous one.
    */
   #framesSinceRead = 0;
+  /** Frames written in the latest earlier interval between two reads that had any. */
   #framesInPreviousInterval = 0;
 
   /**
-   * `flushSoon` MUST cause one call of `flush`, never synchronously. Its `isLone` is true if no second frame is
+   * `flushSoon` MUST cause one call of `flush`, never synchronously. Its argument is true if no second frame is
    * expected, so that the flush need not wait for the end of this turn of the event loop.
    */
   constructor(target: ByteTarget, pool: SlabPool, options: EngineOptions, flushSoon: (isLone: boolean) => void) {

@@ -16,28 +16,28 @@ export interface SyncPeer {
   /** The sender's index (slot) in the member table, or -1 if it is unknown. */
   readonly slot: number;
   /**
-   * Maximum size of a response to this sender, against amplification. Unlimited for a sender that proved to have the
-   * cluster key.
+   * Maximum size of a response to this sender. A sender address can be forged, so a long response to a short request
+   * could be used to flood a victim. Unlimited for a sender that proved to have the cluster key.
    */
   readonly answerBytesMax?: number;
 }
 
 /**
- * Repairs member tables that differ because gossip has missed an update. There is no periodic exchange of full tables:
- * each acknowledgement of a probe carries a digest (the count and hash of the live members), and a node whose table
- * differs pulls only the leaves with a different hash. A leaf is a group of members, chosen by the hash of their names.
- * A joining node also fetches its first members this way.
+ * Repairs member tables that differ because gossip has missed an update. There is no periodic exchange of full tables.
+ * Each acknowledgement of a probe carries a digest: the count and hash of the live members. The members are also
+ * divided into *leaves* by the hash of their names, and a node whose digest differs requests only the leaves with a
+ * different hash. A joining node also fetches its first members this way.
  *
  * A request (`sync`) contains the leaf hashes. The response is a series of records, one per member, and a `sync-end`
  * with the responder's digest. If the tables still differ, the requester sends its own digest back, so that the other
- * node can pull in turn.
+ * node can make a request in turn.
  *
  * Requests are rare while gossip is still spreading updates, and back off if they change nothing. Responses are
  * rate-limited. Whether a request changed anything is only decided when the next one is due, because datagrams can be
  * reordered: the end of a response can arrive before its content.
  */
 export class AntiEntropy {
-  /** The shared state of the gossip state machine. In it, `self.life` describes this node's current run. */
+  /** The shared state of the gossip state machine. */
   readonly #parts: SwimParts;
   readonly #memberStates: MemberStates;
   readonly #outbox: Outbox;
@@ -48,7 +48,7 @@ export class AntiEntropy {
   #waitMs: number;
   /** Time of the next *eager* request, one that is sent without a differing digest, or infinity if none is planned. */
   #nextEagerPullAt = Number.POSITIVE_INFINITY;
-  /** End of the period after joining in which this node pulls without waiting for a differing digest. */
+  /** End of the period after joining in which this node sends eager requests. */
   #eagerUntil: MonotonicMs;
   /** The peer of the last request, until its `sync-end` arrives. */
   #pendingPeer: SyncPeer | undefined;
@@ -101,8 +101,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Starts a short period in which this new node repeatedly pulls from other members, because many nodes may be
-   * starting together.
+   * Starts a short period in which this new node repeatedly requests the members of other nodes. If many nodes start
+   * together, each first response has only a part of the cluster.
    */
   beginEagerly(now: MonotonicMs): void {
     if (!this.#parts.options.digestSync) return;
@@ -128,7 +128,7 @@ export class AntiEntropy {
     if (peer !== undefined) this.#sendRequest(now, { peer, introduces: isInitialSync }, out);
   }
 
-  /** Compares a member's digest with the local one, and pulls if they differ and a request is due. */
+  /** Compares a member's digest with the local one, and sends a request if they differ and one is due. */
   compare(now: MonotonicMs, peer: SyncPeer, digest: Digest, out: SwimEffects): void {
     const { options, table } = this.#parts;
     if (!options.digestSync) return;
@@ -137,7 +137,8 @@ export class AntiEntropy {
       return;
     }
     if (now < this.#earliestPullAt(digest)) return;
-    // Updates that are spreading will arrive by themselves. A large difference will not.
+    // While the table is still changing, a small difference is probably an update that gossip is about to deliver. A
+    // large difference needs a request in any case.
     const isSettled = now - this.#memberStates.changedAt > options.gossipPeriodMs * settledRounds;
     if (!isSettled && Math.abs(digest.count - table.liveCount) <= smallDifference) return;
     this.pull(now, peer, out);
@@ -157,6 +158,7 @@ export class AntiEntropy {
     const { table, counts, options, self } = this.#parts;
     const { peer, introduces } = request;
     counts['sync-asked'] += 1;
+    // Back off only if the previous request got a response and the table has not changed since.
     if (table.hash !== this.#hashAtRequest) this.#waitMs = options.syncPeriodMs;
     else if (this.#hasResponse) this.#waitMs = retryDelayMs({ backoffMs: this.#waitMs, backoffMaxMs: waitMsMax }, 1);
     this.#nextPullAt = after(now, this.#waitMs);
@@ -170,13 +172,14 @@ export class AntiEntropy {
     const bits = Math.max(0, Math.min(bitsMax, Math.ceil(Math.log2(Math.max(1, table.liveCount / 4)))));
     const leaves: number[] = [];
     for (let index = 0; index < 1 << bits; index += 1) leaves.push(table.leafHash(index, bits));
-    // Everything goes in one datagram. Only members get responses, so a new node puts its introduction first. Later the
-    // leaves come first, because they must fit; a peer that has forgotten this node then rejects this request and
-    // responds to the next.
+    // Only known members get a response, so the request includes this node's `alive`, and messages that do not fit into
+    // the datagram are omitted. A new node puts its `alive` first, so that the peer knows it when it reads the `sync`.
+    // Otherwise the `sync` comes first, so that it certainly fits. A peer that has forgotten this node then rejects
+    // this request, learns of the node from the `alive`, and responds to the next one.
     const selfAlive = { kind: 'alive', life: self.life, incarnation: self.incarnation } as const;
     const sync = { kind: 'sync', bits, leaves } as const;
-    // `share: 1` pads the request to a full datagram, because the size of the response is limited by that of the
-    // request.
+    // `share` is the fraction of a datagram to which an unencrypted request is padded. The responder limits its
+    // response to a multiple of the request's size, so a full datagram allows the longest one.
     this.#outbox.sendRequest({ ...peer, share: 1 }, introduces ? [selfAlive, sync] : [sync, selfAlive], out);
   }
 
@@ -212,12 +215,12 @@ export class AntiEntropy {
   /** Handles a `sync-end`: the end of a response, or a hint that the tables differ. */
   onSyncEnd(now: MonotonicMs, peer: SyncPeer, end: SyncEndMessage, out: SwimEffects): void {
     const { table } = this.#parts;
-    // A member that was addressed by its host name responds from an IP address.
+    // Compare the slot too, because a member that was addressed by its host name responds from an IP address.
     const isResponse =
       this.#pendingPeer?.address === peer.address || (peer.slot >= 0 && this.#pendingPeer?.slot === peer.slot);
     if (isResponse) this.#pendingPeer = undefined;
-    // A response from an address that is not listed means that the listed ones cannot be matched, so stop waiting for
-    // them.
+    // `#joinResponders` is keyed by address. If this response matches the request but none of those addresses, the
+    // remaining entries may never match a response either, so stop waiting for all of them.
     if (isResponse && this.#joinResponders.size > 0 && !this.#joinResponders.delete(peer.address)) {
       this.#joinResponders.clear();
     } else this.#joinResponders.delete(peer.address);
@@ -232,7 +235,8 @@ export class AntiEntropy {
     }
     this.#hasResponse = true;
     if (end.truncated) {
-      // There is more, but a request before the first part has arrived would fetch the same part again.
+      // The peer has more members to send. If the table is unchanged, the records of this response may still be on
+      // their way, and an immediate request would fetch the same ones again. In that case, wait a little.
       if (table.hash !== this.#hashAtRequest) this.pull(now, peer, out);
       else this.#nextEagerPullAt = Math.min(this.#nextEagerPullAt, after(now, this.#waitMs / 4));
       return;
@@ -248,8 +252,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Earliest time for a request to a node with this digest. A node that knows far fewer members caps its backoff,
-   * because the nodes it tried before may have known just as few.
+   * Earliest time for a request to a node with this digest. The backoff is capped if that node knows far more members
+   * than this one. Earlier requests may have changed nothing only because they went to nodes that knew just as few.
    */
   #earliestPullAt(digest: Digest): number {
     const { table, options } = this.#parts;
@@ -313,8 +317,9 @@ export class AntiEntropy {
   }
 
   /**
-   * Yields the records of a response. A record contains only the incarnation (the member's update counter) that the
-   * member announced itself, so a suspicion with a higher one follows as a separate message.
+   * Yields the records of a response. The incarnation is a member's update counter, and a record has the last one that
+   * this node knows from the member's own announcement. This node may have learned a higher one from a suspicion, which
+   * then follows as a separate message.
    */
   *#records(slots: readonly number[]): Iterable<RecordMessage | SuspectMessage> {
     const { table } = this.#parts;
@@ -337,7 +342,9 @@ export class AntiEntropy {
 
 /** Maximum entries of `#joinResponders`. One join attempt contacts at most this many nodes. */
 const joinRespondersMax = 64;
-/** How long a new node keeps pulling. After that, the digests in acknowledgements show when a request is needed. */
+/**
+ * How long a new node sends eager requests. After that, the digests in acknowledgements show when a request is needed.
+ */
 const eagerMs = 3000;
 /** Gossip rounds without a change after which all updates are assumed to have arrived. */
 const settledRounds = 4;

@@ -3,7 +3,7 @@ interface Update {
   /** Identifies what the update is about. A newer update with the same subject replaces it. */
   readonly subject: number;
   readonly bytes: Uint8Array;
-  /** Transmissions that count towards the limit: the actual ones plus those that `alreadySent` of `add` has skipped. */
+  /** Transmissions that count towards the limit: the actual ones, plus any that `add` has skipped. */
   counted: number;
   /** Actual transmissions. */
   sent: number;
@@ -37,6 +37,7 @@ export class Dissemination {
   readonly #factor: number;
   readonly #max: number;
   readonly #freshness: Freshness;
+  /** One list of updates for each transmission count, oldest first. */
   readonly #queues: Update[][] = [];
   readonly #bySubject = new Map<number, Update>();
   #dropped = 0;
@@ -71,9 +72,10 @@ export class Dissemination {
   /**
    * Queues an update, replacing an older one about the same subject.
    *
-   * `alreadySent` skips transmissions of an update that adds little information, such as a second accusation of a
-   * suspect. It starts as if it had been sent that many times, or as often as the replaced update if that is less. Such
-   * an update is fresh only while the replaced update would still be.
+   * An update that adds little information, such as a second accusation of a suspect, needs fewer transmissions. With
+   * `alreadySent` above 0, it starts as if it had been sent that many times. It never starts ahead of the update that
+   * it replaces, whose information must still reach everyone. Such an update is fresh only while the replaced update
+   * would still be.
    */
   add(subject: number, bytes: Uint8Array, alreadySent = 0): void {
     const replaced = this.#bySubject.get(subject);

@@ -61,7 +61,6 @@ export class SelfState {
     if (metadata.length > 0) this.changeMetadata(metadata);
   }
 
-  /** The current generation. */
   get life(): MemberGeneration {
     return this.#generation;
   }

@@ -10,7 +10,7 @@ import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';
 
 export interface JoinerDeps {
-  /** The shared state of the gossip state machine. Here and in messages, `life` is a generation. */
+  /** The shared state of the gossip state machine. */
   readonly parts: SwimParts;
   readonly memberStates: MemberStates;
   readonly outbox: Outbox;
@@ -23,16 +23,17 @@ export interface JoinerDeps {
 
 /**
  * Joins the cluster, resolves conflicts over this node's name, and owns the `SwimPhase`. `SwimMachine` and `Receiver`
- * call it. A generation is one run of a node under its name. Its epoch must be higher than that of every earlier run,
- * or other nodes ignore it.
+ * call it. A generation (`join.life` in the message) is one run of a node under its name. Its epoch must be higher than
+ * that of every earlier run, or other nodes ignore it.
  *
  * - `joining`: The node sends `join` to seeds (configured addresses), and each `welcome` says what the seed knows about
  *   its name. If that is an equal or later epoch, the node takes a higher one. If it is a live node at another address,
- *   `NameCheck` pings it: an ack leads to `refused`. Otherwise the node goes `up`.
+ *   `NameCheck` pings that node. An ack means that the name is taken, and this node ends in the phase `refused`.
+ *   Otherwise it goes `up`.
  * - `up`: `join` also heals partitions, because a node that others consider failed learns it from the `welcome` and
- *   refutes it. A report of a later generation of its own name starts a `NameCheck` too. An ack leads to `deposed`,
- *   because the later node was started on purpose. Silence means that the report was stale or forged, and this node
- *   takes a higher epoch.
+ *   refutes it. A report of a later generation of its own name starts a `NameCheck` too. An ack means that somebody has
+ *   started a replacement, so this node gives up its name and ends in the phase `deposed`. Silence means that the
+ *   report was stale or forged, and this node takes a higher epoch.
  *
  * Invariants: a `join` alone never adds a member, the node announces itself only when it is `up`, and its epoch only
  * increases.
@@ -113,7 +114,10 @@ export class Joiner {
     else if (this.#phase === 'up') this.#onWelcomeWhileUp(now, peer, welcome, out);
   }
 
-  /** Handles a version notice. A joining node is refused if it has no wire version in common with the sender. */
+  /**
+   * Handles the response of a node that cannot read this node's wire version, and lists the versions that it supports.
+   * A joining node is refused if it has none of them.
+   */
   onIncompatible(other: Omit<Extract<SwimError, { kind: 'incompatible' }>, 'kind'>, out: SwimEffects): void {
     const { wireMin, wireMax } = this.#deps.parts.self.life;
     const hasNoCommonVersion = other.wireMin > wireMax || other.wireMax < wireMin;
@@ -128,8 +132,9 @@ export class Joiner {
       this.#nameCheck.start(now, generation, out);
       return;
     }
-    // No other node can be at our own address. The report is forged, or comes from an earlier run whose clock was
-    // ahead. A genuine report is repeated, so it is safe to skip this one.
+    // No other node can be running at this node's own address. The report is forged, or is about an earlier run whose
+    // clock was ahead, so take a higher epoch. That is rate-limited against forged reports. Skipping one is safe,
+    // because a genuine report is repeated.
     if (now < this.#mayRenewAt) return;
     this.#mayRenewAt = after(now, renewEveryMs);
     this.#renewEpoch(generation.epoch, out);
@@ -228,6 +233,7 @@ export class Joiner {
   #renewEpoch(epoch: number, out: SwimEffects): void {
     const { parts, memberStates } = this.#deps;
     if (!hasEpochAbove(epoch)) return;
+    // The wall time 0 makes `drawEpoch` ignore the clock, and choose an epoch just above the given one.
     parts.self.startNewGeneration(drawEpoch(0, epoch, parts.random));
     parts.table.put(parts.self.life, parts.self.incarnation);
     if (this.#phase === 'up') memberStates.announce();

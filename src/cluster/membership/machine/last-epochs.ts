@@ -19,7 +19,8 @@ export class LastEpochs {
 }
 
 /**
- * Maximum number of names, at about 100 bytes each. Shared tables remember the epochs of 8192 names, so it must not be
- * lower.
+ * Maximum number of names, at about 100 bytes each. The cluster's replicated tables remember the last epochs of 8192
+ * names, and ignore a node with a lower epoch. With a smaller limit here, such a node might never learn that it must
+ * raise its epoch.
  */
 const namesMax = 8192;

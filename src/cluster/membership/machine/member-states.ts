@@ -11,17 +11,17 @@ import type { SwimParts } from './swim-parts.js';
 import { isConfirmed, isExtended } from './verdict.js';
 
 /**
- * Applies the SWIM state transitions to the member table. It takes the `alive`, `onSuspectReport`, `onFailedReport` and `left` updates
- * of other nodes and the results of this node's probes, starts and ends suspicions, queues the resulting gossip, and
- * emits member events.
+ * Applies the SWIM state transitions to the member table. It takes the updates of other nodes, which say that a member
+ * is alive, is suspect, has failed or has left, and the results of this node's probes. It starts and ends suspicions,
+ * queues the resulting gossip, and emits member events.
  *
- * A slot is a member's index in the table. A generation (`life`) is one run of a member, identified by its epoch. The
- * incarnation is a counter within one generation that only the member raises. This node raises its own to refute an
- * accusation, which is a report that it is suspect, has failed or has left.
+ * A slot is a member's index in the table. A generation (`record.life`) is one run of a member, identified by its
+ * epoch. The incarnation is a counter within one generation that only the member raises. This node raises its own to
+ * refute an accusation, which is a report that it is suspect, has failed or has left.
  *
  * The state of a member is ordered by (epoch, incarnation, alive < suspect < failed < left) and only moves up, so
  * updates may arrive in any order and more than once (SWIM, section 4.2). A failed or departed member stays as a
- * tombstone for `tombstoneMs`. When a higher epoch appears, a live old generation is reported as `onFailedReport`, and the new
+ * tombstone for `tombstoneMs`. When a higher epoch appears, a live old generation is reported as `failed`, and the new
  * one as `joined`.
  *
  * Differences from the paper:
@@ -33,7 +33,7 @@ import { isConfirmed, isExtended } from './verdict.js';
 export class MemberStates {
   readonly #parts: SwimParts;
   readonly #owner: MemberStatesOwner;
-  /** By slot: the node that reported a member's `left`, while the report still needs a second source. */
+  /** By slot: the node that reported that the member has left, while the report still needs a second source. */
   readonly #reportedLeaves = new Map<number, string>();
   #changedAt: MonotonicMs;
 
@@ -79,7 +79,8 @@ export class MemberStates {
     }
     const knownIncarnation = table.incarnationOf(slot);
     if (incarnation <= knownIncarnation) {
-      // Another node still considers a member alive that has failed here, so probe it before contradicting.
+      // Another node still considers a member alive that this node has declared failed. This node may be wrong, so it
+      // probes the member again. If the member has left, that is certain, and is gossiped again instead.
       if (table.findStatus(slot) === 'failed' && incarnation === knownIncarnation) workQueue.queueProbe(slot);
       if (table.findStatus(slot) === 'left') this.#gossipState(slot);
       return;
@@ -105,10 +106,11 @@ export class MemberStates {
       this.#applySuspicion(now, slot, { kind: 'suspect', ...report, refused }, out);
       const suspicion = this.#parts.suspicions.find(slot);
       if (suspicion === undefined) return;
-      // `own` records that this node's probe failed too. The notice tells the suspect directly, so that it can refute.
-      // `countVerdictAsRefusal` lets another member's `onFailedReport` verdict count as a second refused connection.
+      // Record that this node's own probe has failed too, and notify the suspect directly, so that it can refute.
       suspicion.own = true;
       this.#parts.suspectNotices.schedule(suspicion);
+      // Two members that saw a refused connection shorten the suspicion. If this node is one, a member that has already
+      // declared the suspect failed counts as the second.
       this.#parts.suspicions.countVerdictAsRefusal(suspicion, self.life.name);
     } else if (table.findStatus(slot) === 'failed') {
       // Gossip the accusation anyway, so that nodes that still consider the member alive start their own suspicion.
@@ -117,8 +119,9 @@ export class MemberStates {
   }
 
   /**
-   * Records that the TCP link to a live member is silent while other links respond. This node's network evidently
-   * works, so missing datagrams no longer extend the suspicion.
+   * Records that the TCP link to a live member is silent while other links respond. A suspicion is normally extended
+   * while this node receives no datagrams at all, because its own network may be down. The working links rule that out,
+   * so this suspicion is not extended.
    */
   accuseSilent(now: MonotonicMs, slot: number, out: SwimEffects): void {
     const { table, self, suspicions, gossip } = this.#parts;
@@ -136,8 +139,8 @@ export class MemberStates {
   }
 
   /**
-   * Applies a report that another node has declared a member failed. With `confirmDeath`, it only shortens the local
-   * suspicion until it is confirmed.
+   * Applies a report that another node has declared a member failed. With `confirmDeath`, the report alone is not
+   * enough. Until `isConfirmed` finds enough local evidence, it only starts or shortens this node's own suspicion.
    */
   onFailedReport(now: MonotonicMs, report: Accusation, out: SwimEffects): void {
     const slot = this.#findSubject(now, 'failed', report, out);
@@ -172,6 +175,7 @@ export class MemberStates {
     const isAccepted =
       relayer === report.name ||
       !this.#parts.options.confirmDeath ||
+      // In a cluster this small, a second source may not exist.
       this.#parts.table.liveCount < 4 ||
       (firstRelayer !== undefined && firstRelayer !== relayer);
     if (isAccepted) this.#remove(now, slot, { kind: 'left', ...report }, out);
@@ -361,7 +365,7 @@ export class MemberStates {
       this.emit('joined', slot, out);
       return true;
     }
-    // Of two tombstones the later one wins. At the same incarnation, `left` wins.
+    // Of two tombstones, the one with the higher incarnation wins. At the same incarnation, "left" wins over "failed".
     const wasLeft = table.findStatus(slot) === 'left';
     if (isNewer || (kind === 'left' && !wasLeft)) table.setStatus(slot, kind, incarnation, now);
     if (kind === 'left' && !wasLeft) this.#owner.onGone(now, slot, 'left');
@@ -397,7 +401,8 @@ export class MemberStates {
   }
 
   /**
-   * Queues an early probe of a suspect. About `dogpileNodes` nodes do so, so that the confirmations arrive together.
+   * Probes a suspect ahead of its turn, so that the confirmations of the suspicion arrive within one probe period. Each
+   * node decides at random, with a probability that makes about `dogpileNodes` nodes of the cluster do so.
    */
   #queueEarlyProbe(suspicion: Suspicion): void {
     const { options, table, random, workQueue, suspectNotices } = this.#parts;
@@ -409,8 +414,9 @@ export class MemberStates {
   }
 
   /**
-   * For a further accusation of a suspect, returns how many of its gossip transmissions to skip. All members already
-   * know of the suspicion, and another accuser only shortens it.
+   * Each update is gossiped a fixed number of times. A further accusation of a suspect needs fewer transmissions,
+   * because all members already know of the suspicion, and another accuser only shortens it. Returns how many to skip,
+   * so that `confirmationFactor` takes the place of `retransmitFactor`.
    */
   #skippedTransmissions({ from, refused }: SuspectMessage): number {
     const { options, gossip, table, self } = this.#parts;
@@ -434,8 +440,8 @@ export class MemberStates {
   }
 
   /**
-   * Limits the required confirmations to the number of members that could give one. In a small cluster, those may be
-   * suspect themselves.
+   * A suspicion reaches its shortest timeout when enough other members confirm it. In a small cluster, too few may be
+   * left that are not suspect themselves, so the required number is lowered to those that could still confirm.
    */
   #capConfirmations(): void {
     const { table, suspicions, options } = this.#parts;
@@ -459,5 +465,5 @@ export class MemberStates {
 type AccusationKind = 'suspect' | 'failed' | 'left';
 type Subject = Omit<Accusation, 'from'>;
 
-/** Maximum reports of `left` that wait for a second source. Beyond it, a probe detects the departure instead. */
+/** Maximum reports of departures that wait for a second source. Beyond it, a probe detects the departure instead. */
 const reportedLeavesMax = 1024;

@@ -70,7 +70,6 @@ export class Metadata {
   find(slot: number): Uint8Array | undefined {
     const { table, self } = this.#parts;
     const generation = table.generationOf(slot);
-    // `self.life` describes the current run of this node.
     if (generation.name === self.life.name) return self.metadata;
     // Version 0 means that the member has no metadata.
     if (generation.metadataVersion === 0) return emptyBytes;
@@ -206,8 +205,9 @@ export class Metadata {
     const { epoch, version } = pull;
     const offset = index * this.#rangeBytes;
     const request = { kind: 'metadata-wanted', name: table.nameOf(pull.slot), epoch, version, offset } as const;
-    // Without encryption, the request is padded to 30 % of a datagram (`share`), so that a whole range stays within the
-    // responder's amplification limit. Slot -1 selects the wire version for unknown nodes.
+    // Without encryption, the responder sends at most four times the length of the request, because a sender address
+    // can be forged. `share` pads the request to 30 % of a datagram, which is enough for a whole range. Slot -1 selects
+    // the wire version for unknown nodes.
     this.#outbox.sendRequest({ address: table.generationOf(sourceSlot).address, slot: -1, share: 0.3 }, [request], out);
   }
 

@@ -83,7 +83,6 @@ export class NameCheck {
     const other = this.#other;
     if (other === undefined) return;
     this.#pingAt = after(now, this.#parts.options.nameCheckMs / pingsPerCheck);
-    // `self.life` describes this node's own generation.
     const { name } = this.#parts.self.life;
     // -1: the recipient has no entry in the member table, so no gossip is added to the ping.
     this.#outbox.toAddress(other.address, -1, [{ kind: 'ping', seq: this.#seq, name, epoch: other.epoch }], out);
