@@ -54,17 +54,17 @@ export interface KeyCallContext {
 
 /**
  * One outgoing call to the owner of a key, from `Placement.call` until its promise settles. The owner may be this node,
- * and may change meanwhile. The key belongs to a *role*, a kind of keys such as the objects of one type. The object is
- * also the listener of its response stream and its own entry in the timer wheel.
+ * and may change meanwhile. The key belongs to a *role*, a kind of keys such as the objects of one type. To save
+ * allocations, this object is also the listener of its response stream and its own entry in the timer wheel.
  *
  * A call is waiting in its `CallQueue` (`#sentTo` is undefined), in flight to a node (`#sentTo` is set), or over. It
  * goes back to waiting when the node redirects or refuses it, or runs a version that does not have its method yet.
- * After a lost link it is resent only if it is *repeatable*, which the caller requests with `repeat`.
+ * After a lost link it is resent only if it is *repeatable*, which the caller requests with `request.repeat`.
  *
  * Invariants:
  * - `queue.sent` counts exactly the calls in flight.
- * - An ordered call does not overtake an earlier one, unless that one is *parked*: moved to a separate queue because
- *   the owner does not have its method.
+ * - A call with `request.ordered` does not overtake an earlier call to the same key, unless that one is *parked*: moved
+ *   to a separate queue because the owner does not have its method.
  * - At the deadline, the error says `ran: false` only if no attempt can have reached the handler.
  */
 export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry {
@@ -72,6 +72,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   readonly deadlineAt: MonotonicMs;
   /** The number by which the owner recognizes a repeatable call when it is resent; 0 for other calls. */
   readonly number: number;
+  /** The position of this call among all calls of this node. Its queue resends waiting calls in this order. */
   readonly sequence: number;
   /** The queue of the calls to this key. A call that is not ordered has a queue of its own. */
   queue: CallQueue;
@@ -149,6 +150,9 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
       this.#returnToQueue();
       return;
     }
+    // Ordered calls that are in flight together form a series. Once the receiver has refused one of them, it refuses
+    // the rest of that series too, so that none overtakes the refused call. With nothing in flight, a new series
+    // begins.
     if (queue.sent === 0 && request.ordered === true) queue.series = this.#context.nextSequence();
     queue.route = target.route;
     queue.sent += 1;
@@ -212,6 +216,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   fail(error: ClusterError, ran: boolean): void {
     if (this.isOver) return;
     this.#stream = undefined;
+    // After a lost link the call may have run, so only a repeatable one is resent.
     const shouldResend = error.code === 'link-lost' && this.number > 0;
     this.#hadLostAttempt ||= shouldResend;
     if (shouldResend || isRefusal(error, ran) || this.#shouldWaitForMethod(error)) this.#returnToQueue();
@@ -252,8 +257,8 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   /**
-   * True during the first `updateWaitMs` of the call, when the table update about a node that has just joined the role
-   * may still be in flight.
+   * True during the first `updateWaitMs` of the call. Another node may have just started with the role or the method,
+   * and its announcement may not have arrived here yet. So the call waits instead of failing with `not-found`.
    */
   get #isInUpdateGrace(): boolean {
     return this.deadlineAt - this.#context.clock.now() >= this.#timeoutMs - updateWaitMs;
@@ -284,9 +289,11 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   #maySendTo({ owner, route }: { readonly owner: string; readonly route: unknown }): boolean {
     const { queue } = this;
     if (queue.hasWaiting) return false;
-    // Near the deadline, do not retry an owner without the method. If its refusal came too late, the caller could not
-    // know that the call has not run.
+    // Near the deadline, do not retry the owner that lacked the method. If its refusal arrived after the deadline, the
+    // timeout error could not tell the caller that the call never ran.
     if (owner === this.#missingMethod?.owner && this.#remainingMs < updateWaitMs) return false;
+    // Join the calls in flight only on the same route, because a call on another route could arrive first. The owner
+    // stores the response of each repeatable call, so only `repeatableMax` of those may be in flight.
     return queue.sent === 0 || (queue.route === route && (this.number === 0 || queue.sent < repeatableMax));
   }
 
@@ -367,11 +374,12 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
 
 const timeoutMsDefault = 10_000;
 /**
- * From this many redirects on, the call pauses for some milliseconds before it is resent. From four times as many on,
- * it waits for a table update or the next tick.
+ * Before this many redirects, a redirected call is resent at the end of the turn. From then on, it first pauses for one
+ * millisecond per redirect. From four times as many on, it waits until `KeyCaller` retries all waiting calls, which
+ * happens periodically and when the owners change.
  */
 const redirectsMax = 3;
-/** How long a call waits for an update from another node, such as that it has the role or the method. */
+/** How long a call waits for another node to announce that it has the role or the method. */
 const updateWaitMs = 1000;
 /** Max repeatable calls to one key that are in flight together. */
 const repeatableMax = 256;

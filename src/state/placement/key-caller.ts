@@ -183,16 +183,17 @@ export class KeyCaller implements KeyCallContext {
     const since = this.#unlinkedSince.get(owner) ?? now;
     this.#unlinkedSince.set(owner, since);
     const relayRound = Math.floor((now - since) / relayRotationMs);
-    // Do not relay during the first round. The owner has then more likely failed than become unreachable, and a relayed
-    // call would have an unknown result.
+    // Do not relay during the first round. A link that has only just gone usually means that the owner has failed. A
+    // call relayed to it would get no response, and the caller could not know whether it ran. A call that waits here
+    // can safely go to the next owner.
     if (relayRound === 0) return undefined;
     const links = [...view.nodes.keys()].flatMap((node) => this.#deps.links.findLink(node) ?? []);
     return links[relayRound % links.length];
   }
 
   /**
-   * Sends `requestTakeover` for each slot without an owner that calls are waiting for, because the takeovers of a large role are
-   * throttled. Nodes of earlier releases are skipped: they do not throttle, and do not know the message.
+   * For each slot that has waiting calls but no owner, tells the node that should take it over. In a role with many
+   * slots, nodes take over only a few at a time, and this message moves the slot to the front.
    */
   #requestTakeovers(role: string): void {
     const { findHosted, findView, requestTakeover } = this.#deps;
@@ -203,7 +204,8 @@ export class KeyCaller implements KeyCallContext {
       if (view.directory.ownerOf(slot) !== undefined) continue;
       const [next = ''] = (findHosted(role) ?? view).rankedFor(slot);
       const row = view.nodes.get(next);
-      // Only current releases publish a `stance` in their row.
+      // Skip nodes of earlier releases, which do not know the message and do not throttle takeovers. Their row in the
+      // shared table has no `stance` field.
       if (row?.stance !== undefined) requestTakeover(next, role, slot);
     }
   }

@@ -68,9 +68,13 @@ export interface NodePlacementDeps {
 export type PlacementCounts = Readonly<Record<string, number>>;
 
 /**
- * An *epoch* identifies one run of a node. A message reaches the state machine only if its sender's epoch is the one
- * that `PresentNodes` has. The exception is a slot message of a node that is not present at all. Slot messages of a
- * node that defines the role differently are dropped.
+ * The placement service of one node. Placement gives each key an owner node, routes calls to that owner, and replicates
+ * the key's records. A *role* is one kind of keys, such as the objects of one type, and its keys are grouped into
+ * *slots*, which move between nodes as a whole.
+ *
+ * This class is the driver of `PlacementMachine`: it feeds it with ticks, messages, and changes of the members and of
+ * the shared table in which nodes publish their roles and slots. It has a `HostedRole` for each role that this node has
+ * joined, and a `RoleView` (the role's nodes and slot owners) for each role that it has joined or calls.
  */
 export class NodePlacement implements Placement {
   readonly #deps: NodePlacementDeps;
@@ -177,13 +181,14 @@ export class NodePlacement implements Placement {
   }
 
   /**
-   * Joins the role of a rule or bridge that runs elsewhere, only to hold replicas, or updates that definition. Returns
-   * false while this node runs, leaves or erases the role.
+   * Joins the role of a rule or bridge that runs on other nodes, only to hold replicas of its records. If this node
+   * already does so, the definition is updated. Returns false while this node is a full member of the role, or is
+   * deleting its records.
    */
   holdReplicas({ name, slots, strict }: SinkRole): boolean {
     if (this.#hostedRoles.get(name)?.isCopyOnly === false || this.#erasing.has(name)) return false;
-    // `isLossless` says that merging after a partition drops no changes. A node that only holds replicas (`isCopyOnly`)
-    // never merges, so it sets the flag and leaves that judgement to the owners.
+    // Only owners merge records after a partition, so this node can never drop changes in a merge, and declares itself
+    // lossless.
     this.join({ name, slots, strict, isLossless: true, isCopyOnly: true, handle: refuseCall });
     return true;
   }
@@ -348,7 +353,8 @@ export class NodePlacement implements Placement {
   #receive(from: NodeId, item: ByteReader): boolean {
     const now = this.#deps.clock.now();
     const epoch = this.#present.epochOf(from.name);
-    // Drop the messages of an older or newer epoch of the sender than the one known here. The sender repeats them.
+    // An epoch identifies one run of a node. Drop the messages of another run of the sender than the one known here;
+    // the sender repeats them. If no run of the sender is known, its slot messages are still handled.
     const isCurrentEpoch = epoch === from.epoch;
     let lastRole = '';
     let isMismatched = false;
@@ -357,6 +363,8 @@ export class NodePlacement implements Placement {
         if (isCurrentEpoch) this.#machine.receiveNode(from.name, message, now);
       },
       slot: (role, message) => {
+        // Drop the slot messages of a node that defines the role differently. Check that once for consecutive messages
+        // of the same role.
         if (role !== lastRole) {
           isMismatched = this.#hostedRoles.has(role) && this.#views.get(role)?.mismatched.has(from.name) === true;
         }
@@ -412,7 +420,7 @@ export class NodePlacement implements Placement {
     this.#caller.check(key.role);
   }
 
-  /** The view of a role, created on first use; `undefined` if no node has the role. */
+  /** The nodes and slot owners of a role, loaded from the table on first use; `undefined` if no node has the role. */
   #findView(role: string): RoleView | undefined {
     const cachedView = this.#views.get(role);
     if (cachedView !== undefined) return cachedView;

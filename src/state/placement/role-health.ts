@@ -62,9 +62,9 @@ export class RoleHealth {
   findWaiting({ slots, directory, ledger, absent, outsidersAhead }: RoleContext): RoleInfo['waiting'] {
     if (!this.#hasUnavailableSlots || ledger === undefined) return { slots: 0, nodes: [] };
     const unowned = slots.filter(({ index, ownership }) => (ownership ?? directory.ownerOf(index)) === undefined);
-    // If the registry (`ledger`) knows a slot, it waits for its listed replicas (`holders`), or for those that its last
-    // takeover named (`awaited`). Otherwise any absent node may have its records, as may the outsiders that reported
-    // newer changes (`outsidersAhead`).
+    // If the registry (`ledger`) knows a slot, the slot waits for the replicas that its last takeover missed, or else
+    // for all replicas that the registry lists. Otherwise any absent node may have its records, as may the outsiders
+    // that have reported newer changes.
     const nodes = unowned.flatMap(({ index, awaited }) =>
       ledger.knows(index) ? (awaited ?? ledger.entryOf(index)?.holders ?? []) : [...absent, ...outsidersAhead],
     );
@@ -79,6 +79,7 @@ export class RoleHealth {
     this.#aloneSince = ranking.hasOther(self) ? undefined : (this.#aloneSince ?? now);
     const isAlone = now - (this.#aloneSince ?? now) > aloneMs;
     this.#setOneDisk(isAlone && settings.confirmAlone && settings.needsTwoHosts === true);
+    // Forget the outsiders with newer changes once no slot is waiting, or once they have joined the role.
     for (const node of outsidersAhead) if (slots === 0 || context.peers.has(node)) outsidersAhead.delete(node);
     if (slots > 0) this.#raiseWaiting(context, { slots, nodes });
     else if (isAlone && !settings.confirmAlone) {
@@ -121,8 +122,8 @@ export class RoleHealth {
   }
 
   /**
-   * Warns about nodes that define the role differently (`RoleView.mismatched`), and about claims that this release cannot
-   * read (`RegistryLedger.unreadable`). Called regularly.
+   * Warns about nodes that define the role differently (`RoleView.mismatched`), and about registry keys of the role
+   * that this release cannot decode. Called regularly.
    */
   checkVersions(mismatched: readonly string[], [unreadable]: readonly string[]): void {
     const raise = (message: string, remedy: string): void => {

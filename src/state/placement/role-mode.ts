@@ -14,12 +14,14 @@ export interface RoleModeDeps {
 
 /**
  * Decides whether a role (one kind of keys, such as the objects of one type) is strict on this node. In *strict* mode,
- * the owners of its keys are recorded in the registry through a *ledger*, so that a key never has two. In the other
- * mode both sides of a partition continue, and are merged later. `HostedRole` ticks this class.
+ * each owner writes a *claim* with its replicas to the registry through a `RegistryLedger`, so that a key never has two
+ * owners. In the other mode both sides of a partition continue, and are merged later. `HostedRole` ticks this class.
  *
- * A role keeps its mode until all of its nodes request the other one, so a definition can change node by node. If nodes
- * in different modes meet, strict records are never handed to the non-strict mode. The nodes publish their modes in
- * their rows; a row without `stance` is from an earlier release.
+ * Each node publishes a row in a shared table, with the mode that it is in (`strict`) and the mode that its definition
+ * requests (`stance.wantsStrict`). A row without `stance` is from an earlier release.
+ *
+ * A role keeps its mode until all of its nodes request the other one, so a definition can change node by node. If a
+ * non-strict node meets one that has strict records, it becomes strict too.
  */
 export class RoleMode {
   /** Set while the role is strict. */
@@ -47,7 +49,7 @@ export class RoleMode {
     if (isStrict) this.#createLedger();
   }
 
-  /** True while another node is in the other mode. No slot gets a new owner then. */
+  /** True while another node is in the other mode. No slot (group of keys) gets a new owner then. */
   get isMixed(): boolean {
     for (const { strict } of this.#deps.view.nodes.values()) if (strict !== (this.ledger !== undefined)) return true;
     return false;
@@ -78,16 +80,19 @@ export class RoleMode {
   }
 
   /**
-   * Continues or ends strict mode. `isAgreed`: all present nodes request the other mode. `maySwitch`: in addition, no
-   * absent node may have records or has objected recently.
+   * Continues or ends strict mode. `maySwitch` is true if all present nodes request the other mode, and no absent node
+   * may have records or has objected recently.
    */
   #tickStrict(ledger: RegistryLedger, isAgreed: boolean, maySwitch: boolean, now: MonotonicMs): void {
     ledger.tick(now);
     this.isFirm = !ledger.isOver && (this.isFirm || ledger.hasReplicas);
     this.#hasEnded = ledger.isOver;
-    // Strict mode ends locally if the registry has voided the claims (`ledger.isOver`) and all nodes agree, or if no
-    // replica was listed yet and another node is against it. If the claims are void without agreement, a new ledger
-    // starts. Otherwise a switch begins by voiding the claims (`endClaims`).
+    // Leaving strict mode takes two steps: a node voids all claims in the registry (`endClaims`), and each node then
+    // sees `ledger.isOver`. The cases below are:
+    // 1. The claims are void and all nodes agree, so strict mode ends here. It also ends without the registry if no
+    //    replicas were ever listed and another node is against strict mode.
+    // 2. The claims are void, but some node still requests strict mode, so it continues with a new ledger.
+    // 3. The nodes agree to switch, so this node voids the claims.
     const mayEnd = (isAgreed && ledger.isOver) || (!this.isFirm && this.#isOpposed && !this.#mustBeStrict);
     if (mayEnd) this.ledger = undefined;
     else if (ledger.isOver && this.#rows.length > 0) this.#createLedger();

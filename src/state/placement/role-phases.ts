@@ -55,12 +55,16 @@ export class RolePhases {
   }
 
   /**
-   * Returns the next phase of this node. A new node gets slots only when it has served for a while, so that one which
-   * fails right away moves nothing. The first nodes need not wait.
+   * Returns the next phase of this node. A new node gets slots only when it has run for a while, so that no slots are
+   * moved to a node that crashes right after its start. If no other node is settled, it need not wait.
    *
-   * `isAvoided` is true for a degraded node that the others can do without. It counts as new, which nodes of all
-   * releases rank last. So it hands its slots over, and holds replicas only if no other node can. The same applies to a
-   * node of a strict role (one with a `ledger`) while it has no registry session.
+   * A node falls back to `new` in two cases, so that it hands its slots over, and holds replicas only if no other node
+   * can:
+   * - `isAvoided` is true: it is degraded (slow or recently cut off), and the others can do without it.
+   * - The role is strict, that is, records its owners in the registry (`ledger`), and this node has no registry
+   *   session.
+   *
+   * These cases have no phase of their own, because nodes of earlier releases already rank `new` last.
    */
   next(phase: RolePhase, isAvoided: boolean, now: MonotonicMs): RolePhase {
     const { ledger } = this.#context;
@@ -100,8 +104,8 @@ export class RolePhases {
     if (healthyNodes.length < (this.#context.settings.confirmAlone ? 1 : 2)) return phase === 'leaving' ? 'new' : phase;
     if (!isFailing) return now - this.#failedAt < this.#standbyMs ? 'leaving' : 'new';
     if (phase !== 'leaving') {
-      // Back off, because a nearly full disk fails again when the slots return, and each round fails the pending
-      // changes.
+      // Stand by for longer after each repeated failure. A nearly full disk recovers when the slots leave and fails
+      // again when they return, and each such round fails the pending changes.
       const isRepeatedFailure = now - this.#failedAt < 2 * backoff.backoffMaxMs;
       this.#standbyMs = isRepeatedFailure ? retryDelayMs(backoff, this.#recentFailureCount) : 0;
       this.#recentFailureCount = isRepeatedFailure ? this.#recentFailureCount + 1 : 0;
@@ -112,8 +116,8 @@ export class RolePhases {
   }
 
   /**
-   * Updates and returns the nodes to wait for after a restart. A node that is gone stays among them until the others
-   * have replaced it.
+   * Updates and returns the nodes that this one must wait for after its next restart, for the caller to store. A node
+   * that is gone stays among them until the slots are fully replicated without it.
    */
   members(phase: RolePhase): readonly string[] {
     const { nodes } = this.#view;
@@ -157,13 +161,13 @@ export class RolePhases {
   /** True if the present nodes have replaced the absent ones, so that those can be forgotten. */
   get #mayForgetAbsent(): boolean {
     const { slots, missesMembers } = this.#context;
-    // Nodes that did not return after a restart are not awaited a second time.
+    // A partial slot, one that began without the records of its last owner, may still need an absent node. But if that
+    // node has already failed to return after one restart, it is not awaited a second time.
     return this.isReady && (missesMembers || !slots.some(({ ownership }) => ownership?.isPartial === true));
   }
 
   /**
-   * Ends the wait after a restart (`isRestoring`) when the recorded nodes are back, another node is settled, or
-   * `restoreMs` has passed. `missesMembers` records the timeout.
+   * Ends the wait after a restart when the recorded nodes are back, another node is settled, or `restoreMs` has passed.
    */
   #checkRestoreWait(now: MonotonicMs): void {
     const context = this.#context;
@@ -177,7 +181,7 @@ export class RolePhases {
     // All nodes have restarted if no slot has an owner. Settled nodes would not prove that the cluster kept running,
     // because they may just have stopped waiting before this one.
     const isRestart = context.slots.every(({ index }) => context.directory.ownerOf(index) === undefined);
-    // Nodes may return under new names, so their number decides whether all are present.
+    // Nodes may return under new names, so compare the number of nodes instead of their names.
     if (isRestart && this.#view.nodes.size < this.#storedMemberCount) this.missingNodes = missing;
     context.isRestoring = false;
   }

@@ -25,23 +25,28 @@ export interface SinkReplicasDeps {
 /** A rule that runs on this many nodes needs no outside replicas: it still has two disks when one node fails. */
 const enoughNodes = 3;
 const checkIntervalMs = 100;
-/** How long a deleted sink may still be listed. */
+/** How long a deleted sink may remain in `sinks.listed`, until all nodes have withdrawn it. */
 const unlistMs = 5000;
 
 /**
- * Makes this node hold replicas for rules that run on too few other nodes, so that a report which such a rule
- * acknowledges is on two disks. It runs on nodes with the option `copies`.
+ * Makes this node hold replicas for rules that run on too few other nodes. It runs on nodes with the option `copies`.
  *
- * A *sink* is a consumer, here a rule, for which the acknowledgement of a device's report waits. `sinks` lists those of
- * the cluster, each with its nodes and with the placement *roles* (sets of keys) that hold its state. This node joins
- * those roles as a replica only. The replicas stay when a rule is no longer listed, because its only node may have been
- * declared lost. They are erased when the rule is deleted.
+ * A device's report is acknowledged only when its *sinks*, here rules, have stored their resulting state. If a rule
+ * runs on a single node, that state would be on one disk. So this node joins the rule's placement *roles* (the sets of
+ * keys that hold its state) as a replica only.
+ *
+ * `sinks.listed` has the sinks that the cluster's nodes announce, each with its nodes and roles. A rule that disappears
+ * from that list keeps its replicas here, because its only node may have been declared lost. They are erased only when
+ * the rule is deleted.
  */
 export class SinkReplicas {
   readonly #deps: SinkReplicasDeps;
   /** The names of the roles that this node replicates, by the id of their sink. */
   readonly #replicatedRoles = new Map<string, readonly string[]>();
-  /** Deleted sinks that are still listed, with the time after which they count as new ones. */
+  /**
+   * Deleted sinks that are still listed, and are ignored until the given time. One that is listed even after that
+   * counts as a new rule of the same name.
+   */
   readonly #deleted = new Map<string, number>();
   /** Sinks with a role that this node could not join yet. */
   readonly #sinksToRetry = new Set<string>();

@@ -48,8 +48,8 @@ export class SlotCalls {
   /** Slots whose held calls are only waiting for a later turn of the event loop. */
   readonly #postponed = new Set<number>();
   /**
-   * Budget of this turn for large held calls: the bytes of those that have run, minus the bytes of the calls that were
-   * queued behind them.
+   * Limits how many bytes of large held calls are started in one turn of the event loop. Each large call that is newly
+   * queued raises the limit by its size; see `#holdBehind`.
    */
   readonly #releasedBytes: TurnBudget;
 
@@ -82,7 +82,7 @@ export class SlotCalls {
     const { machine, clock } = this.#deps;
     this.#held.delete(slot);
     for (const [index, call] of held.entries()) {
-      // `isOver`: the caller is no longer waiting for this call.
+      // Skip a call whose caller has stopped waiting.
       if (call.isOver) continue;
       const now = clock.now();
       const mayRun = !this.#draining.has(slot) && machine.isServing(slot, now);
@@ -97,8 +97,8 @@ export class SlotCalls {
   }
 
   /**
-   * True if a held call fits into this turn's budget. All slots of a role can start serving in one turn, with calls
-   * that have accumulated for a long time.
+   * True if a held call may start in this turn. Without a limit, all slots of a role could start serving in the same
+   * turn, and their accumulated calls would block the event loop.
    */
   #takeBudget({ body }: ArrivedCall): boolean {
     return body.length < largeCallBytes || this.#releasedBytes.take(body.length);
@@ -157,9 +157,12 @@ export class SlotCalls {
   }
 
   /**
-   * Called by a module that has `calls` calls in a queue of its own. Returns true if it must not start them, because
-   * the slot is being handed over; `resume` is called when the handover has completed or was aborted. The queued calls
-   * are not held back while any other call is running, because that call may be waiting for one of them.
+   * Called by a module that has its own queue of calls, which count as running here although the module has not begun
+   * them. Returns true if it must not begin them, because the slot is being handed over; `resume` is called when the
+   * handover has completed or was aborted.
+   *
+   * That applies only if these queued calls are the slot's only running ones. Any other running call may be waiting for
+   * one of them, and would then never end.
    */
   holdBack(slot: number, calls: number, resume: () => void): boolean {
     if (!this.#draining.has(slot) || this.#running[slot] !== calls) return false;
@@ -179,8 +182,9 @@ export class SlotCalls {
   }
 
   /**
-   * Resumes the module's queue. If the slot is gone, the module refuses those calls. The held calls, which came later,
-   * must then be redirected too, or they would run first if the slot returned.
+   * Resumes the module's queue. If this node no longer owns the slot, the module refuses its queued calls, and their
+   * callers resend them. The calls held here arrived later, so they must be redirected too. Otherwise they would
+   * overtake the resent ones if this node got the slot back.
    */
   #resumeModule(slot: number, resume: () => void): void {
     const { machine } = this.#deps;
@@ -276,8 +280,8 @@ export class SlotCalls {
   }
 
   /**
-   * Stores the changes of a result, and sends its response (`answer`) when they are confirmed. `change` is for the
-   * call's own key, `others` for further keys of the slot, and `confirmed` is the module's callback.
+   * Stores the changes of a result, and sends its response when they are confirmed. `change` is for the call's own key;
+   * the result may also change other keys of the slot.
    */
   #respondWhenConfirmed(slot: number, call: ArrivedCall, { answer, change, others, confirmed }: CallResult): void {
     const { changes } = this.#deps;

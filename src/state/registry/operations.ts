@@ -23,8 +23,7 @@ const lockHandle = fields({ name: required('the lock'), session: required('what 
 
 /**
  * The registry's operations on the console's HTTP API. In each, `right` is the required permission, `answer` the
- * handler, `commands` the equivalent CLI commands, and `differs` how the operation differs from them. `lent` holds the
- * locks that the node takes on behalf of users.
+ * handler, `commands` the equivalent CLI commands, and `differs` how the operation differs from them.
  *
  * Without a login, the commands in `commands/` bypass this API and connect directly to the registry.
  */
@@ -167,8 +166,9 @@ async function* watchKeys(
 }
 
 /**
- * True for the keys with the passwords of accounts and bridges, the API tokens, the responses of calls, and the names
- * of files. They have permissions of their own.
+ * True for keys that the general registry permissions must not expose: resources, which contain the passwords of
+ * accounts and bridges, API tokens, the stored responses of idempotent calls, and the index of files. Each of these has
+ * its own endpoints and permissions.
  */
 function isSecret(path: string): boolean {
   return /^\/(?:resources|scalebus\/(?:tokens|idempotency)|scalebus-files)(?:\/|$)/.test(path);

@@ -5,17 +5,20 @@ import type { Takeover, SlotState } from './slot-state.js';
 import { isReplica } from './strict-ledger.js';
 
 /**
- * Protects a strict slot (a group of keys that must lose no confirmed change) from continuing on a replica that was
- * restored from a backup. `Takeovers` calls it before this node becomes the owner. It returns the replicas listed in
- * the registry that the takeover must wait for, because they may have more confirmed changes than those that have
- * responded. `sources` has this node and each node that responded, with the history of its records.
+ * Returns the replicas that this node must wait for before it takes over a strict slot, a group of keys that must lose
+ * no confirmed change. Called by `Takeovers`. `sources` has this node and each node that has responded to the takeover,
+ * each with its *history*, a summary of the changes that it has. A *term* is one node's period of owning the slot.
  *
- * A disk does not show that it was restored. So replicas that have restarted are compared with every replica that is
- * running, including *outsiders*, which have not joined the role. One replica of three does not continue alone.
+ * The slot's claim in the registry lists the replicas that have every confirmed change, so normally any one of them is
+ * enough. But a replica that has restarted may have been restored from an old backup, and its disk does not show that.
+ * So if all responding replicas have restarted, the takeover waits for the other listed replicas:
+ * - always for one that is running, until it has shown what is on its disk;
+ * - for one that is down, only if fewer than half of the replicas have responded.
  *
- * One replica of two does continue, or else three nodes that stopped in turn would need exactly the last two. That is
- * safe if the registry has three voters: a restored voter must be wiped, so the registry has no majority while the
- * other replica is down.
+ * So one replica of two may continue alone. Otherwise, after three nodes were stopped one by one, the slot would need
+ * exactly the two that stopped last. This is safe if the three nodes are also the registry's voters. The operator must
+ * wipe the registry data of a restored voter, so the registry regains its majority only when the other replica runs
+ * too, and no takeover happens before that.
  */
 export function findAwaitedReplicas(
   { self, view, peers, outsiders, now }: RoleContext,
@@ -23,31 +26,33 @@ export function findAwaitedReplicas(
   { entry, joined, promises }: Takeover,
   sources: readonly Source[],
 ): readonly string[] {
-  // `entry` is the slot's claim in the registry. It lists the replicas (`holders`), the epoch (start number) that each
-  // had then, and the term in which they were listed. Claims of earlier releases have no epochs, and cannot be checked.
+  // The claim has the epoch of each replica, which grows with each restart, and the counter of the term that wrote the
+  // list (`listedIn`). Claims of earlier releases have no epochs, and cannot be checked.
   if (entry?.epochs === undefined || outsiders === undefined) return [];
   const { holders: replicas, epochs, listedIn } = entry;
   const responded = sources.filter(([node, history]) => isReplica(entry, node, history));
-  // A replica is up to date if it has not restarted since it was listed, or has records of a later term (period of
-  // ownership) than the list. Such a term began with all confirmed changes, and has confirmed none.
+  // A replica is certainly up to date if it has not restarted since it was listed. It also is if its records are of a
+  // later term than the list: that term began with all confirmed changes, and could not confirm more without writing a
+  // new list.
   const isUpToDate = ([node, { newest }]: Source): boolean =>
     view.findEpoch(node) === epochs[replicas.indexOf(node)] || (newest?.term.counter ?? 0) > listedIn;
   if (responded.length === 0 || responded.some(isUpToDate)) return [];
   const hasRole = (node: string): boolean => peers.has(node) && view.present.has(node);
-  // A *promise* is a node's consent to the takeover, with its history. An empty history is reliable only if the node
-  // has had the role since the takeover began (`joined`), and so has read its disk.
+  // Each node responds to the takeover with a promise that carries its history. A node that has not joined the role
+  // (the kind of keys that the slot belongs to) sends an empty history without reading its disk. So an empty one counts
+  // only if the node has been in the role since the takeover began.
   const hasReportedItsDisk = (node: string): boolean =>
     promises.get(node)?.newest !== undefined || (promises.has(node) && joined.includes(node) && hasRole(node));
   const unreported = replicas.filter((node) => node !== self && !hasReportedItsDisk(node));
   if (unreported.length === 0) return [];
-  // A replica may have restarted with a program that never joins the role. Query such outsiders for the newest change
-  // on their disks, and remember the responses in case they restart again.
+  // A replica may have restarted with a program that never joins the role. Query these *outsiders* for the newest
+  // change on their disks, and remember the responses in case they restart again.
   const outsiderEnds = outsiders.endsOf(slot.index, now);
   for (const [node, end] of outsiderEnds) if (end !== undefined) (slot.outsideEnds ??= new Map()).set(node, end);
   const ahead = findAhead(new Map([...(slot.outsideEnds ?? []), ...outsiderEnds]), responded);
   const areMostMissing = 2 * responded.length < replicas.length;
-  // Wait for a replica that may be ahead. Also wait for one that is not an outsider, if it runs the role or if most
-  // replicas are missing.
+  // Wait for an outsider that has later changes or has not responded yet. Wait for any other replica if it runs the
+  // role, and so will report soon, or if most replicas are missing.
   return unreported.filter(
     (node) => ahead.includes(node) || (!outsiderEnds.has(node) && (areMostMissing || hasRole(node))),
   );

@@ -5,9 +5,9 @@ import type { SlotState } from './slot-state.js';
  * Gives background slots their new follower or owner in batches, after nodes have joined or left. A *slot* is a group
  * of keys with one owner node. A *background* slot is one of thousands of empty ones that no call is waiting for.
  *
- * Their messages share a channel with leases and changes. Behind thousands of them, a node that is short of CPU would
- * get no lease in time, and respond to no call. `RoleMachine` therefore adds such slots here, and its ticks skip them
- * until their batch begins.
+ * The messages that move these slots share a channel with replicated changes and with lease requests. If thousands were
+ * sent together, a node that is short of CPU would not get its lease renewed in time, and without a lease it may not
+ * respond to any call. `RoleMachine` therefore adds such slots here, and its ticks skip them until their batch begins.
  */
 export class BackgroundMoves {
   readonly #context: RoleContext;
@@ -17,8 +17,8 @@ export class BackgroundMoves {
   /** When the running batch began. */
   #startedAt = Number.NEGATIVE_INFINITY;
   /**
-   * True once a batch has timed out on a silent node. Each tick then begins a new batch, so that this node does not
-   * hold up the other slots.
+   * True once a batch has timed out because some node does not respond. Each tick then begins a new batch without
+   * waiting for the last one, so that the silent node does not hold up the remaining slots.
    */
   #isStuck = false;
 
@@ -42,7 +42,7 @@ export class BackgroundMoves {
   tick(): void {
     const { now, limits } = this.#context;
     for (const slot of this.#running) if (this.#isDone(slot)) this.#running.delete(slot);
-    // `askBehindMs` is the time after which the follower of a background slot counts as silent.
+    // A batch times out when its followers would count as silent.
     this.#isStuck ||= this.#running.size > 0 && now - this.#startedAt > limits.askBehindMs;
     if (this.#isStuck || this.#running.size === 0) this.#startBatch();
     if (this.#waiting.size === 0) this.#isStuck = false;

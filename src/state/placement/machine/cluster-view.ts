@@ -5,13 +5,18 @@ import { leaseGraceMs, leaseMs } from './lease.js';
 import type { Term } from './term.js';
 
 /**
- * The nodes that take part in placement, as this node sees them and as they see each other, and the leases that this
- * node has granted them. Both keep a slot (a group of keys) from getting two owners.
+ * Tracks which nodes take part in placement, and which leases this node has granted them. Both keep a slot (a group of
+ * keys) from getting two owners.
  *
- * A node is *present* while this one sees it as alive or suspect. Its *epoch* grows with each restart. A new owner
- * needs the *promise* (consent) of every node in its own view and in the views of those that respond, because a node
- * that only one of them still sees may be the owner. A *lease* is this node's assurance to an owner that it will give
- * no such promise for a short time: `leaseMs`, or `replicaLeaseMs` for strict slots, which must never have two owners.
+ * A node is *present* while this one sees it as alive or suspect. Its *epoch* identifies one run of it, and grows with
+ * each restart.
+ *
+ * To take a slot over, a node needs the *promise* (consent) of every present node, and also of every node that those
+ * see. If A has lost sight of C but B still sees it, C may still be the owner, so A must hear from C too.
+ *
+ * An owner serves only while it has a *lease*: another node's assurance that it will give no such promise for a short
+ * time. A lease lasts `leaseMs` for ordinary slots, and `replicaLeaseMs` for strict ones, which must never have two
+ * owners, even in a partition.
  */
 export class ClusterView {
   readonly self: NodeId;
@@ -28,7 +33,7 @@ export class ClusterView {
   #everyone: ReadonlySet<string> | undefined;
   /** The nodes that each present node has reported seeing. */
   readonly #views = new Map<string, ReadonlySet<string>>();
-  /** When this node last granted a lease to each node, in any epoch. Used for the short leases in `hasOpenLease`. */
+  /** When this node last granted a lease to each node, in any epoch. `hasOpenLease` uses it for ordinary slots. */
   readonly #openLeasesByName = new Map<string, MonotonicMs>();
   /** When this node last granted a lease to the current epoch of each present node. */
   readonly #grantedAt = new Map<string, MonotonicMs>();
@@ -77,7 +82,8 @@ export class ClusterView {
         this.#grantedToEndedEpochAt.set(node, grantedAt);
         this.#grantedAt.delete(node);
       }
-      // If it returns, it is refused leases for long enough that its own lease becomes stale.
+      // Other nodes may now take its slots. If it returns, it is refused leases until its last one has expired and the
+      // grace period for a simple renewal has passed. That forces it to find out that it was removed (see `Lease`).
       if (!nodes.has(node)) this.#removed.set(node, { epoch, untilMs: now + 2 * leaseMs + leaseGraceMs });
     }
     for (const node of this.#seenSince.keys()) if (!nodes.has(node)) this.#seenSince.delete(node);
@@ -118,10 +124,12 @@ export class ClusterView {
   }
 
   /**
-   * True if the owner of a term (a period of ownership) is gone, and holds no lease for strict slots from this node,
-   * not even one from before this node's restart. If the owner returns, its next lease reveals the interruption.
+   * True if the node that owned a strict slot in the given term (period of ownership) is gone or has restarted, and the
+   * last lease that this node granted it has expired. This node may have granted a lease just before its own restart,
+   * so without a record it counts from its own start.
    */
   hasOusted({ node, epoch }: Term, now: MonotonicMs): boolean {
+    // The owner is still present and has not restarted.
     if ((this.#present.get(node) ?? Number.POSITIVE_INFINITY) <= epoch) return false;
     return now - (this.#grantedToEndedEpochAt.get(node) ?? this.#startedAt) > replicaLeaseMs;
   }

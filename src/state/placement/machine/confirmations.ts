@@ -1,10 +1,12 @@
 /**
  * Decides when the owner of a slot (a group of keys) may treat a change as *confirmed*: stored on itself and on enough
- * followers to survive a failover. The changes of a slot are numbered, and a follower's `held` is the last number that
- * it has acknowledged. -1 means none, here and in the results below.
+ * followers to survive a failover. The changes of a slot are numbered, and each follower acknowledges the last number
+ * that it has stored. In such numbers, -1 means none. The settings come from the slot's *role*, the kind of keys that
+ * it belongs to; `settings.copies` is the number of replicas, including the owner.
  *
- * In a *strict* role the registry lists the replicas that may take over, so all of them must have the change. `listed`
- * are the followers in that list, and `proposed` those in a new list that is being written.
+ * In a *strict* role, the slot's claim in the registry lists the replicas that may take over, so all of them must have
+ * the change. `strict.listed` are the followers in that list, and `strict.proposed` those in a new list that is being
+ * written.
  */
 import { invariant } from '../../../base/assert.js';
 import type { RoleContext } from './role-context.js';
@@ -22,7 +24,7 @@ export function confirmChanges(context: RoleContext, ownership: Ownership): void
   else if (!isSingle) confirmable = Math.min(confirmable, lastOnEnoughFollowers(context, ownership));
   // Until the view of the cluster is ready, this node may only seem to be alone.
   else if (context.settings.copies > 1 && !context.view.isReady) return;
-  // `isStale` means that another node may have replaced this owner without its knowledge.
+  // Confirm nothing while another node may have replaced this owner without its knowledge.
   if (confirmable <= ownership.confirmed || context.isStale) return;
   assertReplicated(ownership, confirmable, isSingle);
   ownership.confirmed = confirmable;
@@ -51,6 +53,7 @@ function countHolding(followers: readonly Follower[], number: number): number {
 function notifyWaiting({ waiting, confirmed }: Ownership, replicaCount: number): void {
   let count = 0;
   while (count < waiting.length && (waiting[count]?.number ?? 0) <= confirmed) count += 1;
+  // Fast path for a single callback, which saves the array that `splice` allocates.
   if (count === 1 && waiting.length === 1) waiting.pop()?.done(replicaCount);
   else for (const { done } of waiting.splice(0, count)) done(replicaCount);
 }
@@ -70,6 +73,7 @@ export function isComplete(context: RoleContext, ownership: Ownership): boolean 
   if (isAlone(context, ownership)) return true;
   const { strict, followers } = ownership;
   const { ranking, settings, self, degradedFollower } = context;
+  // The nodes of the role that could be followers: all except this one, and except a degraded (slow) follower.
   const availableCount = ranking.size - Number(ranking.has(self)) - Number(degradedFollower !== undefined);
   const required = Math.max(1, Math.min(settings.copies - 1, availableCount));
   if (strict === undefined) return followers.values().filter((one) => isInSync(ownership, one)).length >= required;
@@ -158,8 +162,8 @@ function lastOnAllListed(
   for (const { held } of listed) number = Math.min(number, held);
   // While a new list is being written, the registry may have either list.
   if (proposed !== undefined) for (const { held } of proposed) number = Math.min(number, held);
-  // Wait for unlisted live followers too. Otherwise a slower node would never have all confirmed changes, and could
-  // never be listed.
+  // Also wait for responding followers that are not listed yet, unless they are degraded (slow). A follower is listed
+  // only once it has all confirmed changes. If confirmations ran ahead of it, it might never get there.
   for (const { node, phase, isSilent, held } of followers.values()) {
     if (phase === 'live' && !isSilent && node !== degradedFollower) number = Math.min(number, held);
   }

@@ -81,6 +81,7 @@ export class Followings {
       this.#acknowledge(slot, following);
       return;
     }
+    // The changes must directly follow the last one that the transfer contains.
     if (incoming?.number !== from - 1) return;
     for (const { key, value } of changes) {
       incoming.number += 1;
@@ -91,7 +92,7 @@ export class Followings {
 
   /**
    * Handles `forget`: an owner does not need this node's records. They are deleted if the owner has all of their
-   * changes. Otherwise they are offered to it again immediately.
+   * changes. Otherwise this node reports them to the owner again at the next opportunity.
    */
   onForget(slot: SlotState, { term, attempt, history }: ForgetMessage): void {
     const { following, contents } = slot;
@@ -100,33 +101,33 @@ export class Followings {
     if (following !== undefined && (compareTerms(following.term, term) || following.attempt - attempt) > 0) return;
     slot.following = undefined;
     if (compareTerms(contents.history.newest?.term ?? term, term) > 0) {
-      // This node has records of a later term than the sender's, on which a later owner may rely, so keep them. If
-      // there is no such owner, the refusal makes the sender begin a later term.
+      // This node has records of a later term than the sender's. The owner of that term may rely on them, so keep them.
+      // If that owner no longer exists, the refusal makes the sender begin an even later term.
       this.#context.effects.send(term.node, { kind: 'refused', slot: slot.index, term: slot.promised ?? term });
     } else if (history.covers(contents.history)) this.#context.replace(slot, new SlotContents());
     else slot.offerAt = 0;
   }
 
   /**
-   * Reports this node's history to the owner with `holding`, so that the owner can collect the records or let this node
-   * delete them. Attempt 0 says that this node is not a follower. A follower repeats the report rarely, in case the
-   * owner has chosen another node and its `forget` was lost.
+   * Sends this node's history to the owner in a `holding` message, if a report is due. The owner can then fetch the
+   * records, or let this node delete them. Attempt 0 says that this node is not a follower of that owner. A follower
+   * reports too, at a long interval, in case the owner has replaced it and the `forget` was lost.
    */
   offer(slot: SlotState, owner: string): void {
     const { now, limits, effects } = this.#context;
     const attempt = slot.following?.owner === owner ? slot.following.attempt : 0;
     const pauseMs = attempt === 0 ? this.#offerPauseMs(slot) : limits.copyOfferMs;
-    // Not due yet. If `offerAt` is further away than the current pause, it was set while following another owner. Then
-    // report now, because the new owner may be missing these records.
+    // Return if the report is not due yet. But a due time more than one interval away was set with the long interval of
+    // a follower, under an earlier owner. Then report now, because the new owner may be missing these records.
     if (now < slot.offerAt && slot.offerAt <= now + pauseMs) return;
     slot.offerAt = now + pauseMs;
     effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });
   }
 
   /**
-   * The interval between offers of a node that is not a follower. It is longer for background slots (empty ones that no
-   * call waits for), because a node that has returned has thousands of them to offer. Only a leaving node waits for the
-   * responses.
+   * The interval between the reports of a node that is not a follower. It is longer for background slots (empty ones
+   * that no call waits for), because a node that has returned has thousands of them to report. A node that is leaving,
+   * and so is no longer in `ranking`, always uses the short interval, because its shutdown waits for the responses.
    */
   #offerPauseMs(slot: SlotState): number {
     const { limits, ranking, self } = this.#context;

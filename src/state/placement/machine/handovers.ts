@@ -13,13 +13,16 @@ interface HandoverQueue {
 
 /**
  * Hands slots (groups of keys) over to the nodes that should own them, when a node has joined or this one is leaving.
- * `RoleMachine` calls it for owned slots.
+ * `RoleMachine` calls it for owned slots. `ranking` orders the nodes for each slot, and the first one should own it. A
+ * node that is leaving is not in the ranking.
  *
- * First the next owner becomes an in-sync follower. Then new calls are held back, running ones end, and the owner
- * releases the slot and sends `take`. The next owner then starts its takeover, by sending `ask` to all nodes.
+ * First the next owner becomes an in-sync follower. Then the slot is *drained*: new calls are held back, and running
+ * ones end. The owner releases the slot and sends `take`. The next owner then starts its takeover, by sending `ask` to
+ * all nodes.
  *
- * A slot of which other nodes have unknown records goes through the same steps, but returns to this node in a new
- * *term* (period of ownership), whose takeover collects them. The handover's `to` is then `undefined`.
+ * A node can also hand a slot to itself (`renew`), to begin a new *term* (period of ownership). It does so, for
+ * example, when another node has records that it is missing, because a takeover collects the records of all nodes. The
+ * handover's `to` is then `undefined`.
  */
 export class Handovers {
   readonly #context: RoleContext;
@@ -43,8 +46,8 @@ export class Handovers {
   /** Starts or continues the handover of a slot. Returns true if it needs none. */
   reconcile(slot: SlotState, ownership: Ownership): boolean {
     const { ranking, self, isClosing } = this.#context;
-    // `isClosing` means that this node is leaving and too few others are left to take the slot. It is then released
-    // without a successor.
+    // This node is leaving, and too few others are left to take the slot. A renewal releases the slot without naming a
+    // successor, and a node in this state does not take it again.
     if (isClosing) this.renew(slot, ownership);
     if (ownership.handover !== undefined) {
       this.#continue(slot, ownership, ownership.handover);
@@ -84,8 +87,8 @@ export class Handovers {
 
   #startReady(queue: HandoverQueue): void {
     const { limits, ledger } = this.#context;
-    // In a strict role (one with a `ledger`), even an empty slot needs a write to the registry, so the lower limit
-    // applies.
+    // Empty slots get the higher limit, unless owners are recorded in the registry (`ledger`). Each handover then needs
+    // a write there, even that of an empty slot.
     const max = queue === this.#empty && ledger === undefined ? limits.emptyHandoversMax : limits.handoversMax;
     for (const slot of queue.ready) {
       if (queue.running.size >= max) return;
@@ -107,7 +110,8 @@ export class Handovers {
   #findTarget(slot: SlotState, ownership: Ownership): string | undefined {
     const { ranking, self, now, view, settings } = this.#context;
     const { followers, strict } = ownership;
-    // Wait after a failed handover, and in a strict role until the registry lists the current replicas.
+    // Wait after a failed handover. If the slot is strict, that is, recorded in the registry, also wait until the
+    // registry lists its current replicas.
     if (now < ownership.handoverAt || (strict !== undefined && !isListed(strict))) return undefined;
     const isThisNodeStaying = ranking.has(self);
     const target = ranking
@@ -115,7 +119,8 @@ export class Handovers {
       .find(
         ({ name, isCopyOnly }) => isCopyOnly !== true && (isThisNodeStaying || followers.get(name)?.isSilent !== true),
       );
-    // Without a lease the target would not take the slot over, and no node would serve it meanwhile.
+    // A node that has just rejoined may not have the lease that an owner needs. It would not take the slot over, and no
+    // node would serve the slot meanwhile.
     if (target === undefined || (settings.lease && view.mayHaveNoLease(target.name, now))) return undefined;
     // Calls are held back from here on, and must not wait for a transfer.
     return isInSync(ownership, followers.get(target.name)) ? target.name : undefined;
@@ -131,15 +136,15 @@ export class Handovers {
   #continue(slot: SlotState, ownership: Ownership, { to, startedAt, isDrained }: Handover): void {
     const { now, limits, ranking, isClosing, drainUntil } = this.#context;
     const hasTimedOut = now - startedAt > limits.handoverMs && now >= drainUntil;
-    // *Drained* means that the running calls have ended. `waiting` holds the changes that are not confirmed yet.
     const isIdle = isDrained && ownership.waiting.length === 0;
     if (to === undefined) {
+      // A renewal carries unconfirmed changes over to the next term. A leaving node has no next term, so it waits until
+      // they are confirmed.
       if (hasTimedOut || (isClosing ? isIdle : isDrained)) this.#release(slot, ownership, undefined);
       return;
     }
     const next = ownership.followers.get(to);
     if (hasTimedOut || next === undefined || next.isSilent || !ranking.has(to)) this.#abort(slot, ownership);
-    // `held` is the last change that the next owner has acknowledged.
     else if (isIdle && next.held >= slot.contents.number) this.#release(slot, ownership, to);
   }
 

@@ -2,14 +2,16 @@ import type { MonotonicMs } from '../../../base/clock.js';
 
 /**
  * The lease under which a node serves its slots, the groups of keys that it owns. It keeps a node that was paused or
- * cut off from responding with stale state. Another node grants it by confirming that it still sees this one. For
+ * cut off from responding with outdated state. Another node grants it by confirming that it still sees this one. For
  * `leaseMs` from when the request was sent, no other node can take the slots over: a new owner needs the consent of the
  * grantor, which waits until the leases that it granted have expired.
  *
+ * The states, as the lease gets older:
  * - `valid`: the owner may respond.
  * - `doubtful`: the lease has expired, so the owner does not respond. Any node can renew it.
- * - `stale`: it expired so long ago that others may have taken the slots. Only a node that has seen this one all the
- *   time can renew it. This lets a busy node keep its slots, instead of adding load by taking them over again.
+ * - `stale`: it expired so long ago that others may have taken the slots. It can still be renewed by a node that has
+ *   seen this one the whole time, because that node would not have consented to a takeover. So an overloaded node keeps
+ *   its slots, and avoids the extra load of releasing them and taking them over again.
  * - `over`: the node releases its slots.
  */
 export class Lease {
@@ -34,8 +36,9 @@ export class Lease {
   }
 
   /**
-   * Begins a lease request, and returns its number (`question`) and the nodes to send it to. That is only the last
-   * grantor, or all present nodes if the lease is older than `lateMs`.
+   * Begins a lease request, and returns its ID (`question`, as in the message) and the nodes to send it to. That is
+   * normally only the last grantor. If the lease is older than `lateMs`, that grantor may have failed, so the request
+   * goes to all `present` nodes, the other nodes that this one sees.
    */
   request(
     now: MonotonicMs,
@@ -60,8 +63,9 @@ export class Lease {
   }
 
   /**
-   * Ends a stale lease if another node has seen this one without interruption for only `seenMs`, less than the lease's
-   * age. That node had lost sight of this one, and may have let others take its slots.
+   * Called with `seenMs`, the time for which another node has seen this one without interruption. If that is less than
+   * the age of a stale lease, the other node has lost sight of this one since the last renewal, and may have let others
+   * take the slots. The lease is then over.
    */
   checkWitness(seenMs: number, now: MonotonicMs): void {
     if (this.stateAt(now) === 'stale' && seenMs < now - this.#validFrom) this.#validFrom = Number.NEGATIVE_INFINITY;

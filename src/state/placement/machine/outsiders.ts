@@ -9,11 +9,13 @@ import type { Source } from './slot-sources.js';
 export type OutsideEnds = ReadonlyMap<string, SlotEnd | undefined>;
 
 /**
- * Queries the *outsiders* of a role (one kind of keys): the live members with a data directory that have not joined it.
- * One of them may have the newest records of a slot (a group of those keys) from an earlier run. A takeover would not
- * notice: an outsider consents to it without reading its disk, and the records of the other nodes may be too old to
- * name it. So outsiders are queried for a strict slot whose replicas are unknown to the registry, or have all
- * restarted.
+ * Queries the *outsiders* of a role (one kind of keys): the live members that have a data directory but have not joined
+ * the role.
+ *
+ * An outsider may have been in the role before it restarted, and may have the newest records of a slot (a group of
+ * those keys) on its disk. A node that takes the slot over would not notice, because an outsider consents to a takeover
+ * without reading its disk. So for a strict slot, which must lose no confirmed change, the outsiders are queried if the
+ * registry does not know the slot's replicas, or if those replicas have all restarted.
  */
 export interface Outsiders {
   /** True while a response is probably still in flight. */

@@ -26,22 +26,26 @@ export interface PlacementLimits {
   readonly restoreMs: number;
   /** How long a new node must have served before it is given slots. */
   readonly settledMs: number;
-  /** Interval at which a node that is neither owner nor follower offers its records to the owner. */
+  /**
+   * Interval at which a node that has records of a slot, but is neither its owner nor a follower, reports them to the
+   * owner.
+   */
   readonly offerMs: number;
-  /** Interval at which a follower reports its history to the owner. */
+  /** Interval at which a follower reports to the owner which changes it has. */
   readonly copyOfferMs: number;
   /** Timeout of a handover. After it, the owner aborts the handover and keeps serving. */
   readonly handoverMs: number;
   /** Max slots that an owner hands over concurrently. */
   readonly handoversMax: number;
   /**
-   * Max concurrent handovers of slots without records, unless the role is strict, where each needs a write to the
-   * registry. They share messages and disk writes, and hold up no call.
+   * Max concurrent handovers of slots without records. It is higher than `handoversMax`, because such handovers share
+   * messages and disk writes, and hold up no call. It does not apply to strict slots, whose owners are recorded in the
+   * registry, because each of their handovers needs a write there.
    */
   readonly emptyHandoversMax: number;
   /**
-   * Max concurrent takeovers of background slots on one node. The responses set the rate, so no queue grows on a node
-   * that is short of CPU.
+   * Max concurrent takeovers of background slots on one node. The next one begins only when one has ended, so a node
+   * that responds slowly is not sent an ever-growing backlog of requests.
    */
   readonly backgroundQuestionsMax: number;
   /**

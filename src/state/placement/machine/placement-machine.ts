@@ -23,20 +23,20 @@ export interface PlacementEffects {
 
 /**
  * The node-level state machine of placement, driven by `NodePlacement`. A *role* is one kind of keys, and its keys are
- * grouped into *slots* with one owner node each. This class holds what all roles share, and dispatches slot messages
- * and ticks to each role's `RoleMachine`. It reads no clock and does no I/O.
+ * grouped into *slots* with one owner node each. A *strict* role also records its owners and replicas in the registry.
+ * This class holds what all roles share, and dispatches slot messages and ticks to each role's `RoleMachine`. It reads
+ * no clock and does no I/O.
  *
  * Its own job is *leases*: short-lived assurances from other nodes that nobody has taken this node's slots over. It
- * grants them to the nodes that it sees (`ClusterView`), and requests its own every `leaseRequestMs`. One request
- * serves two purposes: any node's grant renews the node's `Lease` for the roles that are not strict, and each node's
- * grant renews its entry in `ReplicaLeases` for the strict ones. When all roles are idle, `rest` lets the driver tick
- * less often.
+ * grants them to the nodes that it sees (`ClusterView`), and requests its own every `leaseRequestMs`. Roles that are
+ * not strict need a grant from any one node (`Lease`). Strict roles need one from each replica (`ReplicaLeases`). The
+ * same request serves both. When all roles are idle, `rest` lets the driver tick less often.
  *
  * Invariants:
- * - A lease that is over is noticed before a slot message or a new grant is handled, so the roles release their slots
- *   first.
+ * - Before a slot message or a new grant is handled, the roles release their slots if the lease has been expired for
+ *   too long.
  * - A node that sends `ask` to take a slot over gets this node's view (the nodes that it sees) before the response, and
- *   again if the view changes soon afterwards.
+ *   again if the view changes soon afterwards. It needs the consent of those nodes too.
  */
 export class PlacementMachine {
   readonly view: ClusterView;
@@ -108,7 +108,8 @@ export class PlacementMachine {
   /** Called every `tickMs`, or after the delay that `rest` returned. */
   tick(now: MonotonicMs): void {
     const { view, lease } = this;
-    // Without any other node, nobody can vouch for a stale lease, so it ends.
+    // Only another node that has seen this one the whole time can renew a long-expired (stale) lease. With no other
+    // node present, such a lease ends.
     if (view.present.size === 0) lease.checkWitness(0, now);
     this.#checkLease(now);
     if (view.isReady && view.present.size === 0) lease.setAlone(true, now);
@@ -136,7 +137,7 @@ export class PlacementMachine {
     return pauseMs;
   }
 
-  /** Continues the work of a role after its effect `paused`, unless the role has ended. */
+  /** Continues the work that a role has interrupted with its `paused` effect, unless the role has ended. */
   proceed(role: string, now: MonotonicMs): void {
     this.#checkLease(now);
     this.roles.get(role)?.proceed(now);
@@ -202,11 +203,12 @@ export class PlacementMachine {
   #requestLeases(now: MonotonicMs): void {
     const { present } = this.view;
     const pauseMs = Math.min(this.#requestIntervalMs, now - this.#leaseRequestedAt);
-    // While idle, this node requests less often. The omitted requests still count toward a replica's lease lapsing.
+    // A replica's lease lapses after a number of requests without a grant. An idle node sends fewer requests, so count
+    // the ones that it has skipped. Otherwise it would notice a failed replica later.
     const skippedRequests = Math.max(0, pauseMs / leaseRequestMs - 1);
     const haveAllResponded = this.#awaitedGrants.size === 0;
-    // `question` is the number of the request. While idle and healthy, an older lease is normal, and must not cause a
-    // request to all nodes.
+    // The request goes to all nodes if the lease is older than the third argument. While the node is idle and all
+    // grants arrive, an older lease is normal, so that limit is raised.
     const { question, nodes } = this.lease.request(
       now,
       present,
@@ -221,7 +223,7 @@ export class PlacementMachine {
     for (const node of present.keys()) {
       const isReplica = strictRoles.some(({ context }) => context.peers.has(node));
       if (!isReplica) this.#replicaLeases.remove(node);
-      // `requested` returns true if the node's lease lapses now, and the strict roles must then review their replicas.
+      // If the node's lease lapses with this request, the strict roles must check their replicas again.
       else if (this.#replicaLeases.requested(node, question, skippedRequests)) {
         for (const role of strictRoles) role.review(now);
       }
@@ -242,8 +244,8 @@ export class PlacementMachine {
   }
 
   /**
-   * Records a grant for the strict roles. `broken` means that the grantor had lost sight of this node, so replication
-   * to it restarts as after a reconnect.
+   * Records a grant for the strict roles, and lets them check their replicas if that changes anything. If the result is
+   * `broken`, the grantor had lost sight of this node, so replication to it restarts as after a reconnect.
    */
   #replicaGranted(from: string, { question, seenMs }: NodeMessage & { kind: 'leased' }, now: MonotonicMs): void {
     const sentAt = this.lease.sentAtOf(question);
@@ -282,8 +284,8 @@ export interface RoleParts {
 export const tickMs = 100;
 
 /**
- * Tick interval of an idle node, unless a role needs the node's short lease. It is one second shorter than the lease of
- * a replica.
+ * Tick interval of an idle node. It is one second shorter than `replicaLeaseMs`, so the leases of strict roles stay
+ * valid. The lease of other roles is too short for it, so a node that needs that lease ticks every `leaseRequestMs`.
  */
 const restMs = 500;
 

@@ -34,8 +34,9 @@ export function isLoneStarter(standing: Standing, all: readonly Standing[]): boo
  * one side changed needs no decision, and one that a side has seen but no longer has was deleted there. A side is
  * *partial* if its owner began without the records of the previous one.
  *
- * Conflicting versions are retained side by side, and merged only in `finish`. A merged record is a new version, which
- * a third side that had deleted both originals would not recognize.
+ * Conflicting versions are retained side by side, and merged only in `finish`. Suppose that A and B have different
+ * versions of a record, and C has seen both and deleted it. Merging A and B early would create a version that C has
+ * never seen, and the deleted record would come back.
  */
 export class RecordUnion {
   #history: History = noHistory;
@@ -91,6 +92,8 @@ export class RecordUnion {
     const allStandings = this.#sides.map(({ standing }) => standing);
     const ranked = versions.map((record) => {
       const { history, standing = 'unknown' } = this.#sides.find((side) => side.history.contains(record)) ?? {};
+      // The counter of the term from which on this side ran without earlier records, or 0 if it is complete. A lone
+      // starter ranks last.
       const missingSince = isLoneStarter(standing, allStandings)
         ? Number.MAX_SAFE_INTEGER
         : partialSince(history, record.term);
@@ -113,7 +116,10 @@ export class RecordUnion {
   }
 }
 
-/** True if one version supersedes another of the same term. The history of a corrupt side does not show this. */
+/**
+ * True if one version is a later change of the same term than another. `add` normally drops the earlier one, but cannot
+ * if the later one came from a corrupt side, whose history is lost.
+ */
 function supersedes(later: Version, earlier: Version): boolean {
   return later.number > earlier.number && compareTerms(later.term, earlier.term) === 0;
 }

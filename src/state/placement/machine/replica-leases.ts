@@ -1,14 +1,14 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 
 interface ReplicaLease {
-  /** The number of the last request that the node granted. */
+  /** The ID of the last request that the node granted. IDs are consecutive. */
   question: number;
   /** When the last granted request was sent. The lease counts from then. */
   heldFrom: number;
   /**
-   * This node knows that, up to this time, the grantor has not let another node take the slots that it replicates now.
-   * That is so because the grantor has either seen this node without interruption, or began to replicate them later.
-   * `-Infinity` before its first grant.
+   * The time up to which the grantor has certainly not helped another node take over the slots that it replicates for
+   * this one; `-Infinity` before its first grant. Each grant that shows unbroken contact advances it. After a break,
+   * replication to the grantor starts afresh, and so does this time.
    */
   trustedAt: number;
   /** The number of requests that this node skipped, because it was idle, since the last grant. */
@@ -56,24 +56,26 @@ export class ReplicaLeases {
   }
 
   /**
-   * True if a node has not responded to many requests. Counting requests instead of time keeps a pause of this node
-   * from being blamed on the others.
+   * True if a node has left too many requests without a grant. Requests are counted instead of time, because time also
+   * passes while this process is paused, and the other node would then be blamed for that.
    */
   isLapsed(node: string): boolean {
     return this.#leases.get(node)?.isLapsed === true;
   }
 
   /**
-   * True if a node that is sent lease requests has not granted one that was sent at `sentAt` or later. Messages keep
-   * their order, so it has not read that far.
+   * True if a node has not yet granted a lease request that was sent at `sentAt` or later. Messages keep their order,
+   * so the node may still have other messages from that time in its queue. False for a node that gets no lease
+   * requests.
    */
   isBehind(node: string, sentAt: MonotonicMs): boolean {
     return (this.#leases.get(node)?.heldFrom ?? sentAt) < sentAt;
   }
 
   /**
-   * Records a request to a node. Returns true if its lease lapses now. `skipped` requests count too, so that an idle
-   * node notices that just as early.
+   * Records a request to a node. Returns true if its lease lapses now. `skipped` is the number of requests that this
+   * node omitted while it was idle. They count as missed until the next grant, so that an idle node notices a failed
+   * replica as early as a busy one.
    */
   requested(node: string, requestId: number, skipped = 0): boolean {
     const never = Number.NEGATIVE_INFINITY;
@@ -95,8 +97,11 @@ export class ReplicaLeases {
   }
 
   /**
-   * Records a grant of a node that has seen this one for `seenMs`. Returns `broken` if it may have let another node
-   * take the slots, so that its replicas MUST begin again; `back` if the lease had lapsed; and otherwise `same`.
+   * Records a grant from a node that has seen this one without interruption for `seenMs`. Returns:
+   * - `broken` if the node lost sight of this one, and so may have let another node take the slots. The caller MUST
+   *   then restart replication to it;
+   * - `back` if the lease had lapsed and is now valid again;
+   * - `same` otherwise.
    */
   granted(
     node: string,

@@ -11,10 +11,12 @@ import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-sta
 import type { SlotClaim } from './strict-ledger.js';
 
 /**
- * Writes the list of in-sync replicas if it has changed. A failure shortens the list, but never below two nodes. A
- * follower whose replication has restarted must be listed anew, because it may have forgotten a promise to another
- * owner. `onWritten` is called with false if another node may have taken the slot. Returns true if the list needs no
- * change.
+ * Writes the list of in-sync replicas if it has changed. Returns true if it needs no change. `onWritten` is called with
+ * false if another node may have taken the slot.
+ *
+ * A failed follower is removed from the list, but the list never shrinks below two nodes. When replication to a
+ * follower has restarted, the list is written again even if the names are the same. That follower may have helped
+ * another node take over meanwhile, and the compare-and-set would reveal that.
  */
 export function listReplicas(
   context: RoleContext,
@@ -37,13 +39,13 @@ export function listReplicas(
   const replicas = [context.self, ...inSync.map(({ node }) => node)];
   // An epoch identifies one run of a node's process, so the next owner can see whether a replica has restarted.
   const epochs = replicas.map((node) => context.view.findEpoch(node) ?? 0);
-  // Without a follower the old list stays. Reads then rely on the session alone, and the next owner waits for it to
-  // end.
+  // Without an in-sync follower, the old list stays and only `isLeased` is cleared. This owner then serves reads for as
+  // long as its registry session lasts, and the next owner must wait until that session has ended.
   const claim: SlotClaim =
     inSync.length === 0
       ? { ...entry, isLeased: false }
       : { term, session: entry.session, holders: replicas, epochs, listedIn: term.counter, isLeased: true };
-  // Any listed replica can take over, even if the registry's response is lost.
+  // The write may take effect even if its response is lost, so each of these replicas must be fit to take over now.
   invariant(
     inSync.every((one) => isInSync(ownership, one)),
     'that a listed replica has every confirmed change',
@@ -53,9 +55,11 @@ export function listReplicas(
 }
 
 /**
- * Moves the claim of an owned slot to the current session, once there is one and no other claim is being written. A new
- * owner writes its claim before it serves. So if the compare-and-set succeeds, no other node has served in between, and
- * a takeover in progress will fail at its own compare-and-set.
+ * Rewrites the claim of an owned slot with this node's new registry session, after the old one has ended. Does nothing
+ * until there is a session and no other claim is being written.
+ *
+ * Every new owner writes its claim before it serves. So if this compare-and-set succeeds, no other node has served in
+ * between, and a takeover in progress will fail at its own compare-and-set.
  */
 export function renewClaim(
   context: RoleContext,
@@ -100,8 +104,8 @@ function propose(
 
 /**
  * Returns the followers to list, or `undefined` if the list should wait for one that is about to be in sync. The result
- * is empty unless a follower is *apart* (`isApart`): it is on another host than the owner, or the role does not require
- * that. A degraded (slow) follower is omitted if another one is apart.
+ * is empty unless at least one follower is on a suitable host: another one than the owner's, if the settings require
+ * two hosts. A degraded (slow) follower is omitted if a healthy one is on a suitable host.
  */
 function chooseFollowers(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
   const { replicaLeases, now, settings, degradedFollower } = context;
@@ -116,8 +120,9 @@ function chooseFollowers(context: RoleContext, ownership: Ownership): readonly F
 }
 
 /**
- * True if the owner may serve without an in-sync follower. A partitioned owner may still reach the registry, so with
- * `needsTwoHosts`, where changes must continue, it keeps the slot only while it fills a new follower.
+ * True if the owner may serve without an in-sync follower. An owner that is cut off from its followers may still reach
+ * the registry. If it served alone, it would keep the slot although it cannot confirm any change. With `needsTwoHosts`,
+ * changes must go on, so it may serve alone only while it is transferring the records to a new follower.
  */
 function mayServeAlone({ settings, replicaLeases }: RoleContext, { followers }: Ownership): boolean {
   if (settings.needsTwoHosts !== true) return true;

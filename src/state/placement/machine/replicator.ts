@@ -37,7 +37,6 @@ export class Replicator {
    */
   begin(slot: SlotState, ownership: Ownership): void {
     const { settings, view } = this.#context;
-    // `taken` has the history that each node reported when this node took the slot over.
     for (const [node, history] of ownership.taken) {
       const isSame = history.newest !== undefined && history.equals(slot.contents.history);
       if (!isSame || settings.copies === 1 || !view.present.has(node)) continue;
@@ -72,8 +71,7 @@ export class Replicator {
     const desired = this.#desiredFollowers(slot, ownership);
     for (const node of desired) if (!followers.has(node)) this.follow(slot, ownership, node);
     const responding = followers.values().filter(({ node, isSilent }) => !isSilent && desired.includes(node));
-    // A responding follower is needed, on another host if the role requires that (`isApart`), unless the role may
-    // confirm changes alone.
+    // At least one follower on a suitable host must be responding, unless the owner may confirm changes alone.
     const isEnough =
       responding.some((one) => isApart(this.#context, one.node)) ||
       (desired.length === 0 && this.#context.settings.confirmAlone);
@@ -135,8 +133,8 @@ export class Replicator {
     if (attempt === 0 && follower.phase === 'live') this.follow(slot, ownership, from);
     if (!isAccountedFor || follower.attempt !== attempt || follower.phase !== 'greeted') return isAccountedFor;
     if (history.equals(ownHistory)) this.#sendEmptyTransfer(slot, follower);
-    // Records that the follower already has are skipped, unless it has changes that the owner does not have, or an
-    // earlier transfer failed (`sendsAll`).
+    // Skip the records that the follower already has. Send everything if it has changes that the owner does not have,
+    // or if an earlier transfer has failed.
     else this.#sendRecords(slot, ownership, follower, isCovered && !ownership.sendsAll ? history : noHistory);
     return true;
   }
@@ -198,10 +196,12 @@ export class Replicator {
   #checkSilence(slot: SlotState, ownership: Ownership, follower: Follower): void {
     const { now, limits, effects } = this.#context;
     const outstandingMs = now - (follower.awaitedSince ?? now);
+    // A follower that is getting a transfer owes no response until the last chunk. If changes are waiting for it, judge
+    // it by how long it takes to acknowledge chunks instead.
     const isAwaited = follower.transfer !== undefined && ownership.waiting.length > 0;
     if ((isAwaited ? this.#transfers.silenceMsOf(follower.node) : outstandingMs) < limits.silentMs) return;
-    // A background slot is empty and has no call waiting. Its messages queue behind others, so it gets the longer limit
-    // `askBehindMs`.
+    // A background slot is empty and has no call waiting. Its messages queue behind those of thousands of others, so
+    // its follower gets more time.
     if (outstandingMs < limits.askBehindMs && ownership.waiting.length === 0 && this.#context.isBackground(slot)) {
       return;
     }
@@ -274,6 +274,8 @@ function needsNewTerm({ strict, taken }: Ownership, ownHistory: History, node: s
   // The owner began its term without the records of earlier owners, and its history is marked as partial. This node has
   // those records, or shows that there were none, so a new term can clear the mark.
   if (completes(history, ownHistory) && taken.get(node)?.newest === undefined) return true;
+  // The node has changes that the owner lacks. If it reported the same history at the takeover, they were considered
+  // then, and another term would gain nothing.
   return !ownHistory.covers(history) && taken.get(node)?.equals(history) !== true;
 }
 

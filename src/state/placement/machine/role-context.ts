@@ -98,7 +98,10 @@ export class RoleContext {
    * followers.
    */
   revision = 0;
-  /** Until this time a tick checks only the slots that are due; then it scans all of them. 0 forces a scan. */
+  /**
+   * Until this time, a tick checks only the slots that are *due*: those that had an input or are waiting for something.
+   * Then it scans all of them. 0 forces a scan.
+   */
   idleUntil: number = 0;
   /** True while this node waits for the nodes recorded in its data directory, because they may have newer records. */
   isRestoring = false;
@@ -113,8 +116,8 @@ export class RoleContext {
   /** True while this node leaves its slots to the others because its disk is failing. */
   isStandingBy = false;
   /**
-   * A degraded follower that no other node can replace. It gets all changes, but it is listed and awaited only if the
-   * other follower fails.
+   * A degraded (slow) follower of a strict role that no other node can replace. It gets all changes. But the registry
+   * lists it, and confirmations wait for it, only if the other follower fails.
    */
   degradedFollower: string | undefined;
   /** True while another node of the role differs in `strict`, and one of the two is about to change. */
@@ -178,9 +181,9 @@ export class RoleContext {
   }
 
   /**
-   * The state of the other nodes, as a node without a registry session sees it: `away` if this node is isolated or in a
-   * minority, `same` if all that respond have no session either, and otherwise `serving`. A node announces itself as
-   * new while it has no session, so `ranking.isNew` identifies those nodes.
+   * Used while this node has no registry session, to judge whether the problem is its own. Returns `away` if this node
+   * is isolated or in a minority, `same` if all nodes that respond have no session either, and otherwise `serving`. A
+   * node announces itself as new while it has no session, so `ranking.isNew` identifies those nodes.
    */
   get otherNodes(): OtherNodes {
     const { peers, ranking, replicaLeases, now } = this;
@@ -220,6 +223,8 @@ export class RoleContext {
     if (entry.session !== this.ledger?.session) return false;
     // While a new list is being written, the registry may have either list.
     if (proposed !== undefined && !this.#hasLeases(ownership, proposed, now)) return false;
+    // If the claim is not leased, the owner relies on its session alone. Otherwise it needs a lease from every listed
+    // follower.
     return !entry.isLeased || (listed.length > 0 && this.#hasLeases(ownership, listed, now));
   }
 

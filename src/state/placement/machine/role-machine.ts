@@ -56,7 +56,7 @@ export class RoleMachine {
   #directoryRevision = 0;
   /** The registry session at the last full scan. A different one causes another scan. */
   #session: string | undefined;
-  /** The settings that came with the last candidates, as JSON. */
+  /** The role's settings at the last `setCandidates`, as JSON, to detect a change. */
   #settings = '';
 
   constructor(context: RoleContext, budget: RateLimit) {
@@ -86,12 +86,14 @@ export class RoleMachine {
     const isSame = context.ranking.matches(candidates);
     const settings = JSON.stringify(context.settings);
     if (!isSame) context.ranking = new Ranking(candidates);
-    // Most updates from other nodes change neither ranking nor settings, and need no review. Strict slots always do,
-    // because they also depend on each node's epoch (which changes at a restart) and announced status.
+    // Most updates from other nodes change neither ranking nor settings, so the slots need not be reconciled again.
+    // Strict slots always must be, because they also depend on each node's epoch (which changes at a restart) and
+    // announced status.
     if (isSame && settings === this.#settings && context.ledger === undefined) context.stayAwake(now);
     else this.review(now);
     this.#settings = settings;
-    // This tick also ranks the nodes for every slot, so it starts fewer followers.
+    // Ranking the nodes for every slot makes this tick expensive, so it starts only a fifth of the usual number of new
+    // followers.
     this.tick(now, context.limits.startsMax / 5);
   }
 
@@ -102,9 +104,9 @@ export class RoleMachine {
   }
 
   /**
-   * Sets the degraded nodes of a strict role, for which confirmations should not wait. That applies only if no other
-   * node can replace them. If there are more nodes than replicas, the ranking moves their replicas instead, so that no
-   * slot has fewer meanwhile.
+   * Sets the degraded (slow or recently cut off) nodes of a strict role. If every node is needed as a replica, a
+   * degraded one stays a follower, but confirmations do not wait for it. If there are more nodes than replicas, nothing
+   * is set here: the ranking then moves the replicas to healthy nodes, and no slot has fewer of them meanwhile.
    */
   setDegradedNodes(nodes: readonly string[], now: MonotonicMs): void {
     const { ranking, settings, self } = this.context;
@@ -144,6 +146,7 @@ export class RoleMachine {
     else this.#reconcileNonEmptyFirst(urgent);
     this.#moves.tick();
     this.#takeoverScheduler.proceed();
+    // If the compaction of the record memory has more steps to do, keep the role from becoming idle.
     if (slots.length > 0 && context.memory.compact(context.slots)) context.idleUntil = 0;
   }
 
@@ -187,8 +190,7 @@ export class RoleMachine {
     for (const slot of this.context.slots) {
       slot.takeover = undefined;
       if (slot.ownership === undefined) continue;
-      // This node tries to take the slot again whatever its rank (`isOffered`), and its unconfirmed changes wait for
-      // that term.
+      // This node tries to take the slot again whatever its rank, and its unconfirmed changes wait for that term.
       slot.carriedOverChanges = slot.ownership.waiting.splice(0);
       slot.isOffered = true;
       this.#releaseAsLost(slot, slot.ownership);
@@ -208,7 +210,7 @@ export class RoleMachine {
     }
   }
 
-  /** A node has left the role, failed, or restarted with a new epoch. */
+  /** Called when a node has left the role, failed, or restarted. */
   nodeGone(node: string, now: MonotonicMs): void {
     this.context.wake(now);
     this.context.revision += 1;
@@ -217,7 +219,7 @@ export class RoleMachine {
       slot.ownership?.followers.delete(node);
       if (slot.presumedOwner === node) slot.presumedOwner = undefined;
       if (slot.following?.owner === node) {
-        // The owner is gone. An `offerAt` of 0 makes this node report its records to the next owner without delay.
+        // The owner is gone, so report this node's records to the next owner without delay.
         slot.following = undefined;
         slot.offerAt = 0;
       }
@@ -288,6 +290,7 @@ export class RoleMachine {
     const { slots, settings, ledger } = this.context;
     const slot = slots[index];
     if (slot?.ownership === undefined) return false;
+    // A role that is not strict and uses no lease has opted for reads that do not wait for confirmations.
     return slot.ownership.confirmed >= slot.contents.number || (!settings.lease && ledger === undefined);
   }
 
@@ -407,7 +410,7 @@ export class RoleMachine {
 
   /** Queues the background slots (empty ones that no call waits for) whose work can wait, and returns the others. */
   #queueBackground(slots: readonly SlotState[]): readonly SlotState[] {
-    // A closing node sends no messages for its slots, so there is nothing to batch.
+    // A node that leaves without a successor sends no messages for its slots, so there is nothing to batch.
     if (this.context.isClosing) return slots;
     const urgent: SlotState[] = [];
     for (const slot of slots) {
@@ -417,6 +420,11 @@ export class RoleMachine {
     return urgent;
   }
 
+  /**
+   * Reconciles the slots, but limits how many of them get new followers in this tick; the rest stay due. The slots of
+   * large strict roles count against `context.throttle`, and all others against `startsMax`. Slots whose work cannot
+   * wait are never limited.
+   */
   #reconcileThrottled(slots: readonly SlotState[], startsMax: number): void {
     const { context } = this;
     let starts = 0;
@@ -441,7 +449,11 @@ export class RoleMachine {
     for (const slot of empty) this.#reconcile(slot);
   }
 
-  /** True for an owned slot that was reconciled until the nodes changed, and has no pending change. */
+  /**
+   * True if the work on an owned slot can wait for a later tick: it needed nothing until the nodes or settings changed,
+   * and no change is waiting for its confirmation. A strict slot that has lost the right to serve must not wait, unless
+   * it is throttled.
+   */
   #mayStartLater(slot: SlotState): boolean {
     const { ownership } = slot;
     if (ownership?.reconciledRevision === undefined || ownership.reconciledRevision === this.context.revision) {
@@ -523,8 +535,8 @@ export class RoleMachine {
 
   #isReplaced({ index }: SlotState, { term, strict }: Ownership): boolean {
     const { directory, self, view } = this.context;
-    // This node has a new epoch (incarnation number) since it claimed the slot. Other nodes accept an old owner's
-    // promise only from the epoch that its claim names, so the claim is useless.
+    // This node's epoch (incarnation number) has changed since it claimed the slot. Other nodes recognize the owner by
+    // the epoch in its claim, so they no longer regard this node as that owner.
     if (strict !== undefined && term.epoch !== view.self.epoch) return true;
     const other = directory.ownerOf(index);
     return (
@@ -583,7 +595,7 @@ export class RoleMachine {
     if (ownership !== undefined && compareTerms(ownership.term, term) < 0) this.#handovers.renew(slot, ownership);
   }
 
-  /** Handles `tryAdmit`, with which another node hands the slot to this one. */
+  /** Handles the message `take`, with which another node hands the slot to this one. */
   #onTake(slot: SlotState): void {
     const { isStandingBy, settings } = this.context;
     if (slot.ownership !== undefined || slot.takeover !== undefined || isStandingBy || settings.isCopyOnly === true) {

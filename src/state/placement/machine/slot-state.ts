@@ -18,8 +18,8 @@ import type { Term } from './term.js';
  * The state of one slot on one node. At most one of `takeover`, `ownership` and `following` is set; with none, the slot
  * is idle.
  *
- * Its times are not initialized to 0, because V8 would reshape every slot object when the first fractional time is
- * stored.
+ * The time fields start at `-Infinity` instead of 0. With 0, V8 would store them as small integers, and would have to
+ * reshape every slot object when the first fractional time is assigned.
  */
 export class SlotState {
   readonly index: number;
@@ -62,8 +62,9 @@ export class SlotState {
    */
   awaited: readonly string[] | undefined;
   /**
-   * The newest change reported by each cluster member that has a data directory but does not run this role (the kind of
-   * keys that the slot belongs to). An entry is retained while that node restarts.
+   * The newest change of this slot on each cluster member that has a data directory but does not run this role (the
+   * kind of keys that the slot belongs to), by node name. It is remembered so that a takeover keeps waiting for a node
+   * with later changes while that node restarts.
    */
   outsideEnds: Map<string, SlotEnd> | undefined;
 

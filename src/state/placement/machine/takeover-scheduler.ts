@@ -3,8 +3,9 @@ import type { SlotState } from './slot-state.js';
 import { loneTakeoverRecords, type StepBudget, takeoverRecords } from './step-budget.js';
 
 /**
- * What a deferred takeover waits for: the next step of `StepBudget` (`step`), or the end of another background slot's
- * takeover (`answer`).
+ * What a deferred takeover waits for:
+ * - `step`: the next step of `StepBudget`, which splits bulk work into short steps;
+ * - `answer`: the responses that end another background takeover, because too many are in progress.
  */
 type DeferralReason = 'step' | 'answer';
 
@@ -54,8 +55,9 @@ export class TakeoverScheduler {
   }
 
   /**
-   * Called after a message for a slot. If that has ended its takeover, its cost is refunded to the step's budget, and
-   * the next deferred slot may begin.
+   * Called after a message for a slot. If the message has ended a background takeover, the next deferred one may take
+   * its place. The cost of the ended takeover is refunded to the step's budget, so that its successor need not wait for
+   * the next step.
    */
   received(slot: SlotState): void {
     if (slot.takeover !== undefined || !this.#inProgress.delete(slot) || this.#firstWaiting.answer === Infinity) return;

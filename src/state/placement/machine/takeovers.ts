@@ -20,8 +20,9 @@ import { compareTerms, laterTerm, type Term, toPartialTerm } from './term.js';
  * message never leads to two owners.
  *
  * A *term* is one period of ownership. As in Paxos, a *promise* says that its sender refuses older terms. It carries
- * the sender's *history*, a summary of the changes that it has. A *strict* role also has a *claim* for each slot in the
- * registry (`ledger`), which names the owner and lists its in-sync replicas.
+ * the sender's *history*, a summary of the changes that it has. Each slot belongs to a *role*, one kind of keys. A
+ * *strict* role also has a *claim* for each slot in the registry (`ledger`), which names the owner and lists its
+ * in-sync replicas. In other roles `ledger` is undefined.
  *
  * 1. `begin` chooses a term above all known ones, and sends `ask` to every node that this one or its peers see.
  * 2. The node waits until all have promised and, in a strict role, the old owner is fenced.
@@ -31,8 +32,8 @@ import { compareTerms, laterTerm, type Term, toPartialTerm } from './term.js';
  *
  * Invariants:
  * - A node that has promised a term refuses older ones, and an owner never promises.
- * - No node promises or starts while a removed node may still hold a lease from it.
- * - A new owner has all records of its chosen sources before it serves.
+ * - No node promises or starts while a node that it no longer sees may still be serving under a lease from it.
+ * - A new owner has all records of the nodes chosen in step 3 before it serves.
  */
 export class Takeovers {
   readonly #context: RoleContext;
@@ -199,7 +200,7 @@ export class Takeovers {
     collection.progressAt = this.#context.now;
     // Only the last chunk has the sender's history.
     if (message.history === undefined) return;
-    // The node has deleted its records since its promise.
+    // If the node's records have changed since its promise, for example because it deleted them, start again.
     if (takeover.promises.get(from)?.equals(message.history) !== true) {
       this.begin(slot);
       return;
@@ -275,10 +276,13 @@ export class Takeovers {
   }
 
   /**
-   * True if the old owner is fenced, so that it cannot confirm further changes. In a strict role that holds if it was
-   * already inactive when the takeover began (`wasFree`), has promised too, or has lost the lease of a replica.
-   * Restarts the takeover if the claim has changed or the owner's session has ended since, because the promises are
-   * from before that.
+   * True if the old owner is fenced, so that it cannot confirm further changes. That is always so in a role that is not
+   * strict. In a strict role, the old owner must have been inactive when the takeover began, have promised too, or have
+   * lost the lease of a replica.
+   *
+   * If the claim has changed since the takeover began, or the old owner's session has ended only since then, the
+   * takeover restarts. The old owner may have confirmed changes after the promises were sent, so their histories may be
+   * outdated.
    */
   #isFenced(slot: SlotState, takeover: Takeover): boolean {
     const { entry, wasFree, promises } = takeover;
@@ -293,12 +297,13 @@ export class Takeovers {
 
   /**
    * True if the old owner is *ousted*: a listed replica no longer grants it a lease, or it never listed its replicas.
-   * It then cannot serve without writing a new claim, which would make this node's claim fail. If that is unknown, this
-   * method queries the replicas with `oust`.
+   * To serve again, it would have to write a new claim, and this node's compare-and-set would then fail. So at most one
+   * of the two serves. While this is unknown, the method sends `oust` to query the replicas, and returns false.
    */
   #isOusted({ index }: SlotState, takeover: Takeover): boolean {
     const { view, self, peers, effects, limits, now } = this.#context;
     const { entry, term } = takeover;
+    // An owner whose claim is not leased serves without leases, so losing one does not stop it.
     if (entry?.isLeased !== true) return false;
     if (takeover.isOusted || entry.listedIn !== entry.term.counter) return true;
     const followers = entry.holders.filter((node) => node !== entry.term.node);
@@ -352,7 +357,8 @@ export class Takeovers {
   }
 
   /**
-   * The nodes from which to take the records. Empty if the takeover must wait for a node that may have later changes.
+   * The *sources*: the nodes from which to take the records. Empty if the takeover must wait for a node that may have
+   * later changes.
    */
   #selectSources(slot: SlotState, takeover: Takeover): readonly Source[] {
     const { ledger } = this.#context;
@@ -362,7 +368,7 @@ export class Takeovers {
     if (ledger === undefined) return chooseSources(all);
     if (this.#mayMissReplicas(slot) || awaited.some((node) => !ledger.isLost(node))) return [];
     const chosen = chooseStrictSources(all, takeover.entry, ledger);
-    // `ahead` are the outsiders that have later changes than the chosen sources.
+    // Wait while an outsider may have later changes than the chosen nodes.
     const ahead = takeover.outside === undefined ? [] : findAhead(takeover.outside, chosen);
     for (const node of ahead) this.#context.outsidersAhead.add(node);
     return ahead.length > 0 ? [] : chosen;
@@ -396,8 +402,8 @@ export class Takeovers {
     const isSuperseded = chosen.some(
       ([, { newest }]) => compareTerms(newest?.term ?? ownLatestTerm, ownLatestTerm) > 0,
     );
-    // The changes of a later owner may replace the unconfirmed ones carried over from this node's last term, so those
-    // cannot be confirmed.
+    // Changes of this node's last term may still be waiting for their confirmation. Fail them if the collected records
+    // may overwrite them: a later owner has served since, or the slot is strict.
     if (isSuperseded || takeover.entry !== undefined) slot.failCarried();
     for (const [node, history] of chosen) {
       if (node === self) {
@@ -440,7 +446,7 @@ export class Takeovers {
     const term =
       entry === undefined && this.#needsPartialMark(slot, takeover, histories) ? toPartialTerm(requested) : requested;
     slot.promised = laterTerm(slot.promised, term);
-    // The module's own merge function applies only if the records may be from a time when the role was not strict.
+    // The role's own merge function applies only if the records may be from a time when the role was not strict.
     const isListed = entry !== undefined && (entry.holders.length > 0 || this.#context.ledger?.followsPlain !== true);
     const contents = collection?.union.finish(term, isListed ? keepNewest : settings.merge, memory);
     if (this.#context.isPartialExpired(slot)) slot.partialAt = undefined;
@@ -462,8 +468,8 @@ export class Takeovers {
   }
 
   /**
-   * The histories of the nodes, without those of *lone starters*: nodes that started with no peers, and so have nothing
-   * of this cluster's past.
+   * The histories of the nodes, without those of *lone starters*: nodes that started with no peers and no records, and
+   * so cannot supply the earlier records of this cluster.
    */
   #withoutLoneStarters(slot: SlotState, takeover: Takeover): readonly History[] {
     const sources = this.#sourcesOf(slot, takeover);
@@ -494,8 +500,9 @@ export class Takeovers {
     const { directory, missesMembers } = this.#context;
     const remainsPartial = histories.some(endsPartial) && staysPartial(this.#withoutLoneStarters(slot, takeover));
     if (remainsPartial) return !this.#context.isPartialExpired(slot);
-    // Not partial if a replica is back after a restart of all nodes: whatever a late node has beyond its records was
-    // probably never confirmed.
+    // All nodes have restarted, some have not returned, and one that has returned has records of the slot. Do not mark
+    // the term: any further changes on the missing nodes may never have been confirmed, and should not win over new
+    // ones.
     const hasRecords = histories.some(({ newest, isDamaged }) => newest !== undefined && !isDamaged);
     if (missesMembers && hasRecords && directory.highestOf(slot.index) === 0) return false;
     return this.#isPartial(slot, histories);

@@ -180,6 +180,7 @@ interface Chunk {
   bytes: number;
 }
 
-/** Estimated encoding overhead of a chunk, and below that of a record. */
+/** Estimated encoding overhead of a chunk. */
 const chunkHeadBytes = 64;
+/** Estimated encoding overhead of a record. */
 const recordHeadBytes = 8;

@@ -228,8 +228,9 @@ export class RoleStore {
   }
 
   /**
-   * Postpones the flush while there is no space. Changes wait before they are planned, so that later deletions can join
-   * them. A waiting plan would block those deletions forever.
+   * Postpones the flush while there is no space. The changes stay out of a plan meanwhile, so that later deletions can
+   * offset their growth. If they were planned now, the plan would wait for space, and the deletions that free it would
+   * wait behind the plan forever.
    */
   #postponeFlush(): void {
     const { clock, logger } = this.#deps;
@@ -268,8 +269,8 @@ export class RoleStore {
     const { state, clock } = this.#deps;
     if (this.#pendingPlanCount === 0) this.#progressAt = clock.now();
     this.#pendingPlanCount += 1;
-    // Large slots have deferred work (`plan.deferredWork`). Begin it in a new turn, because this one has already spent time on
-    // copying their records.
+    // The writes of large slots are prepared in slices. Begin that in a new turn, because this one has already spent
+    // time on copying their records.
     if (plan.deferredWork.length > 0) await new Promise<void>((resolve) => endTurnWith(clock, resolve));
     for (const work of plan.deferredWork) while (!this.#isClosed && work.next().done !== true) await nextTurn(clock);
     const isLong = plan.count > sameTurnKeysMax;

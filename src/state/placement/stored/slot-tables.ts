@@ -8,7 +8,9 @@ import { laterTerm, type Term } from '../machine/term.js';
 import type { StateChange, StateStore } from '../../../io/storage/state-store.js';
 import type { StoredFormat, StoredHead } from './stored-format.js';
 
-/** The unwritten changes of a slot: the changed keys, and whether its history was replaced. */
+/**
+ * The unwritten changes of a slot: the changed keys, and whether its history (the summary of its changes) was replaced.
+ */
 export interface UnstoredSlot {
   contents: SlotContents;
   readonly keys: Set<string>;
@@ -166,12 +168,13 @@ export class SlotTables {
     };
     let side = head?.side ?? 0;
     slot.contents = new SlotContents(read(side), head?.history);
-    // `promised` is the newest term (period of ownership) that this node has seen. It refuses owners of older terms.
+    // The slot refuses owners of terms (periods of ownership) before the newest one that this node has seen.
     slot.promised = head?.history.newest?.term;
     const isIntact = this.#isIntact(slot, head, ledger !== undefined);
     if (!isIntact) {
       let { records } = slot.contents;
-      // The lost write may be the one that switched the side.
+      // If the current side is empty, the write that switched the head may be the one that was lost, so try the other
+      // side.
       if (records.size === 0) {
         side = 1 - side;
         records = read(side);
@@ -179,6 +182,7 @@ export class SlotTables {
       slot.contents = new SlotContents(records, corruptHistory(view.self));
       plan.add(this.#headChanges(index, side, slot.contents));
     }
+    // A corrupt slot has no history that shows its newest term, so find that in the records.
     if (slot.contents.history.isDamaged) {
       for (const { term } of slot.contents.records.values()) slot.promised = laterTerm(slot.promised, term);
     }
@@ -191,17 +195,17 @@ export class SlotTables {
   }
 
   /**
-   * True if a slot's records match its head. The checksum decides, because the state store also reports as corruption
-   * the harmless torn tail that a power failure leaves.
+   * True if a slot's records match its head. The slot's checksum decides. The state store's own report of corruption
+   * would be too strict, because it includes the harmless half-written record that a power failure leaves.
    */
   #isIntact({ index, contents }: SlotState, head: StoredHead | undefined, isStrict: boolean): boolean {
+    // The key `nSLOT`, with the last change number, is never written without a head (`hSLOT`). So the head was lost.
     if (head === undefined && this.#state.table(this.#format.headTable).has(`n${index}`)) return false;
     if (contents.isEmpty) return contents.records.size === 0;
     // A slot that has lost its last write looks intact. So if the state store reports any lost write, a *strict* slot,
     // which must never lose a confirmed change, counts as corrupt and has to wait for its other replica.
     if (isStrict && this.#state.loss !== undefined) return false;
-    // Earlier releases wrote no checksum. Then any corruption that the state store has found (`damageId`) counts
-    // against the slot.
+    // Earlier releases wrote no checksum. Such a slot counts as corrupt if the state store has found any corruption.
     return head?.checksum === undefined ? this.#state.damageId === undefined : head.checksum === contents.checksum;
   }
 

@@ -63,8 +63,8 @@ export class Locks {
     const end = (reason: ClusterError): void => waitController.abort(reason);
     const cancel = (cause: unknown): void =>
       end(new ClusterError('cancelled', `the wait for lock ${name} was cancelled`, { cause, ran: false }));
-    // Refuse the lock on a draining node. Its session is about to end, so the next holder would start while this one is
-    // still working.
+    // Refuse the lock on a draining node. Its session is about to end, which releases the lock, so the next holder
+    // would start while the work here is still running.
     const refuse = (): void =>
       end(new ClusterError('stopped', `lock ${name} was not granted, because this node stops`, { ran: false }));
     const listeners = [
@@ -115,7 +115,6 @@ export class Locks {
       let listing = await unlessAborted(place.enter(value), signal);
       onQueued();
       for (;;) {
-        // `own` is this contender's key, and `before` the one directly ahead of it in the queue.
         const { own, before } = place.locate(listing);
         if (before === undefined) return new HeldLock(this.#context, place, name, own.created);
         if (!mayWait) throw notGranted(name, 0);

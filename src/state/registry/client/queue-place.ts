@@ -16,8 +16,9 @@ export class QueuePlace {
   readonly #context: ClientContext;
   readonly #queue: string;
   /**
-   * Path of the cancellation marker. An `enter` whose outcome is unknown may still reach the registry after `leave`, so
-   * it is conditional on this key not existing.
+   * Path of the cancellation marker. If `enter` times out, its commit may still reach the registry after `leave`, and
+   * would create a key that nobody deletes. So `leave` then writes this marker, and `enter` is conditional on the
+   * marker not existing.
    */
   readonly #cancelPath: string;
   /** Whether `enter` created the key. It is `unknown` if the commit failed but may have been applied. */

@@ -57,7 +57,10 @@ const valueCharactersMax = 100;
  * The CLI injects `withRegistry`, because a direct connection to the voters is constructed like a node.
  */
 export function createRegistryCommands(withRegistry: WithRegistry): readonly Entry[] {
-  /** Changes are reported to the node's audit log, unless a config file names the registry and no node is involved. */
+  /**
+   * Connects to the external store that a config file names, or else to the voters. A change made at the voters is
+   * reported to a node's audit log. With an external store no node is involved, so there is no audit record.
+   */
   const useRegistry: UseRegistry = (work, flags, run, change) => {
     const { file: path = work.variable('SCALEBUS_REGISTRY_CONFIG'), sessionMs = 10_000 } = flags;
     const runAt = (location: RegistryLocation): Promise<void> =>
@@ -70,7 +73,8 @@ export function createRegistryCommands(withRegistry: WithRegistry): readonly Ent
       return change === undefined ? runAt(location) : reportChange(connected, change, () => runAt(location));
     });
   };
-  // For the operations that the console also offers: uses the console if the user has a login, and otherwise `useRegistry`.
+  // For the operations that the console also offers: goes through the console if the user has a login, and otherwise
+  // connects directly.
   const useBasics: UseRegistry<RegistryBasics> = async (work, flags, run, change) => {
     await (usesConsole(work, flags) ? run(openAtConsole(work)) : useRegistry(work, flags, run, change));
   };

@@ -30,8 +30,8 @@ interface Contact {
 }
 
 /**
- * Interval between status queries to the leader. It is a little under two idle ticks of `VoterCalls`, so that every
- * second tick sends one despite timer jitter.
+ * Interval between status queries to the leader. An idle client ticks every 250 ms, so this is a little under two
+ * ticks, and every second tick sends a query despite timer jitter.
  */
 const pingMs = 400;
 /** If the leader has not responded for this long, the other voters are queried too. */
@@ -67,8 +67,8 @@ export class LeaderFinder {
   /** The status with the newest voter list: that of a leader, or else the one with the highest commit index. */
   #newestStatus: VoterStatus | undefined;
   /**
-   * When the search for a leader began, or `undefined` while the leader responds. For the first search it is set in the
-   * future, as a grace period.
+   * When the search for a leader began, or `undefined` while the leader responds. For this client's first search it is
+   * set to a time in the future, which delays the timeouts while the voters may still be starting.
    */
   #searchingSince: number | undefined;
 
@@ -161,7 +161,8 @@ export class LeaderFinder {
       return;
     }
     for (const address of this.addresses) {
-      // The first search gets extra time, because the voters may also be starting.
+      // If a silent leader is known, the search counts from its unanswered query. If there has never been one, the
+      // start is put in the future, because the voters may also be starting.
       this.#searchingSince ??= leader?.silentSince ?? now + electionMsMax;
       this.#queryStatus(this.#contacts.get(address) ?? this.#dial(address));
     }

@@ -38,8 +38,11 @@ function isDiskError(error: unknown): error is ClusterError {
  * error the voter stops, and is reopened from the disk every `reopenMs` until that works. Any other failure needs a
  * restart.
  *
+ * A voter's id is stored with its data. So a voter that has lost its disk returns with the same address and a new id,
+ * and cannot vote until the leader has replaced its old id in the voter list. That is its *readmission*.
+ *
  * At most one voter runs at a time. A new registry is bootstrapped only by the first initial voter, and only when all
- * initial voters respond and are empty: their `group`, the id of their registry, is not set yet.
+ * initial voters respond and belong to no registry yet (their `group` is empty).
  */
 export class RegistryServer {
   /** Number of malformed messages received. Each one closes its channel. */
@@ -68,8 +71,8 @@ export class RegistryServer {
   /** Whether this node has, since its start, been in the voter list as the only voter with its address. */
   #hasVoted = false;
   /**
-   * Time until which this node may be waiting for readmission. When a voter in a full list is replaced, its address is
-   * removed before its new id is added.
+   * Until this time, this node assumes that its readmission is in progress even if no list has its address. A full
+   * voter list has no room for both ids, so the leader removes the old one before it adds the new one.
    */
   #readmissionDeadline = -Infinity;
 
@@ -125,9 +128,9 @@ export class RegistryServer {
   }
 
   /**
-   * Whether the other voters list this node's address although it has lost its data and is not yet readmitted. Until it
-   * is, the registry cannot afford to lose another voter. `lists` holds the voter list of each other voter. All must
-   * agree, because one may be out of date.
+   * Whether this node has lost its data, and the other voters still count on its address. Until it is readmitted, the
+   * registry cannot afford to lose another voter. The argument has the voter list of each other voter. All of them must
+   * contain the address, because a single list may be out of date.
    */
   awaitsReadmission(lists: readonly (readonly string[])[]): boolean {
     if (!this.mayAwaitReadmission || this.#failure !== undefined) return false;
@@ -142,6 +145,8 @@ export class RegistryServer {
   /** Starts the voter if the options or the data directory say that this node is one. */
   async start(): Promise<void> {
     const { storage, address } = this.#deps;
+    // The mark is a small record with the length (`end`) of the voter's log. It is 0 if this node has never been a
+    // voter.
     const wasVoter = storage !== undefined && readMark(storage.state).end > 0;
     try {
       if (wasVoter) await this.#open();
@@ -334,8 +339,8 @@ export class RegistryServer {
     const { status } = this;
     const { log, self } = this.#voter?.machine ?? {};
     const ownEntry = log?.voters.find(({ id }) => id === self);
-    // While the list has this node's address twice, the old id of its lost data still counts towards the majority, so
-    // the readmission is not complete.
+    // During a readmission, the list has this node's address twice: with the old id and with the new one. The old id
+    // still counts towards the majority, so the readmission is complete only when the address appears once.
     this.#hasVoted ||= log?.voters.filter(({ address }) => address === ownEntry?.address).length === 1;
     if (log?.voters.length === votersMax && log.voters.some(({ address }) => this.#ownAddresses.has(address))) {
       this.#readmissionDeadline = this.#deps.clock.now() + changeMsMax;

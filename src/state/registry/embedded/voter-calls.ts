@@ -22,7 +22,10 @@ interface Call {
   readonly reject: (error: ClusterError) => void;
   /** Number of times that the request was sent to a leader. */
   sent: number;
-  /** A commit index known when the request was first sent. If it was applied, its entry has a higher index. */
+  /**
+   * The commit index that this client knew when it first sent the request. The voters cache the results of commands to
+   * deduplicate retries, and use this index to tell whether an earlier attempt is too old to be in that cache.
+   */
   sinceIndex: number;
   /** The channel on which a stale read was sent while there was no leader. */
   readAt?: Channel;
@@ -132,7 +135,8 @@ export class VoterCalls {
    */
   #handleWithoutLeader(calls: Iterable<Call>): void {
     const { addresses, isOutage, isOverdue } = this.#finder;
-    // Fail just before the deadline, because `deadline-exceeded` would not say that the call had no effect.
+    // If the election is overdue, fail a call just before its deadline with an error that says whether it may have run.
+    // At the deadline it would fail with `deadline-exceeded`, which leaves that unknown.
     const expiringBy = isOverdue ? this.#deps.clock.now() + 2 * searchTickMs : -Infinity;
     const readable = this.#finder.findReadable();
     for (const call of calls) {
@@ -214,6 +218,7 @@ function describeOutage({ index, voterErrors, reachesMajority, addresses }: Lead
     const advice = 'check their CPU load, their disks and the network between them';
     return [`a majority of the voters answers, but no leader does ${queried}`, ...voterErrors, advice].join('; ');
   }
+  // A commit index of 0 suggests that the registry has never started.
   const guess = index === 0 ? 'their first start needs all of them' : 'start the voters that are down';
   const advice = voterErrors.length > 0 ? voterErrors.join('; ') : `${guess}. ${slowVotersHint}`;
   return `no majority of the voters answers ${queried}; ${advice}`;

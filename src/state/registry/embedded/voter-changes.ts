@@ -9,8 +9,9 @@ import type { VoterDeps } from './voter-deps.js';
 /** A voter that has not responded for this long counts as down. */
 const silentMs = 1000;
 /**
- * How long a removal waits for silent voters before it is refused. They may only be slow, and a new leader has had few
- * responses yet. The command itself waits 10 s.
+ * How long a removal waits for silent voters before it is refused. They may only be slow, or this leader may be too new
+ * to have had responses from them. The `scalebus registry voters remove` command waits 10 s, so the refusal reaches it
+ * in time.
  */
 const removalWaitMs = 5000;
 /** Timeout of one change to the voter list. */
@@ -55,8 +56,8 @@ export class VoterChanges {
   /** When the last status query to each address finished, or `Infinity` while one is being handled. */
   readonly #queriedAt = new Map<string, number>();
   /**
-   * A voter that the previous leader may have removed only to make room for its new id. It is queried until it
-   * responds, or until `untilMs`.
+   * A voter that the previous leader removed from a full list, perhaps only to make room for the same node's new id.
+   * Its address is queried until it responds, or until `untilMs`.
    */
   #interruptedReplacement: { readonly voter: Voter; readonly untilMs: number } | undefined;
 
@@ -94,9 +95,12 @@ export class VoterChanges {
   }
 
   /**
-   * Replaces a silent voter if its node now has a new id. The new id is added before the old one is removed, so that
-   * the next leader can finish the job. A full list has no room for both: there the new voter catches up, the old one
-   * is removed, and then the new one is added. A single entry for both changes would allow two disjoint majorities.
+   * Replaces a silent voter if its node now has a new id. Normally the new id is added first, and then the old one is
+   * removed. If this leader fails in between, the next one still sees the silent old id, and finishes the job.
+   *
+   * A full list has no room for both ids. There the new voter first catches up, then the old id is removed, and then
+   * the new one is added. Swapping them in one Raft entry would be unsafe, because the old and the new list could then
+   * have disjoint majorities.
    */
   async #replace({ id: oldId, address }: Voter): Promise<void> {
     const { clock, logger } = this.#deps;
@@ -119,8 +123,9 @@ export class VoterChanges {
   }
 
   /**
-   * Completes a replacement that the previous leader began. A node has this registry's log under a new id only if a
-   * leader was admitting it, so a voter that an operator removed is not added back.
+   * Completes a replacement in a full list that the previous leader began: it has removed the old id, but not added the
+   * new one. The removal could also be an operator's, and must then stand. The two cases differ in the node's status:
+   * only during a replacement does it belong to this registry under a new id.
    */
   async #finishReplacing({ id: oldId, address }: Voter): Promise<void> {
     const { clock, logger } = this.#deps;
@@ -164,7 +169,8 @@ export class VoterChanges {
   #waitsForSpace(id: string): boolean {
     const { log, progress } = this.#machine;
     if (log.voters.length < votersMax || log.voters.some((voter) => voter.id === id)) return false;
-    // `match` is the last log index that the voter has, and `votersIndex` that of the latest change of the voter list.
+    // The last entry that the voter has must include the latest change of the voter list, and be close to the commit
+    // index.
     return (progress?.get(id)?.match ?? 0) >= Math.max(log.votersIndex, this.#machine.commit - lagMax);
   }
 

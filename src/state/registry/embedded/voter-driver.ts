@@ -81,8 +81,8 @@ export class VoterDriver {
   /** The commit index and number of voters at the last `#storeMark`, and its time. */
   #lastMark = { commit: 0, voters: 0, at: -Infinity };
   /**
-   * Detects a hung disk. As of the last tick (`at`): the last synced index, and how long a later, committed entry has
-   * waited to be synced.
+   * Detects a hung disk. `stored` is the last synced log index at the last tick (`at`), and `waitedMs` how long it has
+   * not advanced although later entries are committed.
    */
   #diskLag = { stored: 0, waitedMs: 0, at: 0 };
   /** The voter list of which the listener was last notified. */
@@ -219,6 +219,7 @@ export class VoterDriver {
   async eraseHistory(): Promise<void> {
     if (this.#isStopped) throw new ClusterError('unavailable', 'this voter of the registry has stopped');
     const { commit, log } = this.machine;
+    // With nothing committed there is no state for a snapshot, so only the entries are rewritten.
     if (commit > 0) return this.#compact(true);
     const entries = Array.from({ length: log.last }, (_, offset) => log.entryAt(offset + 1));
     return this.#checkpoint({ snapshot: undefined, entries }, true);
@@ -296,8 +297,9 @@ export class VoterDriver {
     machine.flush(clock.now());
     if (!machine.isReady || machine.isTransferring) this.#endService();
     else if (this.#service === undefined && machine.commit === machine.log.last) {
-      // Serve only when the whole log is committed. After a failed transfer, an uncommitted entry may close a session,
-      // and renewing that session meanwhile would give its client a false guarantee.
+      // Serve only when the whole log is committed. After a failed leadership transfer, the log may end with an
+      // uncommitted entry that closes an expired session. A new service would not know that, and could confirm a
+      // renewal of the session, whose client would then rely on locks that it is about to lose.
       this.#service = new LeaderService(this.#deps, machine, state, this.#identityAndVote.group);
       this.#majorityAt = clock.now();
       logger.info('this node leads the registry', { term: machine.term });
@@ -312,8 +314,9 @@ export class VoterDriver {
   }
 
   /**
-   * Schedules the next tick at the next multiple of the heartbeat interval (the grid). An election timeout gets its own
-   * timer, because on the grid all voters would start their elections at the same moment.
+   * Schedules the next tick, normally at the next multiple of the heartbeat interval on the wall clock (`atGrid`), so
+   * that it shares a wake-up with other periodic work. An election timeout that expires earlier gets its own timer.
+   * Rounding it to such a multiple would undo its randomness, and all voters would start their elections together.
    */
   #setTimer(): void {
     const { clock } = this.#deps;
@@ -329,11 +332,13 @@ export class VoterDriver {
     const now = this.#deps.clock.now();
     const { machine } = this;
     this.#majorityAt = machine.findMajoritySeenAt(now) ?? this.#majorityAt;
+    // `true` makes a leader send its heartbeat in this tick.
     machine.tick(now, true);
     this.#service?.tick();
     this.#handOverIfHanging(now);
-    // Clients must be able to dial the leader. A voter that others cannot dial may have won the election because only
-    // it had the whole log, so it passes the leadership on.
+    // Clients must be able to dial the leader. A voter whose address does not lead to it can still win an election over
+    // the connections that it dialed itself, for example if only it has the whole log. It then passes the leadership
+    // on.
     if (this.#service !== undefined && this.#peers.isUndialed) machine.transfer(now);
     if (machine.isTransferring) this.#endService();
     const { commit, voters, at } = this.#lastMark;

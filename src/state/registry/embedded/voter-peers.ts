@@ -89,8 +89,9 @@ export class VoterPeers {
     const now = this.#deps.clock.now();
     this.#requestChannels.set(from, channel);
     if (!isOutgoing) this.#incomingRequestAt = now;
-    // A request on an incoming channel shows that this voter can be dialed. If a leader's `append` arrives on a channel
-    // that this voter dialed, and none has come in for `silentMs`, it cannot.
+    // A request on an incoming channel shows that this voter can be dialed. A leader uses a channel that this voter
+    // dialed only as a fallback. So if its `append` arrives on such a channel, and no request has arrived on an
+    // incoming one for `silentMs`, this voter cannot be dialed.
     if (!isOutgoing || message.kind === 'append') this.#isUndialable = now - this.#incomingRequestAt >= silentMs;
   }
 

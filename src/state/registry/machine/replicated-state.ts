@@ -21,7 +21,10 @@ interface ClientResults {
   lowestId: number;
   /** Log index of the client's latest batch. */
   lastIndex: number;
-  /** Results from before this log index may have been evicted. */
+  /**
+   * The value of `#evictedIndex` when this cache was created. If an earlier cache of this client was evicted, it had no
+   * results from after this log index.
+   */
   readonly sinceIndex: number;
   readonly results: Map<number, number | 'full'>;
 }
@@ -88,8 +91,9 @@ export class ReplicatedState {
     }
     const { results, lowestId, sinceIndex } = this.#updateClientCache(index, batch);
     for (const command of commands) {
-      // The result may have been evicted if the client has declared the command finished, or if the command was first
-      // sent before a client was evicted, which may have been this one.
+      // A command without a cached result may still have run, in two cases. Either the client has declared it finished,
+      // so that its result was dropped. Or the command was first sent (`batch.sinceIndex`) before the last activity of
+      // an evicted client (`sinceIndex`). That client may have been this one, and its cache may have had the result.
       const mayBeForgotten = command.id < lowestId || batch.sinceIndex < sinceIndex;
       const outcome = results.get(command.id) ?? (mayBeForgotten ? 'forgotten' : this.#run(client, command));
       if (outcome !== 'forgotten') results.set(command.id, outcome);

@@ -40,7 +40,8 @@ export class SqlTables {
    */
   async prepare(query: SqlQuery): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
-      // Read the flag first: another connection may find new tables while this query's older result is in flight.
+      // Read the flag before the query. Another connection of this node may create the tables and set the flag
+      // meanwhile, and this query's outdated "missing" would then look as if the tables had been dropped.
       const wereSeen = this.#hasSeenTables;
       const found = await this.#findFormat(query);
       this.#hasSeenTables ||= found !== undefined;
@@ -53,7 +54,8 @@ export class SqlTables {
         const text = `the tables ${this.#prefix}_* are gone; restore them, or restart all nodes to begin with empty ones`;
         throw new ClusterError('unavailable', text);
       }
-      // Nodes that start concurrently can collide once on each statement.
+      // Nodes that start concurrently can collide once on each of the five statements of `#create`, so retry a few
+      // times.
       await this.#create(query).catch((error: unknown) => {
         if (attempt > 6) throw error;
       });
@@ -69,8 +71,8 @@ export class SqlTables {
   }
 
   /**
-   * Reads keys by path. A writer passes `NULL` to omit the values, because sending a large result to a paused node
-   * would block the server while it holds the lock.
+   * Reads keys by path. A writer passes `NULL` to omit the values. It holds the write lock, and if its process were
+   * paused, the server would block on sending it a large result, and no other node could write meanwhile.
    */
   async read(query: SqlQuery, paths: readonly string[], values: 'value' | 'NULL'): Promise<Map<string, RegistryEntry>> {
     const select = `SELECT ${columns.replace('value', values)} FROM ${this.#prefix}_keys WHERE path IN`;
@@ -153,8 +155,9 @@ export class SqlTables {
   }
 
   /**
-   * Returns a revision up to which later statements see all commits. A single statement has no such guarantee: on a
-   * busy MariaDB it can see a commit that finished as it began, and miss the previous one.
+   * Returns a revision up to which later statements see all commits. Reading the revision in the same statement as the
+   * rows is not enough: on a busy MariaDB, one statement can see commit N + 1, which finished just as it began, and
+   * still miss commit N.
    */
   async #readVisibleRevision(query: SqlQuery): Promise<number> {
     return Number((await query(`SELECT revision FROM ${this.#prefix}_head`)).rows[0]?.[0]);

@@ -54,8 +54,9 @@ export class ZnodeStore {
   }
 
   /**
-   * Waits until the connected server has every write that was confirmed before. It sends a check, which goes through
-   * the leader like a write.
+   * Waits until the connected server has every write that was confirmed before this call. It sends a no-op transaction
+   * with one `check` operation, which goes through ZooKeeper's leader like a write, and so is ordered after those
+   * writes.
    */
   async barrier(): Promise<void> {
     await this.#client.call(multi([[operations.check, `${this.#root}/head`, anyVersion]]), results.noNode);
@@ -126,8 +127,7 @@ export class ZnodeStore {
   async #findHead(): Promise<Znode | undefined> {
     const seenTransactions = this.#mirror?.transactions ?? 0;
     const read = (): Promise<Znode | undefined> => this.#client.read(`${this.#root}/head`, true);
-    // `head` must be the znode seen before (`birth` is its creation stamp), and have at least the transactions seen so
-    // far.
+    // `head` must be the same znode as before, and count at least the transactions seen so far.
     const isConsistent = (head: Znode | undefined): boolean =>
       seenTransactions === 0 ||
       (!this.#wasRestored &&

@@ -112,7 +112,8 @@ export class ZookeeperBackend implements RegistryBackend {
 
   /** Renews with a write, because a server that has lost its majority would still respond to a ping. */
   async renewSession(id: string): Promise<boolean> {
-    // A restored backup may contain the session but not its locks, which others would then acquire.
+    // After a data loss, end the session. A restored backup may contain the session but not its locks, so this node
+    // would go on believing that it holds locks that others can acquire.
     if (this.#store.hasLostData) return false;
     const renewal = [operations.setData, `${this.#sessionsPath}/${id}`, this.#context.nodeName, anyVersion] as const;
     return (await this.#sessions.get(id)?.call(renewal, results.noNode, results.expired)) !== undefined;
@@ -153,8 +154,8 @@ export class ZookeeperBackend implements RegistryBackend {
     // Session ids are the names of sequential znodes. Any other id is treated as an ended session.
     let sessions = sessionsOf(commits).filter((id) => /^s-?\d+$/.test(id));
     for (let isCurrent = false; clock.now() < deadline; isCurrent = true) {
-      // Refresh even if this node made the last write. Otherwise it would skip a round trip that the other nodes need,
-      // always write first, and starve them.
+      // Refresh even if this node made the last write and so has a current mirror. The other nodes need this round trip
+      // before they can write. A node that skipped it would win every race, and starve them.
       const mirror = await this.#store.refresh();
       const { revision, keys } = mirror;
       const openSessions = new Set(sessions);
@@ -162,8 +163,9 @@ export class ZookeeperBackend implements RegistryBackend {
         { revision, get: (path) => keys.get(path), hasSession: (id) => openSessions.has(id) },
         commits,
       );
-      // If no commit passes its conditions, nothing is written, and the refusal may rest on a stale mirror. It counts
-      // only in a later round, after a barrier (`isCurrent`).
+      // If no commit passes its conditions, nothing is written, so ZooKeeper cannot reveal that the mirror was stale.
+      // The commits are therefore refused only in a later round, when the mirror was refreshed after a barrier or a
+      // rejected write.
       if (plan.history.length > 0 ? await this.#store.write(mirror, plan, sessions) : isCurrent) return plan.results;
       // A rejected write has already gone through the leader, so it needs no barrier.
       if (plan.history.length === 0) await this.#store.barrier();
@@ -184,11 +186,13 @@ export class ZookeeperBackend implements RegistryBackend {
         return [...sessions].flatMap(([path, id]) => (openSessions.has(id) ? [] : (keys.get(path) ?? [])));
       };
       if ((await findOrphans()).length === 0) return [];
-      // The client may have reconnected without its session, to a server that lags behind.
+      // The client may have reconnected to a server that lags behind, and that does not have a new session's znode yet.
+      // Check again after a barrier before deleting anything.
       await this.#store.barrier();
       return findOrphans();
     });
-    // Delete the newest keys first, so that a waiter of the ended session never appears to hold a lock.
+    // Delete the newest keys first. The oldest key of a lock holds it. If an ended session has both the holder's key
+    // and a waiter's, deleting the older one first would briefly show the dead waiter as the holder.
     const ordered = orphans.toSorted((left, right) => right.created - left.created);
     await Promise.all(
       ordered.map(({ path, revision }) => this.commit({ ...deletionOf([path]), conditions: [{ path, revision }] })),

@@ -26,9 +26,9 @@ export interface ZookeeperClientDeps {
   readonly sessionMs: number;
   readonly onWatch: () => void;
   /**
-   * If no server accepts the connection, discard the session and connect as a new client. A server that has lost its
-   * data disconnects a client that has seen later transactions, without giving a reason. The owner MUST have no
-   * ephemeral znodes, and MUST detect data loss itself.
+   * If no server accepts the connection, discard the session and connect as a new client. This is needed because a
+   * server that has lost its data disconnects, without giving a reason, any client that has seen later transactions.
+   * Code that sets this MUST NOT create ephemeral znodes with this client, and MUST detect data loss itself.
    */
   readonly startsOver?: boolean;
 }
@@ -70,9 +70,10 @@ const errorMessages = new Map([
  */
 export class ZookeeperClient {
   /**
-   * The session timeout that callers may rely on: half of what the server granted. A ZooKeeper follower reports a
-   * client's activity to the leader only with its next ping. So the last confirmed renewal may get lost, and the
-   * session must then last on the one before.
+   * The session timeout that callers may rely on: half of what the server granted. A ZooKeeper follower confirms a
+   * client's request, but reports that activity to its leader only with its next ping. If it fails in between, the
+   * leader counts the timeout from the request before. The other half covers that gap, so the handshake requests twice
+   * the desired timeout.
    */
   sessionMs: number;
   readonly #deps: ZookeeperClientDeps;
