@@ -1,7 +1,7 @@
 /**
  * Builds the error messages for invalid configuration values, such as `port: give an integer from 1 to 65535, not 0`. A
  * field is the declaration of one value, and its form is its kind with the constraints. Errors are collected in the
- * `faults` of the read context, so that the user sees several in one run. A value that may be a secret is never quoted.
+ * read context, so that the user sees several in one run. A value that may be a secret is never quoted.
  */
 import { describeGiven } from '../base/option-checks.js';
 import {
@@ -26,7 +26,7 @@ export function report(
   advice: string,
   about: FieldError['about'] = 'value',
 ): undefined {
-  // `of` names the owner of the options, such as `createNode`.
+  // The options of a function are named after it, as in "the options of createNode" or "option port".
   const { of } = options;
   const name = pathToText([...(options.path ?? []), ...path]);
   const subject = of === undefined ? name : name === '' ? `the options of ${of}` : `option ${name}`;
@@ -42,10 +42,10 @@ export function reportExpected(field: Field, reading: ReadContext, about: FieldE
 function describeValue(field: Field, { value, typed, options }: ReadContext): string {
   if (value === null && options.from === 'file') return 'nothing';
   if (typeof value === 'object' || value === undefined || value === '') return describeGiven(value);
-  // A secret may also be in the wrong field: inside a URL, or as the content of a file. In the second case the value
-  // differs from `typed`, the text that the user wrote.
+  // A field that is not declared as a secret may still have got one: inside a URL, or as the content of a file that was
+  // included with `!file`. In the second case, the user has written a file name, which differs from the value.
   const mayBeSecret = typeof value === 'string' && (mayHoldSecret(value) || (typed ?? value) !== value);
-  // With `hidesTexts`, a scalar in place of a boolean or a collection is hidden: it may be a secret on the wrong line.
+  // A scalar in place of a boolean or a collection may be a secret on the wrong line, so callers can have it hidden.
   const isHidden = options.hidesTexts === true && ['boolean', 'list', 'map', 'group'].includes(formOf(field).kind);
   return mayBeSecret || isHidden || holdsSecret(field) ? `a value of type ${typeof value}` : describeGiven(value);
 }
@@ -63,7 +63,7 @@ export function expectedOf(field: Field): string {
   if (form.kind === 'choice') return form.words.length === 1 ? form.words.join('') : `one of ${form.words.join(', ')}`;
   if (form.kind === 'path') return form.takesPem ? 'a PEM text, or a path such as ./node.pem' : 'a path';
   if (form.kind === 'group') {
-    // Deprecated fields (`isOld`) are not suggested. Durations and sizes are listed under their name without the unit.
+    // Deprecated fields are not suggested. Durations and sizes are listed under their name without the unit.
     const current = Object.entries(form.shape).filter(([, { traits }]) => traits.isOld !== true);
     return `an object of ${current.map(([name, member]) => unitNameOf(form.shape, name, member) ?? name).join(', ')}`;
   }
@@ -90,7 +90,7 @@ const expectedByKind = {
 function expectedInRange(form: Extract<Field['form'], { readonly min: number }>): string {
   const { kind, min } = form;
   const max = 'max' in form && form.max < Number.MAX_SAFE_INTEGER ? form.max : undefined;
-  // `lowest` is the minimum that goes without saying for this kind, and is not mentioned.
+  // Without a maximum, an obvious minimum is not mentioned, such as one character for a string.
   const range = (lowest: number, show: (limit: number) => string = String, unit = ''): string => {
     if (max !== undefined) return ` from ${show(min)} to ${show(max)}${unit}`;
     return min > lowest ? ` of at least ${show(min)}${unit}` : '';

@@ -53,14 +53,15 @@ export interface Traits<In = unknown> {
    */
   readonly isOld?: boolean;
   /**
-   * Leniency of a group towards programs, for backward compatibility. With `null`, null fields count as absent. With
-   * `unknown`, unknown fields are ignored.
+   * Which fields of a group are ignored in the options of a program, for backward compatibility: with `'null'`, those
+   * whose value is `null`, and with `'unknown'`, those that are not declared.
    */
   readonly forgives?: 'null' | 'unknown';
   /** The field treats `null` as absent, also in files, for backward compatibility. */
   readonly takesNull?: boolean;
   /**
-   * The secret is a URL. A variable that follows `=` in its query is percent-encoded, so that it stays one parameter.
+   * Set for a secret that is a URL. In `?password=${PASSWORD}`, the value of the variable is then percent-encoded, so
+   * that a `&` in it does not begin another parameter.
    */
   readonly isUrl?: boolean;
   /** Rewrites the value before it is read, to support an older form. */
@@ -93,11 +94,10 @@ export interface Range {
 
 /**
  * The form of a field that has no nested fields.
- * - `bare` is the unit of a duration that is given as a number without one.
- * - `words` are the allowed values of a choice.
- * - A secret with `isLate` is resolved at each use instead of when it is read.
+ * - A `duration` that is given as a plain number has the unit `bare`.
+ * - A `secret` with `isLate` is resolved at each use instead of when it is read.
  * - `data` accepts any value that a file can hold.
- * - `code` is a value that can only be set in code, such as a function. `holds` validates it.
+ * - `code` is a value that can only be set in code, such as a function.
  */
 export type LeafForm =
   | ({ readonly kind: 'text'; readonly pattern: RegExp | undefined } & Range)
@@ -260,14 +260,14 @@ export interface FieldError {
   readonly about: 'type' | 'name' | 'value';
 }
 
-/**
- * The value that is being read, with its path, its source text (`typed`), and the list that collects errors (`faults`).
- */
+/** The state of reading one value. */
 export interface ReadContext {
   readonly value: unknown;
+  /** The same value with each scalar as its source text, such as `'0123'` where YAML has read 123. */
   readonly typed: unknown;
   readonly path: FieldPath;
   readonly options: ReadOptions;
+  /** Collects the errors of the whole input, so that they are reported together. */
   readonly faults: FieldError[];
   /** The value was given under the name without `Ms`, so it must have a unit. */
   readonly needsUnit?: boolean;
@@ -279,8 +279,8 @@ export function formOf({ form }: Field): Exclude<Form, { readonly kind: 'convert
 }
 
 /**
- * Returns the short name of a duration or size, under which it is written with a unit. Returns `undefined` if another
- * field has that name.
+ * Returns the short name of a duration or size, such as `drain` for `drainMs`. Under that name, the value is written
+ * with a unit, as in `drain: 5s`. Returns `undefined` for other kinds, or if the shape already has that name.
  */
 export function unitNameOf(shape: Shape, name: string, field: Field): string | undefined {
   const { kind } = formOf(field);

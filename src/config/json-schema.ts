@@ -57,7 +57,7 @@ export function defaultOf(field: Field, hasUnits: boolean): unknown {
   const form = formOf(field);
   if (form.kind === 'group') return undefined;
   if (!hasUnits || typeof defaultValue !== 'number') return defaultValue;
-  // `bare` is the unit of a number without one. It is milliseconds unless it is `s`.
+  // A numeric default is in milliseconds, unless the field declares seconds as its unit.
   if (form.kind === 'duration') return durationToText(form.bare === 's' ? defaultValue * 1000 : defaultValue);
   return form.kind === 'size' && defaultValue % 1024 === 0 ? sizeToText(defaultValue) : defaultValue;
 }
@@ -93,7 +93,7 @@ function formToSchema(form: ReturnType<typeof formOf>, context: ResolvedContext)
     };
   }
   if (form.kind !== 'list') return leafToSchema(form, context.isFile);
-  // A list with `single` also accepts one item by itself.
+  // Some lists also accept one item by itself, without brackets.
   if (form.single === false) return { type: 'array', items: fieldToSchema(form.item, childContext('items')) };
   const itemSchema = fieldToSchema(form.item, childContext('anyOf/0'));
   return { anyOf: [itemSchema, { type: 'array', items: { $ref: `${context.pointer}/anyOf/0` } }] };

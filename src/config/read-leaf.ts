@@ -1,8 +1,7 @@
 /**
  * Converts and validates the scalar values of configuration for `read.ts`: numbers, durations, sizes, paths, secrets
- * and the like. The rules depend on the source (`options.from`): a program (`code`) must pass the declared type, while
- * flags and variables (`text`) and files (`file`) may write it as a string. In the context, `typed` is the value as the
- * user wrote it, and `faults` collects the errors.
+ * and the like. The rules depend on where the value comes from (`options.from`). A program (`'code'`) must pass the
+ * declared type, while flags and variables (`'text'`) and files (`'file'`) may write it as a string.
  *
  * A secret is a list of parts, each a literal or a reference to a variable or a file, such as the placeholder
  * `${NAME}`. The parts are joined here, except for a *late* secret, which is resolved at each use.
@@ -113,7 +112,8 @@ function toBytes(text: string): number | undefined {
  * no unit.
  */
 function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: ReadContext, isCode: boolean): unknown {
-  // `bare` is the unit of a number without one. `needsUnit` is set if the value was given under the name without `Ms`.
+  // A plain number has the unit that the field declares. If it declares none, the name decides: `drainMs: 5` means
+  // milliseconds, while `drain: 5` is refused, because nothing states the unit.
   const bare = form.bare ?? (needsUnit === true ? 'refused' : 'ms');
   const amount = isCode ? value : (findNumber(value) ?? value);
   if (typeof amount === 'string') return findDurationMs(amount);
@@ -122,14 +122,18 @@ function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: ReadC
 }
 
 /**
- * Returns the source text of a value. For a path given as `!file`, that is the file name: the content is not a path,
- * and an error that quoted it as one could reveal passwords.
+ * Returns the text from which a value is parsed. If a user writes `!file users.txt` for a path, YAML has replaced it
+ * with the file's content. The file name is used then, because an error about a missing file would otherwise quote that
+ * content, which may hold passwords.
  */
 function findText(form: LeafForm, context: ReadContext): string | undefined {
   return (form.kind === 'path' && !form.takesPem ? findFileName(context) : undefined) ?? findSourceText(context);
 }
 
-/** Returns the file name, if the value was loaded with `!file`. */
+/**
+ * Returns the file name, if the value was loaded with the YAML tag `!file`. That shows in a value (the content) which
+ * differs from what the user wrote (the name).
+ */
 export function findFileName({ value, typed }: ReadContext): string | undefined {
   const isContent = typeof value === 'string' || ArrayBuffer.isView(value);
   return isContent && typeof typed === 'string' && typed !== value ? typed : undefined;

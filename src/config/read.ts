@@ -1,8 +1,10 @@
 /**
  * Checks user configuration, such as the options of `createNode` or a YAML document, against its declaration. A `Field`
- * declares one value: its `form` is its kind with the constraints, and its `traits` are settings such as the default. A
- * `Shape` has the fields of a group by name. The context of each value carries `typed`, which is the value as the user
- * wrote it, and `faults`, which collects the errors so that they are reported together.
+ * declares one value: its *form* is its kind with the constraints, and its *traits* are settings such as the default. A
+ * `Shape` has the fields of a group by name.
+ *
+ * Each value is read together with its source text, so that a string field gets `0123` even though YAML has parsed it
+ * as a number. Errors do not stop the reading. They are collected, and reported together.
  */
 import { ClusterError, errorText, withoutCode } from '../base/errors.js';
 import {
@@ -43,9 +45,10 @@ const linesMax = 10;
 /** Reading of a group, list or map stops after this many errors, because an error costs far more than a valid value. */
 const errorsMax = 100;
 
-/** The parts of a resource that `readDocument` needs. `texts` has the source text of each scalar in `fields`. */
+/** The parts of a resource that `readDocument` needs. */
 interface Document {
   readonly fields: unknown;
+  /** The same structure as `fields`, with each scalar as its source text. */
   readonly texts: unknown;
   readonly keepsPlaceholders?: boolean | undefined;
   readonly warn?: ((message: string) => void) | undefined;
@@ -228,8 +231,9 @@ export function findField(shape: Shape, key: string, { from = 'code' }: ReadOpti
 }
 
 /**
- * Builds the lookup table of a shape. It has each name twice: exactly, and simplified with a leading space for the
- * lookup that ignores case.
+ * Builds the table of all accepted spellings. One map serves two lookups: the exact one for programs, and the one for
+ * files and flags, which ignores case, `_` and `-`. The keys of the second begin with a space, so that they cannot
+ * match in the first.
  */
 function createSpellings(shape: Shape): ReadonlyMap<string, Spelling> {
   const spellings = new Map<string, Spelling>();
@@ -274,7 +278,7 @@ function readList(field: Field, { item, single, min, max }: Form & { kind: 'list
       ? readEach(items, context, (entry, index) => readValue(item, toContext(entry, index)))
       : report(context, `give ${expectedOf(field)}, not ${items.length} items`);
   if (Array.isArray(value)) return readItems(value, (_, index) => stepInto(context, index));
-  // With `single`, one value counts as a list of one. With `single: 'commas'`, a string is split instead.
+  // Some lists accept one value in place of an array, and some also split a string at its commas.
   if (single === false) return reportExpected(field, context, 'type');
   if (single === true || typeof value !== 'string') return readItems([context], (itemContext) => itemContext);
   return readItems(splitList(value), (text) => ({ value: text, typed: text, path, options, faults }));

@@ -1,13 +1,13 @@
 /**
  * Parses the numbers in CSV files and workbooks from which devices or readings are imported. Depending on the country,
- * `1.250` means 1.25 or 1250, so the other cells serve as evidence. In this file, a *sign* is a decimal separator: the
- * point or the comma.
+ * `1.250` means 1.25 or 1250, so the other cells serve as evidence for the decimal separator. For example, a cell `0.5`
+ * in the same column shows that it is the point.
  */
 
 /** The decimal separator. */
 export type DecimalSign = '.' | ',';
 
-/** Prior knowledge about the numbers of a table. `given` is the decimal separator that the caller has specified. */
+/** Prior knowledge about the numbers of a table. */
 export interface NumberHints {
   readonly given?: DecimalSign | undefined;
   /** The cell delimiter of a CSV file. */
@@ -69,7 +69,7 @@ export class TableNumbers {
     }
     const columnTally = this.#columnTallies.get(column);
     if (other === undefined) {
-      // A number such as 1.200,5 proves that thousands are grouped.
+      // A number with both a point and a comma, such as 1.200,5, cannot be a typo, and outweighs any ambiguous cells.
       const weight = text.includes(toOther(sign)) ? Infinity : 1;
       for (const tally of [this.#tableTally, columnTally?.shown]) count(tally, sign, weight);
     } else if (/[.,]/.test(text)) count(columnTally?.open, text.includes('.') ? '.' : ',', 1);

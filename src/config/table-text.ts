@@ -32,7 +32,7 @@ export function checkCells(cells: readonly string[]): void {
  */
 export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => string {
   let decoder: Decoder | undefined;
-  // `lines` is the current line number. `tail` is the last two characters, to find mojibake that spans two chunks.
+  // The end of the previous chunk is remembered, to find wrongly decoded characters that span two chunks.
   let [lines, isFirst, tail] = [1, true, ''];
   /** Buffers the first non-ASCII bytes until there are enough for a whole character. */
   let pendingBytes: Uint8Array = new Uint8Array();

@@ -56,7 +56,9 @@ export interface YamlOptions {
   readonly file?: string;
 }
 
-/** A document in two forms: `value` as YAML interprets it, and `typed` with each scalar as its source text. */
+/**
+ * A document in two forms. For `id: 0123`, `value` has the number that YAML reads, and `typed` has the string `'0123'`.
+ */
 export interface YamlValues {
   readonly value: unknown;
   readonly typed: unknown;
@@ -240,7 +242,7 @@ export class YamlDocument {
     return finishNow(this.valuesInSlices(findFile));
   }
 
-  /** Like `values`, but yields regularly. */
+  /** Like the method above, but yields regularly. */
   *valuesInSlices(findFile?: (name: string) => unknown): Sliced<YamlValues> {
     const { values } = this.#survey;
     const files = values.filter(({ tag }) => tag === '!file');
@@ -334,8 +336,8 @@ function toOffsetError(error: YAMLError | undefined): OffsetError | undefined {
 }
 
 /**
- * Reports a string such as `&secret` that YAML took for an alias, an anchor or a tag, and so lost. Otherwise a node
- * could start without its cluster key.
+ * Reports a string such as `&secret` that YAML took for an alias, an anchor or a tag. The field would otherwise
+ * silently be empty, and a node could start without its cluster key.
  */
 function toLostValue({ lostAt: offset }: YamlSurvey): OffsetError | undefined {
   return offset === undefined ? undefined : { offset, message: `YAML finds no value here; ${quotesHint}` };

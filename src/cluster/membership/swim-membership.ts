@@ -244,10 +244,10 @@ export class SwimMembership implements Membership {
 
   #beginAlone(): void {
     const { hasGuessedSeeds, joinTimeoutMs, seeds } = this.#options;
-    // `hasGuessedSeeds`: the seeds are only default addresses, so it is normal that none responds.
     const { lookUpError } = this.#join;
     const error = lookUpError === undefined ? undefined : errorText(lookUpError);
     const fields = { waitedMs: joinTimeoutMs, seeds: typeof seeds === 'function' ? undefined : seeds, fault: error };
+    // If the program has configured no seeds, default addresses were tried, and it is normal that none responds.
     if (hasGuessedSeeds) this.#logger.info('this is the first node', fields);
     else this.#logger.warn(aloneMessage, fields);
     this.#swim.comeUp(this.#deps.clock.now(), this.#effects);
@@ -304,8 +304,9 @@ export class SwimMembership implements Membership {
   }
 
   #createEffects(): SwimEffects {
-    // A label is the name that keeps clusters apart. Projects that share the default ports of one machine set their
-    // own, so a datagram with another label is then no mistake.
+    // Datagrams of another cluster are rejected. While this node is alone, that suggests a wrong label (the cluster's
+    // name) or key. The exception is a node with default seeds and a label of its own: several projects then share the
+    // default ports of one machine, and use labels to stay apart on purpose.
     const isIsolatedByLabel = this.#options.hasGuessedSeeds && this.#options.swim.label !== defaultLabel;
     const foreignDatagramLog = new ForeignDatagramLog(
       this.#deps.clock,
@@ -321,7 +322,7 @@ export class SwimMembership implements Membership {
       changed: (event) => this.#notifier.add(event),
       phased: (phase, error) => {
         this.#phases.change(phase, error);
-        // `deposed`: a later node has taken this node's name.
+        // These phases are final: the join was refused, this node has left, or a later node has taken its name.
         if (phase === 'refused' || phase === 'left' || phase === 'deposed') {
           this.#join.end(this.#phases.fault ?? new ClusterError('stopped', 'stopped while joining'));
         }

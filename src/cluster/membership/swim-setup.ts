@@ -59,7 +59,7 @@ export function createDatagramSeal(
 
 /**
  * Creates the state machine. Unless the options give an epoch (the number that identifies this run of the node), it
- * draws one from the clock. `parts.heard` receives the application messages that arrive by gossip.
+ * derives one from the clock.
  */
 export function createSwimMachine(
   deps: SwimMembershipDeps,

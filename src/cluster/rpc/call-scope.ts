@@ -33,26 +33,26 @@ interface ScopeStore {
 }
 
 /**
- * All nodes of a process share one storage. On Node 20 each storage adds work to every promise, and a simulation kills thousands of nodes
- * without stopping them.
+ * All nodes of a process share one storage. On Node 20 each storage adds work to every promise until it is disabled. A
+ * simulation kills thousands of nodes without stopping them, so a storage for each node would pile up.
  */
 const storage = new AsyncLocalStorage<ScopeStore | undefined>();
 /** Number of scopes in this process that use `storage` and have not stopped. */
 let storageUsers = 0;
 
 /**
- * Tracks which served call the running code belongs to, so that calls made by a handler inherit its deadline, its depth
- * (the number of nested calls) and its trace. Each node has one: the serving side enters it with `run`, and the calling
- * side reads it with `outerOf` and `inject`. It also stores the request context of `node.context`, on nodes that have
- * context propagation enabled.
+ * Tracks which incoming call the running code belongs to, so that calls made by a handler inherit its deadline, its
+ * depth (the number of nested calls) and its trace. Each node has one: the serving side enters it with `run`, and the
+ * calling side reads it with `outerOf` and `inject`. On nodes with context propagation, it also stores the request
+ * context of `node.context`.
  *
- * On Node 20 an AsyncLocalStorage slows down every promise of the process after its first use. With
- * `inheritance: 'lazy'` it is therefore not used until the program creates the node's first client or calls
- * `current()`. Until then only `#syncCall` holds the call, during the synchronous part of a handler. So if a handler
- * creates the node's first client after an `await`, that client finds no call to inherit from.
+ * On Node 20 an AsyncLocalStorage slows down every promise of the process after its first use. With `inheritance:
+ * 'lazy'` it is therefore not used until the program creates the node's first client or calls `current()`. Until then
+ * only `#syncCall` holds the call, during the synchronous part of a handler. So if a handler creates the node's first
+ * client after an `await`, that client finds no call to inherit from.
  *
- * The built-in services create clients on every node, so their handlers do not activate the storage. They rely on
- * `#syncCall` until a handler of the program runs.
+ * The built-in (system) services create clients on every node, which would defeat the lazy mode. So their handlers do
+ * not activate the storage, and rely on `#syncCall` until other code has activated it.
  *
  * The OpenTelemetry API is loaded only if the process has a trace SDK, which registers itself in a global variable.
  */
@@ -60,13 +60,16 @@ export class CallScope {
   readonly #tracing: boolean;
   readonly #inheritsCalls: boolean;
   readonly #isLazy: boolean;
-  /** A clock that caches the time briefly. `reading` numbers the cached values, and is 0 while none is cached. */
+  /**
+   * A clock that reuses one reading of the time for a burst of calls. The check for a trace SDK is cached for as long
+   * as that reading. `reading` is the sequence number of the cached reading, or 0 if there is none.
+   */
   readonly #turn: Pick<TurnClock, 'reading'>;
   /** True once something may read the current call. Until then `run` does not use the storage. */
   #isTracking: boolean;
   /** True while this scope is counted in `storageUsers`. */
   #usesStorage = false;
-  /** The value of `#turn.reading` when the last check found no trace SDK, or 0. */
+  /** The number of the clock reading during which the last check found no trace SDK, or 0. */
   #untracedReading = 0;
   #traceApi: TraceApi | undefined;
   /** The call whose handler is running now, synchronously. */
@@ -107,10 +110,13 @@ export class CallScope {
   }
 
   /**
-   * Returns the depth and deadline that a new call to `service` inherits from the current call. Timers and sockets that
-   * a handler creates keep its async context after it has ended, so the deadline is inherited only while the handler
-   * runs. The depth is inherited afterwards too, to stop loops in the program's calls. Built-in services may call each
-   * other indefinitely, so after the handler has ended, a call from or to one of them inherits nothing.
+   * Returns the depth and deadline that a new call to `service` inherits from the current call, or `undefined` if it
+   * inherits nothing.
+   *
+   * A timer or socket that a handler creates keeps the handler's async context after the handler has ended. A call from
+   * such a callback must not inherit a deadline that expired long ago, so it inherits only the depth, which still stops
+   * call loops. Built-in services may legitimately trigger each other forever and would reach the depth limit, so after
+   * the handler has ended, a call from or to one of them inherits nothing.
    */
   outerOf(service: string): Pick<CallContext, 'depth' | 'remainingMs'> | undefined {
     const call = this.current();
@@ -121,8 +127,8 @@ export class CallScope {
   }
 
   /**
-   * Captures the context and trace that a streaming call inherits from the running code. Returns `undefined` if there
-   * are none. `hasContexts` is true on a node with context propagation.
+   * Captures the request context, current call and trace that a streaming call inherits from the running code. Returns
+   * `undefined` if there are none.
    */
   captureCaller(hasContexts: boolean): StreamCaller | undefined {
     const { context } = this;
@@ -210,8 +216,9 @@ export class CallScope {
   }
 
   /**
-   * Checks for a trace SDK at most once while the clock keeps its cached value, because the check takes half as long as
-   * the rest of planning a call.
+   * Returns true if the process has registered a trace SDK. That can happen at any time, so a negative result cannot be
+   * cached for good. But checking for each call would make planning it half again as slow, so the result is reused
+   * until the clock takes a new reading.
    */
   #hasTraceSdk(): boolean {
     const { reading } = this.#turn;

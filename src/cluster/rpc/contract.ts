@@ -152,8 +152,8 @@ function checkMethodOptions(options: AnyMethod['options']): void {
   if (idempotent !== undefined) checkFlag('idempotent', idempotent);
   if (raw !== undefined) checkFlag('raw', raw);
   checkSchemas(options);
-  // An entry without `create` does not come from `defineError`. It yields `undefined`, as does a value that is not a
-  // list.
+  // Collect the error codes. Only the results of `defineError` have a `create` function. Any other element, or a value
+  // that is not a list, yields `undefined`, which is rejected below.
   const codes = Array.isArray(errors)
     ? errors.map((definition) => readField(definition, 'create') && definition.code)
     : [undefined];

@@ -27,11 +27,14 @@ const sources = new WeakMap<Observable<unknown>, Observable<unknown>>();
 /**
  * Propagates request contexts through an RxJS pipeline, for the Observables of `bus.observe`. A request context carries
  * strings such as a user id (`meta`), which are sent with each call or event that is made in it. `source` emits each
- * value in the context of that value's request. An operator that queues or combines values, such as `concatMap`, would
- * process one request's value in another's context, and so leak `meta` between users.
+ * value in the context of that value's request.
  *
- * The result is guarded: it overrides `pipe` and `lift`, so that an `OperatorWatch` wraps each operator. A value keeps
- * its context where it is certain which input caused it, and otherwise gets the empty context.
+ * An operator that queues or combines values would break this. For example, `concatMap` starts Bob's queued event when
+ * the work for Alice's event completes, and so in Alice's context. The calls for Bob would then carry Alice's user id.
+ *
+ * The result is therefore guarded: it overrides `pipe` and `lift`, so that an `OperatorWatch` wraps each operator. A
+ * value keeps its context where it is certain which input caused it, and otherwise gets the empty context, which
+ * belongs to no request.
  *
  * `isOperand` is true if the result is passed to an operator function. Such a function may subscribe with a plain
  * observer and queue the values itself, so direct subscribers then get the empty context.
@@ -50,7 +53,8 @@ export function guardPipeline<T>(source: Observable<T>, contexts: PipelineContex
       (isSubscriber(input[0]) ? contextless : directSource).subscribe(...input),
     forEach: (next: (value: T) => void) => directSource.forEach(next),
     lift(this: Observable<unknown>, operator: Operator): Observable<unknown> {
-      // `multicast` copies this method to another Observable, and `refCount` needs exactly that one as its source.
+      // The RxJS operator `multicast` copies `lift` to an Observable of its own, which is then `this`. A following
+      // `refCount` works only with that very Observable as its source, so it is applied without a guard.
       if (this !== guarded) return new Observable((subscriber) => operator.call(subscriber, this));
       const stage: Stage = { source, operator, contexts, currentInput: undefined };
       const watched = new Observable((subscriber) => new OperatorWatch(stage, subscriber).start());
@@ -155,8 +159,9 @@ class OperatorWatch {
     this.#roles.set(output, 'source');
     const enterSubscriber = this.#enterUncaused;
     const input = new Observable((subscriber) => {
-      // Only `groupBy` sets this field. Detecting it by its first group would be too late, because it is then already
-      // handling a value.
+      // Among the RxJS operators, only `groupBy` sets `shouldUnsubscribe` on its subscriber. Waiting until it emits its
+      // first group would be too late, because it is then already handling a value. An input subscriber that is unknown
+      // here was not created on the operator's output, and is assumed to lead to a Subject too.
       const isGrouping = readField(subscriber, 'shouldUnsubscribe') !== undefined;
       if (isGrouping || !this.#roles.has(subscriber)) this.#feedsSubjects = true;
       this.#roles.set(subscriber, 'source');
@@ -259,9 +264,10 @@ const guardedSubscribers = new WeakSet<object>();
  */
 export function guardUpstream(downstream: Subscriber<unknown>, contexts: PipelineContexts): void {
   guardedSubscribers.add(downstream);
-  // An emitter is a subscriber created by `emitIn`, which chooses its contexts itself. A subscriber registers in its
-  // constructor, before `emitIn` can mark it as an emitter, so it may arrive here unmarked. `add` therefore checks
-  // again, and does not guard the subscribers upstream of one that has been marked since.
+  // A subscriber from `emitIn` chooses its contexts itself, so the chain upstream of it needs no guard. But it
+  // registers during its constructor, before `emitIn` has marked it, so it can reach this function looking like an
+  // ordinary subscriber. `add` therefore checks again, and stops if the mark has appeared since. If the mark was there
+  // from the start, the caller has passed that subscriber on purpose, and its chain is guarded.
   const wasEmitter = isEmitter(downstream);
   const add = downstream.add.bind(downstream);
   downstream.add = (teardown) => {

@@ -21,7 +21,7 @@ export class InstanceDirectory {
   changeCount = 0;
   readonly #onMalformed: () => void;
 
-  /** `onMalformed` is called for each entry of another node that cannot be read. */
+  /** `onMalformed` is called for each row of another node that cannot be read. */
   constructor(self: NodeId, table: SharedTable, onMalformed: () => void) {
     // Copied, because the epoch of `self` (the number that identifies this run of the node) may change, and the keys of
     // this node's instances must not.
@@ -64,7 +64,7 @@ export class InstanceDirectory {
     this.#removeInstance(contract.name, instanceKeyOf(this.#self, id));
   }
 
-  /** Calls `done` once, when all peers have the current entries of this node. */
+  /** Calls `done` once, when all peers have received the current rows of this node. */
   whenKnown(done: () => void): Unlisten {
     return this.#table.whenHeld(this.#table.revision, done);
   }

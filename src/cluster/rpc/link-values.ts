@@ -41,8 +41,9 @@ export class LinkValues {
   }
 
   /**
-   * The codec for a call on a link. `codec` is that of the method. It is returned unchanged if it is a special one,
-   * such as the raw codec, or if the peer is not a scalebus program (role `stock`).
+   * Returns the codec for a call on a link. `codec` is that of the method. It is returned unchanged if it is not the
+   * node's default codec, as for a raw method, or if the peer uses a stock RSocket library, which cannot read
+   * definitions.
    */
   codecFor(link: Link, codec: Codec): Codec {
     if (codec !== this.#codec || this.#laneCodec === undefined || link.peer.role === 'stock') return codec;
@@ -90,8 +91,8 @@ export class LinkCodec implements Codec, StreamSink {
   /** Number of failed definition requests. From `failuresMax` on, all values are self-contained. */
   #failures = 0;
   /**
-   * How many more values are encoded into the encoder's reusable ("lent") buffer. With only short values, encoding is
-   * faster without it.
+   * How many more values are encoded into the encoder's reusable buffer. That buffer is used only for a while after a
+   * value of pooled size, because encoding only short values is faster without it.
    */
   #reusedBufferValuesLeft = 0;
 
@@ -106,8 +107,9 @@ export class LinkCodec implements Codec, StreamSink {
   encode(value: unknown): Uint8Array {
     const isLent = this.#reusedBufferValuesLeft > 0;
     const bytes = this.#encode(value, isLent);
-    // A result in the reusable buffer must be copied, since the next value overwrites it. Medium-sized results are
-    // always copied, because `release` returns them to the pool.
+    // The next value may overwrite a result of up to `lentBytesMax` in the reusable buffer, so it must be copied. A
+    // result of pooled size is copied even if it is not in that buffer, because `release` will return it to the pool,
+    // which accepts only its own buffers.
     return isMedium(bytes) || (isLent && bytes.length <= sharedBytesMax) ? copies.copy(bytes) : bytes;
   }
 
@@ -122,6 +124,7 @@ export class LinkCodec implements Codec, StreamSink {
   }
 
   #encode(value: unknown, isLent: boolean): Uint8Array {
+    // Some internal messages contain a part that is already encoded, whose bytes are reused.
     const packed = packAroundPart(value);
     if (packed !== undefined) return packed;
     if (this.#failures >= failuresMax) return this.#laneCodec.encode(value);
@@ -129,9 +132,9 @@ export class LinkCodec implements Codec, StreamSink {
     const bytes = isLent && encoder.encodeLent !== undefined ? encoder.encodeLent(value) : encoder.encode(value);
     if (isMedium(bytes)) this.#reusedBufferValuesLeft = reusedBufferValueCount;
     else if (isLent) this.#reusedBufferValuesLeft -= 1;
-    // `needed` is the number of definitions that the peer must have to read this value. If it has fewer, send them, and
-    // encode this value without definitions.
-    if (encoder.needed <= this.#confirmedCount) return bytes;
+    // If the peer has not confirmed all definitions that these bytes refer to, send the missing ones, and meanwhile
+    // encode the value again without definitions.
+    if (encoder.definitionsNeeded <= this.#confirmedCount) return bytes;
     if (this.#offeredCount === 0) this.#sendDefinitions();
     return this.#laneCodec.encode(value);
   }
@@ -231,15 +234,16 @@ export class LinkCodec implements Codec, StreamSink {
 }
 
 /**
- * True for bytes that are too long to share a block of memory with other values (`sharedBytesMax`), but short enough
- * that a link copies them when sending (`lentBytesMax`), so that their buffer can be reused.
+ * True for the sizes whose buffers are pooled. Values of up to `sharedBytesMax` are cut from a shared block of memory
+ * instead. Values above `lentBytesMax` are sent by reference and not copied by the link, so their buffers cannot be
+ * reused.
  */
 function isMedium({ length }: Uint8Array): boolean {
   return length > sharedBytesMax && length <= lentBytesMax;
 }
 
 /**
- * Number of values that use the reusable buffer after a medium-sized one, since similar values are likely to follow.
+ * Number of values that use the reusable buffer after one of pooled size, since similar values are likely to follow.
  */
 const reusedBufferValueCount = 16;
 

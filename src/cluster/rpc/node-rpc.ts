@@ -88,8 +88,9 @@ export interface NodeRpcDeps {
    */
   readonly forwardsClients?: boolean | undefined;
   /**
-   * Tracks the memory that handlers hold for callers that have gone, and that buffered stream items take for each
-   * login. @defaultValue nothing is counted
+   * Tracks the memory of handlers that still run after their call has ended, and of the stream items that are buffered
+   * for each authenticated client.
+   * @defaultValue nothing is counted
    */
   readonly usage?: ServingContext['usage'];
   /** How the metadata of calls is written. @defaultValue as between nodes */
@@ -146,10 +147,10 @@ export class NodeRpc implements RpcManager, Startable {
   readonly #clients: RpcClients;
   /** Set while `finish` waits. Called when the last served call ends. */
   #whenIdle: (() => void) | undefined;
-  /** Listener of `drain`, called whenever a served call or a late handler ends. */
+  /** Listener of `drain`, called whenever a served call ends, or `#lateHandlerCount` changes. */
   #onProgress: (() => void) | undefined;
   #unlisten: Unlisten[] = [];
-  /** Number of late handlers: those that still run although their call has ended. */
+  /** Number of handlers that still run although their call has ended, for example by its deadline. */
   #lateHandlerCount = 0;
   #stopped = false;
 
@@ -272,8 +273,9 @@ export class NodeRpc implements RpcManager, Startable {
   ): ServiceClient<Methods> {
     checkContract(contract);
     checkClientOptions(options);
-    // Start tracking the current call, so that calls from a handler inherit its deadline. Background services inherit
-    // nothing, so they need not pay for that.
+    // Start tracking which incoming call the running code belongs to, so that calls from a handler inherit its
+    // deadline. Tracking slows down promises, and calls to the built-in background services, such as streams and
+    // devices, inherit nothing. So a client of those does not enable it.
     if (!isBackgroundService(contract.description.name)) this.#scope.enableTracking();
     return this.#clients.client(contract, options);
   }
@@ -448,8 +450,8 @@ export class NodeRpc implements RpcManager, Startable {
 }
 
 /**
- * Adds the interceptors of context propagation: `serverInterceptor` runs a handler in its request context, and `addMetaInterceptor` lets the
- * program's client interceptors see the context's header.
+ * Adds the interceptors of context propagation. The first runs each handler in its request context. The second adds the
+ * context's header to a call before the program's own client interceptors see it, and is needed only if there are any.
  */
 function withContexts(
   options: ResolvedRpcOptions,

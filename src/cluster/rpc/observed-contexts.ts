@@ -34,8 +34,8 @@ export class ObservedContexts {
    */
   readonly #events = new WeakMap<object, ObservedEvent>();
   /**
-   * The empty contexts of those pipelines that have seen non-empty `meta`. Code that runs in one of them has lost that
-   * `meta`.
+   * Each pipeline has its own empty context. It is added here once the pipeline has seen any `meta`, because code that
+   * runs in it afterwards may have lost that `meta`, which deserves a warning.
    */
   readonly #contextsWithLostMeta = new WeakSet<OpenContext>();
   /**
@@ -58,7 +58,8 @@ export class ObservedContexts {
     const empty = new OpenContext(emptyStringMap, []);
     this.#pipelineRoots.add(empty);
     const emptyAsyncContext = runOutside(() => this.#scope.runIn(empty, captureContext));
-    // Run in a fresh copy of the async context, so that an `enterWith` does not affect the next value.
+    // Run in a fresh copy of the async context, so that a callback's `AsyncLocalStorage.enterWith` does not affect the
+    // next value.
     const leave: EnterContext = (work) => emptyAsyncContext.runInAsyncScope(captureContext).runInAsyncScope(work);
     const contexts: PipelineContexts = { enterEmptyContext: leave, createCheck: () => this.#createCheck(empty) };
     const recordedEvents = new Observable<Event>((subscriber) =>

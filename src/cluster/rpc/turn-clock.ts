@@ -3,10 +3,11 @@ import type { Clock, MonotonicMs } from '../../base/clock.js';
 /**
  * A cached clock for RPC calls. Reading the real clock takes at least 66 ns, and one chunk from a socket can start many
  * calls within microseconds. So one reading (a value of the real clock) is reused, at most `usesMax` times. The first
- * reading queues a microtask that clears the cache; the time until then is called a run.
+ * reading queues a microtask that clears the cache. The uninterrupted work until that microtask is called a run.
  *
- * If the program does long work between two calls of a run, the reading is stale for the second, whose deadline would
- * then come too early. `staleMs` later reports by how much.
+ * A reading can become stale within a run. If the program makes a call, computes for 300 ms and makes another, the
+ * second call gets the time of the first, and would reach its deadline 300 ms early. Stale readings are therefore
+ * recorded, and a call whose deadline expires checks `staleMs` and waits that much longer.
  */
 export class TurnClock {
   readonly #clock: Clock;
@@ -39,7 +40,7 @@ export class TurnClock {
     return this.#cachedNow;
   }
 
-  /** Time from the first reading of this run of microtasks to the latest one. */
+  /** How long the current run has lasted, up to its latest reading. */
   get runMs(): number {
     return this.#cachedNow - this.#runStartedAt;
   }
@@ -54,7 +55,7 @@ export class TurnClock {
    * `staleMsMin`, or the reading is no longer in the ring.
    */
   staleMs(at: number): number {
-    // Sums of times have rounding errors, which are much smaller than this.
+    // Callers may compute the reading back from a deadline, so allow for floating-point rounding.
     const index = this.#staleReadings.findIndex((reading) => Math.abs(reading - at) < 0.001);
     return this.#staleByMs[index] ?? 0;
   }

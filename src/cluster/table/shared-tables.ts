@@ -135,9 +135,7 @@ export class SharedTables implements Tables, Startable {
     };
   }
 
-  /**
-   * Lets gossip carry the table's revision and hash: `own` supplies this node's, and `heard` receives those of others.
-   */
+  /** Lets gossip carry the table's revision and hash, so that a node notices when its replica has missed a change. */
   #attachDigest(name: string): Unlisten {
     return this.#deps.membership.attachDigest(name, {
       own: () => this.#machine.digest(name),
@@ -201,8 +199,8 @@ export class SharedTables implements Tables, Startable {
   }
 
   /**
-   * Reopens the rows channel after a delay, because a peer that is still starting refuses it. If the peer is stopping,
-   * its link soon closes, which ends the retries.
+   * Reopens this node's channel after a delay, because a peer that is still starting refuses it. If the peer is
+   * stopping, its link soon closes, which ends the retries.
    */
   #reopenLater(channels: Channels): void {
     const { clock } = this.#deps;

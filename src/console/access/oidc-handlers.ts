@@ -34,8 +34,7 @@ export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promi
   }
   const [, state = '', nonce = '', verifier = ''] = cookie;
   const provider = await oidc.provider();
-  // `guesses` rate-limits failed logins. `way` names the entry point, `isRight` says whether an attempt succeeded, and
-  // `held` is called instead of the attempt if the client has failed too often.
+  // Exchange the authorization code for the user's claims, unless this client has failed to log in too often.
   const claims = await guesses.guard(
     { way: 'console', remote: request.from, account: oidc.nameOf() },
     () =>

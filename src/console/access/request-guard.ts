@@ -47,8 +47,8 @@ export interface GuardParts {
 
 /**
  * How a caller has logged in, which determines how the end of its login is detected. `hook` means that a function of
- * the application has authenticated it: `authenticate`, or a login function that checks passwords. `source` is unset
- * for tokens and for Basic credentials that are checked against a stored hash.
+ * the application has authenticated it: `authenticate`, or a login function that checks passwords. Neither `hook` nor
+ * `cookie` is set for tokens, or for Basic credentials that are checked against a stored hash.
  */
 interface LoginSource {
   readonly source?: 'hook' | 'cookie';
@@ -175,8 +175,7 @@ export class RequestGuard {
    */
   async checkPassword(name: string, password: string, from: string): Promise<KnownUser | undefined> {
     const { access, guesses, logins } = this.#parts;
-    // `guesses` rate-limits failed attempts by protocol (`way`), address and account. While attempts are blocked, it
-    // calls `held` instead of the check.
+    // Failed attempts are counted by address and account. After too many, the password is not even checked.
     const found = await guesses.guard(
       { way: 'console', remote: from, account: name },
       () => this.#withTimeout(logins.check(name, password)),
@@ -205,7 +204,8 @@ export class RequestGuard {
     const credentials = readCredentials(request);
     if (credentials === undefined) return { ...(await cookies.find(request)), source: 'cookie' };
     const verified = await this.checkPassword(credentials.name, credentials.password, from);
-    // `key` is the stored password hash. A user without one was verified by the application's login function.
+    // A user without a stored password hash was verified by the application's login function. Such a login can end
+    // without notice, so it is polled like that of the `authenticate` hook.
     return verified?.key === undefined
       ? { user: verified?.user, source: 'hook' }
       : { user: verified.user, hasEnded: verified.hasEnded };
@@ -221,6 +221,7 @@ export class RequestGuard {
       {
         isRight: (caller) => caller !== undefined,
         held: (isExpired) => {
+          // Report an expired token as invalid even while throttled, so that its owner fetches a new one.
           if (isExpired) return undefined;
           throw new ClusterError('overloaded', 'too many wrong tokens: wait a minute');
         },

@@ -57,8 +57,8 @@ export interface CookieLogin {
 
 /**
  * Opens, verifies and ends the cookie sessions of users who log in to the web console. A session is stored on the node
- * at which the user logged in, and the cookie holds a random token and the name of that node (`home`). Any node behind
- * a load balancer can therefore verify the cookie by calling that node, and a logout applies to all nodes.
+ * at which the user logged in, and the cookie holds a random token and the name of that node. Any node behind a load
+ * balancer can therefore verify the cookie by calling that node, and a logout applies to all nodes.
  */
 export class SessionCookies {
   readonly #parts: CookieParts;
@@ -103,7 +103,8 @@ export class SessionCookies {
     const loggedOut = sessions.signalOf(token);
     // The local record of a logout comes first, because the node that stores the session may have missed it.
     const session = loggedOut.cancelled ? undefined : await this.#findSession(cookie);
-    // A password session (`proof` ties it to the password) is checked against its account, which may still be loading.
+    // A session that was opened with a password is valid only while the account still has that password. A node that is
+    // starting may not have loaded the account yet, so wait for it instead of rejecting the session.
     if (session?.user.account !== undefined && session.proof !== undefined) await logins.waitForUser(session.user.name);
     if (session === undefined || loggedOut.cancelled) return undefined;
     this.#verified.set(token, { home, user: session.user.name });

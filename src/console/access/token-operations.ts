@@ -10,10 +10,10 @@ const dayMs = 86_400_000;
 /**
  * The operations with which users manage their API tokens. An API token is a secret for a script, with at most the
  * permissions of its creator. Each operation defines an HTTP route, the CLI commands that use it, its required
- * permission (`right`) and its handler (`answer`).
+ * permission and its handler.
  *
- * `every-login` admits any authenticated user. `by-view` admits the users of tenants too: the handlers touch only what
- * belongs to the caller, so they need no further isolation.
+ * Any authenticated user may call them (`every-login`), including the users of tenants (`by-view`). The handlers touch
+ * only tokens that the caller may manage, so tenants need no further isolation.
  */
 export const tokenOperations = [
   defineOperation({

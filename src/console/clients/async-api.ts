@@ -51,7 +51,7 @@ export function describeEvents(
   };
 }
 
-/** The AsyncAPI actions, each with the permission (`right`) that a client needs for it. */
+/** The AsyncAPI actions, each with the permission that a client needs for it. */
 const actions = [
   { action: 'send', right: 'subscribe' },
   { action: 'receive', right: 'publish' },

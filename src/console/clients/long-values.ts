@@ -113,8 +113,9 @@ export class LongValues {
   }
 
   /**
-   * Finds a serialization to share. An object that is published again may have changed, so a serialization that has
-   * begun is only shared within its original event.
+   * Finds a serialization of the same value that this subscription can share. A program may change an object and
+   * publish it again, and a serialization that has already begun would miss that change. So it is shared only if this
+   * still appears to be the same event: the topic is equal, and this subscription has not used it yet.
    */
   #findSerialization({ topic, value }: BusEvent, reader: object): Serialization | undefined {
     const serialization = this.#serializations.findLast(({ event }) => event.value === value);

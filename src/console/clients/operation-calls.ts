@@ -29,12 +29,12 @@ export function findOperationCall(
   caller: Caller,
   { service, method, input, options }: ServiceCall,
 ): AllowedCall | undefined {
-  // An operation's `wire` is the RPC method of the built-in service that implements it.
+  // Find the operation that this RPC method implements.
   const operation = operations.find(({ wire }) => wire?.service.name === service && wire.name === method);
   const wire = operation?.wire;
   if (operation?.relay === undefined || wire?.service.browserMethods?.includes(method) !== true) return undefined;
-  // `deviceScope` is the set of devices to which the caller is restricted. The output is filtered by the scope at the
-  // start of the call, so the call must end if the scope changes.
+  // A user may be restricted to some devices. The output is filtered by the restriction that applied at the start of
+  // the call, so the call must end if an administrator changes it.
   const scope = String(caller.deviceScope);
   const check = (currentCaller: Caller): void => {
     operation.admit({}, currentCaller);

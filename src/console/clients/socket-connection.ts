@@ -50,9 +50,9 @@ export interface ConnectionParts extends Pick<
    */
   readonly firstMessages: TurnBudget;
   /**
-   * Limits how many patterns are expanded per turn of the event loop. A pattern with alternatives expands to one
-   * pattern for each combination, and hundreds of short subscriptions can arrive in one turn, each with its
-   * cancellation.
+   * Limits how many subscription patterns are processed per turn of the event loop. A pattern with alternatives expands
+   * to one pattern for each combination, so a short message can be expensive, and hundreds of them can arrive in one
+   * turn.
    */
   readonly expansions: TurnBudget;
   readonly guard: Pick<RequestGuard, 'findCaller' | 'checkSource' | 'checkTenant' | 'follow'>;
@@ -68,7 +68,7 @@ const helloFirstMessage = 'send {"type":"hello","id":0} first, and wait for its 
 const firstMessageCost = 2000;
 /** Unsent bytes above which events are dropped and streams are paused. */
 const fullBytes = 1024 * 1024;
-/** Replaces `fullBytes` while the unsent data of all clients of the node is high (`UnreadBytes.isCrowded`). */
+/** Replaces `fullBytes` while the node's clients together have much unsent data. */
 const crowdedFullBytes = 65_536;
 /** Heap bytes that a socket uses for each queued message, however short. */
 const queuedCost = 512;
@@ -173,8 +173,8 @@ export class SocketConnection {
   }
 
   /**
-   * Counts one message against the tenant's share. Returns false if the share is used up, and `#onTenantTurn` is then called
-   * later.
+   * Counts one message against the processing time of the caller's tenant. Returns false if the tenant has used up its
+   * time, and `#onTenantTurn` is then called when it may continue.
    */
   #chargeTenant(): boolean {
     const tenant = this.#caller?.tenant;

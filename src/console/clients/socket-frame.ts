@@ -35,7 +35,7 @@ export class SocketFrame {
   readonly id: number;
   readonly #fields: unknown;
   readonly #text: string;
-  /** Why `value` or `input` cannot be sent to another node, if so. `data` throws these errors. */
+  /** For each field that holds arbitrary data: why it cannot be sent to another node, if so. */
   readonly #errors: DataErrors;
 
   /**
@@ -47,7 +47,7 @@ export class SocketFrame {
     if (isJsonTooDense(text)) throw new ClusterError('too-large', `a message is refused: ${tooDenseText}`);
     let fields: unknown;
     // The text is parsed in chunks, and each chunk is checked for values that cannot be sent to another node. Only if
-    // one fails the check are `value` and `input` searched for the exact error.
+    // one fails the check are the data fields searched for the exact error.
     const chunks = { areData: true };
     const onChunk: ChunkVisitor = (chunk, depth) => void (chunks.areData &&= isData(chunk, depth));
     try {
@@ -99,8 +99,8 @@ export class SocketFrame {
   }
 
   /**
-   * Returns `value` or `input`. Throws `invalid-value` if it could not be sent to another node, so that local handlers
-   * do not get it either.
+   * Returns a field that holds arbitrary data. Throws `invalid-value` if it could not be sent to another node, so that
+   * local handlers do not get it either.
    */
   data(name: DataName): unknown {
     const value = this.value(name);

@@ -4,16 +4,17 @@ import { PacketWriter } from './packet.js';
 import type { SwimParts } from './swim-parts.js';
 
 /**
- * Builds, encrypts and sends all datagrams of the SWIM state machine. Each method builds its datagrams synchronously in
- * one shared buffer. `slot` is the recipient's index in the member table, or -1 for an unknown node. `self.life`
- * describes the current run of this node, and `datagramSeal` encrypts if there is a cluster key.
+ * Builds and sends all datagrams of SWIM, the gossip protocol of membership, and encrypts them if the cluster has a
+ * key. Each method builds its datagrams synchronously in one shared buffer. `slot` is the recipient's index in the
+ * member table, or -1 for an unknown node.
  *
- * Ordinary messages to a member carry two extras. A member that is suspect or considered failed gets that accusation,
- * so that it can refute it (the buddy system of Lifeguard, an extension of SWIM). Queued gossip fills the remaining
- * space. Unknown nodes get neither.
+ * Ordinary messages to a member carry two extras. If this node considers the member suspect or failed, the datagram
+ * says so. That is called an accusation, and gives the member the chance to refute it. Queued gossip fills the
+ * remaining space. Unknown nodes get neither.
  *
- * Without a cluster key, sender addresses can be forged. To prevent amplification, requests with long responses are
- * padded, and gossip is piggybacked on a response only if it goes to the member's known address.
+ * Without a cluster key, an attacker could send short requests with a victim's address as the sender, so that long
+ * responses flood the victim. To prevent this amplification, requests with long responses are padded, and gossip is
+ * added to a response only if it goes to the member's known address.
  */
 export class Outbox {
   readonly #parts: SwimParts;
@@ -75,8 +76,8 @@ export class Outbox {
 
   /**
    * Notifies a member that it is suspect. If the suspicion is private (not gossiped, because this node's own network
-   * may be down), the member is only pinged, since any response ends such a suspicion. No gossip is added: an update is
-   * sent only a few times, and one of them would be wasted on a member that is probably unreachable.
+   * may be down), the member is only pinged, since any response ends such a suspicion. No gossip is added: each update
+   * is transmitted only a few times, and one transmission would be wasted on a member that is probably unreachable.
    */
   sendNotice(slot: number, out: SwimEffects): void {
     const { table, suspicions } = this.#parts;
@@ -104,8 +105,8 @@ export class Outbox {
   }
 
   /**
-   * Sends a request whose response may need several datagrams. Without encryption it is padded, because its length
-   * limits that of the response.
+   * Sends a request whose response may need several datagrams. Without encryption it is padded, because the recipient
+   * then limits its response to a multiple of the request's length.
    */
   sendRequest(to: RequestTarget, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(to.slot);
@@ -173,11 +174,15 @@ export class Outbox {
 
   #addQueuedGossip(): void {
     const { gossip, spreads, table } = this.#parts;
-    // Membership updates come first, then application broadcasts (`spreads`).
+    // Membership updates come first. Application messages get the space that is left.
     gossip.pack(this.#writer, table.liveCount);
     spreads.pack(this.#writer, table.liveCount);
   }
 
+  /**
+   * Tells the recipient if this node considers it suspect or failed. The option `buddy` enables this, and is named
+   * after the buddy system of Lifeguard, a paper that extends SWIM.
+   */
   #addAccusation(slot: number): void {
     const { options, table, suspicions, self } = this.#parts;
     // A private suspicion is not revealed to the suspect either.
@@ -208,12 +213,13 @@ export class Outbox {
   }
 }
 
-/** Sequence number for a ping whose ack must match no probe. Drawn sequence numbers start above it. */
+/** Sequence number for a ping whose ack must match no probe. The sequence numbers of probes are always higher. */
 const unusedSeq = 0;
 
-/** The receiver of a request, and the request's minimum length as a fraction (`share`) of a full datagram. */
+/** The recipient of a request. */
 export interface RequestTarget {
   readonly address: string;
   readonly slot: number;
+  /** Without encryption, the request is padded to this fraction of a full datagram. 0 means no padding. */
   readonly share: number;
 }

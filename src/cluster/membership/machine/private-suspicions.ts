@@ -26,8 +26,7 @@ export class PrivateSuspicions {
    */
   isLocalFailure(waitedFrom: MonotonicMs): boolean {
     const { options, table, contactCheck } = this.#parts;
-    // A node is called deaf while it receives nothing. `holdWhenDeaf` enables private suspicions, and `deafMembersMin`
-    // is the smallest cluster in which they are used.
+    // A node that receives nothing is called deaf. In a very small cluster, it is as likely that the peer has failed.
     return options.holdWhenDeaf && table.liveCount >= deafMembersMin && contactCheck.lastReceivedAt < waitedFrom;
   }
 
@@ -38,7 +37,6 @@ export class PrivateSuspicions {
     const incarnation = table.incarnationOf(slot);
     const suspicion = suspicions.start(now, { slot, incarnation }, { members: table.liveCount });
     suspicion.isPrivate = true;
-    // `own`: this node's own probe raised the suspicion.
     suspicion.own = true;
     // Record this node as the first accuser. `false`: it saw no refused connection.
     suspicions.confirm(suspicion, self.life.name, false);
@@ -64,7 +62,7 @@ export class PrivateSuspicions {
 }
 
 /**
- * Maximum number of private suspicions. While this node receives nothing, its suspicions are extended for a limited
- * time. Fewer probes than this can fail in that time.
+ * Maximum number of private suspicions. It is not normally reached: a node that receives nothing keeps a suspicion open
+ * only for a limited time, and makes fewer probes than this in that time.
  */
 const suspicionsMax = 64;

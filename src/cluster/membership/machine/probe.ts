@@ -23,7 +23,7 @@ export interface ProberDeps {
 interface Probe {
   /** The target's index in the member table. */
   readonly slot: number;
-  /** Identifies the target's run. It differs from the epoch in the table if the target has restarted since. */
+  /** The target's epoch when the probe began. A node gets a higher epoch each time it restarts. */
   readonly epoch: number;
   readonly seq: number;
   startedAt: MonotonicMs;
@@ -33,26 +33,29 @@ interface Probe {
   deadlineAt: MonotonicMs;
   readonly timeoutMs: number;
   phase: 'direct' | 'indirect' | 'answered';
-  /** Number of relays that got a ping-req. Each should send a nack if it gets no ack. */
+  /** Number of relays that were asked to ping the target. Each should send a nack if it gets no ack. */
   nacksDue: number;
   nacks: number;
 }
 
 /**
- * SWIM's failure detector (section 3.1). `SwimMachine` ticks it, and `Receiver` passes it the responses. Each period it
- * probes one member, and at most one probe is in progress:
+ * The failure detector of SWIM, the gossip protocol of membership (section 3.1 of the paper). `SwimMachine` ticks it,
+ * and `Receiver` passes it the responses. Each period it probes one member, and at most one probe is in progress:
  *
  * - `direct`: A ping was sent.
  * - `indirect`: The ping timed out. Up to `indirectProbes` other members (relays) ping the target, and a ping over TCP
  *   is tried. A relay that gets no ack reports that with a nack. A late ack still counts.
  * - `answered`: A response arrived, or the TCP link to the member saw traffic.
  *
- * If the period ends without a response, the member becomes suspect. That accusation is gossiped, unless this node
- * received nothing at all and may itself be cut off (a private suspicion). Results also adjust `LocalHealth`, this
- * node's estimate of its own reliability, which scales the period and the timeout.
+ * If the period ends without a response, this node accuses the member: it marks it as suspect, and gossips that. If
+ * this node received nothing at all, it may itself be cut off, so the suspicion stays private and is not gossiped.
+ *
+ * Probes also adjust the local health score, which rises with signs that this node itself is slow or cut off. A higher
+ * score lengthens the period and the timeout, so that an unhealthy node accuses fewer healthy members.
  *
  * Additions to the paper: suspects are probed before their turn, and so are failed members that another node still
- * considers alive. Every second probe goes to this node's successor on a ring.
+ * considers alive. Every second probe goes to this node's successor on a ring of all members, so that none stays
+ * unprobed for long.
  */
 export class Prober {
   readonly #parts: SwimParts;
@@ -112,10 +115,10 @@ export class Prober {
     if (probe.phase === 'direct') this.#roundTrips.add(now - probe.startedAt);
     probe.phase = 'answered';
     const { health, options } = this.#parts;
-    // Local health counts problems: -1 improves it, and +1 worsens it.
+    // The local health score counts problems, so a successful probe lowers it.
     health.change(-1);
-    // Unless `healthScalesAnswered` is set, a successful probe ends its period at the normal length, even if poor local
-    // health had extended it.
+    // A high score had lengthened this period. The ack shows that this node works, so the next probe is brought forward
+    // to the normal time, unless the option `healthScalesAnswered` keeps the longer period.
     if (options.healthScalesAnswered) return true;
     const unscaledAt = after(probe.startedAt, options.probePeriodMs);
     if (unscaledAt < this.#nextProbeAt) this.#nextProbeAt = unscaledAt > now ? unscaledAt : now;
@@ -141,7 +144,7 @@ export class Prober {
     if (this.#probe?.seq === seq) this.#probe.nacks += 1;
   }
 
-  /** Handles a `gone` response (another node is at the address). Returns true if it belongs to the current probe. */
+  /** Handles the response that another node has the pinged address. Returns true if it belongs to the current probe. */
   gone(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
     const probe = this.#probe;
     if (probe?.seq !== seq) return false;
@@ -149,8 +152,9 @@ export class Prober {
     probe.phase = 'answered';
     const { table, counts } = this.#parts;
     counts['address-taken'] += 1;
-    // Another process at the address is as strong evidence as a refused connection, unless the table already has the
-    // member's new generation.
+    // If another process has the member's port, the member's own process must have ended, just as if a connection had
+    // been refused. But if the epoch in the table has changed since the probe began, the member has restarted, and its
+    // new process must not be accused.
     if (table.isLive(probe.slot) && table.generationOf(probe.slot).epoch === probe.epoch) {
       // `true` marks the accusation as backed by a refused connection.
       this.#memberStates.accuse(now, probe.slot, true, out);
@@ -230,7 +234,7 @@ export class Prober {
     const pingRequest: PingRequestMessage = { kind: 'ask', seq: probe.seq, name, epoch, address, nackMs };
     for (const relay of this.#relaySlots) this.#outbox.toMember(relay, [pingRequest], out);
     probe.nacksDue = this.#relaySlots.length;
-    // `streamPing` enables the additional ping over TCP.
+    // A ping over TCP gets through where only UDP is blocked.
     if (!options.streamPing) return;
     const ping: PingMessage = { kind: 'ping', seq: probe.seq, name, epoch };
     this.#outbox.sendOverTcp(probe.slot, [ping], out);
@@ -243,16 +247,17 @@ export class Prober {
     counts['probe-failed'] += 1;
     const missed = Math.max(0, probe.nacksDue - probe.nacks);
     counts['nack-missed'] += missed;
-    // Local health gets worse for a failed probe, and again if nacks are missing. With `healthTrustsNacks`, the failure
-    // alone does not count if relays were used: their nacks show whether this node's own network works. The Lifeguard
-    // paper always counts it.
+    // The health score rises for a failed probe, and again if nacks are missing. A relay's nack shows that this node's
+    // network works and that the target is the problem. So with the option `healthTrustsNacks`, a failed probe that
+    // used relays raises the score only if a nack is missing.
     if (!options.healthTrustsNacks || probe.nacksDue === 0) health.change(1);
     if (missed > 0) health.change(1);
     const isSameGeneration =
       table.findStatus(probe.slot) !== undefined && table.generationOf(probe.slot).epoch === probe.epoch;
     if (!isSameGeneration) return;
     this.#parts.peerLags.silentFrom(probe.slot, probe.startedAt);
-    // The relays were contacted at `timeoutAt`, so their nacks should have arrived since then.
+    // Check whether this node may itself be cut off. The relays were contacted at `timeoutAt`, so at least their nacks
+    // should have arrived since then. Without relays, the whole duration of the probe is checked.
     if (this.#privateSuspicions.isLocalFailure(probe.nacksDue > 0 ? probe.timeoutAt : probe.startedAt)) {
       this.#privateSuspicions.suspect(now, probe.slot, out);
     } else {
@@ -261,7 +266,6 @@ export class Prober {
   }
 
   #ownSlot(): number {
-    // `self.life` describes the current run of this node.
     return this.#parts.table.findSlot(this.#parts.self.life.name);
   }
 }

@@ -33,18 +33,20 @@ export interface ReceiverDeps {
 }
 
 /**
- * Entry point for every datagram of the SWIM state machine, called by `SwimMachine.receive`. It decrypts the datagram,
- * checks its label (the name that keeps clusters apart), version and sender, and dispatches each message to the
- * component that handles it. It also responds to pings. `self.life` describes the current run of this node, and an
- * epoch identifies one run of a node.
+ * Entry point for every datagram of SWIM, the gossip protocol of membership. It decrypts the datagram, checks its label
+ * (the name that keeps clusters apart), version and sender, and dispatches each message to the component that handles
+ * it. It also responds to pings. Each run of a node, from start to stop, is a generation, and is identified by its
+ * epoch.
  *
  * While the node is joining, only `ack`, `gone` (another node is at the pinged address), `join` and `welcome` are
  * handled. The pings of all components share one series of sequence numbers, so an `ack` or `gone` is offered to each
- * component in turn. Any accepted datagram shows that this node's network works, and ends its private suspicions: those
- * that it did not gossip because it was receiving nothing at all.
+ * component in turn.
  *
- * Invariants: bad input is dropped and counted, and never throws. Without a cluster key, `sync` and metadata responses
- * are limited by the length of the request (`amplificationMax`).
+ * A node that receives nothing at all does not gossip its suspicions, because its own network may be down. Any accepted
+ * datagram ends these private suspicions.
+ *
+ * Invariants: bad input is dropped and counted, and never throws. Without a cluster key, sender addresses can be
+ * forged, so responses to `sync` and metadata requests are limited by the length of the request (`amplificationMax`).
  */
 export class Receiver {
   /** Optional filter: datagrams are dropped if it returns true for their sender. */
@@ -114,8 +116,8 @@ export class Receiver {
       }
     }
     if (!isAccused || !options.dogpile || !joiner.isUp) return;
-    // The sender has accused this node of being suspect or failed, so send it the refutation directly (if the option
-    // `dogpile` is on). Gossip may not reach the sender, or may have stopped carrying the refutation.
+    // The sender considers this node suspect or failed, so refute that with an `alive` message directly to it. Gossip
+    // may not reach the sender, or may have stopped carrying the refutation. The option `dogpile` enables this.
     const slot = findSender(table, origin.head);
     if (slot >= 0) outbox.sendAlive(slot, out);
   }
@@ -134,8 +136,8 @@ export class Receiver {
     const { options, contactCheck, table, suspicions } = parts;
     const silentMs = contactCheck.recordDatagram(now, options.probePeriodMs);
     privateSuspicions.endAll(out);
-    // Time in which this node received nothing must not count against the suspects. `holdWhenDeaf` enables this rule
-    // for clusters of at least `deafMembersMin` members.
+    // While this node received nothing, it could not have received a suspect's refutation either, so give all suspects
+    // that time back. In a very small cluster, the silence is as likely to be the suspect's own.
     if (silentMs > 0 && options.holdWhenDeaf && table.liveCount >= deafMembersMin) {
       suspicions.extendBySilence(now, silentMs);
     }
@@ -193,22 +195,24 @@ export class Receiver {
     const { seq } = ping;
     if (ping.name !== name || ping.epoch !== epoch) {
       const alive = { kind: 'alive', life: self.life, incarnation: self.incarnation } as const;
-      // Add this node's `alive`. If it has replaced the node that was pinged, the sender learns that immediately.
+      // The ping is meant for another node, or another generation of this one. Respond with `gone`, and add this node's
+      // `alive`, so that the sender learns immediately who has the address now.
       outbox.toAddress(sender.address, sender.slot, [{ kind: 'gone', seq, name, epoch }, alive], out);
       return;
     }
+    // The ack summarizes the member table and the other replicated tables, so that the sender notices missed updates.
     const { liveCount: count, hash } = table;
     const ack = { kind: 'ack', seq, count, hash, lagMs: this.#lagMs, tables: digests.own() } as const;
     outbox.toAddress(sender.address, sender.slot, [ack, ...this.#findReplacementRecords(sender)], out);
   }
 
   /**
-   * The `alive` record of a later run (generation) of the sender's name, if one has replaced the sender. The sender
-   * would not learn of it otherwise, because no node gossips to it any more.
+   * If a later generation with the same name has replaced the sender, returns the `alive` message of that generation.
+   * The sender would not learn of it otherwise, because no node gossips to a replaced generation.
    */
   #findReplacementRecords(sender: Sender): readonly RecordMessage[] {
     const { table } = this.#deps.parts;
-    // A sender with a slot is the current run of its name, so nothing has replaced it.
+    // A sender with a slot is the current generation of its name, so nothing has replaced it.
     const slot = sender.slot >= 0 ? -1 : table.findSlot(sender.head.name);
     if (slot < 0 || !table.isLive(slot) || table.generationOf(slot).epoch <= sender.head.epoch) return noRecords;
     return [{ kind: 'alive', life: table.generationOf(slot), incarnation: table.announcedIncarnationOf(slot) }];
@@ -224,7 +228,7 @@ export class Receiver {
   #onAck(now: MonotonicMs, sender: Sender, ack: AckMessage, out: SwimEffects): void {
     const { joiner, relay, prober, antiEntropy, digests, restartCheck, memberStates } = this.#deps;
     if (joiner.onAck(now, ack.seq, out) || !joiner.isRunning) return;
-    // If the ping was sent to verify that a member has restarted, the result is the record of its new run.
+    // If the ping was sent to verify that a member has restarted, the result describes its new generation.
     const confirmed = restartCheck.acked(ack.seq, sender.head);
     if (confirmed !== undefined) memberStates.applyRecord(now, confirmed, out);
     if (!relay.acked(ack.seq, out)) prober.acked(now, ack.seq);

@@ -6,14 +6,13 @@ import type { SwimParts } from './swim-parts.js';
 
 /** A ping that this node sent on behalf of another node. */
 interface RelayedPing {
-  /** The requester's address. */
   readonly asker: string;
   /** The requester's index in the member table. */
   readonly askerSlot: number;
   /** Sequence number of the ping-req, which the forwarded ack or the nack must echo. */
   readonly askerSeq: number;
   nackAt: MonotonicMs;
-  /** When the entry is dropped. Until then, a late ack is still forwarded. */
+  /** When this ping is forgotten. Until then, a late ack is still forwarded. */
   endAt: MonotonicMs;
   nacked: boolean;
 }
@@ -96,8 +95,8 @@ export class Relay {
   }
 
   /**
-   * Handles a `gone` response (another node is at the address). The requester gets no response and relies on its other
-   * probes.
+   * Handles the response that another node has the pinged address. The requester gets no response and relies on its
+   * other probes.
    */
   gone(seq: number): boolean {
     return this.#pings.delete(seq);

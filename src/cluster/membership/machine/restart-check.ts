@@ -6,7 +6,7 @@ import type { PacketHead } from './packet.js';
 import type { SwimParts } from './swim-parts.js';
 
 interface PendingCheck {
-  /** The report to verify. Its `life` describes the new generation: name, epoch and address. */
+  /** The report to verify, with the name, epoch and address of the new generation. */
   readonly record: RecordMessage;
   readonly endAt: MonotonicMs;
   /** When the ping is repeated. Infinity once it has been repeated. */
@@ -27,8 +27,8 @@ export class RestartCheck {
   /** Checks in progress, by the sequence number of their ping. */
   readonly #pendingChecks = new Map<number, PendingCheck>();
   /**
-   * The report that `acked` returned last. The caller applies it through `isUnconfirmed` again, which must not start a
-   * second check for it.
+   * The report that was confirmed last. Applying it to the member table calls `isUnconfirmed` again, which must let it
+   * pass instead of starting a second check.
    */
   #confirmed: RecordMessage | undefined;
 
@@ -46,13 +46,13 @@ export class RestartCheck {
   }
 
   /**
-   * Returns true if a later generation of the member at `slot` (its index in the member table) still needs
-   * confirmation, and starts a check for it.
+   * Called before a report of a restart is applied to the member at `slot`, its index in the member table. Returns
+   * false if the report may be applied now. Otherwise starts a check, unless one is running or there are too many, and
+   * returns true.
    */
   isUnconfirmed(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): boolean {
     const { table, counts, options } = this.#parts;
     const { name, epoch } = record.life;
-    // `proveClaims` is the option that enables these checks.
     const needsCheck = options.proveClaims && table.isLive(slot);
     if (record === this.#confirmed || !needsCheck) return false;
     for (const check of this.#pendingChecks.values()) {
@@ -70,8 +70,8 @@ export class RestartCheck {
   }
 
   /**
-   * Handles an ack. Returns the report that it confirms, which the caller must pass to `MemberStates.learn` before
-   * anything else.
+   * Handles an ack. Returns the report that it confirms, if any. The caller must pass it to `MemberStates.applyRecord`
+   * immediately, because only the last confirmed report is remembered.
    */
   acked(seq: number, { name, epoch }: PacketHead): RecordMessage | undefined {
     const generation = this.#pendingChecks.get(seq)?.record.life;
@@ -81,7 +81,9 @@ export class RestartCheck {
     return this.#confirmed;
   }
 
-  /** Handles a `gone` response (another node is at the address). Returns true if it belongs to one of these checks. */
+  /**
+   * Handles the response that another node has the pinged address. Returns true if it belongs to one of these checks.
+   */
   gone(seq: number): boolean {
     return this.#drop(seq);
   }

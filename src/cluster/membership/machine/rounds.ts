@@ -19,7 +19,6 @@ export class GossipRounds {
 
   /** When the next round is due, or Infinity if nothing is queued. `isHurried` treats all updates as fresh. */
   nextAt(isHurried: boolean): number {
-    // The queues of membership updates (`gossip`) and of application messages (`spreads`).
     const { gossip, spreads } = this.#parts;
     if (gossip.size + spreads.size === 0) return Number.POSITIVE_INFINITY;
     return isHurried || gossip.hasFresh || spreads.hasFresh ? this.#freshUpdatesDueAt : this.#olderUpdatesDueAt;

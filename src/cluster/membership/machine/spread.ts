@@ -44,7 +44,6 @@ export class Spread {
     checkSize(topic, bytes);
     const { spreads, self } = this.#parts;
     if (spreads.size >= spreadsMax) throw new ClusterError('overloaded', `${spreads.size} messages wait to be spread`);
-    // `self.life` describes the current run of this node.
     const { name, epoch } = self.life;
     this.#lastMessageNumber += 1;
     this.#enqueue({ kind: 'spread', name, epoch, number: this.#lastMessageNumber, topic, bytes });

@@ -54,7 +54,7 @@ export interface Suspicion {
   readonly refusersNeeded: number;
   /** Name of a member that has already declared the suspect failed. */
   remover: string | undefined;
-  /** True if this node's own probe failed too. */
+  /** True if this node's own probe of the suspect has failed. False if only other members accuse it. */
   own: boolean;
   /** True if the suspicion has not been gossiped, because this node was receiving nothing and may itself be cut off. */
   isPrivate: boolean;
@@ -99,8 +99,8 @@ export class Suspicions {
   }
 
   /**
-   * Starts a suspicion. `isPatient` is for a member that was recently declared failed by mistake. It raises the minimum
-   * timeout to the maximum, but not above `patientMaxMs`.
+   * Starts a suspicion. `isPatient` is set for a member that was recently declared failed by mistake, and so gets more
+   * time: its minimum timeout is raised to the maximum, but not above the option `patientMaxMs`.
    */
   start(
     now: MonotonicMs,
@@ -143,9 +143,12 @@ export class Suspicions {
   }
 
   /**
-   * If this node saw the suspect refuse a connection, counts the member that declared the suspect failed (`remover`) as
-   * a second witness of a refusal. That member's own report of a refusal may never arrive: it is gossiped to only a few
-   * members, which may be dead too, before the failure report replaces it in the gossip queue.
+   * Counts another member's report that the suspect has failed as a second refused connection, if this node has seen a
+   * refusal itself.
+   *
+   * Two refusals shorten the timeout, but the other member's report of its refusal may never arrive here. That report
+   * reaches only a few members, which may be dead too, before the member's failure report replaces it in the gossip
+   * queue. Without this rule, this node would then wait for the full timeout.
    */
   countVerdictAsRefusal(suspicion: Suspicion, ownName: string): void {
     const { remover, refusers } = suspicion;
@@ -201,8 +204,9 @@ export class Suspicions {
   }
 
   /**
-   * Extends all suspicions by a stall of this node's event loop. If `isExtended`, subtracts what `extendBySilence` has
-   * already added for that period.
+   * Postpones all deadlines by `byMs`, the length of a stall of this node's event loop. No datagram is received during
+   * a stall, so `extendBySilence` may already have added the same period. The caller then sets `isExtended`, and the
+   * latest extension is subtracted, so that the period is not counted twice.
    */
   slip(byMs: number, isExtended = false): void {
     for (const suspicion of this.#suspicionsBySlot.values()) {

@@ -86,8 +86,7 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
   // reach them through this object, which is filled in below.
   const lateBound: { joiner?: Joiner; metadata?: Metadata } = {};
   const restartCheck = new RestartCheck(parts, outbox, start.drawSeq);
-  // A slot is a member's index in the member table, and a generation is one run of a member. `self.life` is this node's
-  // own generation.
+  // A slot is a member's index in the member table, and a generation is one run of a member.
   const owner: MemberStatesOwner = {
     onLaterOwnGeneration: (at, generation, out) => lateBound.joiner?.onLaterOwnGeneration(at, generation, out),
     isUnconfirmed: (at, slot, record, out) => restartCheck.isUnconfirmed(at, slot, record, out),
@@ -153,8 +152,8 @@ function buildParts(now: MonotonicMs, setup: SwimSetup): SwimParts {
   const table = new MemberTable(setup.catalogue ?? new MemberCatalogue());
   if (setup.known === undefined) table.put(self.life, self.incarnation);
   else table.copyFrom(setup.known);
-  // An update is fresh, and is gossiped at the fast rate, for this fraction (`share`) of its transmissions, but for no
-  // fewer than `least` of them.
+  // Each update is transmitted a fixed number of times. During its first transmissions it counts as fresh, and is
+  // gossiped at a faster rate. These two values determine how many transmissions that covers.
   const freshness = { share: options.freshShare, least: options.gossipFanout * freshRounds };
   const suspicions = new Suspicions(options);
   return {
@@ -179,9 +178,12 @@ function buildParts(now: MonotonicMs, setup: SwimSetup): SwimParts {
 }
 
 /**
- * Minimum number of rounds for which an update is fresh. In the second round a node reaches the members that did not
- * fit into the first. In a small cluster all members have the update by then.
+ * Minimum number of gossip rounds for which an update is fresh. Each round reaches `gossipFanout` members, so two are
+ * enough to reach every member of a small cluster.
  */
 const freshRounds = 2;
-/** Capacity of the queue of application messages. 256 of the largest are sent within seconds and take 150 KiB. */
+/**
+ * Capacity of the queue of application messages. Even with the largest messages, a full queue takes only 150 KiB and is
+ * sent within seconds.
+ */
 const spreadsMax = 256;

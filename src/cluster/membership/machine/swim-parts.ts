@@ -38,7 +38,10 @@ export interface SwimParts {
   readonly counts: SwimCounts;
   /** Encrypts and decrypts datagrams. `undefined` in a cluster without a key. */
   readonly datagramSeal: DatagramSeal | undefined;
-  /** Returns true if a node that advertises `address`, which may contain a host name, is at `origin`. */
+  /**
+   * Returns true if `address`, which a member advertises and which may contain a host name, is the same as `origin`,
+   * the source address of a datagram.
+   */
   readonly isAt: (address: string, origin: string) => boolean;
 }
 

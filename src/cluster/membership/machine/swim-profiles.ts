@@ -5,8 +5,8 @@
 import type { SwimOptions } from './swim-options.js';
 
 /**
- * A member that was recently removed by mistake gets a longer suspicion, which this value limits. Together with
- * detection and failover, it stays within 10 s.
+ * Limit for the longer suspicion that a member gets if it was recently removed by mistake. With this value, detecting
+ * the failure, waiting for the suspicion and failing over the member's data together take less than 10 s.
  */
 const patientMaxMs = 5500;
 /**

@@ -15,10 +15,10 @@ import type { SwimView } from './view.js';
 /**
  * Membership of one node, as a pure state machine: SWIM (Das, Gupta, Motivala, 2002) with Lifeguard (Dadgar, Phillips,
  * Currey, 2018) and additions of our own. The driver (`SwimMembership`) calls `receive` for each datagram, `tick` at
- * `nextAt` and `slip` after a stall of the event loop, and carries out the `SwimEffects`.
+ * `nextAt` and `onStall` after a stall of the event loop, and carries out the `SwimEffects`.
  *
- * A generation (`life`) is one run of a member, identified by its epoch. The incarnation is the member's own counter
- * within that run. A slot is a member's index in the member table.
+ * A generation is one run of a member, identified by its epoch. The incarnation is the member's own counter within that
+ * run. A slot is a member's index in the member table.
  *
  * The phases are `idle` → `joining` → `up` → `leaving` → `left`. A name conflict or incompatible versions end a join
  * with `refused`, and a later node with the same name ends `up` with `deposed`. Probes and gossip run only in `up` and
@@ -26,8 +26,8 @@ import type { SwimView } from './view.js';
  *
  * Invariants:
  * - A member's state only moves up in the order (epoch, incarnation, alive < suspect < failed < left), so updates may
- *   arrive late, twice or in any order. The exception is a private suspicion, which was never gossiped and is withdrawn
- *   locally.
+ *   arrive late, twice or in any order. The exception is a private suspicion, which this node has not gossiped because
+ *   its own network may be down. It can be withdrawn locally.
  * - A node refutes an accusation (a report that it is suspect or has failed) by raising its own incarnation.
  * - Bad input from other nodes is dropped and counted; it never throws.
  *
@@ -83,7 +83,6 @@ export class SwimMachine {
 
   /** Time of the next `tick`. Calling `tick` earlier does no harm. */
   get nextAt(): number {
-    // `memberStates` holds the state of each member (`MemberStates`), and `restartCheck` verifies reported restarts.
     const { parts, prober, relay, joiner, memberStates, restartCheck, metadata, antiEntropy, reconnect } = this.#engine;
     if (this.phase === 'joining') return joiner.nextAt;
     if (!this.#isRunning) return Number.POSITIVE_INFINITY;
@@ -112,7 +111,7 @@ export class SwimMachine {
     this.#engine.joiner.comeUp(now, out);
   }
 
-  /** Handles one datagram, or the response to an `exchange`. */
+  /** Handles one datagram, or the response to a request that was sent over TCP. */
   receive(now: MonotonicMs, from: string, bytes: Uint8Array, out: SwimEffects): void {
     if (this.phase !== 'joining' && !this.#isRunning) return;
     this.#engine.parts.peerLags.advanceTo(now);
@@ -148,8 +147,8 @@ export class SwimMachine {
    * meanwhile.
    *
    * Deadlines are extended by the length of the stall, so no other member is blamed for it. If the stall was longer
-   * than a probe period, others may suspect this node. It then lowers its local health by one step, and announces that
-   * it is alive.
+   * than a probe period, others may suspect this node, so it announces that it is alive. It also raises its health
+   * score, which counts its own problems and makes it slower to suspect others.
    */
   onStall(now: MonotonicMs, stallMs: number): void {
     const { prober, relay, joiner, memberStates, parts, receiver } = this.#engine;
@@ -161,7 +160,7 @@ export class SwimMachine {
     parts.suspicions.slip(stallMs, parts.contactCheck.recordStall(now, stallMs));
     if (stallMs <= parts.options.probePeriodMs) return;
     parts.health.change(1);
-    // No accusation is known, so 0 is passed as the incarnation to override.
+    // `refute` raises this node's incarnation above that of an accusation. None has arrived yet, so pass 0.
     if (this.phase === 'up') memberStates.refute(0);
   }
 
@@ -179,7 +178,7 @@ export class SwimMachine {
     const slot = parts.table.findSlot(evidence.node.name);
     if (this.phase !== 'up' || slot < 0 || parts.table.generationOf(slot).epoch !== evidence.node.epoch) return;
     if (evidence.node.name === parts.self.life.name || !parts.table.isLive(slot)) return;
-    // `heard`: the link received traffic from the member `agoMs` ago.
+    // Recent traffic on the link counts as a response to a probe.
     if (evidence.kind === 'heard') {
       prober.onTraffic(slot, now - (evidence.agoMs ?? 0));
       return;
@@ -266,7 +265,7 @@ export class SwimMachine {
     return gossip.size + spreads.size > 0;
   }
 
-  /** Time of the next gossip round. A leaving node treats all its updates as fresh, to send them sooner. */
+  /** Time of the next gossip round. A leaving node gossips all its updates at the faster rate of new ones. */
   get #gossipAt(): number {
     return this.#rounds.nextAt(this.phase === 'leaving');
   }
@@ -282,9 +281,11 @@ export class SwimMachine {
   }
 
   /**
-   * Accuses a member whose machine refused a connection, and gossips a newly counted refusal immediately, because two
-   * refusals shorten a suspicion. The queue holds one update per member, so another update could replace this one
-   * before the next round. A second node that saw a refusal would then wait for the full suspicion timeout.
+   * Accuses a member whose machine refused a connection. Once two nodes have seen a refusal, the suspicion is much
+   * shorter, so this node gossips its refusal immediately.
+   *
+   * Waiting for the next round could lose the report: the queue holds one update per member, and another update about
+   * the suspect could replace it. A second node that saw a refusal would then wait for the full timeout.
    */
   #accuseRefusing(now: MonotonicMs, slot: number, out: SwimEffects): void {
     const { parts, memberStates } = this.#engine;

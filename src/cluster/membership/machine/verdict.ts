@@ -10,9 +10,9 @@ import type { Suspicion } from './suspicion.js';
 /**
  * Decides whether to accept another node's report that a suspect has failed. Two conditions must hold:
  *
- * - The local suspicion has lasted nearly its minimum timeout. If enough members (`refusers`) saw the suspect's machine
- *   refuse a connection, which suggests that its process is gone, `suspicionRefusedMs` applies if it is shorter.
- * - In a cluster of four or more, this node's own probe has failed too (`own`), or two members accuse the suspect.
+ * - The local suspicion has lasted nearly its minimum timeout. If enough members saw the suspect's machine refuse a
+ *   connection, which suggests that its process is gone, `suspicionRefusedMs` applies if it is shorter.
+ * - In a cluster of four or more, this node's own probe has failed too, or two members accuse the suspect.
  */
 export function isConfirmed(now: MonotonicMs, suspicion: Suspicion, { options, table }: SwimParts): boolean {
   const waitedMs = now - suspicion.startedAt;
@@ -24,16 +24,15 @@ export function isConfirmed(now: MonotonicMs, suspicion: Suspicion, { options, t
 }
 
 /**
- * Decides whether an expired suspicion is extended because this node receives nothing at all, which points to its own
- * network. The extension is limited by `extendableMs`. There is none if a member saw the suspect's machine refuse a
- * connection (`refusers`), because that points to the suspect.
+ * Decides whether an expired suspicion is extended because this node is deaf: it receives nothing at all, so its own
+ * network is probably down. The extension is limited by `extendableMs`. There is none if a member saw the suspect's
+ * machine refuse a connection, because then the suspect is probably the one that failed.
  */
 export function isExtended(
   now: MonotonicMs,
   suspicion: Suspicion,
   { options, contactCheck, table }: SwimParts,
 ): boolean {
-  // `holdWhenDeaf` enables the extension, for clusters of at least `deafMembersMin` members.
   if (!options.holdWhenDeaf || table.liveCount < deafMembersMin || suspicion.refusers.length > 0) return false;
   if (!contactCheck.isSilent(now, options.probePeriodMs)) return false;
   return suspicion.extendedMs + contactCheck.silentMs(now) < suspicion.extendableMs;

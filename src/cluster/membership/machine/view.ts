@@ -4,8 +4,7 @@ import type { SwimParts } from './swim-parts.js';
 
 /**
  * Read-only view of the SWIM gossip state machine, for its driver. A slot is a member's index in the member table, or
- * -1 if the name is unknown. A generation is one run of a member, numbered by its epoch, and `self.life` is this node's
- * own.
+ * -1 if the name is unknown. A generation is one run of a member, numbered by its epoch.
  */
 export class SwimView {
   readonly #parts: SwimParts;

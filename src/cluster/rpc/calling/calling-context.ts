@@ -1,11 +1,14 @@
 /**
  * The state behind outgoing RPC calls, and their planning. A plan is the timeout, depth (number of nested calls),
  * headers and cancellation of one call. It combines the call's options with what the call inherits from the running
- * code: from the outer call, whose handler is running, and from the request context (`node.context`), if the node has
- * one.
+ * code:
  *
- * A streaming call inherits from two places: its caller, the code that called the method, and its reader, the code that
- * later iterates the result.
+ * - from the outer call, which is the incoming call whose handler is running;
+ * - from the request context (`node.context`), on a node with context propagation. A context that the program creates
+ *   with `detached: true` does not inherit the deadline and cancellation of the code around it.
+ *
+ * A streaming call begins only when its result is read, possibly by other code. It therefore inherits from two places:
+ * the code that created it by calling the method, and its reader, the code that iterates the result.
  */
 import { AbortListener } from '../../../base/abort-listener.js';
 import type { Clock } from '../../../base/clock.js';
@@ -38,7 +41,7 @@ import type { TurnClock } from '../turn-clock.js';
 /** State shared by all outgoing calls of this node. */
 export interface CallingContext {
   readonly clock: Clock;
-  /** Cached clock for hot paths. */
+  /** A clock that reuses one reading of the time for a burst of calls, which is cheaper. */
   readonly turn: TurnClock;
   /** Tracks the served call and the request context of the running code. */
   readonly scope: CallScope;
@@ -85,9 +88,7 @@ export interface ClientMethod {
   readonly timeoutMs: number;
   /** Precomputed plan for a call that has no options and is not made inside a handler. */
   readonly defaultPlan: CallPlan;
-  /**
-   * Cached queue for the last non-default timeout of an otherwise plain call. Callers mostly repeat the same timeout.
-   */
+  /** The deadline queue for the last custom timeout. Programs mostly repeat the same timeout, so calls can share it. */
   lastCustomTimeout?: Pick<CallPlan, 'timeoutMs' | 'queue'>;
   readonly shared: CallingContext;
 }
@@ -99,7 +100,10 @@ export interface CallPlan {
   readonly timeoutMs: number;
   readonly depth: number;
   readonly headers: Readonly<Record<string, string>> | undefined;
-  /** The queue of calls with this timeout; `undefined` for a call that needs a queue of its own. */
+  /**
+   * Calls with the same timeout expire in order, so they share one queue and one timer. `undefined` for a call that
+   * needs a queue of its own.
+   */
   readonly queue: CallQueue | undefined;
   /** Listens to the signal of the caller. */
   readonly abort: AbortListener | undefined;
@@ -124,7 +128,7 @@ export function planCall(method: ClientMethod, options: CallOptions, defaultMs: 
 }
 
 /**
- * Captures the running code as the caller of a streaming method. Calls of built-in services inherit only from their
+ * Captures the context of the code that creates a streaming call. Calls of built-in services inherit only from their
  * reader.
  */
 export function captureCaller({ scope, contexts }: CallingContext, service: string): StreamCaller | undefined {
@@ -132,8 +136,9 @@ export function captureCaller({ scope, contexts }: CallingContext, service: stri
 }
 
 /**
- * Plans one read of a streaming call, which inherits from its caller as a unary call does. The reader waits for the items, so its deadline,
- * its cancellation and its depth limit the call too.
+ * Plans a streaming call when a reader starts it. The call inherits from the code that created it, as a
+ * request-response call does. The reader waits for the items, so the reader's deadline, cancellation and depth apply
+ * too.
  */
 export function planRead(
   method: ClientMethod,
@@ -145,18 +150,21 @@ export function planRead(
   const readerDepth = method.shared.scope.outerOf(method.service)?.depth ?? 0;
   const { contexts, scope } = method.shared;
   const planHere = (): CallPlan | ClusterError => planCall(method, optionsWithReaderLimits, Infinity);
-  // A detached context does not inherit the outer deadline and cancellation; `detachedAt` is set inside one. If only
-  // the reader is detached, the program wants the stream to outlive its caller, so the call is planned detached too.
+  // If a handler creates a stream and then reads it in a detached context, it wants the stream to outlive the request.
+  // So the call must not inherit the deadline and cancellation of its creator, and is planned detached too.
   const isDetached = scope.context?.detachedAt !== undefined && caller.context?.detachedAt === undefined;
   const plan = caller.enter(() => (isDetached && contexts ? contexts.run({ detached: true }, planHere) : planHere()));
   return plan instanceof ClusterError || plan.depth > readerDepth ? plan : { ...plan, depth: readerDepth + 1 };
 }
 
-/** Adds the reader's deadline and cancellation to the options, unless the reader is in the caller's own context. */
+/**
+ * Adds the reader's deadline and cancellation to the options, unless the reader runs in the same context as the code
+ * that created the stream.
+ */
 function withReaderLimits({ shared, service }: ClientMethod, options: CallOptions, caller: StreamCaller): CallOptions {
   const { context } = shared.scope;
   if (context !== undefined && context === caller.context) return options;
-  // A call made in a detached context does not inherit the limits of a reader outside that context.
+  // A stream that was created in a detached context stays detached, even if it is read outside that context.
   const detachedAt = caller.context?.detachedAt;
   if (detachedAt !== undefined && detachedAt !== context?.detachedAt) return options;
   const leftMs = (context ?? shared.scope.outerOf(service))?.remainingMs() ?? Infinity;
@@ -167,8 +175,8 @@ function withReaderLimits({ shared, service }: ClientMethod, options: CallOption
 type OuterCall = ReturnType<CallScope['outerOf']>;
 
 /**
- * Plans a call on a node with context propagation. The request context supplies the deadline, and the outer call only
- * the depth. A one-way call outlives its caller, as an event does.
+ * Plans a call on a node with context propagation. The request context supplies the deadline and cancellation, and the
+ * outer call only the depth. Nobody waits for a one-way call, so it inherits neither deadline nor cancellation.
  */
 function planInContext(
   method: ClientMethod,
@@ -224,7 +232,7 @@ function planPlainCall(method: ClientMethod, options: CallOptions): CallPlan {
 
 /**
  * Returns true if a call has no signal, no headers and no trace to carry, so that only its timeout can differ from the
- * plain plan.
+ * method's default plan.
  */
 function isPlainCall({ shared }: ClientMethod, { timeoutMs, signal, headers }: CallOptions): boolean {
   if ((timeoutMs !== undefined && !(timeoutMs > 0)) || signal !== undefined || headers !== undefined) return false;

@@ -26,8 +26,8 @@ export class LinkRoutes implements CallRoutes {
         ? originalHead
         : { ...originalHead, headers: headersFor(link, originalHead.headers) };
     const route = target.route?.link === link ? target.route : this.#findRoute(target, link, method);
-    // `known`: the peer has responded on this route. The metadata of a plain call (not nested, no headers) is cached in
-    // `route.cachedMetadata`, for later calls with the same remaining time.
+    // Most calls are not nested and have no headers, so their metadata differs only in the remaining time. It is cached
+    // below, and later calls with the same remaining time reuse it.
     const isPlain = route.known && head.depth <= 1 && head.headers === undefined;
     const fullRoute = { service: method.service, instanceId: target.instanceId, method: method.name };
     const define = route.known && route.number > 0 ? undefined : fullRoute;
@@ -46,7 +46,8 @@ export class LinkRoutes implements CallRoutes {
     const key = `${method.service}/${target.instanceId}/${method.name}`;
     let route = routes.get(key);
     if (route === undefined) {
-      // The receiver does not remember route number 0, so each call on such a route defines it again.
+      // The peer remembers at most `routesMax` routes. Further routes get the number 0, which it never stores, so each
+      // call on them spells out the route again.
       const number = routes.size >= routesMax ? 0 : routes.size + 1;
       // -1 matches no remaining time, since nothing is cached yet.
       route = { link, number, known: false, cachedRemainingMs: -1, cachedMetadata: undefined };
@@ -59,7 +60,10 @@ export class LinkRoutes implements CallRoutes {
 
 type Headers = Readonly<Record<string, string>>;
 
-/** Omits baggage that would make a peer of an earlier release reject the call. */
+/**
+ * Drops the OpenTelemetry header `baggage` if it makes the headers too long for a peer of an earlier release. Such a
+ * peer counts baggage against the ordinary size limit, and would reject the call.
+ */
 function headersFor({ peer }: Link, headers: Headers): Headers {
   if (peer.capabilities.has(traceCapability) || headers['baggage'] === undefined) return headers;
   let bytes = 0;

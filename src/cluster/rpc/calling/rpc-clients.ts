@@ -189,7 +189,6 @@ export class RpcClients implements PoolContext {
   #reportMismatch(expected: ServiceDescription, instance: ServiceInstance): void {
     const mismatch = findMismatch(expected, instance.service);
     if (mismatch === undefined) return;
-    // `isComplete`: none of the client's methods can be called on this instance.
     const { why, isComplete } = mismatch;
     const fields = { service: expected.name, node: instance.node, id: instance.id, why };
     const { logger } = this.#deps;

@@ -37,15 +37,20 @@ export interface StreamCallParts {
   readonly plan: CallPlan;
   /** Initial credit of the handler: the number of items that it may send before more are requested. */
   readonly credit: number;
-  /** The captured context of the caller. `undefined` if the call inherits only from its reader. */
+  /**
+   * The async context of the code that called the method. `undefined` if the call inherits only from the code that
+   * reads its items.
+   */
   readonly caller: StreamCaller | undefined;
 }
 
 /**
- * The calling side of one stream or channel call, created each time an `ItemStream` is read. It chooses an instance (a
- * `Target`), opens a `StreamAttempt` on it and passes the items to the receiver. For a channel it is also the
- * destination of the pump, which reads the caller's source as fast as the handler grants credit.
+ * The calling side of one stream or channel call, created each time an `ItemStream` is read. It chooses an instance of
+ * the service (a `Target`), opens a `StreamAttempt` on it and passes the handler's items to the receiver. In a channel
+ * the caller sends items too. A pump reads them from the caller's source, an iterable or Observable, as fast as the
+ * handler grants credit, and passes them to this object.
  *
+ * States:
  * - Trying: No item has moved yet. A failed attempt may be retried, preferably on another instance, if it certainly did
  *   not run or is an idempotent stream.
  * - Flowing: An item has arrived, or the handler of a channel has granted credit. Any failure is now final, because a
@@ -59,8 +64,9 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   readonly #parts: StreamCallParts;
   readonly #receiver: ItemReceiver<unknown>;
   /**
-   * Enters the caller's async context, on a node with context propagation. Items and credit arrive in the context of
-   * the handler, or of whoever opened the link.
+   * Enters the async context of the code that called the method. Set only on a node with context propagation. Credit
+   * arrives in the context of a local handler or of whoever opened the link, and without this, the source of a channel
+   * would be read on behalf of that unrelated request.
    */
   readonly #enterCallerContext: EnterContext | undefined;
   readonly deadlineAt: MonotonicMs;
@@ -170,6 +176,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   failed(failure: FailedAttempt): void {
+    // The stack of an error from a node shows only library code, so replace it with the name of the method.
     if (failure.error.node !== undefined) nameCall(failure.error, this.#parts.method);
     if (this.#ended) return;
     this.#attemptFailed(failure);

@@ -186,7 +186,6 @@ export class TargetPool {
     const { expected, method } = this.#parts;
     if (method !== undefined) return findIncompatibility(expected, service, method);
     const mismatch = findMismatch(expected, service);
-    // `isComplete`: no method of the contract can be called.
     return mismatch?.isComplete === true ? mismatch.why : undefined;
   }
 }

@@ -44,7 +44,7 @@ export class Target implements SelectCandidate {
   /** Number of calls in progress. */
   pending = 0;
   latencyMs = 0;
-  /** The number of this route on the link. */
+  /** The route of this method on the link that was used last. */
   route: TargetRoute | undefined;
   #localRoute: FoundRoute | undefined;
 

@@ -29,9 +29,9 @@ import type { Target } from './target.js';
  * The calling side of one request-response or one-way call. `callOnce` creates it and calls `begin`.
  *
  * Each attempt chooses a *target*, which is the method on one instance of the service, and opens an RSocket stream or
- * starts a local `ServedCall`. After a failure, `RetryPolicy` decides whether the call waits and tries again. It
- * settles with the response, the last failure, its deadline, its signal or the node's stop. A one-way call succeeds as
- * soon as it is handed over.
+ * starts a local `ServedCall`. After a failure, `RetryPolicy` decides whether the call waits and tries again. The call
+ * ends with the response or the last failure, or when its deadline passes, its signal aborts or the node stops. A
+ * one-way call succeeds as soon as it is handed over.
  *
  * Invariants: `queue` is set exactly while the call is unsettled, so callbacks check it to ignore late events. At most
  * one attempt is open, and each `Target.begin` is matched by one `Target.end`. An error says that the call did not run
@@ -39,8 +39,8 @@ import type { Target } from './target.js';
  *
  * This is a hot path. One object is the request of the stream, the listener for its frames (`StreamSink`), the
  * `CallQueue` entry, and the recipient of a local handler's response (`ResponsePort`). So a plain call allocates one
- * object and one promise, with no closures and no timer. For the same reason, times come from `shared.turn`, a clock
- * that briefly caches its value.
+ * object and one promise, with no closures and no timer. For the same reason, times come from a clock that reuses one
+ * reading for a burst of calls.
  */
 export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, QueuedCall {
   readonly #method: ClientMethod;
@@ -49,7 +49,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
   #resolve: (value: unknown) => void = ignoreResult;
   /** The time from which the deadline is measured. */
   #begunAt: MonotonicMs;
-  /** Set from `begin` until the call has its result. */
+  /** The linked list that enforces this call's deadline. Set from `begin` until the call has its result. */
   queue: CallQueue | undefined;
   queueNext: QueuedCall | undefined;
   queuePrevious: QueuedCall | undefined;
@@ -108,7 +108,8 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
   onDeadline(): void {
     const staleMs = this.#method.shared.turn.staleMs(this.#begunAt);
     if (staleMs > 0) {
-      // The cached clock reading was already stale when this call began, so extend the deadline by that time.
+      // `#begunAt` is a cached time, which was `staleMs` too early. Extend the deadline, so that the call gets its full
+      // timeout.
       this.#begunAt = after(this.#begunAt, staleMs);
       return;
     }
@@ -268,8 +269,8 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     const { routes } = this.#method.shared;
     const { route } = target;
     const { depth, headers } = this.#plan;
-    // `route.cachedMetadata` caches the metadata of the last call that was not nested and had no headers. Reuse it if the
-    // remaining time is the same.
+    // Calls that are not nested and have no headers differ only in their remaining time. If that is the same as in the
+    // last such call, reuse its encoded metadata.
     const isPlain = depth === 1 && headers === undefined && route?.link === link;
     if (isPlain && route.cachedMetadata !== undefined && route.cachedRemainingMs === this.#remainingMs(now)) {
       return route.cachedMetadata;
@@ -291,8 +292,9 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
   }
 
   /**
-   * Encodes the input. If that throws, it fails the attempt and returns false. Encoded bytes may refer to definitions
-   * that only the first link's peer has, so a retry on another link converts them to a self-contained form.
+   * Encodes the input. If that throws, it fails the attempt and returns false. A link's codec may replace field names
+   * by numbers that only that link's peer knows, so a retry on another link first converts the bytes to a
+   * self-contained form.
    */
   #encode(codec: Codec): boolean {
     const previousCodec = this.#codec;
@@ -396,7 +398,8 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     this.#releaseTarget(peerFailed);
     this.#cleanUp();
     current?.cancel(error);
-    // Only a deadline error belongs to this call alone, so only its stack may be replaced.
+    // `true` replaces the error's stack with that of the awaiting code. That is done only for a deadline error, which
+    // was created for this call. Others, such as the error of a stopping node, may be shared by many calls.
     this.#reject(error, error.code === 'deadline-exceeded');
   }
 
@@ -413,8 +416,8 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     if (target === undefined) return;
     this.#target = undefined;
     const { clock, turn } = this.#method.shared;
-    // Caching the time costs a promise, which clears the cache again. That pays off only if other pending calls can use
-    // the cached time.
+    // The cached clock allocates a promise for each new reading, to clear its cache later. That pays off only if other
+    // pending calls can reuse the reading.
     const now = target.pending > 1 ? turn.now() : clock.now();
     target.end(now, this.#pastAttempts?.retriedAt ?? this.#begunAt, peerFailed);
   }

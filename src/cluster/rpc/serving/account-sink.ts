@@ -23,8 +23,8 @@ export class AccountSink implements StreamSink, ValueReceiver {
   readonly #innerSink: StreamSink;
   readonly #call: ServedCall;
   /**
-   * Charges (`chargeValue`) each decoded value to the memory quota of the calling account, and throws if that is exceeded.
-   * `undefined` if the caller has no account.
+   * Charges each decoded value to the memory quota of the calling account, and throws if that is exceeded. `undefined`
+   * if the caller has no account.
    */
   readonly #accountCall: AccountCall | undefined;
   readonly #queue: ValueQueue;

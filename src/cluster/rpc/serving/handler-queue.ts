@@ -38,7 +38,7 @@ export class HandlerQueue {
    * on the order of a link.
    */
   start(call: ServedCall, input: unknown): void {
-    // `runMs` is how long the node has handled calls without a break. A new call must not overtake queued ones.
+    // Start immediately unless the node has been busy for too long, or the call would overtake queued ones.
     if ((this.#size === 0 && this.#turn.runMs < runMsMax) || isSystemService(call.service)) return call.start(input);
     // The call stores its input until `startQueued` runs the handler.
     call.enqueue(input);

@@ -194,7 +194,7 @@ export class RpcServer {
   }
 
   /**
-   * Accepts the call of an RSocket client with an account. The permission is checked first, so that an account does not
+   * Accepts the call of a foreign client with an account. The permission is checked first, so that an account does not
    * learn which other services exist.
    */
   #acceptForAccount(
@@ -283,7 +283,10 @@ export class RpcServer {
     return port;
   }
 
-  /** Adds the peer's codec definitions for later values. The response confirms them. */
+  /**
+   * Handles a request that is not a call, but defines field names and other repeated parts, to which the peer's later
+   * values refer by number. The empty response confirms them.
+   */
   #acceptDefinitions(stream: Stream, payload: PayloadView): StreamSink {
     if (this.#deps.values.define(stream.link, payload)) stream.nextAndComplete(emptyBytes, emptyBytes);
     else stream.fail(streamErrorCodes.invalid, emptyBytes);
@@ -350,8 +353,8 @@ export class RpcServer {
   }
 
   /**
-   * Finds the method for an RSocket client. Such a client knows only this node, so methods of other nodes are
-   * forwarded, if `forwardsClients` is true, or is unset and the account may call all services.
+   * Finds the method for a foreign client. Such a client knows only this node, so methods of other nodes are forwarded,
+   * if `forwardsClients` is true, or is unset and the account may call all services.
    */
   #findForClient(request: ForeignCall, kind: MethodKind, mayCallAll = false): ServedMethod | ClusterError {
     const { route } = request;
@@ -372,8 +375,8 @@ export class RpcServer {
     const isRejectedByDrain = this.#isDraining && !isLocal && kind !== 'one-way' && !isSystemService(route.service);
     if (this.#refusing || isRejectedByDrain) return new ClusterError('not-executed', 'this node is stopping');
     const excess = this.#deps.shared.active.size - this.#limits.servedMax;
-    // At the limit, a built-in service is still served if the limit is reached only because of calls in the handler
-    // queue. So queued calls cannot block replication.
+    // Calls that wait in the handler queue count towards `servedMax`, so a flood of them could block the built-in
+    // services that carry replication. For those services, the queued calls are therefore not counted.
     if (excess >= 0 && (excess >= this.#handlerQueue.size || !isSystemService(route.service))) {
       return new ClusterError('overloaded', `${this.#limits.servedMax} calls are served already`);
     }
@@ -441,9 +444,9 @@ function isForExternalClient({ headers }: CallHead): boolean {
 }
 
 /**
- * Moves the header that names the external client into `caller`. It is trusted only from a member, and not in a call
- * that came through an edge, which the `via` header shows. The header is removed, so that a handler does not forward
- * it.
+ * When a node calls on behalf of an external client, a header names that client. This moves the name into `caller`, and
+ * removes the header, so that a handler does not forward it. The name is trusted only if a member of this cluster sent
+ * it, and the call has no `via` header, which shows that it came from another cluster.
  */
 function withCaller(head: CallHead, isMember: boolean): CallHead {
   const { [callerHeader]: caller, ...headers } = head.headers ?? {};

@@ -53,15 +53,13 @@ export interface ResponsePort {
 /** State shared by all calls that this node serves. */
 export interface ServingContext {
   readonly clock: Clock;
-  /** Cached clock for hot paths. */
+  /** A clock that reuses one reading of the time for a burst of calls, which is cheaper. */
   readonly turn: TurnClock;
   readonly scope: CallScope;
   readonly interceptors: readonly ServerInterceptor[];
   readonly deadlines: TimerWheel;
   readonly active: LiveList<ServedCall>;
-  /**
-   * Memory accounting: `late` for handlers that outlive their call, and `holdItems` for the outgoing items of a stream.
-   */
+  /** Accounts the memory of handlers that outlive their call, and of the outgoing items of streams. */
   readonly usage?: Pick<Usage, 'late' | 'holdItems'> | undefined;
   /** Store of the responses for idempotency keys. While it is undefined, calls with a key are rejected. */
   responseStore?: ResponseStore;
@@ -129,7 +127,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   #abortReason: ClusterError | undefined;
   /**
    * For a call with an idempotency key: the deadline under which the response store runs the handler. It replaces the
-   * caller's deadline.
+   * caller's deadline, because a repeated call needs the result even if the first caller has given up.
    */
   #responseStoreLimit: Pick<CallContext, 'remainingMs'> | undefined;
   /** The caller's items, for a channel. */
@@ -148,9 +146,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   #releaseLate: (() => void) | undefined;
   /** True while `countLate` counts this handler, which delays the node's stop. */
   #isCountedAsLate = false;
-  /**
-   * Charges the memory of outgoing items to the caller's login (the authenticated user or account), if there is one.
-   */
+  /** Charges the memory of outgoing items to the authenticated user or account that made the call, if there is one. */
   #itemMemory: HeldItems | undefined;
   #timing: Timing | undefined;
   #entered = false;
@@ -239,7 +235,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     // Refuse new work while late handlers already hold too much memory.
     const lateHandlers = this.#shared.usage?.late;
     if (lateHandlers?.isNearLimit !== true) return undefined;
-    // Exempt the one-way calls of programs, which would be lost without an error.
+    // A one-way caller never learns of a refusal, so the call would be lost silently. That is acceptable for an
+    // external client, but not for a program in the cluster.
     const isExempt = this.#method.kind === 'one-way' && this.#findLogin() === undefined;
     return isExempt ? undefined : lateHandlers.findRefusal(this.#toLateWork(input));
   }
@@ -295,8 +292,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
         return;
       case 'one-way':
         this.#activate();
-        // No caller waits, so account the handler's memory now. Only for logins: a program must not lose its one-way
-        // calls to that limit.
+        // No caller waits, so the handler's memory is accounted from the start, as for a late handler. This applies
+        // only to authenticated external callers, because the one-way calls of programs in the cluster are never
+        // refused for memory.
         if (this.#findLogin() !== undefined) this.#accountLateMemory();
         void this.#serveOneWay(input);
         return;
@@ -360,7 +358,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     const { deadlines, turn } = this.#shared;
     const staleMs = turn.staleMs(this.deadlineAt - this.#head.remainingMs);
     if (staleMs > 0) {
-      // The cached clock reading was already stale when this call began, so extend the deadline by that time.
+      // The deadline was computed from a cached time, which was `staleMs` too early. Extend it, so that the call gets
+      // its full timeout.
       this.deadlineAt = after(this.deadlineAt, staleMs);
       deadlines.set(this, this.deadlineAt);
       return;
@@ -390,8 +389,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     failed.add();
     if (kind === 'one-way') this.#shared.oneWayFailed(this.#method, error);
     const reason = ClusterError.from(error, this.#entered ? 'remote' : 'invalid-value');
-    // A forwarder passes on what the other node said. Otherwise the handler counts as having run, unless that of a
-    // request-response call threw `notExecuted`.
+    // Decide whether to tell the caller that the call may have run. If the handler only forwarded the call, the other
+    // node's error says so. Otherwise it may have run, unless the handler of a request-response call denies that by
+    // throwing `notExecuted`.
     const hasRun = this.#method.isForwarder === true ? mayHaveRun(reason) : kind !== 'call' || !isNotExecuted(error);
     this.#port.fail(reason, this.#entered && hasRun);
     // Abort the signal if a source is still being read, so that it can stop.
@@ -407,7 +407,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
    */
   check(value: unknown, mayWait: boolean): unknown {
     const { output } = this.#method;
-    // Account the item's memory: it may wait for credit, and its source retains it until the next item.
+    // Account the item's memory, because it may wait for credit. It is marked as finished immediately, but stays
+    // charged until the next item, because its source retains it until then.
     this.#itemMemory?.add(value);
     this.#itemMemory?.finish();
     if (!mayWait) return output === undefined ? value : checkValueSync(output, value, 'output');
@@ -543,7 +544,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   }
 
   /**
-   * Starts the memory accounting of outgoing items for the caller's login. Not needed for a local caller, which
+   * Starts charging the memory of outgoing items to the authenticated caller. Not needed for a local caller, which
    * accounts its items itself, nor for a built-in service that sends to an edge (a connected cluster), whose items are
    * bytes or shared events.
    */
@@ -555,8 +556,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   }
 
   /**
-   * The login behind the call: the account of the connection, the user named by the node that accepted the request, or
-   * else the connected cluster that the call came from, which is the last name in the header `via`.
+   * The name under which the caller has authenticated: the account of the connection, the user named by the node that
+   * accepted the request, or else the connected cluster that the call came from, which is the last name in the header
+   * `via`. `undefined` for a call of a program in this cluster.
    */
   #findLogin(): string | undefined {
     const { headers } = this.#head;
@@ -653,9 +655,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#unvalidatedInput = undefined;
     this.#shared.deadlines.cancel(this);
     this.#shared.active.delete(this);
-    // Fail the input of a channel, so that a handler never mistakes partial input for complete input. With a push
-    // source, the handler reads its input in a task of its own, where the error would be an unhandled rejection. So it
-    // gets a normal end.
+    // Fail the input of a channel, so that a handler never mistakes partial input for complete input. The exception is
+    // a handler that returned a push source. It reads its input in a task that nobody awaits, where the error would be
+    // an unhandled rejection, so its input ends normally.
     if (reason === undefined || this.#hasPushSource) this.#input?.end();
     else this.#input?.fail(reason);
     if (this.#pump !== undefined || this.#responseSubscription !== undefined) this.#stopSources();

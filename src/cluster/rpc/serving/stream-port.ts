@@ -81,9 +81,10 @@ export class StreamPort implements ResponsePort, StreamSink {
   }
 
   /**
-   * Encodes a value. If the link can copy it straight from a temporary ("lent") buffer, sends it immediately and
-   * returns `undefined`. Otherwise returns the bytes, which still have to be sent. `what` names the value in a size
-   * error.
+   * Encodes a value, and sends it immediately if that saves a copy. A stream with `nextLent` keeps no reference to the
+   * bytes that it gets, so it can be given a buffer that will be reused: the handler's own bytes, or the codec's
+   * scratch buffer. The result is then `undefined`. Otherwise returns the encoded bytes, which the caller still has to
+   * send. `what` names the value in a size error.
    */
   #trySendOrEncode(what: string, value: unknown): Uint8Array | undefined {
     const stream = this.#stream;

@@ -13,13 +13,15 @@ import { epochFloorsMax, tableNameBytesMax, tablesMax, type TableLimits } from '
 import { readHead, tableMessages, writeHead } from './table-wire.js';
 
 /**
- * State machine of the shared tables, driven by `SharedTables`. Each node writes its own rows of a table (its *part*),
- * and holds a read-only replica of every other node's part. A link is the connection to one peer, and `id` identifies
- * it. It has one channel for each direction in which rows flow.
+ * State machine of the shared tables, such as those of services and subscriptions, driven by `SharedTables`. Each node
+ * writes its own rows of a table (its *part*), and holds a read-only replica of every other node's part. So on each
+ * link, the connection to one peer, a node is both the writer of its own parts and the reader of the peer's. A link has
+ * one channel for each direction in which rows flow, and `id` parameters identify it.
  *
- * On each link, the reader sends `pull` with the revision that it has. The writer responds with the changes since then,
- * or with a snapshot if its log does not reach back that far, and from then on sends new changes as they occur. The
- * reader acknowledges them with `held`, so the writer knows when all peers have a revision.
+ * The reader sends `pull` with the revision that it has. The writer responds with the changes since then, or with a
+ * snapshot if its log does not reach back that far, and from then on sends new changes as they occur. The reader
+ * acknowledges them with a `held` message, so the writer knows when all peers have a revision. A channel may send only
+ * as many messages as its receiver has granted credit for.
  *
  * Gossip carries a digest (revision and hash) of each part. A reader pulls again if it stays behind the digest for
  * `patienceMs`, and requests a snapshot if the hashes differ at the same revision.
@@ -250,7 +252,8 @@ export class TableMachine {
         this.#queueResponse(link, name, 'held', out);
         return;
       case 'gap': {
-        // Messages that were already in flight are out of order too, so pull only once for each revision.
+        // A message was missed, so pull again. The messages that are already in flight will report the same gap, and
+        // must not each cause another pull.
         const revision = this.findReplica(name, link.node)?.revision ?? 0;
         this.counts.gaps += 1;
         if (link.gapAt.get(name) === revision) return;
