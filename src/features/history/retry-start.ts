@@ -19,8 +19,9 @@ const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 5000 };
 const quietAttempts = 7;
 
 /**
- * Starts the history of a node's `history` option, and retries until it runs. Histories from documents are retried by
- * the resources feature, but this one has no document.
+ * Starts the history that the node option `history` defines, and retries until it runs. Other histories are defined by
+ * configuration documents, and the resources feature, which applies the documents, retries those. Nothing else would
+ * retry this one.
  */
 export function retryStart(node: HostNode, run: () => Promise<unknown>): RetriedStart {
   const { clock, logger } = node.parts;
@@ -40,7 +41,7 @@ export function retryStart(node: HostNode, run: () => Promise<unknown>): Retried
   };
   const retrying = retryWhile(
     clock,
-    // `isWanted` says whether to keep retrying, and `wake` ends the pause between two attempts early.
+    // When `stop` is called, make no further attempt, and end the current pause early.
     {
       budget: 'history',
       pause: backoff,

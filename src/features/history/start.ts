@@ -36,7 +36,8 @@ export async function start(host: FeatureHost<HistoryHostOptions>): Promise<Runn
     }
   };
   const histories: NodeHistories = new NodeHistories({ runStore: (context) => runStore(host, context), onPresence });
-  // Tells other features which products have a history, so that they send it their commands and alarms.
+  // Let other features find out which products have a history. They pass the commands and alarms of those products'
+  // devices to the history, which records them.
   historyNotesOf(host).switchOn((product) => histories.find(product) !== undefined);
   const definition = findNodeDefinition(host.options.history);
   const starting = definition && retryStart(host, () => histories.run(definition));
@@ -60,11 +61,13 @@ async function runStore(host: FeatureHost, context: StoreContext): Promise<Runni
   if (context.database !== undefined) {
     return (await import('./databases/run-database-store.js')).runDatabaseStore(host, context);
   }
-  // An earlier version of this history may have used a database. Stop collecting data from edges (remote nodes) for
-  // that database.
+  // The history uses the embedded storage, but its previous definition may have named an external database. In that
+  // case, stop collecting the data of edges (nodes at remote sites) for that database.
   await stopCollectingEdges(host, context.name);
   const running = await runPartitions(host, toEmbeddedSettings(host, context), context.settings.partitions ?? 1);
-  // The bridge that wrote to that database was kept running until now, so that no report was missed.
+  // A bridge is what forwards reports to an external database. That of the previous definition was left running until
+  // the embedded storage had started, so that no report was missed. Stop it now. `true` means that it is deleted, so
+  // the acknowledgements of reports no longer wait for it.
   const replacedBridges = replacedBridgesOf(host);
   await replacedBridges.get(context.name)?.stop(true);
   replacedBridges.delete(context.name);

@@ -4,15 +4,16 @@ import type { HistoryRetention } from './embedded/machine/plan-job.js';
 import type { HistoryDefinition } from './history-definition.js';
 
 /**
- * Returns how long a history currently retains its data. After the retention in its document was shortened, the old
- * data is hidden from readers, but stays stored for a grace period so that the change can be undone.
+ * Returns how long a history must currently store its data, which can be longer than its settings say. When a user
+ * shortens the retention in the history's configuration document, older data is hidden from readers. It stays stored
+ * for a grace period, so that the user can undo the change.
  */
 export function findStoredRetention(
   host: FeatureHost,
   { name, settings, database, document }: HistoryDefinition,
 ): HistoryRetention {
-  // The limits from before the change. They are undefined outside a grace period, and a missing field means "keep
-  // everything".
+  // The retention periods from before the change, or `undefined` if no grace period applies. If one of the fields is
+  // missing, that kind of data must be retained without limit.
   const earlier = document && dataOwnersOf(host).findEarlierLimits([`history/${name}`], database ? 'database' : 'disk');
   if (earlier === undefined) return settings;
   const longer = (field: keyof HistoryRetention): number => Math.max(settings[field], earlier[field] ?? Infinity);

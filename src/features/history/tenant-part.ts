@@ -5,16 +5,21 @@ import { searchStreams } from '../../state/streams/api/search-streams.js';
 import { readStreamName } from './embedded/partitions.js';
 
 /**
- * Lets the tenants feature search a node for the history streams of tenants. Streams are the only place with a tenant's
- * readings: a tenant cannot configure a database, and no history of the operator records a tenant's products.
+ * The history's implementation of the extension point `tenantParts`, which calls this function by the name `extend`.
+ * Through that point, each feature reports the data that it stores for tenants.
+ *
+ * The returned function lists the streams in which the histories of tenants are stored. A tenant's readings can be
+ * nowhere else: a tenant cannot configure an external database, and the histories of the cluster's operator do not
+ * record a tenant's products.
  */
 export function extend(host: FeatureHost): TenantPart {
   return (search) => searchStreams(host, search, 'streams of histories', tenantOf);
 }
 
 /**
- * Returns the tenant of a history's stream. The stream's suffix is removed first, or the operator's history `tenant--x`
- * would seem to belong to the tenant `x`.
+ * Returns the tenant that owns a history's stream, if any. The tenant is parsed from the name of the history, and not
+ * from that of the stream, which adds a suffix such as `.inbox`. A tenant's names have the form `tenant--x.name`, so
+ * with the suffix, the operator's own history `tenant--x` would seem to belong to the tenant `x`.
  */
 function tenantOf(stream: string): string | undefined {
   return findTenant(readStreamName(stream)?.history ?? '');

@@ -104,7 +104,6 @@ export const historyContract = contractOf(
  * is none.
  */
 function onCapableNodes<W extends Wire>(wire: W): W {
-  // `findAble` is the hook by which a wire chooses the nodes that can handle a call.
   const findAble: Wire['findAble'] = async (_input, instances) => {
     const capable = findCapable(await instances(), byMethod(wire.name));
     if (capable.length > 0) return capable;

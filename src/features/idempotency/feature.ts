@@ -11,8 +11,8 @@ export const idempotency: Feature<StoredResponses, unknown, unknown> = defineFea
   uses: [registry],
   startsWhileDraining: true,
   load: () => import('./start.js'),
-  // Once the node has a registry, hook into the RPC server, which passes every call with an idempotency key to
-  // `keepAnswers`' callback.
+  // The responses are stored in the registry, so wait until the node has one. From then on, the RPC server passes every
+  // call with an idempotency key to this callback.
   onJoined: async (host) =>
     host.api(registry).whenPresent(() => {
       host.clusterParts.rpc.keepAnswers(async (call) => (await host.use(idempotency)).respond(call));

@@ -127,13 +127,15 @@ export class StoredResponses {
     const hash = (bytes: Uint8Array): string => toBase64Url(secrets.hmac(emptyBytes, bytes).subarray(0, 18));
     const { service, headers, idempotencyKey } = context;
     const meta = contexts?.current()?.meta ?? readMeta(headers);
-    // A service can define `keyScope` to say whose keys these are. The scope then replaces the comparison of metadata
-    // and headers.
+    // Two users may choose the same idempotency key, and one must not get the other's response. A service can define
+    // `keyScope`, which returns a string that identifies the user of a call. That string becomes part of the record's
+    // name, and metadata and headers are then not compared.
     const scope: unknown = method.keyScope?.({ meta, headers });
     const isScoped = typeof scope === 'string';
     const callerIdentity = [headers[userHeader], headers[viaHeader], isScoped ? scope : undefined];
-    // Any header may identify the user. Headers are hashed with the input and not into the name of the record, because
-    // a retry with a different name would run the handler again.
+    // Without a scope, any header might identify the user, so a retry must have the same headers. They go into the hash
+    // of the request, where a difference rejects the call. If they were part of the record's name, a retry with one
+    // changed header would not find the record, and would run the handler again.
     const comparedHeaders = Object.entries(headers).filter(
       ([header]) => header !== metaHeader && !traceHeader.test(header),
     );
@@ -162,7 +164,8 @@ export class StoredResponses {
     try {
       return await this.#commit(attempt, bucket, bucket.begin(attempt, session.id, node));
     } catch (error) {
-      // The commit may have succeeded, and retries would then wait for a handler that never runs.
+      // The commit may have succeeded despite the error. Retries would then wait for a handler that never runs, so free
+      // the key.
       await this.#end(attempt, undefined);
       throw error;
     }
@@ -238,7 +241,8 @@ export class StoredResponses {
   async #store(attempt: Attempt, outcome: Outcome | undefined, onFailure: () => void): Promise<void> {
     const { registry, clock, logger } = this.#deps;
     const untilMs = clock.now() + attempt.keepMs;
-    // A claim that is left behind would block its key, so the deadline applies only once the session has ended.
+    // Retry until the record would have expired. Continue even after that while the registry session is alive, because
+    // the claim lasts as long as the session, and retries of the call would wait for it forever.
     for (let round = 0; !this.#isStopped && (clock.now() < untilMs || registry.state !== 'lost'); round += 1) {
       let failure: unknown;
       try {

@@ -1,8 +1,12 @@
 /**
- * A run is one piece of work of a job, and a claim is a worker's exclusive right to execute it. An attempt that does
- * not end its run is counted in one of three ways: as a failure if the handler threw or timed out, as a handover if the
- * worker put the run back, or as a loss if the worker disappeared. A proxy is a worker that passes its attempts to
- * another process.
+ * A run is one piece of work of a job, and a claim is a worker's exclusive right to execute it. A proxy is a worker
+ * that passes its attempts to another process. An attempt that does not end its run counts in one of three ways:
+ * - As a *failure* if the handler threw or timed out.
+ * - As a *handover* if the worker put the run back, for example because its node stops.
+ * - As a *loss* if the worker disappeared. A run fails when it has more losses than the option `takeoversMax` allows.
+ *
+ * The record of a run stores the numbers of attempts, failures and handovers. The losses are the difference: `attempt -
+ * failures - handovers`.
  */
 import { toStringMap } from '../../cluster/rpc/context-meta.js';
 import { retryWhile } from '../../base/time/retry.js';
@@ -42,7 +46,10 @@ const rejectedInputRetry = { countMax: 10, backoffMs: 1000, backoffMaxMs: 60_000
 
 /** A run that this node has claimed, in the registry or in a stream. */
 export interface ClaimedRun {
-  /** The queue's entry for the claimed run. Its counts already include this attempt. */
+  /**
+   * The scheduling metadata of the run, with its stored record. Its `attempt` and `losses` already include this
+   * attempt.
+   */
   readonly head: RunHead;
   /** The fencing token of the claim, which is higher for each later attempt. */
   readonly token: number;
@@ -60,7 +67,8 @@ type Outcome = RunRecord | EndedRecord;
 
 /**
  * One attempt of a run. `JobWorker` creates it for each claim, and it runs in two phases:
- * 1. `#execute` calls the handler, and returns the next record of the run: done, failed, or waiting for another attempt.
+ * 1. `#execute` calls the handler, and returns the next record of the run: done, failed, or waiting for another
+ *    attempt.
  * 2. `#store` writes that record by compare-and-set on the claim's token, and retries while the registry session is
  *    valid.
  *
@@ -68,8 +76,8 @@ type Outcome = RunRecord | EndedRecord;
  * returns or throws after that is ignored, because its work may be incomplete. The run is then put back as a handover,
  * unless the cause was a timeout, which is a failure.
  *
- * The claim has already counted the attempt as a loss. If the process dies, nothing has to be written for it to count
- * towards `takeoversMax`.
+ * Claiming a run increments its `attempt`, so an attempt counts as a loss until phase 2 records something else. If the
+ * process dies, the loss is therefore counted without any further write.
  */
 export class JobAttempt {
   readonly token: number;
@@ -85,7 +93,10 @@ export class JobAttempt {
    * `lose` if that process is gone.
    */
   #abandonedRecord: RunRecord | undefined;
-  /** The latest progress write. Until it has begun, newer values share it. */
+  /**
+   * The latest write of the run's progress. A write stores whatever value is current when it begins, so values that are
+   * reported before then need no write of their own.
+   */
   #progress: { readonly stored: Promise<void>; hasBegun: boolean } | undefined;
   /**
    * False until the input is decoded and has passed the schema. An error before that does not come from the handler.
@@ -149,7 +160,8 @@ export class JobAttempt {
     const [outcome] = await work;
     this.#completion = outcome.status;
     if (outcome.status === 'fulfilled') return this.#succeed(outcome.value);
-    // A deferral counts as a handover, so that count also limits the deferrals.
+    // If the schema has rejected the input, no handler has run, and the run is put back for later. That counts as a
+    // handover, so the number of handovers limits how often it happens.
     const canDeferInput = !this.#isInputAccepted && this.#record.handovers < rejectedInputRetry.countMax;
     return canDeferInput ? this.#deferRejectedInput(outcome.reason) : this.#failAttempt(outcome.reason);
   }
@@ -190,13 +202,14 @@ export class JobAttempt {
 
   /** Decodes and validates the input, and calls the handler. */
   async #callHandler(): Promise<unknown> {
-    // `packed` is the exact input as MessagePack, and is only present if JSON would change it.
+    // The input is stored as JSON. If JSON would change it, such as a `Date`, the record also has it as MessagePack.
     const { id, input: stored, packed, attempt } = this.#record;
     const { name, input: schema, contexts, clock, settings } = this.#job;
     const deadlineAt = clock.now() + (settings.timeoutMs ?? Infinity);
     // The handler gets a copy, so that the next attempt has the original even if this one changes its input.
     const copy = readJobValue(stored, packed);
-    // Await even without a schema: the worker must have registered this attempt before the handler can call `stop`.
+    // Await even without a schema, so that the handler never runs inside the constructor. The handler might stop the
+    // job, and the worker can only wait for this attempt once the constructor has returned it.
     const input = await (schema === undefined ? copy : checkValue(schema, copy, `the input of ${name}`));
     this.#isInputAccepted = true;
     const isHeld = (): boolean => this.#isHeld;
@@ -231,6 +244,7 @@ export class JobAttempt {
         this.#job.handler(run, controls),
       );
     } finally {
+      // Timers and sockets that the handler has created keep its context. Release them from the attempt's deadline.
       limit.isHandled = true;
     }
   }
@@ -316,8 +330,8 @@ export class JobAttempt {
     const { clock, calls, store, warnings, name } = this.#job;
     this.#hasOutcome = true;
     const change = this.#toChange(outcome);
-    // Only a success is still stored after the registry session is lost. The outage itself may have made the handler
-    // throw, and that must not use up an attempt.
+    // After the registry session is lost, keep trying only if the handler has succeeded. An error may have been caused
+    // by the outage itself, and must not count towards the run's limit of failures.
     const canStoreLate = this.#completion === 'fulfilled';
     const untilMs = canStoreLate ? clock.now() + lateResultMsMax : -Infinity;
     const isStored = await this.#writeWithRetries(

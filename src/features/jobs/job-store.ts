@@ -15,8 +15,9 @@ import { RegistryRuns } from './registry/registry-runs.js';
 import { StreamRuns } from './stream/stream-runs.js';
 
 /**
- * Number of starts on one node after which a job without a worker requests a stream. A misspelt name therefore does not
- * leave a stream behind.
+ * Number of runs that this node starts before it requests the job's move to a stream. A job's workers request the move
+ * themselves, so this matters only for a job that has none. Requesting it at the first start would leave a stream
+ * behind for every misspelt job name.
  */
 const startsBeforeMove = 100;
 
@@ -37,8 +38,9 @@ export class JobStore {
   readonly stream: StreamRuns;
   readonly cleaner: EndedCleaner;
   /**
-   * Tracks which runs in the registry are being tried alone, because they may have crashed their workers. It outlives
-   * the workers, because each HTTP poll is a new worker.
+   * Tracks which runs in the registry are being tried alone, because they may have crashed their workers. It belongs to
+   * the store and not to a worker, because a worker can be short-lived: an external process that polls for runs over
+   * HTTP gets a new one for each poll.
    */
   readonly isolations: IsolationTracker = new IsolationTracker();
   readonly #deps: JobsDeps;
@@ -83,7 +85,7 @@ export class JobStore {
       );
       return added;
     } catch (error) {
-      // `markAsMayHaveRun` marks the error as "partly executed", because some runs are already stored.
+      // Some runs are already stored, so the error must not say that the call had no effect.
       throw added.size > 0 ? markAsMayHaveRun(ClusterError.from(error, 'internal')) : error;
     }
   }
@@ -104,22 +106,26 @@ export class JobStore {
   }
 
   /**
-   * Stores an outcome that `change` has rejected because its claim had ended. It still counts unless the run has had
-   * another attempt or was cancelled. Returns whether it is stored.
+   * Stores the outcome of an attempt whose claim had ended before the outcome arrived, so that `change` has rejected
+   * it. The work is done, so the outcome is still accepted, unless the run has had another attempt or was cancelled in
+   * the meantime. Returns whether the outcome is stored.
    */
   async storeLateOutcome({ order, attempt }: RunHead, change: RunChange): Promise<boolean> {
     const head = await this.read(change.key);
     if (head === undefined || head.claim !== undefined) return false;
     // An earlier write may have succeeded, and only its response was lost.
     if (isEndedState(head.state)) return head.body === recordToText(change.record);
-    // `retry` resets the attempt count, but also gives the run a new order.
+    // The attempt count alone would not show that the run has changed, because `jobs.retry` resets it. A retry also
+    // moves the run to the end of the queue, so its `order` is compared too.
     if (head.order !== order || head.attempt !== attempt) return false;
     return this.change({ ...change, expected: 'unclaimed', version: head.version });
   }
 
   /**
-   * Deletes the registry key behind `run.condition` after a claim has ended in the stream, so that the handler's
-   * conditional writes fail. This cannot be left to the worker, which may be paused.
+   * Makes the conditional writes of a cancelled run's handler fail. A handler can make its registry writes depend on
+   * `run.condition`, which checks a registry key. While the runs are in the registry, the commit that ends the claim
+   * also deletes that key. After a move, the claim ends in the stream, so the key is deleted here. This cannot be left
+   * to the worker, whose process may be paused.
    */
   async endCondition({ key, claim }: RunHead): Promise<void> {
     if (claim === undefined || !this.#isMoved) return;

@@ -21,11 +21,16 @@ import { StreamClaims } from './stream/stream-claims.js';
 
 /** Maximum sleep of the loop. Waking up retries failed calls, and detects a jump of the wall clock. */
 const tickMs = 1000;
-/** Interval at which one shard of ended runs is cleaned. */
+/**
+ * Interval at which expired runs are deleted. The ended runs are spread over shards, and each round cleans one of them.
+ */
 const cleanIntervalMs = 30_000;
 /** Time allowed for the watch to deliver a claim that was just committed. */
 const claimDeliveryMs = 5000;
-/** Time allowed for storing the outcomes of a lost session, before this worker may claim those runs again. */
+/**
+ * How long a worker with a new registry session waits for the attempts of its lost session to store their outcomes.
+ * Otherwise it might claim a run again that it has already finished.
+ */
 const lateOutcomesMs = 5000;
 
 /**
@@ -101,7 +106,8 @@ export class JobWorker {
   }
 
   /**
-   * Reports the backlog of the runs in the registry. The lags of all nodes are added up, so only one worker reports it.
+   * Reports how many runs wait in the registry, and for how long. The reports of all nodes are added up, so only one
+   * worker of the job may report them. This is left to the worker that is elected to delete old runs (`isCleaner`).
    */
   findLags(): readonly PartialLag[] {
     const { name, workerName, clock } = this.#job;
@@ -151,6 +157,7 @@ export class JobWorker {
       const commit = findCommit(this.#job, this.#board, session.id, clock.now() - this.#changedAtMs >= tickMs);
       if (commit === undefined) {
         const nextMs = findNextMs(this.#job, this.#board);
+        // Only a simulated clock has this method. It keeps the simulation from skipping past `nextMs`.
         clock.expect?.(nextMs, tickMs);
         return Math.max(1, Math.min(tickMs, nextMs - dueNowMs(clock)));
       }
@@ -165,8 +172,9 @@ export class JobWorker {
 
   async #commit({ isAlone, ...commit }: JobCommit): Promise<CommitResult> {
     const { registry, probation, name } = this.#job;
-    // `isAlone` marks the claim of a run that may crash the process, which is therefore tried in isolation. Block the
-    // claims of this node's other jobs before the commit. The attempt replaces this short block with its own.
+    // A run that may crash the process is tried in isolation, so that it takes no other runs with it. Before claiming
+    // such a run, stop this node's other jobs from claiming any. This block lasts only until the claim should have
+    // arrived. The attempt then replaces it with the full isolation.
     const release = isAlone && probation.begin(name, claimDeliveryMs);
     const result = await registry.commit(commit);
     if (!result.committed) release?.();
@@ -221,16 +229,23 @@ export class JobWorker {
   }
 
   /**
-   * Stores the outcome of a run that was claimed in the registry. After a move to a stream, the claim's key has two
-   * roles. Its revision is what `run.condition` checks, the condition for a handler's registry writes. Its existence
-   * keeps the claim alive in the stream. The key is therefore overwritten with an empty value before the outcome, which
-   * invalidates the condition, and is deleted only afterwards.
+   * Stores the outcome of a run that was claimed in the registry. Normally one commit stores the outcome and deletes
+   * the claim's key.
+   *
+   * If the job has moved to a stream during the attempt, the outcome goes to the stream, and the key has two roles:
+   * - The handler's conditional writes (`run.condition`) check its revision. They must fail before the outcome is
+   *   stored.
+   * - The stream's leader treats the run as claimed while the key exists. It must exist until the outcome is stored.
+   *
+   * So the key is first overwritten with an empty value, which changes its revision. Then the outcome is stored, and
+   * then the key is deleted.
    */
   async #storeOutcome(change: RunChange, session: RegistrySession): Promise<boolean> {
     const { store, registry, paths } = this.#job;
     const path = paths.claim(change.key);
     const isStored = await store.change(change, async () => {
-      // This read ensures that the leader has imported the claim with its original revision.
+      // The stream's leader copies the claims from the registry, and uses their revisions as tokens. It must do so
+      // before the revision changes. This read goes to the leader, which responds only after the import.
       await store.read(change.key);
       const writes = [{ type: 'put', path, value: '', session: session.id }] as const;
       await registry.commit({ conditions: [{ path, revision: change.version }], writes });
@@ -284,7 +299,10 @@ export class JobWorker {
     const { store, settings, clock, workerName } = this.#job;
     const { queue, hasLegacyWorker } = this.#board;
     this.#age.measure(queue, clock.now());
-    // A job that runs only on its schedule has at most two keys, which do not justify a stream.
+    // A job that has only scheduled runs stores at most two, the current and the last one, which does not justify a
+    // stream. It needs one if it has an unfinished run apart from the scheduled one. `maySchedule` is true if no
+    // scheduled run is unfinished. Workers of earlier releases cannot use a stream, so the move waits until they are
+    // gone.
     const needsStream = settings.schedule === undefined || queue.open.count > (maySchedule(queue) ? 0 : 1);
     if (needsStream && !hasLegacyWorker) store.stream.requestMove();
     const round = Math.floor(clock.wallMs() / cleanIntervalMs);
@@ -335,7 +353,8 @@ export class JobWorker {
       this.#startOwnClaims(await store.keys.readBoard());
     });
     await streamStopped;
-    // Outcomes that outlast their session must not prevent the job from being defined again.
+    // Wait for each attempt only while its session lasts. An attempt can keep trying to store its result for minutes
+    // after that, and the job cannot be defined again on this node until `onGone` is called.
     await Promise.allSettled(Array.from(this.#activeAttempts, ([{ ended }, { lost }]) => unlessAborted(ended, lost)));
     await endsInTime(clock, abortGraceMs, this.#allEnded());
     // The watch was needed until now, because it delivers cancellations.

@@ -53,9 +53,9 @@ const change = { right: ['manage', 'registry'], hasStrictQuery: true, audit: ['n
 /**
  * The operations on jobs, for the command line and the HTTP API. A run is one piece of work of a job.
  *
- * `right` is the permission that an operation needs. `namedRight` also admits a caller that may start the job in the
- * input `name`. `send` converts the input to the RPC request. In a command, `work` is the CLI's connection to a node
- * and its output.
+ * `right` is the permission that an operation needs. `namedRight: ['start', 'name']` is an alternative to it: a caller
+ * is also admitted if it has the permission `start` for the job that the input field `name` names. `send` converts the
+ * input to the RPC request. A command gets its connection to a node and its terminal in `work`.
  */
 export const operations = [
   defineGroup('job', 'list, start, cancel and retry the runs of jobs'),

@@ -110,9 +110,11 @@ export class HostedType implements TypeContext {
       ...withoutUndefined({ copies, strict, stored, slots }),
       name: typeToRole(name),
       methods: [...this.#methods.keys()],
+      // With a `merge` function, no changes are dropped after a partition. This only informs the operator.
       isLossless: merge !== undefined,
       handle: (call) => this.#handle(call),
       merge: (key, sides, dropped) => mergeObject({ type: this, bus, merge, dropped }, key, sides),
+      // Called when this node becomes the owner of a slot, and when it ceases to be.
       loaded: (slot) => this.#scheduleReminders(slot),
       released: (slot) => this.#dropSlot(slot),
     });
@@ -170,7 +172,9 @@ export class HostedType implements TypeContext {
 
   #handle({ slot, key, body, remainingMs }: OwnedCall): CallResult | Promise<CallResult> {
     const call = this.wire.readCall(body);
-    // Reject an unknown method before queueing, so that the caller's later calls cannot overtake one that is resent.
+    // `method` throws for an unknown method. During a deploy, such a call may be resent to a node that has the method.
+    // Fail it before it is queued, so that the caller learns of it immediately, and its later calls cannot overtake the
+    // resent one.
     if (call.kind === callKinds.method) this.method(call.name);
     const object = this.#loaded.get(slot)?.get(key) ?? this.#add(slot, key);
     return object.call(call, remainingMs, findCaller(body));
@@ -246,8 +250,8 @@ function stateFactory(state: unknown, wire: ObjectWire): (key: string) => Uint8A
 }
 
 /**
- * Wraps a method with its schemas. Timers and reminders bypass them: their input already has the method's type, which a
- * converting schema would reject.
+ * Wraps a method with its schemas. Calls by timers and reminders bypass them. A schema may convert its input, such as a
+ * string to a `Date`. The input of a scheduled call already has the converted type, so the schema would reject it.
  */
 function withSchemas(
   run: ObjectMethod['run'],
@@ -261,6 +265,5 @@ function withSchemas(
     );
     return isSchema(output) ? checkValue(output, result, `the result of ${name}`) : result;
   };
-  // `isPlanned` means that a timer or a reminder has made the call.
   return (object, rawInput) => (object.isPlanned ? run(object, rawInput) : runChecked(object, rawInput));
 }

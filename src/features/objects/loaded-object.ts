@@ -25,7 +25,8 @@ interface QueuedCall {
 /**
  * A keyed object with decoded state, on the node that owns it. `HostedType` passes it the calls that placement
  * delivers, including timers and reminders, which are scheduled calls of a method. Placement is the layer that routes
- * calls to the owner of a key, and stores and replicates the object's encoded state, its record.
+ * calls to the owner of a key, and stores and replicates the object's encoded state, its record. Each call returns a
+ * `CallResult` to placement, with the encoded response (`answer`) and the record to store (`change`), if any.
  *
  * It runs one method at a time. A synchronous method runs immediately. While an asynchronous one runs, `#queue` exists
  * and later calls wait in it.
@@ -134,6 +135,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     this.#load();
     if (call.kind === callKinds.reminder) return this.#runReminder();
     if (call.kind === callKinds.timer) return this.#runTimer();
+    // The run belongs to this object, and starts from its current state and reminders.
     return this.#invoke(new MethodRun(this, this), call, remainingMs, caller);
   }
 
@@ -143,14 +145,12 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     this.#isDecoded = true;
   }
 
-  /**
-   * Runs the earliest reminder if it is due. In a `CallResult`, `answer` is the encoded response, and `change` has the
-   * record to store.
-   */
+  /** Runs the earliest reminder if it is due. */
   #runReminder(): CallResult | Promise<CallResult> {
     const [due] = this.reminders;
     const nowMs = dueNowMs(this.type.clock);
     if (due === undefined || due.atMs > nowMs) {
+      // Nothing is due. Set the wake-up for the earliest reminder again, or clear it if there is none.
       this.#setReminders(this.reminders);
       return { answer: emptyBytes };
     }
@@ -192,8 +192,8 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     try {
       const method = this.type.method(name);
       run.isRead = method.isRead;
-      // Set the async context explicitly. Otherwise a queued call would inherit that of the previous call, and an alarm
-      // that of the call that set it.
+      // Set the async context explicitly. Otherwise a queued call would inherit the context of the call before it, and
+      // a timer or reminder would inherit that of the call that scheduled it.
       output = (caller ?? createEmptyContext()).runInAsyncScope(() => this.#callMethod(method, run, call, remainingMs));
     } catch (error) {
       this.type.reportBug(name, this.key, error);
@@ -217,7 +217,9 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       get signal() {
         return abort.signal;
       },
-      // An abandoned method may still be running, and its outgoing calls must fail.
+      // Once this is true, the deadline and the signal no longer apply to calls that are made in this context. It stays
+      // false for a method that has timed out or whose object has moved. That method may still be running, and its
+      // outgoing calls must fail.
       get isHandled() {
         return run.isOver && !abort.signal.aborted;
       },
@@ -288,8 +290,8 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       // No record means that the object is deleted.
       const value = run.isDeleted ? undefined : wire.writeRecord(run);
       if (value !== undefined) run.checkCapacity(value);
-      // If encoding has converted any value, decode the record, so that the next method sees the same types as it would
-      // after a move or a restart.
+      // Encoding converts some values to other types, which `countConversions` counts. If that has happened, decode the
+      // record again, so that the next method sees the same types as it would after a move or a restart.
       this.state = value === undefined || countConversions() === conversions ? run.state : wire.readRecord(value).state;
       this.#isDecoded = !run.isDeleted;
       if (run.isDeleted) run.reminders = run.timers = noScheduledCalls;
@@ -326,8 +328,9 @@ export class LoadedObject implements RunOwner, ObjectRecord {
 }
 
 /**
- * Converts what a method has thrown. It may be the error of a nested call, which must not look like a reason to resend
- * this call.
+ * Converts what a method has thrown. The method may pass on the error of a call that it has made itself. If that error
+ * says `link-lost` or `ran: false`, the caller would take it for a failure to deliver this call, and might send it
+ * again. So both are replaced.
  */
 function toMethodError(thrown: unknown): ClusterError {
   const { code, message, cause, details } = ClusterError.from(thrown, 'remote');
@@ -338,4 +341,5 @@ function ignore(): void {
   // Placement delivers the outcome to the caller.
 }
 
+/** Maximum number of calls that wait for one object. More are rejected with `overloaded`. */
 const queueMax = 10_000;

@@ -14,20 +14,29 @@ export interface RunOwner {
 }
 
 /**
- * `isRead` marks a method that may not change its object. On a node with the option `context` or `middleware`, a run
- * also has a call context, which carries its deadline, its `meta` (the caller's metadata) and the signal of `abort`.
- * `role` is the object type's access to placement, the layer that assigns slots to nodes and stores their records.
+ * One run of a method of a keyed object. This is the `object` that the user's method gets as its first argument. It
+ * collects the method's changes to the state, the reminders and the timers, and `LoadedObject` commits or discards them
+ * when the method ends. Timers and reminders are scheduled calls of a method. Only reminders are stored, together with
+ * the state, in the object's record.
+ *
+ * Records are read and written through the type's `role`, which is its access to placement, the layer that assigns
+ * objects to nodes and replicates their records.
  */
 export class MethodRun implements KeyedObject<unknown> {
   state: unknown;
   reminders: readonly ScheduledCall[];
   timers: readonly ScheduledCall[];
+  /** True for a method that may not change its object. */
   isRead = false;
   isDeleted = false;
+  /** True once the method has ended or was abandoned. The method can then no longer use this object. */
   isOver = false;
   /** True if a timer or a reminder started this run. */
   isPlanned = false;
-  /** Aborted if the run is abandoned before its method has ended. Only set for a run with a context. */
+  /**
+   * Aborts the calls that the method has made, if it times out or the object moves. Only set on a node with the option
+   * `context` or `middleware`, where those calls inherit a signal.
+   */
   abort: AbortController | undefined = undefined;
   /** The reminder that started this run, if any. */
   reminder: ScheduledCall | undefined = undefined;
@@ -57,9 +66,9 @@ export class MethodRun implements KeyedObject<unknown> {
   }
 
   async save(): Promise<void> {
-    // `alarms` wakes each object of the type when its next reminder is due. It is not this run's list of reminders.
     const { wire, role, reminders: alarms } = this.#checkWritable();
-    // The running reminder stays in the record until its method has succeeded.
+    // If a reminder has started this run, `this.reminders` already treats it as done. But the method can still fail
+    // after this save, so the stored record must keep the reminder as due.
     const reminders = this.reminder === undefined ? this.reminders : withCall(this.reminders, this.reminder);
     const record = wire.writeRecord({ state: this.state, reminders });
     this.checkCapacity(record);
@@ -70,7 +79,6 @@ export class MethodRun implements KeyedObject<unknown> {
   /** Throws `disk-full` if the record would grow while the state store is full. */
   checkCapacity(record: Uint8Array): void {
     const { role } = this.#owner.type;
-    // `findRoomFault` returns the `disk-full` error while the state store of any replica of the slot is full.
     const error = role.findRoomFault?.(this.#owner.slot);
     if (error !== undefined && record.length > (role.read(this.key)?.length ?? 0)) throw error;
   }
@@ -103,6 +111,7 @@ export class MethodRun implements KeyedObject<unknown> {
   #createScheduledCall(method: unknown, schedule: ObjectSchedule, nowMs: number): ScheduledCall {
     const { type } = this.#owner;
     const call = planCall(type.nameOf(method), schedule, nowMs, type.wire);
+    // Remember the metadata of the current request, so that the scheduled call runs with it too.
     const meta = type.contexts?.current()?.meta;
     return meta === undefined || Object.keys(meta).length === 0 ? call : { ...call, meta };
   }

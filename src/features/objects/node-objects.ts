@@ -50,7 +50,8 @@ export class NodeObjects {
     callOptions?: ObjectCallOptions,
   ): Promise<unknown> {
     const { placement, wire, contexts } = this.#deps;
-    // Without options, take the fast path, unless a call context has a deadline or signal to pass on.
+    // A call without options skips `#callWith`, which is faster. Inside a request context, it must go there anyway to
+    // inherit the deadline and the signal, so it gets empty options.
     const options = callOptions === undefined && contexts?.current() !== undefined ? {} : callOptions;
     try {
       const request = {
@@ -78,13 +79,14 @@ export class NodeObjects {
   }
 
   /**
-   * Hands the types over to other nodes, and waits up to `drainMs` for running methods. A type stays if the other nodes
-   * could not serve it, because this node may still call it.
+   * Hands this node's objects over to other nodes before it stops, and waits up to `drainMs` for running methods. The
+   * objects of a type stay here if too few other nodes could serve them, because code on this node may still call them
+   * while it shuts down.
    */
   async handOver(drainMs: number): Promise<void> {
     const roles = Array.from(this.types.values(), ({ role }) => role);
-    // `ranked` lists the nodes that can own the type, including this one. A strict type needs two others, and any other
-    // type one.
+    // For any key, `ranked` lists all nodes that can own the type, including this one. A strict type, which never has
+    // two owners, needs two other nodes. Any other type needs one.
     const othersCanServe = ({ name, isStrict }: PlacedRole): boolean =>
       this.#deps.placement.explain(name, 'any').ranked.length > (isStrict ? 2 : 1);
     await Promise.all(roles.filter(othersCanServe).map((role) => role.leave(drainMs)));

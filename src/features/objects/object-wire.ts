@@ -1,17 +1,19 @@
 /**
- * The binary formats of the calls and records of keyed objects.
+ * The binary formats of keyed objects: the calls to them, and their records, which are their stored data. `text` and
+ * `block` are a string and bytes with a length prefix. A `value` comes last, and takes all remaining bytes.
  *
  * ```text
- * call         u8 kind, text name, value
- * with headers u8 3, an empty name, value: a list of the headers and the bytes of a call
+ * call         u8 kind, text name, value input
+ * with headers u8 3, an empty name, value [headers, bytes of a call]
  * response     value
- * value        nothing: undefined; or u8 1 and a varint; or u8 0 and the bytes of the codec
- * record       u8 format, varint number of reminders, the reminders, value: the state
- * reminder     text name, text method, varints atMs, everyMs, failures, block value: the input
+ * value        no bytes for undefined; u8 1 and a varint for a non-negative integer; else u8 0 and the codec's bytes
+ * record       u8 format, varint number of reminders, the reminders, value state
+ * reminder     text name, text method, varints atMs, everyMs, failures, block with the input as a value
  * ```
  *
- * The `meta` of all reminders is stored as the input of one extra reminder, which has no method and is never due.
- * Earlier releases can therefore read the record, and preserve it.
+ * A reminder can have `meta`, the metadata of the request that has set it, for which this layout has no field. So the
+ * `meta` of all reminders is stored as the input of one extra reminder, which has no method and is never due. Earlier
+ * releases can therefore read the record, and preserve it.
  */
 import { BytePool } from '../../base/byte-pool.js';
 import { ByteReader, type ByteWriter, emptyBytes } from '../../base/bytes.js';
@@ -153,8 +155,9 @@ export class ObjectWire {
   }
 
   /**
-   * Distributes the `meta` in the extra reminder to the real ones. If an earlier release has replaced a reminder, its
-   * time differs, and it does not get the old `meta`.
+   * Removes the extra reminder, and gives each real one its `meta`. An earlier release may have replaced a reminder
+   * with a new one of the same name, without updating the extra reminder. The new one must not get the old `meta`, so
+   * the time has to match too.
    */
   #withMeta(stored: readonly ScheduledCall[]): readonly ScheduledCall[] {
     const last = stored.at(-1);

@@ -1,6 +1,6 @@
 /**
- * The timers and reminders of a keyed object, which are scheduled ("planned") calls of its methods. They are kept in
- * immutable lists, sorted by time. Each change creates a new list, so that it can be undone if the method fails.
+ * The timers and reminders of a keyed object, which are scheduled calls of its methods. They are kept in immutable
+ * lists, sorted by time. Each change creates a new list, so that it can be undone if the method fails.
  */
 import { ClusterError } from '../../base/errors.js';
 import { checkNumber, checkOptionNames, optionError } from '../../base/option-checks.js';

@@ -42,8 +42,9 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
     registryClient,
     new Set([node, ...(await registryClient.children(lostNodesPath))]),
   );
-  // A strict stream, which needs a majority of its replicas, also stops for a missing follower. After a restart of all
-  // nodes, none of them may remember its leader, so these streams are looked up in the registry.
+  // The nodes have listed the streams whose leader was `node`. But a strict stream, which needs a majority of its
+  // replicas, can also be stopped because `node` was its follower. And after a restart of all nodes, none may remember
+  // who led it. So look up the strict streams of `node` in the registry, and keep those that have no available leader.
   const stoppedStreams = (await findStrictStreams(registryClient, node))
     .filter((name) => host.find(streams)?.directory.find(name)?.present !== true)
     .map((name) => describeRecords(name, node));
@@ -54,7 +55,6 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
     ),
   ];
   const unresponsive = missing.map((one) => one.node);
-  // `givesUp` lists the data that would be lost, and `unasked` the nodes that did not respond.
   if (!yes) return { node, isLost: false, givesUp: losses, unasked: unresponsive };
   refuseMember(host, node);
   await registryClient.put(lostNodePath(node), JSON.stringify({ atMs: host.parts.clock.wallMs() }));
@@ -62,7 +62,7 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
   return { node, isLost: true, givesUp: losses, unasked: unresponsive };
 }
 
-/** Describes the data that this node would lose if `node` never came back. */
+/** Describes the data that, as far as this node knows, would be lost if `node` never came back. */
 export function findWaiting(host: FeatureHost, node: string): readonly string[] {
   const directory = host.find(streams)?.directory;
   const ofStreams = [...(directory?.names() ?? [])].flatMap((name) => {
@@ -96,8 +96,9 @@ export function findUnserved(host: FeatureHost): readonly string[] {
 }
 
 /**
- * Watches the lost nodes, and deletes the marker of this node if it has one. A name can be reused, and with the marker
- * in place, the next short absence of this node would discard its data.
+ * Tracks which nodes are declared lost, and deletes the marker of this node if it has one. That happens if a lost node
+ * comes back, or a new node reuses its name. If the marker stayed, the cluster would give up this node's data at its
+ * next short absence.
  */
 export function clearOwnLostMarker(host: FeatureHost): void {
   if (host.storage === undefined) return;

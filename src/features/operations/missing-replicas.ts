@@ -28,8 +28,9 @@ function checkLeaders({ leaderless }: StorageLayout): readonly Concern[] {
 }
 
 /**
- * Checks that there are enough nodes and machines. Placement considers a slot complete when all running nodes have it,
- * so only this check reveals a missing third replica.
+ * Checks that there are enough nodes and machines for the option `copies`. With `copies: 3` and only two running nodes,
+ * placement reports a slot as complete once both have it. `checkReplicas` therefore finds nothing, and only this check
+ * reveals the missing third replica.
  */
 function checkNodeCount({ copies, dataNodes, self }: StorageLayout): readonly Concern[] {
   const names = dataNodes.map(({ name }) => name);
@@ -42,15 +43,16 @@ function checkNodeCount({ copies, dataNodes, self }: StorageLayout): readonly Co
     const shortage = `the only nodes that run with a data directory are: ${listNames(names)}`;
     return toWarning(shortage, 'Start the missing node, or add one.');
   }
-  // A cluster on one machine is set up that way, so it is reported as a single point of failure instead.
+  // If all nodes run on one machine, that is the intended setup and not an outage. `weak-points.ts` reports it as a
+  // single point of failure instead.
   if (machines.length === 1 || machines.length >= copies) return [];
   const shortage = `the nodes with a data directory run only on these machines: ${listNames(machines)}`;
   return toWarning(shortage, 'Start the missing machine, or add one.');
 }
 
 /**
- * Checks that the nodes agree on the option `copies`. Until they do, the definitions of data request no replicas, so
- * none seems to be missing.
+ * Checks that the nodes agree on the option `copies`. While they disagree, streams and roles may be defined with fewer
+ * replicas than the option asks for. `checkReplicas` compares with those definitions, so it would not notice.
  */
 function checkOptionAgreement({ copies, dataNodes }: StorageLayout): readonly Concern[] {
   const groups = copies === undefined ? undefined : findDisagreement(dataNodes);

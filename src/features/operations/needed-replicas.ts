@@ -2,9 +2,13 @@ import type { NodeCondition } from '../../host/operations-service/operations-con
 import type { StreamInfo } from '../../state/streams/api.js';
 
 /**
- * Finds the nodes that must not stop. These are the two in-sync replicas of a stream that `leader` leads, if a
- * `healthy` node could still become its third. If either stopped, a single disk would have the records, and a strict
- * stream would confirm no writes. The lagging third node may stop, because that may be the way to repair it.
+ * Finds the nodes that must not be drained now, with the reason for each. `leader` is the local node, and only the
+ * streams that it leads are checked.
+ *
+ * A stream blocks a drain if it has only two in-sync replicas, although one of the `healthy` nodes could become its
+ * third. If either of the two stopped, a single disk would have the records, and a strict stream, which needs a
+ * majority of its replicas, would confirm no writes. The node that lags behind may still stop, because a restart may be
+ * the way to repair it.
  */
 export function findNeededReplicas(
   leader: string,

@@ -32,10 +32,14 @@ const manage = { right: ['manage', 'cluster'] } as const;
  * The operations for running a cluster, for the command line and the HTTP API. The HTTP routes take the names of
  * members, and never connect to an arbitrary address.
  *
- * `right` is the permission that an operation needs. `answer` handles its HTTP request, and `relay` a direct call of
- * its RPC method. `audit` lists the inputs for the audit log, where `at` stands for the called node, and `isBare` marks
- * a method whose input is a plain string. For the reference manual, `differs` says how the endpoint differs from the
- * command, and `noAddress` why a command has no endpoint.
+ * The fields of a definition are:
+ * - `right`: the permission that the caller needs.
+ * - `answer`: the handler of the HTTP request.
+ * - `relay`: the handler for a user who calls the RPC method (`wire`) directly, as the command line does.
+ * - `audit`: the input fields that go into the audit log. `at` is not an input, but the node that was called.
+ * - `recorded`: options for the audit log. `isBare` means that the RPC input is a plain string and not an object.
+ * - `differs` and `noAddress`: text for the reference manual. They say how the HTTP endpoint differs from the command,
+ *   and why a command has no endpoint.
  */
 export const operations = [
   defineOperation({
@@ -90,9 +94,11 @@ export const operations = [
       yes: flag('--yes', 'declare it lost; without this nothing changes', toggle),
     }),
     wire: wires.lose,
-    // Accept only `true` as a yes, as the audit log does.
+    // The input of a direct call is not validated. Accept only `true`, because the audit log would record another
+    // truthy value as "only asked" although the node was declared lost.
     relay: (input, { call }) => call({ node: input.node, yes: readField(input, 'yes') === true }),
     http: 'POST /api/lose',
+    // The flag `yes` is logged as "declared lost" if it is true, and as "only asked" otherwise.
     audit: ['node', ['yes', 'declared lost', 'only asked']],
     cli: { usage: 'lose <node>', lines: lossToLines },
   }),
@@ -202,7 +208,6 @@ export const operations = [
   }),
 ];
 
-/** `givesUp` describes the data that is lost with the node, and `unasked` lists the nodes that did not respond. */
 function lossToLines({ node, isLost, givesUp, unasked }: LossReport): readonly string[] {
   const head = isLost ? `${node} is declared lost. This gives up` : `To declare ${node} lost would give up`;
   return [

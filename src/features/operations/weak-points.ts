@@ -66,7 +66,10 @@ export interface StorageLayout {
 }
 
 const enableReplication = 'set `copies: 3` on three nodes';
-/** The remedy for the queue of a bridge. Merely removing `copies: 1` would leave the queue with its one replica. */
+/**
+ * The remedy for the stream in which a bridge queues its messages. It names the value 3, because an existing queue
+ * keeps its single replica if `copies: 1` is merely removed from the bridge.
+ */
 const queueRemedy = 'in its bridge, give `queue: { copies: 3 }` and `whenSplit: one`';
 
 /**
@@ -79,6 +82,7 @@ export function findWeakPoints(layout: StorageLayout): readonly WeakPoint[] {
     ...checkMachines(layout),
     ...checkZones(layout),
     ...checkRegistry(layout),
+    // For streams, `copies: 1` gives no more replicas than no option, so it is passed as `undefined`.
     ...layout.streams.flatMap((stream) => checkStream(stream, layout.copies === 1 ? undefined : layout.copies)),
     ...layout.roles.flatMap((role) => checkRole(role)),
     ...checkReports(layout),
@@ -171,7 +175,7 @@ function checkStream(
     const isQueue = copies !== undefined && name.startsWith('bridge.') && !name.endsWith('.dead');
     return [{ subject, message, remedy: isQueue ? queueRemedy : remedyOf('give it `copies: 3`', copies) }];
   }
-  // The stream has got its replicas from the option `copies`, but has yet to become strict.
+  // The option `copies` has given the stream more replicas, but it becomes strict only once a second one is in sync.
   if (awaitsStrict(definition)) {
     const message =
       'its second replica is not in sync, so only the disk of its leader has its records, also the new ones';

@@ -89,17 +89,20 @@ export class DeviceContact {
     { properties, timesMs }: DeviceValues,
   ): Promise<DeviceSnapshot> {
     this.#subscribeToReports(row, info);
-    // Do not send a command while the device waits for the reply to its own request for the order (`isAsking`).
+    // Querying the version is a command. Do not send it to a device that has requested its order and is waiting for the
+    // reply.
     const queriedVersion = info.state === 'online' && !row.isAsking ? await this.#queryVersion(info) : undefined;
     const { all, isPartial } = await this.#collectStatuses(row);
     const latest = queriedVersion ?? all[0]?.version ?? findString(properties[this.#deps.settings().property]);
-    // A past report of the target version counts only if it came after the open order.
+    // The device has the target version if that is its latest known version. Latest values can be lost with a node, so
+    // a cached report of the version counts too, but only if it came after the open order.
     const sinceMs = isOpen(row) ? row.orderedMs - clockSlackMs : Infinity;
     const versionReports = all.flatMap((one) => one.reported ?? []).filter((one) => one.atMs >= sinceMs);
     const versions = [latest, ...versionReports.map(({ version }) => version)];
     const reported = this.dialect.progress?.read(properties);
     const atMs = timesMs[this.dialect.progress?.property ?? ''] ?? 0;
-    // `kept` is progress that another node has stored in a cache before acknowledging it.
+    // Each node caches the progress that it has seen itself, and separately (`kept`) the progress that another node has
+    // given it for safekeeping before acknowledging the device's message.
     const progress = [...all.flatMap((one) => [one.kept, one.progress]), reported && { ...reported, atMs }];
     return {
       isOnline: info.state === 'online' || row.isAsking,
@@ -109,7 +112,11 @@ export class DeviceContact {
     };
   }
 
-  /** Sends an order to a device. `maySend` is checked again before each command. Never rejects. */
+  /**
+   * Sends an order to a device. `maySend` is checked again before each command. Never rejects. The outcome is `taken`
+   * if the device accepted the order, `refused` if it rejected it, `unknown` if it may have arrived, and `unsent` if it
+   * certainly has not.
+   */
   async send(device: string, order: FirmwareOrder, maySend: () => boolean): Promise<SendOutcome> {
     const send = this.sender(device, orderTimeoutMs);
     let isOrdered = false;
@@ -118,7 +125,6 @@ export class DeviceContact {
       if (!maySend()) return { kind: 'unsent' };
       isOrdered = true;
       await this.dialect.order(send, order);
-      // `taken` means that the device accepted the order, and `unknown` that it may have arrived.
       return { kind: 'taken' };
     } catch (error) {
       const reason = readField(readField(error, 'details'), 'reason');
@@ -134,7 +140,7 @@ export class DeviceContact {
   /** Unsubscribes from the devices that are no longer being checked or updated, or from all if `isStopping`. */
   pruneSubscriptions(isStopping = false): void {
     for (const [row, subscription] of this.#reports) {
-      // `work` is set while a check or an order is in flight.
+      // Keep the subscription while the device has an open order, or a check or a send is in flight.
       if (!isStopping && (isOpen(row) || row.work !== undefined)) continue;
       subscription.stop();
       this.#reports.delete(row);
@@ -143,8 +149,11 @@ export class DeviceContact {
 
   /**
    * Why a device no longer belongs to the rollout, if that is certain. `isInRollout` is true if it has an open order or
-   * still matches the filter. What the cluster knows of an unregistered device may have been lost with a node, so only
-   * a directory entry or a recorded removal counts as proof.
+   * still matches the filter.
+   *
+   * A device that is not `registered` has no durable entry in the device directory. Its labels, or the whole device,
+   * may have been forgotten when a node failed. So a label mismatch counts only for a registered device, and an unknown
+   * device counts as gone only if its removal was recorded.
    */
   async #findRemovalReason(
     { device, registered, disabled }: DeviceInfo,
@@ -162,8 +171,8 @@ export class DeviceContact {
     if (this.#reports.has(row)) return;
     const { host, settings, onStatus } = this.#deps;
     const { product, id } = nameToRef(row.device);
-    // An edge is a remote node that sends to this cluster. Its prefix is part of its devices' ids, and moves to the
-    // front of their topics.
+    // The device may be behind an edge, a node at a remote site that forwards to this cluster. The edge's prefix is
+    // then part of the device's id here, but in the topic it stands at the front.
     const prefix = edge === undefined ? '' : (host.parts.access.prefixOf?.(edge) ?? '');
     const subscription = host.bus.subscribe(
       prefix + reportTopic({ product, id: id.slice(prefix.length) }),
@@ -178,7 +187,8 @@ export class DeviceContact {
 
   /**
    * Requests the firmware version from a device. Many devices do not support the request, so a failure is not an error.
-   * A device of an edge is read directly, because the hub may not have its latest values.
+   * With the `json` protocol, the version is normally among the device's latest values. This cluster may not have those
+   * for a device behind an edge, so that device is asked directly.
    */
   async #queryVersion({ device, edge }: DeviceInfo): Promise<string | undefined> {
     const { protocol, property } = this.#deps.settings();

@@ -6,8 +6,12 @@ import { rolloutsRef } from './rollouts-ref.js';
 import { leaderWaitMs, memberWires } from './wires.js';
 
 /**
- * Lets any node serve a device that requests its update order, the description of the firmware that it should install.
- * The request goes to the node that leads the rollouts, but only if the device's product has a rollout.
+ * The rollouts' implementation of the extension point `deviceServices`, which calls this function by the name `extend`.
+ * It lets any node serve a device that requests its update order, the description of the firmware that it should
+ * install.
+ *
+ * If the device's product has a rollout, the request goes to this node's rollout service, which forwards it to the node
+ * that leads the rollouts.
  */
 export function extend(host: FeatureHost): Pick<DeviceServices, 'firmware'> {
   return {

@@ -16,8 +16,9 @@ export interface CachedFirmwareStatus {
   readonly version?: string | undefined;
   readonly progress?: RecordedProgress | undefined;
   /**
-   * The last progress that another node stored here before acknowledging it. It is separate from `progress`, because it
-   * can arrive after a later event.
+   * A backup of the last progress that another node has received. That node stores it here before it acknowledges the
+   * device's message, so that the progress survives its failure. It is separate from `progress`, because it can arrive
+   * after a newer event, which it must not overwrite.
    */
   readonly kept?: RecordedProgress | undefined;
   /** The last property report with the target version of a rollout that this node has received. */
@@ -63,7 +64,7 @@ export class FirmwareStatusCache {
     return this.#cachesByTenant.get(findTenant(device))?.get(device) ?? {};
   }
 
-  /** Stores progress for the `ProgressTracker` of another node, which is about to acknowledge it. */
+  /** Stores a backup of progress that another node has received, and is about to acknowledge to the device. */
   storeProgress(device: string, progress: Progress): void {
     this.#record(device, { kept: structuredClone({ ...progress, atMs: this.#node.parts.clock.wallMs() }) });
   }
@@ -93,7 +94,8 @@ export class FirmwareStatusCache {
         const data = readField(event.value, 'data');
         const status = read(data);
         const progress = status.progress && { ...status.progress, atMs: parts.clock.wallMs() };
-        // Clone the strings, because in V8 a substring retains the whole original string.
+        // The strings may be slices of a large message, and in V8 a slice keeps the whole original in memory. Clone
+        // them before caching.
         this.#record(device, structuredClone(withoutUndefined({ version: status.version, progress })));
         listeners.tell({ device, name, data, sign: status });
       }),

@@ -11,7 +11,8 @@ import { rolloutsRef } from './rollouts-ref.js';
 export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
   const rollout: ResourceKind = {
     check: (document) => void documentToSettings(document),
-    // Only the progress is lost. Devices report their versions, so a restored rollout rediscovers which of them are
+    // Tells the user what is lost if the document is deleted, in which case `after` is undefined. That is only the
+    // progress: devices report their versions, so if the document is applied again, the rollout finds out which are
     // done.
     findLoss: ({ after }) => (after === undefined ? { texts: ['its progress'] } : undefined),
     start: async (initialDocument) => {

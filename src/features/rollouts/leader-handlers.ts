@@ -23,8 +23,8 @@ export class LeaderHandlers {
   readonly #host: FeatureHost;
   readonly #leader: RolloutLeader;
   /**
-   * Serializes the scans of all rows. Each scan takes its own time slices, so concurrent scans would add up and block
-   * the event loop.
+   * Runs one scan of a rollout's rows at a time. A scan uses a short time slice in each turn of the event loop, but the
+   * slices of many concurrent scans would add up to a long turn.
    */
   readonly #serialize = createSerializer();
 
@@ -124,6 +124,7 @@ export class LeaderHandlers {
     const { name, product, file, version, waves } = head.settings;
     // A retired rollout has lost its document, and only waits for running updates to end.
     const state = head.state === 'retired' ? 'cancelled' : head.state;
+    // A cancelled rollout will never update its waiting devices, so they are shown as skipped.
     const cancelledCounts =
       state === 'cancelled' ? { waiting: 0, absent: 0, skipped: rows.counts.skipped + rows.waiting } : {};
     return withoutUndefined({
@@ -150,7 +151,9 @@ export class LeaderHandlers {
 
 /** Whether a scope permits every device that the filter of a rollout can select. */
 function covers(scope: ScopedRequest['scope'], { product, labels, devices }: RolloutSettings): boolean {
-  // No device has an empty id, so only a selector for many devices can match `product/`.
+  // Without a list of devices, the filter can select any device of the product. Test the scope with the made-up name
+  // `product/`. No device has an empty id, so only a selector for many devices matches it, apart from that literal
+  // selector, which is excluded.
   const names = devices ?? [`${product}/`];
   return (
     scope === undefined ||

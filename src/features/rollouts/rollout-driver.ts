@@ -47,8 +47,9 @@ export interface RolloutDriverDeps {
   /** Returns the name of a newer rollout that has a row for the device. */
   readonly findNewer: (rollout: RolloutDriver, device: string) => string | undefined;
   /**
-   * Returns the name of a newer rollout whose filter selects the device. `findNewer` is not enough, because a finished
-   * rollout has no row for a new device.
+   * Returns the name of a newer rollout whose filter selects the device. `findNewer` is not enough: a newer rollout
+   * that is done no longer lists devices, so it has no row for a device that was added later. That device must still
+   * not get this rollout's older firmware.
    */
   readonly findSelecting: (rollout: RolloutDriver, info: DeviceInfo) => string | undefined;
   /** Returns true if any rollout of the product has an open order for the device. */
@@ -201,20 +202,21 @@ export class RolloutDriver {
   }
 
   /**
-   * Handles a device's request for its order. If there is capacity, a waiting device gets its order now, because
-   * commands may never reach it.
+   * Handles a device's request for its order, called a pull. If there is capacity, a waiting device gets its order now,
+   * because a device that pulls may never be reachable by a command.
    */
   async pullOrder(device: string): Promise<FirmwareOrder | undefined> {
     const { host, onStep, stored } = this.#deps;
     const row = this.machine.rows.find(device);
     if (row === undefined) return undefined;
     if (this.machine.onPull(row)) void this.#checkDevice(row);
-    // Wait until no order is being sent (a `work` of `look` is only a check). Otherwise that order could reach the
-    // device after this reply has already started its update. For a device without an order, also wait for its check,
-    // which may issue one.
+    // Wait until no order is being sent. Otherwise that order could reach the device after this reply has already
+    // started its update. A check (`look`) that is in flight matters only for a device without an order, because it may
+    // issue one.
     const isSendFinished = (): boolean => row.work === undefined || (row.work === 'look' && isOpen(row));
     await waitUntil(host.parts.clock, pullWaitMs, isSendFinished, onStep);
-    // An order that the device has not confirmed (`has`) must be in the registry before it is handed out.
+    // An order must be in the registry before the device gets it, so that the next leader knows of it. If the device
+    // has confirmed the order, it is stored already.
     if (row.state === 'ordered' && row.has !== 'yes') await stored();
     const order = isOpen(row) ? await this.#firmware.findOrder(row) : undefined;
     return this.machine.mayReplyToPull(row) ? order : undefined;
@@ -291,6 +293,7 @@ export class RolloutDriver {
     if (row !== undefined) this.machine.onPresence(row, readField(status, 'state') === 'online');
     const labels = Object.fromEntries(Object.entries(readField(status, 'labels') ?? {}));
     const isInRollout = row !== undefined && row.state !== 'skipped';
+    // The device is new, or its labels have changed so that it enters or leaves the rollout.
     if (isInRollout !== isSelected(this.settings, { device, labels })) this.listSoon();
     if (row !== undefined && row.state !== 'done') this.#deps.wake();
   }
@@ -299,8 +302,7 @@ export class RolloutDriver {
     const row = this.machine.rows.find(device);
     if (row === undefined) return;
     this.#onStatus(row, sign);
-    // `pull` is the protocol's event with which a device requests its order. `isAsking` is set while such a request is
-    // being handled.
+    // If the event is a request for the order, reply to it, unless such a request is already being handled.
     if (name === this.#contact.dialect.pull?.event && !row.isAsking) void this.#replyToPull(device, data);
   }
 
@@ -328,8 +330,9 @@ export class RolloutDriver {
 }
 
 /**
- * Inserts the item at a random position. The first wave should sample all sites, but sorted names often group devices
- * by site. Shuffling a whole fleet in one go would block the event loop.
+ * Inserts the item at a random position, which shuffles the list step by step. Devices are updated in the order of this
+ * list, and the first wave should sample all sites. The directory lists them by name, which often groups them by site.
+ * Shuffling a whole fleet at the end would block the event loop.
  */
 function addAtRandom<Item>(random: Random, items: Item[], item: Item): void {
   const index = random.below(items.length + 1);

@@ -269,7 +269,8 @@ export class RolloutLeader {
     for (const [name, settings] of documents) {
       const running = current.get(name);
       const revision = running?.settings.revision ?? 0;
-      // A lower revision counts too if it is the one in the registry.
+      // A document with a lower revision than the running one is normally stale. It still applies if the registry has
+      // that revision, which then has gone back, as after a restore.
       const isNewer = settings.revision > revision || settings.revision === revisions.get(name);
       if (!revisions.has(name) || !isNewer || settings.revision === revision) continue;
       if (running !== undefined && isSameUpdate(running.machine.head, settings)) running.configure(settings);

@@ -152,7 +152,7 @@ class LeaderRoute {
     const endAt = parts.clock.now() + (wire.name === 'order' ? orderWaitMs : leaderWaitMs - 2000);
     let cause: unknown;
     for (;;) {
-      // If the leader is unknown, `node` is this node, and the loop just waits.
+      // If the leader is unknown, default to this node's name. Nothing is forwarded then, and the loop just waits.
       const { term, leaderName: node = name } = this.#node;
       if (term !== undefined) return local(term, input);
       const timeoutMs = Math.floor(endAt - parts.clock.now());
@@ -179,7 +179,8 @@ class LeaderRoute {
     const [info] = await this.#host.api(resources).get(`rollout/${name}`);
     const hasRevision = (): boolean =>
       leader.rollouts.find(({ settings }) => settings.name === name)?.settings.revision === info?.revision;
-    // Changing only a comment creates a revision that never reaches the leader, so wait only once for each revision.
+    // Editing only a comment in the document creates a new revision, but does not notify the leader, which keeps the
+    // old one. So that not every call waits in vain, wait only once for each revision.
     if (hasRevision() || (info !== undefined && this.#awaited.get(name) === info.revision)) return;
     await waitUntil(clock, documentWaitMs, hasRevision, (listener) => leader.onStep(listener));
     if (info !== undefined) this.#awaited.set(name, info.revision);

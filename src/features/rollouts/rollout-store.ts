@@ -45,9 +45,11 @@ export class RolloutStore {
   }
 
   /**
-   * Stores the heartbeat of the leader: the current time while a rollout is running, or `undefined` while none is. A
-   * new leader halts the running rollouts if the heartbeat is old, because they may come from a backup. Such a halt
-   * MUST be stored first, because this call overwrites the evidence.
+   * Stores the heartbeat of the leader: the current time while a rollout is running, or `undefined` while none is.
+   *
+   * If a new leader finds an old heartbeat, the state may come from a backup, and it halts the running rollouts. It
+   * MUST store those halts before it calls this. If it failed in between, the next leader would find a fresh heartbeat,
+   * and would let the rollouts run.
    */
   async writeHeartbeat(nowMs: number | undefined): Promise<void> {
     const heartbeatMs = this.#heartbeatMs;

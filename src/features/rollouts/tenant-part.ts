@@ -6,12 +6,17 @@ import { readHeads } from './rollout-store.js';
 import { rolloutsRef } from './rollouts-ref.js';
 
 /**
- * Reports the rollout progress that the registry stores for each tenant, so that it is deleted when the tenant is
- * removed. Only the leader of the rollouts writes the progress, and it deletes that of a rollout without a document. So
- * the cleanup only has to make the leader compare its rollouts with the documents.
+ * The rollouts' implementation of the extension point `tenantParts`, which calls this function by the name `extend`.
+ * Through that point, each feature reports the data that it stores for tenants, with a function that deletes it when a
+ * tenant is removed.
+ *
+ * Here, that data is the progress of rollouts in the registry. Only the elected leader of the rollouts writes it, and
+ * the leader deletes the progress of any rollout whose document is gone. So the delete function only has to make the
+ * leader compare its rollouts with the documents.
  */
 export function extend(host: FeatureHost): TenantPart {
-  // Start the feature here: after a restart, there is no leader unless a document still exists.
+  // `host.use` starts the feature if necessary. Normally a rollout document starts it, so if the last document is gone
+  // and the nodes have restarted, there would be no leader to clean up.
   const syncLeader = async (): Promise<void> => (await host.use(rolloutsRef)).term?.leader.syncSoon();
   return async (search) => {
     for (const { settings } of await readHeads(host.api(registry))) {

@@ -37,8 +37,9 @@ export class CompiledCapacity {
   readonly #checked = new Map<string, Share & { readonly at: number }>();
   readonly #drafts = new Set<Draft>();
   /**
-   * Caches the capacity of the draft that allocated last. Drafts compile in time slices, so it rarely has to be
-   * recomputed.
+   * The result of `findFree` for the draft that allocated last. That call scans all rules, and the compiler asks at
+   * every allocation. A draft compiles for a whole time slice before another one continues, so one cached value is
+   * enough.
    */
   #cachedCapacity: { readonly draft: Draft; readonly capacityBytes: number } | undefined;
 
@@ -106,7 +107,8 @@ export class CompiledCapacity {
       addUsage({ tenant: draft.tenant, bytes: draft.bytes }, undefined);
       if (draft.name === name) versionBytes += draft.bytes;
     }
-    // The operator has a limit for each rule, and a tenant has one for all its rules together.
+    // Besides the limit for the whole node, each rule of the cluster's operator has its own limit, and a tenant has one
+    // for all its rules together.
     const ownFree =
       tenant === undefined
         ? shareOfHeap('oneCompiledRule', this.#heapLimitBytes)

@@ -2,6 +2,9 @@
  * A history is the stored data of devices, and its store is the embedded storage or an external database. It has points
  * (the readings of a device at one time) and entries (events, commands, connection changes and alarms). `query` returns
  * aggregates per period, `points` and `entries` return pages of raw data, and `read` streams points.
+ *
+ * A result can have notes, which are messages to the user about data that is missing or estimated. A part (`StorePart`)
+ * is a store with some of the selected devices whose data it has.
  */
 import type { Labels } from '../../../cluster/access/scope.js';
 import { boolean, data, fields, list, text } from '../../../config/kinds.js';
@@ -66,9 +69,11 @@ export interface HistoryQueriesDeps extends Pick<QueryContext, 'listDirectory' |
   readonly findClusterNotes?: () => readonly string[];
 }
 
-/** A query whose devices and range are resolved, and whose stores have caught up. */
+/**
+ * A query whose devices and range are resolved, and whose stores have caught up with the reports that they have
+ * received.
+ */
 interface PreparedQuery extends ChosenDevices {
-  /** The context of the running query. */
   readonly asking: QueryContext;
   readonly range: TimeRange;
   readonly completeUntilMs: number;
@@ -168,7 +173,6 @@ export class HistoryQueries {
     const { asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, { range: position });
     const completeness = toCompleteness(completeUntilMs, asking.notes);
     const items: HistoryPoint[] = [];
-    // The estimated length of the page as JSON.
     let weight = 0;
     for await (const points of readPoints(asking, parts, { ...range, properties: request.properties }, position)) {
       for (const point of points) {
@@ -207,8 +211,8 @@ export class HistoryQueries {
     const completeness = toCompleteness(completeUntilMs, asking.notes);
     const query = { ...range, fromMs: position?.timeMs ?? range.fromMs, kinds: request.kinds, name: request.name };
     const items: HistoryEntry[] = [];
-    // `mark` counts the entries seen so far that have the time `timeMs`. The next page starts at that time, and skips
-    // as many.
+    // Several entries can have the same time, so a time alone cannot say where the next page begins. `mark` counts the
+    // entries seen so far that have the time `timeMs`. The next page starts at that time, and skips that many entries.
     let [weight, timeMs, mark] = [0, -1, 0];
     const sorted = sources.toSorted((one, other) => (one.store.name < other.store.name ? -1 : 1));
     for await (const entry of readEntries(asking, sorted, query)) {
@@ -238,6 +242,7 @@ export class HistoryQueries {
         const point = checkPoint(one);
         const store = requireStore(context.stores, productOf(point.device));
         checkAge(point, store, nowMs);
+        // Append the point to the list of its store, or create that list.
         if (byStore.get(store.name)?.points.push(point) === undefined) {
           byStore.set(store.name, { store, points: [point] });
         }
@@ -306,11 +311,13 @@ export class HistoryQueries {
     const stores = chooseStores(context.stores, request);
     const completeUntilMs = await catchUp(context, stores, { ...range, devices: request.devices?.map(toName) }, nowMs);
     const chosen = isAll ? { parts: [], labels: new Map() } : await chooseDevices(context, request, needsLabels);
-    // A range from 0 means all data, and needs no note. The margin of a second keeps a range such as 30d from getting a
-    // note only because the query takes time.
+    // Add a note if the range begins before the oldest data that a store retains. A range from 0 means all data, and
+    // needs no note. Time has passed since the range was resolved, so without the margin of a second, a query for the
+    // last 30 days would get the note from a history that retains exactly 30 days.
     for (const store of fromMs > 0 ? stores : []) noteAge(context.notes, store, kept, nowMs - fromMs - 1000);
-    // A product that has not reported since it moved to another history has no devices in the new one. `devices:
-    // undefined` makes `#noteMoved` list them in the old one.
+    // A product can be reassigned to another history. Until one of its devices reports again, the query may select no
+    // devices, although the old history has their data. `devices: undefined` makes `#noteMoved` look for the devices in
+    // the old history.
     const hasNoDevices = chosen.parts.length === 0 && request.product !== undefined;
     const sources = hasNoDevices
       ? stores.map((store) => ({ store, devices: undefined }))
@@ -355,7 +362,10 @@ interface PrepareOptions {
   readonly needsLabels?: boolean;
   /** True if the query covers all devices, so that they need not be listed. */
   readonly isAll?: boolean;
-  /** The kind of data whose retention decides whether the range begins too early. The default is `readings`. */
+  /**
+   * Whether the query reads single readings (the default) or hourly summaries. They have different retention periods,
+   * and the result gets a note if the range begins before the one that applies.
+   */
   readonly kept?: 'readings' | 'summaries';
 }
 

@@ -15,8 +15,9 @@ export const pageWeightMax = 1_000_000;
 const batchWeightMax = 65_536;
 
 /**
- * Reads the points of the selected devices in small batches, by device and then by time. With `position`, it resumes
- * after the last point of the previous page, whose device is `position.mark`.
+ * Reads the points of the selected devices in small batches, by device and then by time. Each of `parts` is a store
+ * with the devices to read from it. With `position`, it resumes after the last point of the previous page, whose device
+ * is `position.mark`.
  */
 export async function* readPoints(
   { cancel, pause, promised }: QueryContext,
@@ -36,8 +37,8 @@ export async function* readPoints(
         : [];
     for (const request of [...restOfLastDevice, laterDevices]) {
       if (request.devices.length === 0 || request.fromMs >= request.toMs) continue;
-      // `promised` has each store's earlier statement on how complete its data is, which is passed back with every
-      // read.
+      // Before the query began to read, each store reported how complete its data is. The store gets that report back
+      // with every read of the query.
       for await (const points of store.open().readPoints(request, cancel, promised.get(store.name))) {
         for (const batch of toBatches(points)) {
           yield batch;

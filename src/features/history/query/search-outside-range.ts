@@ -1,10 +1,15 @@
 /**
- * Searches before and after the range of a history query for readings that affect its aggregates: the value that holds
- * at the start, the values that fill a leading gap, and enough readings to show a steady meter.
+ * Searches before and after the time range of a history query for readings that affect its aggregates. There are three
+ * reasons to look outside the range:
+ * - A time-weighted aggregate needs the value that is in effect when the range begins, which is the last reading before
+ *   it.
+ * - If the first period has no reading, the fill modes `previous` and `linear` need an earlier one.
+ * - A meter, which is a property that counts upwards, sometimes falls. Whether it has restarted or one reading was
+ *   wrong depends on the readings around the fall. They matter up to the nearest run of `steadyReadings` readings
+ *   without a fall. The meter is called *steady* there, and the search looks for such a run.
  *
- * A meter is a property that counts upwards. Whether a fall was a restart or a wrong reading depends on the readings
- * around it, up to the nearest long run without a fall, where the meter is called steady. The search reads summaries,
- * which are the statistics (count, extremes, first and last) of consecutive readings.
+ * The search does not read single readings but summaries, which are the statistics (count, extremes, first and last) of
+ * consecutive readings. The `numbers` of a summary is the count of its numeric readings.
  */
 import { isSelected } from '../blocks/columns.js';
 import type { StoreSelection } from '../history-store.js';
@@ -48,23 +53,24 @@ const dayMs = 24 * hourMs;
  */
 const distancesMs = [3 * hourMs, dayMs, 8 * dayMs, heldMsMax, 512 * dayMs];
 /**
- * How far the fill mode `previous` searches for series that have no reading in the range. A device without the property
- * is scanned for that whole time.
+ * How far back the fill mode `previous` searches for a series that has no reading in the range. It is short, because a
+ * device that does not have the property at all is searched for this whole time.
  */
 const previousMs = 8 * dayMs;
 /**
- * Approximate number of summaries per search step for a meter. With several, a wrong reading does not hide the steady
- * readings next to it.
+ * Approximate number of summaries into which a search step is split for a meter. A summary that contains a fall cannot
+ * show that the meter is steady. With a single summary, one wrong reading would therefore spoil the whole step.
  */
 const meterParts = 4;
 /**
- * The search for a steady meter stops when the summaries that contain a fall have this many readings, because each of
- * those must be read.
+ * Limits the search for a meter that never becomes steady. If a summary contains a fall, the query later has to fetch
+ * its single readings. The search stops once such summaries have this many readings in total.
  */
 const fallingReadingsMax = 1000;
 /**
- * Replaces `fallingReadingsMax` once the search covers a week, because hourly summaries have a cost too. A daily
- * counter with hourly readings falls in every long summary.
+ * The lower limit that replaces `fallingReadingsMax` once the summaries that were found span a week, because searching
+ * a long time is expensive even if it has few readings. For example, a counter that is read hourly and reset daily
+ * falls in every long summary, so searching further would not help.
  */
 const weekFallingReadingsMax = 150;
 /** Maximum number of property names in a request. More would not fit into a database statement. */
@@ -91,6 +97,8 @@ export async function searchOutsideRange(
   table: SeriesTable,
   side: 'before' | 'after',
 ): Promise<void> {
+  // Each step reads the time between `nearMs`, where the previous step has ended, and `farMs`. `reachedMs` is the
+  // distance from the range that is already covered.
   const isBack = side === 'before';
   let [nearMs, reachedMs] = [isBack ? plan.fromMs : plan.toMs, 0];
   for (const distanceMs of distancesMs) {
@@ -179,8 +187,9 @@ function mayHaveMoreSeries(
   const { needs, fill, properties } = plan;
   const distanceMaxMs = needs.held ? heldMsMax : fill === 'previous' ? previousMs : 0;
   if (side === 'after' || reachedMs >= distanceMaxMs) return false;
-  // Without a list of properties, nothing shows that one is missing. A device that already has a series is then scanned
-  // for one day at most.
+  // If the query names no properties, there is no way to know whether a device has more of them. A device for which no
+  // series is known is searched for the whole distance. One that already has a series is searched for one day at most,
+  // and only if the query needs the values in effect.
   if (properties === undefined) return foundSeries.size === 0 || (needs.held && reachedMs < dayMs);
   return properties.some(
     (path) => !foundSeries.has(path) && ![...foundSeries.keys()].some((name) => isSelected(name, [path])),
@@ -216,9 +225,9 @@ function needsSteadyMeter(series: Series, side: Progress['side']): boolean {
   const inside = series.inside.filter(({ numbers }) => numbers > 0);
   const before = series.before.findLast(({ numbers }) => numbers > 0)?.lastNumber;
   if (inside.length === 0) return false;
-  // A boolean (`isBooleanSeries`) needs only the one reading before the range.
+  // If the property is a boolean, only the last reading before the range matters.
   if (inside.every(isBooleanSeries)) return side === 'before' && before === undefined;
-  // A reading that equals its predecessor adds nothing, whatever the meter does before or after.
+  // If all readings in the range equal the last one before it, the increase is 0, whatever the meter does further out.
   if (inside.every(({ min, max }) => min === before && max === before)) return false;
   return !showsSteadyMeter(series[side]);
 }

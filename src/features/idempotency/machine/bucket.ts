@@ -1,8 +1,13 @@
 /**
  * The decisions behind idempotency keys, which let a retried call get the outcome of the first call instead of running
- * the handler again. Each key has a record in the registry, and while its handler runs, also a claim, which is an
- * ephemeral registry key. A bucket is a registry path with the records whose names hash to it. A full bucket evicts its
- * oldest finished records, so a late retry of those calls runs the handler again. `StoredResponses` does the I/O.
+ * the handler again. `StoredResponses` does the I/O. The registry, a key-value store, has three kinds of entries for
+ * them:
+ * - `<bucket>/<name>` is the *record* of one idempotency key. The keys are hashed over a fixed number of buckets.
+ * - `<bucket>/<name>/claim` is the *claim*. It exists while the handler runs, and is ephemeral: it disappears with the
+ *   registry session of its node.
+ * - `<bucket>` itself is an empty entry that every commit rewrites. Its revision shows whether the bucket has changed.
+ *
+ * A full bucket evicts its oldest finished records, so a late retry of those calls runs the handler again.
  */
 import { ClusterError, readField } from '../../../base/errors.js';
 import { utf8Length } from '../../../base/text.js';
@@ -17,7 +22,10 @@ export const bucketCount = 1024;
 const bucketBytesMax = 32_768;
 /** Maximum size of a stored outcome. A bucket may exceed its limit by this much. */
 export const outcomeBytesMax = 16_384;
-/** Maximum number of expired or evicted keys that one commit deletes. etcd accepts 128 keys per commit. */
+/**
+ * Maximum number of expired or evicted records that one commit deletes. The registry may be backed by etcd, which
+ * accepts 128 operations per commit.
+ */
 const deletesMax = 32;
 
 /**
@@ -71,13 +79,13 @@ export function toClaimPath(path: string): string {
 }
 
 /**
- * A snapshot of one bucket, which decides what a call does and builds its commits. Every commit also writes the
- * bucket's own key, and fails if that key has changed since the snapshot.
+ * A snapshot of one bucket, which decides what a call does and builds its commits. Every commit fails if the bucket has
+ * changed since the snapshot.
  */
 export class Bucket {
   readonly #path: string;
   readonly #nowMs: number;
-  /** The revision of the bucket's own key, or 0 if that does not exist yet. */
+  /** The revision of the entry at the bucket's own path, or 0 if that does not exist yet. */
   readonly #revision: number;
   readonly #paths: ReadonlySet<string>;
   /** The unexpired records by path. A record of an unknown format is `undefined`. */
@@ -94,7 +102,7 @@ export class Bucket {
     this.#revision = entries.find((entry) => entry.path === path)?.revision ?? 0;
     this.#paths = new Set(entries.map((entry) => entry.path));
     for (const entry of entries) {
-      // Skip the bucket's own key and the claims, which are the entries with a session.
+      // Skip the entry of the bucket itself, and the claims, which are the entries with a session.
       if (entry.path === path || entry.session !== undefined) continue;
       const record = readRecord(entry.value);
       const isEnded = record !== undefined && !this.#paths.has(toClaimPath(entry.path));
@@ -122,8 +130,8 @@ export class Bucket {
   }
 
   /**
-   * The records that the next commit of an attempt deletes before they expire. They are ordered by revision, so clock
-   * skew does not matter.
+   * Lists the unexpired records that the next commit of an attempt evicts to make room, oldest first. Their age is
+   * taken from the registry revision, so the clocks of the nodes do not matter.
    */
   listEvicted({ path }: Attempt): readonly RegistryEntry[] {
     const evicted: RegistryEntry[] = [];
@@ -144,9 +152,12 @@ export class Bucket {
   }
 
   /**
-   * Builds the commit that stores the outcome. No outcome means that the handler has done nothing, so the key is freed.
-   * If the attempt has no open record, only the bucket's own key is written, which makes a `begin` that is still in
-   * flight fail.
+   * Builds the commit that stores the outcome and deletes the claim. An outcome of `undefined` means that the handler
+   * has done nothing, so the record is deleted too, and a retry can run the handler.
+   *
+   * The attempt may have no unfinished record, for example because its `begin` commit has failed with an error but
+   * could still arrive. The commit then changes no record. It still raises the revision of the bucket, so that such a
+   * late `begin` fails instead of leaving a claim behind.
    */
   end(attempt: Attempt, outcome: Outcome | undefined): RegistryCommit {
     const { path, id } = attempt;

@@ -36,8 +36,9 @@ export interface Retention {
 }
 
 /**
- * The rate limit counts recent claims in time buckets, called groups. This is the number of groups in one period of the
- * limit. More groups would waste less of the rate, but need more space.
+ * The rate limit counts recent claims in groups. A group is a pair `[atMs, count]` for the claims in one short
+ * interval. This is the number of groups in one period of the limit. More groups would let a job get closer to its
+ * allowed rate, but need more space.
  */
 const groupsPerPeriod = 20;
 
@@ -127,8 +128,9 @@ export function findAllowance(
 }
 
 /**
- * Records claims for the rate limit. A group has the time of its last claim, so that the limit holds for every sliding
- * window.
+ * Records claims for the rate limit. They are added to the newest group, or begin a new one. A group carries the time
+ * of its last claim, so its earlier claims count slightly longer than necessary. That errs on the safe side: the limit
+ * is never exceeded in any sliding window.
  */
 export function addClaims(
   recent: RecentClaims,

@@ -13,14 +13,16 @@ const format = 1;
 
 /** The state of a job apart from its runs. Each entry contains all of it. */
 export interface QueueState {
-  /** The highest version or order so far. */
+  /**
+   * The counter from which runs get their `version` and their `order` (position in the queue). This is its last value.
+   */
   version: number;
   schedule?: ScheduleRecord | undefined;
   /** The recently started attempts, for the rate limit. */
   claims: RecentClaims;
   /**
-   * The revision of the registry key `moved`, which is set when the job moves to a stream. It shows that the ended runs
-   * have been imported from the registry.
+   * Set once the ended runs have been imported from the registry, where a job stores its runs until it moves to a
+   * stream. The value identifies that move: it is the revision of the registry key `moved`.
    */
   imported?: number;
   /** True if the registry may still have ended runs that were imported. */
@@ -33,8 +35,9 @@ export interface JournalEntry {
   /** New heads and the keys of deleted runs, in the order of the changes. */
   readonly rows: readonly (RunHead | string)[];
   /**
-   * The ids of change batches, each with the indexes of those of its changes that are in this entry. They are used to
-   * deduplicate retries.
+   * Clients send changes in batches, each with an id. This lists the batches that have changes in this entry, with the
+   * indexes of those changes in their batch. From it, a new leader recognizes the changes of a retried batch that are
+   * already applied.
    */
   readonly batches: readonly (readonly [id: string, indexes: readonly number[]])[];
 }
@@ -85,8 +88,11 @@ export function entryToText(entry: JournalEntry, sequence: number): string {
 }
 
 /**
- * Parses an entry. The bodies of its heads are sequences. Returns `undefined` if the entry was written for another
- * sequence. Throws `incompatible`.
+ * Parses the entry that is stored at `sequence` in the stream. The `body` of each returned head is not the JSON, but
+ * the sequence of the entry that contains it.
+ *
+ * Each entry records the sequence at which its writer expected it to be stored. If that differs, its references to
+ * bodies would be wrong, and the result is `undefined`. Throws `incompatible`.
  */
 export function findEntry(text: string, sequence: number): JournalEntry | undefined {
   const header = readHeader(text);

@@ -9,8 +9,8 @@ import { expireRuns } from '../machine/job-rules.js';
 import type { RegistryRuns } from './registry-runs.js';
 
 /**
- * Characters of the registry that the ended runs of all jobs share. Above the limit, the oldest runs of the largest
- * jobs are deleted early.
+ * Limit on the total size, in characters, of the ended runs of all jobs in the registry. Above it, the oldest runs of
+ * the largest jobs are deleted before they expire.
  */
 const endedKeysSizeMax = 48_000_000;
 /** Maximum number of ended runs of one job in the registry. */
@@ -20,7 +20,10 @@ const endedKeysMax = 200_000;
  * load.
  */
 const sizePerCleaning = 128_000;
-/** Granularity of the published size of a job, so that a small job publishes none. */
+/**
+ * The size that a job publishes is rounded to a multiple of this. The size of a small job rounds to 0, so it needs no
+ * registry key.
+ */
 const sizeStep = 250_000;
 
 /**
@@ -59,7 +62,8 @@ export class EndedCleaner {
   /** Cleans the shard of this round in the background. The count and size limits apply only with `hasLimits`. */
   clean(round: number, keepMs: number, hasLimits: boolean): void {
     const { calls, logger } = this.#deps;
-    // During an upgrade, do not delete runs early for which a stream will have room.
+    // During a rolling upgrade, the job may be about to move to a stream, which has room for many more runs. So only
+    // expired runs are deleted then.
     const isLimited = hasLimits && !calls.isUpgrading();
     this.#serialize(() => this.#clean(round % shardCount, keepMs, isLimited)).catch((error: unknown) => {
       if (calls.isRunning) logger.warn('the old runs of a job are not deleted yet', { job: this.#name, error });
@@ -74,7 +78,8 @@ export class EndedCleaner {
     const { entries } = await registry.list(sizesRoot);
     const otherJobSizes = entries.flatMap((entry) => (entry.path === path ? [] : Number(entry.value) || 0));
     const unusedSize = otherJobSizes.reduce((left, size) => left - size, endedKeysSizeMax);
-    // A job may use what the others leave, but at least an equal part of half the limit.
+    // A job may use the space that the other jobs leave. So that large jobs cannot squeeze it out, half of the limit is
+    // divided equally among the jobs as a guaranteed minimum.
     const share = Math.max(unusedSize, endedKeysSizeMax / 2 / (otherJobSizes.length + 1));
     const [countMax, sizeMax] = isLimited ? [endedKeysMax / shardCount, share / shardCount] : [Infinity, Infinity];
     // `cautiousMs` is the current time minus a margin for clock errors.
@@ -85,7 +90,8 @@ export class EndedCleaner {
     const value = String(Math.round((queue.ended.size * shardCount) / sizeStep) * sizeStep);
     if (value === (entries.find((entry) => entry.path === path)?.value ?? '0')) return;
     await registry.commit({
-      // Revision 0 means that the key does not exist: the runs have not moved to a stream.
+      // Publish nothing if the job's runs have moved to a stream. The key `moved` exists then, and revision 0 requires
+      // that it does not.
       conditions: [{ path: this.#registryRuns.paths.moved, revision: 0 }],
       writes: [value === '0' ? { type: 'delete', path } : { type: 'put', path, value }],
     });

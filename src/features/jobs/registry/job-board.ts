@@ -8,11 +8,12 @@ import { findEnded, findRun } from '../machine/run-records.js';
 /** Maximum number of runs in one commit. Each needs two conditions or two writes, and etcd accepts 128 in total. */
 export const runsPerCommit = 32;
 /**
- * Prefix of the concurrency in the key of a worker that supports the move to a stream. Earlier releases still parse the
- * value as the same number.
+ * A worker registers with its concurrency as the value. One that supports the move of a job to a stream adds this
+ * prefix, as in `+8`. Earlier releases still parse that as the number 8.
  */
 export const streamSupportPrefix = '+';
 
+/** The names of the keys that exist at most once per job. `JobBoard` has a field of the same name for each. */
 const singleKeys = ['schedule', 'full', 'fullOfDelayed', 'rate', 'moved'] as const;
 
 /**
@@ -68,7 +69,10 @@ export class JobBoard {
     for (const entry of event.entries) this.add(entry);
   }
 
-  /** Adds a live key or the key of an ended run, which the watch does not cover. */
+  /**
+   * Adds one entry of the job. It may also be the record of an ended run, which is not among the live keys. Listings
+   * add those to count all runs.
+   */
   add(entry: RegistryEntry): void {
     if (entry.path.startsWith(this.#root)) return this.#set(entry.path, entry);
     const head = findEndedHead(entry);
@@ -86,10 +90,13 @@ export class JobBoard {
   }
 
   #set(path: string, entry: RegistryEntry | undefined): void {
+    // Below the root, the paths are `<single key>`, `nodes/<worker>`, `leases/<worker>`, `runs/<key>` and
+    // `runs/<key>/claim`.
     const [kind, key = '', subkey] = path.slice(this.#root.length + 1).split('/');
     const single = singleKeys.find((name) => name === kind);
     if (single !== undefined) this[single] = entry;
-    // The blocker is a dummy worker that only workers of earlier releases should see.
+    // When a job moves to a stream, a dummy worker named `blockerName` is registered. Workers of earlier releases
+    // assign every run to it, and so claim none. This release ignores it.
     else if ((kind === 'nodes' || kind === 'leases') && key !== blockerName) setOrDelete(this[kind], key, entry);
     else if (kind === 'runs' && (subkey === undefined || subkey === 'claim')) {
       setOrDelete(subkey === undefined ? this.#runs : this.claims, key, entry);
@@ -128,6 +135,9 @@ function toHeadFields({ path, value, revision }: RegistryEntry): Parameters<type
   return { key, version: revision, order: 0, claim: undefined, size: path.length + value.length, body: value };
 }
 
+/**
+ * The size of a run that waits for its start time, and 0 for any other, including one that waits between two attempts.
+ */
 function toDelayedSize(head: RunHead | undefined): number {
   return head?.state === 'delayed' && head.attempt === 0 ? head.size : 0;
 }

@@ -1,8 +1,15 @@
 /**
- * Decides what a `JobWorker` writes to the registry next. No node coordinates a job whose runs are in the registry:
- * each worker derives its next commit from its board, a local mirror of the job's keys. In order of precedence, it
- * registers itself, starts a scheduled run, updates the `full` markers that reject new runs, ends delays, and claims
- * waiting runs for itself.
+ * Decides what a `JobWorker` writes to the registry next. No node coordinates a job whose runs (pieces of work) are in
+ * the registry: each worker derives its next commit from its board, a local mirror of the job's keys. In order of
+ * precedence, a worker:
+ * 1. registers itself,
+ * 2. starts a scheduled run,
+ * 3. sets or clears the `full` markers, which are keys whose existence rejects new runs,
+ * 4. makes delayed runs that are due wait for a worker,
+ * 5. claims waiting runs for itself. All workers compute the same assignment of runs to workers, and each claims its
+ *    share.
+ *
+ * Once the marker `moved` exists, the runs are in a stream, and only the first step remains.
  */
 import { dueNowMs } from '../../../base/time/cautious-time.js';
 import type {
@@ -28,8 +35,9 @@ import { streamSupportPrefix, type JobBoard, runsPerCommit } from './job-board.j
 import { boardSizeMax, delayedSizeMax } from './registry-runs.js';
 
 /**
- * Size at which workers of earlier releases set the marker `full`. It applies while the job has such a worker, which
- * would otherwise set the marker again after each deletion.
+ * The total size of unfinished runs at which workers of earlier releases set the marker `full`. While the job has such
+ * a worker, this one uses the same limit. With its own higher limit, it would keep deleting the marker that the older
+ * worker keeps setting.
  */
 const legacySizeMax = 2_000_000;
 
@@ -49,8 +57,8 @@ export interface JobCommit extends RegistryCommit {
 export function findCommit(job: JobContext, board: JobBoard, session: string, isQuiet: boolean): JobCommit | undefined {
   const { paths, workerName, concurrency } = job;
   const registration = board.nodes.get(workerName);
-  // A worker registers with its concurrency. Once the runs have moved to a stream, it takes none from the registry, so
-  // that is 0.
+  // A worker registers with its concurrency, after a prefix that distinguishes it from workers of earlier releases.
+  // Once the runs have moved to a stream, it takes none from the registry, so it registers a concurrency of 0.
   const value = `${streamSupportPrefix}${board.moved === undefined ? concurrency : 0}`;
   if (registration?.session !== session || registration.value !== value) {
     const path = paths.node(workerName);
@@ -101,8 +109,9 @@ function findFullMarkerCommit(
 }
 
 /**
- * Ends the delays that are due. This is a commit of its own, so that the assignment depends on no clock, and nodes of
- * earlier releases can claim the runs too.
+ * Turns delayed runs that are due into waiting runs. If workers claimed delayed runs directly, their clocks could
+ * disagree on which runs are due, and they would compute different assignments. Workers of earlier releases, which do
+ * not know delays, can also claim the runs after this commit.
  */
 function findDueCommit({ paths, clock }: JobContext, board: JobBoard): RegistryCommit | undefined {
   const due = board.queue.findDue(dueNowMs(clock), runsPerCommit);
@@ -124,7 +133,8 @@ function findClaimCommit(
   const isolatedWorkers = board.hasLegacyWorker
     ? undefined
     : job.store.isolations.findWorkers(board.queue, takeoversMax, clock.now());
-  // Claim nothing while a run of any job is in isolation, because the new runs would die with it.
+  // While this node tries a run of any job in isolation, claim nothing. That run may crash the process, and new runs
+  // would die with it.
   if (probation.job !== undefined) return undefined;
   const recent = readRecentClaims(board.rate?.value);
   const { count } = findAllowance(recent, settings, clock.wallMs());

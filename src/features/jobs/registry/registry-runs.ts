@@ -7,8 +7,8 @@ import { isEndedRecord, recordToText, type RunChange, scheduledKey } from '../ma
 import { findEndedHead, findOpenHead, JobBoard, runsPerCommit } from './job-board.js';
 
 /**
- * Size of the open runs that are not delayed above which `start` is rejected. Each worker must be able to list them
- * all.
+ * Limit on the total size, in characters, of a job's unfinished runs that are not delayed. Above it, `start` is
+ * rejected, because each worker must be able to list them all.
  */
 export const boardSizeMax = 16_000_000;
 /**
@@ -35,12 +35,14 @@ const triesMax = 10;
 const [sizePerMeasure, measureAgainMs] = [2_000_000, 2000];
 
 /**
- * Stores the runs (pieces of work) of one job as registry keys, on behalf of `JobStore`. Every change is conditional on
- * the marker `moved` being absent, so none succeeds once the runs have moved to a stream.
+ * Stores the runs (pieces of work) of one job as registry keys, on behalf of `JobStore`. A marker is a registry key
+ * whose existence acts as a flag. Every change is conditional on the marker `moved` being absent, so none succeeds once
+ * the runs have moved to a stream. Starting a run also requires that the `full` markers are absent, which the job's
+ * workers set when it exceeds a size limit.
  *
  * An open (unfinished) run has a key, and while a worker executes it, also a claim key. Ended runs are hashed over
- * several paths, the shards. Reads return heads, the queue's entries for runs. A board is a snapshot of a job's workers
- * and open runs.
+ * several paths, the shards. Reads return a run as a head (`RunHead`), which is its scheduling metadata with its stored
+ * JSON. A board is a snapshot of a job's workers and open runs.
  */
 export class RegistryRuns {
   readonly paths: JobPaths;
@@ -70,8 +72,8 @@ export class RegistryRuns {
       const isFull = await this.#isFullWithoutWorkers(nowMs);
       for (let tries = 1; batch.length > 0; tries += 1) {
         if (!isFull && (await this.#commit(batch))) break;
-        // The commit has failed or was skipped. Drop the runs that already exist, and try the others again. If none
-        // exists, the job may be full.
+        // The commit has failed or was skipped, and the registry does not say why. Drop the runs that already exist,
+        // and try the others again. If none of them exists, the job may be full.
         const found = await Promise.all(batch.map(({ key }) => this.read(key)));
         if (await this.isMoved()) return false;
         const unstored = batch.filter((_run, index) => found[index] === undefined);
@@ -88,7 +90,8 @@ export class RegistryRuns {
 
   async change(change: RunChange): Promise<boolean> {
     if (await this.#commit([change])) return true;
-    // Only a retry of an ended run needs capacity. If nothing else explains its failure, the job was full.
+    // The commit has failed. That normally means that the run has changed, but a change that restarts an ended run also
+    // fails if the job is full. So if the run is unchanged and the job has not moved, throw `overloaded`.
     if (change.expected !== 'ended') return false;
     const isUnchanged = (await this.read(change.key))?.version === change.version;
     if (isUnchanged && !(await this.isMoved())) await this.#checkCapacity([change], true);
@@ -165,8 +168,9 @@ export class RegistryRuns {
   async #commit(changes: readonly RunChange[]): Promise<boolean> {
     const markers = absent(this.paths.moved, ...this.#listFullMarkers(changes));
     const conditions = [...markers, ...changes.flatMap((change) => this.#toConditions(change))];
-    // Earlier releases order the runs of one commit by their writes, but by their paths after a snapshot. Sorting makes
-    // both orders agree.
+    // Workers of earlier releases ignore `index`. They queue the runs of one commit in the order of its writes if they
+    // see it through their watch, but in the order of the paths if they load a snapshot. Sorting the writes by key
+    // gives all of them the same order.
     const sorted = changes.toSorted((left, right) => (left.key < right.key ? -1 : 1));
     return (await this.#registry.commit({ conditions, writes: sorted.flatMap((one) => this.#toWrites(one)) }))
       .committed;
@@ -190,8 +194,9 @@ export class RegistryRuns {
   }
 
   /**
-   * The `full` markers that must be absent for these changes. A delayed run needs capacity of both kinds, or runs that
-   * become due could grow without limit.
+   * The `full` markers that must be absent for these changes. Changes to open runs add no run, and need none. A new
+   * delayed run needs both markers to be absent. It stops counting as delayed when it is due, so with only the limit on
+   * delayed runs, the waiting runs could grow without limit.
    */
   #listFullMarkers(changes: readonly RunChange[]): readonly string[] {
     if (changes.every(({ expected }) => expected === 'claimed' || expected === 'unclaimed')) return [];

@@ -1,6 +1,8 @@
 /**
- * Moves the runs of a job from the registry into its stream, which has room for many more; see docs/internals/jobs.md.
- * First `markMoved` sets the registry key `moved`, which freezes the runs. The stream's leader then imports them.
+ * Moves the runs (pieces of work) of a job from the registry into its stream, which has room for many more; see
+ * docs/internals/jobs.md. First `markMoved` sets the registry key `moved`, called the marker, which freezes the runs in
+ * the registry. The stream's leader then imports them into its `QueueJournal`, which is the in-memory queue together
+ * with the stream that persists it.
  *
  * Workers of earlier releases do not know the marker. They are stopped by the blocker, a dummy worker whose concurrency
  * is so high that they assign every run to it, and claim none themselves.
@@ -21,7 +23,10 @@ import type { QueueJournal } from './queue-journal.js';
  */
 export const movedSchedule = '{"format":3}';
 
-/** The value of the marker `moved` after the job's original stream, and with it the last fencing token, was lost. */
+/**
+ * The marker normally has the job's schedule as its value. It gets this value instead when the job's stream was lost
+ * and a new one replaces it. The last fencing token and the progress of the schedule are then unknown.
+ */
 export const renewedMarker = 'renewed';
 
 const runsPerStep = 1000;
@@ -40,7 +45,8 @@ export async function hasIncompatibleWorker(
   const supportsMove = ({ path, value }: RegistryEntry): boolean =>
     value.startsWith(streamSupportPrefix) && members.includes(workerToNode(path.slice(paths.nodes.length + 1)));
   if (workers.length > 0) return !workers.every(supportsMove);
-  // A schedule or ended runs show that the job has had a worker, which may only be restarting.
+  // No worker is registered. If there is a schedule or an ended run, the job has had one. That worker may only be
+  // restarting, and its release is unknown, so assume that it is incompatible.
   for (const path of [paths.schedule, ...Array.from({ length: shardCount }, (_none, shard) => paths.shard(shard))]) {
     if ((await registry.list(path)).entries.length > 0) return true;
   }
@@ -54,7 +60,9 @@ export async function markMoved(job: string, registry: Registry, members: readon
   // Revision 0 means that the key does not exist.
   const unmoved = { path: paths.moved, revision: 0 };
   try {
-    // A worker that registers after this commit sees the blocker, and the check below sees all earlier ones.
+    // Register the blocker before checking the workers, so that no old worker slips through. One that registers after
+    // this commit is stopped by the blocker, and one that has registered earlier is found by the check. For now, the
+    // blocker is tied to this node's session, so that it disappears if the node dies.
     const blocked = await registry.commit({
       conditions: [unmoved],
       writes: [{ ...blocker, session: (await registry.session()).id }],
@@ -63,8 +71,8 @@ export async function markMoved(job: string, registry: Registry, members: readon
     if (await hasIncompatibleWorker(job, registry, members)) return false;
     const { value = '', revision = 0 } = (await registry.get(paths.schedule)) ?? {};
     const unneeded = [paths.full, paths.fullOfDelayed, nameToPath(sizesRoot, job)];
-    // The blocker is written again without a session, which makes it permanent. The marker takes over the stored
-    // schedule as its value.
+    // The blocker is written again without a session, which makes it permanent. The stored schedule is copied into the
+    // value of the marker, from which `importEnded` reads it.
     const writes: RegistryWrite[] = [
       blocker,
       { type: 'put', path: paths.moved, value },
@@ -98,9 +106,8 @@ export async function importEnded(
   marker: RegistryEntry,
   { claims, nowMs }: { readonly claims: RecentClaims; readonly nowMs: number },
 ): Promise<void> {
-  // The in-memory queue of the stream. `hasLeftovers` records that the copied runs still have to be deleted from the
-  // registry.
   const { machine } = journal;
+  // Whether any runs were copied, which `deleteLeftovers` then has to delete from the registry.
   let hasLeftovers = false;
   for (let shard = 0; shard < shardCount; shard += 1) {
     const runs = await registryRuns.readShard(shard);
@@ -108,13 +115,15 @@ export async function importEnded(
     hasLeftovers ||= runs.length > 0;
     await journal.stored();
   }
-  // New fencing tokens, which are the versions of runs, must exceed all earlier ones. Tokens from the registry are
-  // revisions below that of the marker. A lost stream has issued fewer than one per microsecond, so the time in
-  // microseconds is safe.
+  // The version of a claimed run is its fencing token, so new versions must exceed all earlier tokens. Tokens from the
+  // registry are revisions below that of the marker. If the previous stream was lost, its last token is unknown. It has
+  // issued fewer than one token per microsecond, so the current time in microseconds is higher.
   const version = Math.max(
     machine.state.version,
     marker.value === renewedMarker ? Math.floor(nowMs) * 1000 : marker.revision,
   );
+  // If the schedule was lost with the previous stream, continue it from now. The empty `plan` matches no cron
+  // expression, so the schedule counts as changed.
   const schedule =
     machine.state.schedule ??
     (marker.value === renewedMarker ? { plan: '', untilMs: nowMs } : findSchedule(marker.value));

@@ -18,8 +18,9 @@ export type QueueCall<T> = (client: Client, options: { readonly node: string }) 
 /** Timeout of a call. The leader responds to a poll or a wait within three seconds. */
 const callTimeoutMs = 8000;
 /**
- * How long an upgrade is assumed to continue after the last outdated member without a data directory was seen. Such
- * programs are often upgraded long after the servers, and one that is gone may only be restarting.
+ * How long the cluster still counts as upgrading after a member of an earlier release without a data directory was last
+ * seen. Such a member is typically an application that only starts or executes runs. These are often upgraded long
+ * after the servers, so if one disappears, it may well come back with the same old release.
  */
 const restartGraceMs = 180_000;
 
@@ -65,15 +66,19 @@ export class QueueCalls {
     return this.#host.clusterParts.rpc.instances(queueContract.name).map(({ node }) => node);
   }
 
-  /** True while some node can host streams, but a member of an earlier release might not find runs in them. */
+  /**
+   * True during a rolling upgrade in which jobs must not move to streams yet: some node could host them, but a member
+   * of an earlier release would not find the runs there.
+   */
   isUpgrading(): boolean {
     const { membership, links } = this.#host.clusterParts;
     const nowMs = this.#host.parts.clock.now();
     const others = membership.members().filter(({ name, epoch, status }) => {
+      // With a static member list, a member that has never been seen has the epoch 0.
       return epoch > 0 && (status === 'alive' || status === 'suspect') && name !== this.#host.name;
     });
-    // `byHello` tests a capability that a member announces in its handshake. Its last argument is what to assume while
-    // that is unknown.
+    // Members announce their capabilities in the handshake of a link. A member without a link is assumed to lack
+    // support for job streams, and to have a data directory.
     const legacy = findMissingCapability(others, byHello(links, jobStreamsCapability, 'lacking'));
     const mayHaveDataDirectory = byHello(links, dataDirectoryCapability, 'capable');
     if (legacy.some((name) => !mayHaveDataDirectory({ name }))) this.#legacySeenAtMs = nowMs;
@@ -92,7 +97,8 @@ export class QueueCalls {
   }
 
   /**
-   * Calls the leader of a stream once. The call may serve many handlers, so it does not inherit the deadline of any.
+   * Calls the leader of a stream once. One call can carry the changes of many callers, so it runs outside their async
+   * contexts, and inherits none of their deadlines.
    */
   async call<T>(stream: string, call: QueueCall<T>): Promise<T> {
     const host = this.#host;
@@ -101,7 +107,7 @@ export class QueueCalls {
     if (placement?.present !== true) {
       throw new ClusterError('unavailable', `stream ${stream} has the runs of this job, and no member serves it now`);
     }
-    // `home` is the leader of the stream. `retriedByCaller` names the errors that the caller will retry itself.
+    // Call the leader of the stream. The caller retries transient errors itself, so the RPC layer must not.
     const options = { node: placement.home, timeoutMs: callTimeoutMs, [retriedByCaller]: isTransient };
     return runOutside(() => call(this.#client, options));
   }

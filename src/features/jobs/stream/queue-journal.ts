@@ -29,6 +29,7 @@ const slackBytes = 8 * 1024 * 1024;
  * queue is ahead of the stream, so the journal closes for good and a new one must replay the stream.
  */
 export class QueueJournal {
+  /** The queue in memory, with the changes that are not written yet. */
   readonly machine: JournaledQueue = new JournaledQueue();
   /** The stream as this node hosts it. Its `leader` appends to the log. */
   readonly #hosted: HostedStream;
@@ -70,7 +71,8 @@ export class QueueJournal {
     this.#firstNeededSequence = log.first;
     const replay = (sequence: number, text: string): void => {
       const entry = findEntry(text, sequence);
-      // The entry was written for another sequence, so it comes from a diverged log.
+      // Each entry records the sequence at which it was written. A mismatch means that the entry comes from a replica
+      // whose log had diverged, and was merged into this one.
       if (entry === undefined) {
         logger.warn('a job ignores changes that were merged into its stream', { stream, sequence });
       } else this.machine.replay(entry);
@@ -79,8 +81,8 @@ export class QueueJournal {
   }
 
   /**
-   * Resolves when the stream has confirmed all changes so far. One write is in flight at a time, and later changes
-   * share the next one.
+   * Writes all changes so far, and resolves when the stream has stored them. One write is in flight at a time, and
+   * later changes share the next one.
    */
   stored(): Promise<void> {
     if (this.#isWriteQueued || !this.machine.hasChanges) return this.#lastWrite;
@@ -89,7 +91,10 @@ export class QueueJournal {
     return this.#lastWrite;
   }
 
-  /** Like `stored`, but also rejects if another leader may have newer changes. */
+  /**
+   * Like `stored`, but also checks that this node is still the leader. Use it before responding with data that was only
+   * read, because a newer leader may have changed that data.
+   */
   async confirmed(): Promise<void> {
     await Promise.all([this.stored(), this.#hosted.leader.replicated?.checkLeader()]);
   }
@@ -112,8 +117,9 @@ export class QueueJournal {
   }
 
   /**
-   * Rewrites the live runs of the oldest entries and deletes those entries, while most of the log is obsolete. Each
-   * byte is thus rewritten about once, however long the queue is.
+   * Compacts the log while most of it is obsolete. Each round appends again those bodies of the oldest entries that are
+   * still in use, and then lets the stream delete these entries. Because compaction waits until about half of the log
+   * is obsolete, each byte is rewritten about once on average, however long the queue is.
    */
   async compact(): Promise<void> {
     const { log, name: stream } = this.#hosted.leader;
@@ -125,7 +131,8 @@ export class QueueJournal {
       const next = await this.#read(this.#firstNeededSequence, scanBytes, (sequence, text) =>
         machine.rewriteBodies(sequence, readBodies(text)),
       );
-      // Force a new entry, so that the current state outlives the deleted ones.
+      // Every entry also carries the state of the job, such as its schedule. Force a new entry, so that this state is
+      // not lost with the deleted ones.
       machine.update({});
       await this.stored();
       this.checkOpen();

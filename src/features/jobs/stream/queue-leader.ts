@@ -1,7 +1,10 @@
 /**
  * A run is one piece of work of a job, and is open until it has ended. A claim gives a run to a worker. A lease is an
- * ephemeral registry key that shows that the worker is alive. The journal is the job's queue together with the stream
- * that persists it.
+ * ephemeral registry key that shows that the worker is alive. The journal is the job's in-memory queue together with
+ * the stream that persists it.
+ *
+ * A job stores its runs in the registry at first. The registry key `moved` marks that they have moved to the stream,
+ * and the leader then imports those that the registry still has.
  */
 import type { Subscription } from 'rxjs';
 import { ClusterError } from '../../../base/errors.js';
@@ -29,7 +32,8 @@ import { WorkerPolls } from './worker-polls.js';
 /** Number of open runs at which `start` is rejected. A new leader must read them all before it responds. */
 const openRunsMax = 2_000_000;
 /**
- * Size of the open runs above which `start` is rejected. On a full disk no run could end, because that is a write too.
+ * Total size of the open runs above which `start` is rejected. It keeps them from filling the disk. Ending a run is a
+ * write too, so on a full disk the queue could never shrink again.
  */
 const openBytesMax = 2 * 1024 * 1024 * 1024;
 /** Number of ended runs above which the oldest are deleted early. */
@@ -82,8 +86,8 @@ export class QueueLeader {
   readonly #host: LeaderHost;
   readonly #registryRuns: RegistryRuns;
   /**
-   * A mirror of the job's registry keys: leases, claims from before the runs moved to the stream, and runs that earlier
-   * releases add. The key `moved` marks that move.
+   * A mirror of the job's registry keys: the leases, the claims from before the move, and runs that programs of earlier
+   * releases still add there.
    */
   readonly #board: JobBoard;
   readonly #polls: WorkerPolls;
@@ -115,11 +119,12 @@ export class QueueLeader {
   async open(): Promise<void> {
     const [journal, board] = [this.journal, this.#board];
     await journal.replay();
-    // The snapshot is newer than every claim in the stream, so a lease that is missing from it has ended.
+    // Start the watch only after the replay. A worker creates its lease before it gets a claim, so if the lease of a
+    // replayed claim is missing from this later snapshot, the worker is really gone.
     await within(this.#deps.clock, snapshotMs, this.#startWatch(), 'the registry does not answer');
     const { moved, rate, queue } = board;
     if (moved === undefined) throw new ClusterError('unavailable', `the registry has the runs of ${this.#job}`);
-    // `imported` is the revision of the marker whose ended runs the stream already has.
+    // Import the ended runs once per move. The stream records the revision of the key `moved` for which it has done so.
     if (journal.machine.state.imported !== moved.revision) {
       await importEnded(journal, this.#registryRuns, moved, {
         claims: readRecentClaims(rate?.value),
@@ -140,7 +145,6 @@ export class QueueLeader {
   }
 
   async change({ id, changes }: ChangeBatch): Promise<readonly ChangeResult[]> {
-    // `machine` is the in-memory queue.
     const { machine } = this.journal;
     const openMax = Math.min(openRunsMax, machine.queue.open.count + this.#host.measureRoom().open);
     const results = machine.change(id, changes, machine.queue.open.size > openBytesMax ? 0 : openMax);
@@ -256,6 +260,7 @@ export class QueueLeader {
     );
     this.#age.measure(machine.queue, clock.now());
     const sleepMs = this.#expire() ? 0 : Math.min(tickMs, nextMs - dueNowMs(clock));
+    // Only a simulated clock has this method. It keeps the simulation from skipping past `nextMs`.
     clock.expect?.(nextMs, tickMs);
     this.#stepTimer.set(clock.now() + Math.max(1, sleepMs));
     if (machine.hasChanges) journal.stored().catch((error: unknown) => this.#fail(error));
@@ -284,13 +289,16 @@ export class QueueLeader {
     const [journal, registryRuns] = [this.journal, this.#registryRuns];
     const { registry, clock } = this.#deps;
     await journal.compact();
-    // Read the registry again, because the watch may still show runs that were already imported and have ended since.
+    // The mirror only triggers the import, which reads the registry afresh. The mirror may lag, and still show a run
+    // that was imported, has ended and has expired since. Importing that run again would repeat it.
     if (this.#board.queue.open.count > 0) await importOpen(journal, registryRuns, await registryRuns.readBoard());
     const { hasLeftovers, schedule } = journal.machine.state;
-    // Leftovers are ended runs that were imported, but are still in the registry.
+    // Delete the ended runs that were imported, but are still in the registry.
     if (hasLeftovers === true) await deleteLeftovers(journal, registryRuns);
     if (this.#board.schedule === undefined) {
-      // An operator has deleted the schedule key, as `checkSchedule` advises, so the schedule is reset to now.
+      // After the move, the schedule's registry key is only a placeholder. If a wrong clock has pushed the schedule
+      // into the future, the warning of `checkSchedule` asks the operator to delete that key. That has happened, so
+      // reset the schedule to now, and restore the placeholder.
       if (schedule !== undefined) journal.machine.update({ schedule: { ...schedule, untilMs: clock.wallMs() } });
       await journal.stored();
       await registry.put(registryRuns.paths.schedule, movedSchedule);

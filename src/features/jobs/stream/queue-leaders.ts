@@ -69,8 +69,8 @@ export class QueueLeaders {
   }
 
   /**
-   * Moves a job to a stream, if that is as safe as the registry and all its workers support it. Resolves with whether
-   * the job has a stream.
+   * Moves a job to a stream, provided that the stream can get as many replicas as the registry has, and that all
+   * workers of the job support streams. Resolves with whether the job has a stream.
    */
   move(job: string): Promise<boolean> {
     const { calls, registry: registryClient } = this.#deps;
@@ -100,7 +100,8 @@ export class QueueLeaders {
       throw new ClusterError('unavailable', `node ${this.#host.name} does not lead stream ${stream}`);
     }
     const { copies: replicaCount = 1, strict } = hosted.definition;
-    // Otherwise both sides of a partition would assign the same runs.
+    // A strict stream accepts writes only with a majority of its replicas. Without that, both sides of a network
+    // partition could have a leader, and would assign the same runs.
     if (replicaCount > 1 && strict !== true) {
       throw new ClusterError('incompatible', `stream ${stream} of a job has replicas, so it must be strict`);
     }
@@ -178,8 +179,8 @@ export class QueueLeaders {
     const { directory, streams } = await this.#host.use(streamsFeature);
     const areInSync = (): boolean => {
       const placement = directory.find(jobToStream(job));
-      // `present` means that the leader is available. The placement's `copies` lists its in-sync followers, and that of
-      // the definition is the desired number of replicas.
+      // The leader must be available (`present`), and together with its in-sync followers (`placement.copies`) reach
+      // the number of replicas that the stream's definition asks for.
       return placement?.present === true && (placement.copies?.length ?? 0) + 1 >= (placement.definition.copies ?? 1);
     };
     return waitUntil(this.#deps.clock, followersTimeoutMs, areInSync, (check) => streams.listen(check));
@@ -193,8 +194,8 @@ export class QueueLeaders {
       await streams.open(stream);
     } catch (error) {
       if (readField(error, 'code') !== 'not-found' || !calls.isRunning) throw error;
-      // The job had a stream that no longer exists. Mark that, so that the new leader issues fencing tokens above those
-      // of the lost stream.
+      // The stream does not exist. If the job has moved before, its stream was lost. Record that in the key `moved`, so
+      // that the new leader issues fencing tokens above those of the lost stream.
       if (isMoved) await registryClient.put(new JobPaths(job).moved, renewedMarker);
       await streams.join(stream, toSettings(replicas));
       if (isMoved) {
@@ -214,8 +215,9 @@ export class QueueLeaders {
    */
   async #findReplicaCount(): Promise<1 | 2 | 3 | undefined> {
     const { admin, voters } = await this.#host.use(registry);
-    // `admin` exists only for the embedded registry. With an external one, data directories may vanish with their pods,
-    // and only the option `copies` shows that they are durable.
+    // Only the embedded registry has `admin` and voters, and using it implies durable disks. With an external registry,
+    // the nodes may be pods whose data directories vanish with them. Runs then move to a stream only if the operator
+    // has set the node option `copies`, which shows that the disks are meant to last.
     if (admin === undefined && replicationFactorOf(this.#host) === undefined) return undefined;
     const desired = admin === undefined ? 3 : Math.min(3, voters().length);
     const { calls } = this.#deps;

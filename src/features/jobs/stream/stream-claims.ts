@@ -31,11 +31,14 @@ const triesBeforeWarning = 40;
 
 /**
  * Gets runs for a `JobWorker` from the leader of the job's stream, by long polling, during one registry session. The
- * leader responds with claims, each of which gives the worker one run, and has a fencing token.
+ * leader responds with claims, each of which gives the worker one run, and is identified by a fencing token. The claims
+ * last as long as the worker's *lease*, an ephemeral registry key.
  *
- * The claims last as long as the worker's *lease*, an ephemeral registry key. Each claim also has a *fence*, an
- * ephemeral key that backs `run.condition`, so that a handler's conditional registry writes fail once its attempt is
- * over. A fence whose condition no handler has read is reused for the next claim, so most runs cost no registry write.
+ * A handler can make its registry writes conditional on `run.condition`, so that they fail once its attempt is over.
+ * That condition checks a *fence*, another ephemeral key. The worker creates numbered fences in advance and offers them
+ * in each poll, and the leader gives one to each claim. If the handler has read the condition, the fence is deleted
+ * when the attempt ends. Most handlers never read it, so their fence is reused for the next claim, and the run costs no
+ * registry write.
  */
 export class StreamClaims {
   readonly session: RegistrySession;
@@ -97,8 +100,9 @@ export class StreamClaims {
     const isNeeded = (): boolean => !this.#isDone;
     while (this.session.isValid && isNeeded()) {
       await this.#retry(() => this.#poll(), isNeeded);
-      // Yield one turn, so that outcomes that were stored together with these claims free their fences before the next
-      // poll.
+      // The leader often confirms the outcomes of attempts at the same moment as it responds to the poll. Yield one
+      // turn, so that those attempts return their fences first, and the next poll can offer them instead of creating
+      // new ones.
       await nextTurn(clock);
     }
     const keys = [
@@ -142,8 +146,8 @@ export class StreamClaims {
       this.#attempts.get(token)?.revoke();
       this.#attempts.delete(token);
     }
-    // `probation.job` is set while the node isolates a run that is suspected of killing its process. No other run may
-    // start then, so the claimed runs are put back.
+    // While the node tries a run in isolation because it may crash the process, no other run may start. The claimed
+    // runs are then put back.
     if (this.session.isValid) for (const head of claimed) this.#startAttempt(head, probation.job === undefined);
   }
 
@@ -178,8 +182,8 @@ export class StreamClaims {
     // The fence may already be in use: an abandoned poll may have reached the leader late, and offered fences that
     // other claims have taken since.
     const hasFence = this.#fences.delete(fence);
-    // If the handler reads the condition before the attempt ends, it may still use the fence later, which must then be
-    // deleted and not reused.
+    // A handler that has read the condition can keep it, and use it after the attempt has ended. Its fence must then be
+    // deleted. If it were reused, that late write would succeed.
     let [wasConditionRead, hasEnded] = [false, false];
     const condition: ClaimedRun['condition'] = () => {
       // A first read after the end does not count, because the fence may belong to another claim by then.

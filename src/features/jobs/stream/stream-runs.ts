@@ -97,7 +97,7 @@ export class StreamRuns {
   }
 
   async wait(key: string, signal: AbortSignal): Promise<RunHead> {
-    // Keep retrying until the signal aborts.
+    // The deadline for retries: none while the signal is not aborted, and one in the past afterwards.
     const untilMs = (): number => (signal.aborted ? 0 : Infinity);
     for (;;) {
       signal.throwIfAborted();
@@ -113,7 +113,9 @@ export class StreamRuns {
     try {
       return await this.#deps.calls.call(this.#stream, call);
     } catch (error) {
-      // An operator may have removed the stream or its other nodes, which a move repairs.
+      // The leader may be unreachable for good, because an operator has removed the stream or the nodes with its other
+      // replicas. A move request repairs both: it recreates a missing stream, and lowers the number of replicas if only
+      // one node is left.
       if (isTransient(error)) this.requestMove();
       throw error;
     }
@@ -140,8 +142,8 @@ export class StreamRuns {
 
   async #sendBatch(batch: readonly QueuedChange[]): Promise<void> {
     const request = { job: this.#job, id: this.#deps.calls.createId(), changes: batch.map(({ change }) => change) };
-    // Remember an error with an unknown outcome: the last error describes only the last try, and an earlier one may
-    // have been applied.
+    // An early try may time out although the leader has applied it, and a later try may then fail with an error that
+    // says "not applied". Remember the error with the unknown outcome, and report that one instead.
     let uncertainError: unknown;
     const onRetry = (error: unknown): void => {
       if (classifyFailure({ code: readField(error, 'code') }) === 'unknown') uncertainError = error;

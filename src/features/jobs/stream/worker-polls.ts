@@ -7,11 +7,15 @@ import { IsolationTracker } from '../machine/isolation-tracker.js';
 import type { Poll, PollResponse } from './queue-contract.js';
 
 /**
- * Maximum age of a poll that gets new claims. An older one gets a response without them, because its worker may be
- * dead, and each claim would count towards its run's `takeoversMax`.
+ * Maximum age of a poll that gets new claims. The worker of an older poll may have died since, and a run that is given
+ * to a dead worker uses up one of its limited takeovers. Such a poll gets a response without new claims, and a live
+ * worker polls again immediately.
  */
 const pollAgeMsMax = 250;
-/** Maximum time that a poll stays open. A worker also keeps its share of the runs for this long between two polls. */
+/**
+ * Maximum time that a poll stays open. It is also how long the leader remembers a worker after responding to it, and
+ * keeps assigning runs to it in expectation of its next poll.
+ */
 const pollMs = 1000;
 /** Maximum bytes of the runs in one response. */
 const responseSizeMax = 1_000_000;
@@ -43,8 +47,8 @@ export class WorkerPolls {
   }
 
   /**
-   * The shortest retention of any worker, or `Infinity` if there is none. As in the registry, only workers know that
-   * option.
+   * How long ended runs are retained. That is an option of the job's definition, which only the workers know, so it is
+   * the shortest time in their polls, or `Infinity` without workers.
    */
   get keepMs(): number {
     return Math.min(...Array.from(this.#workers.values(), ({ poll }) => poll.keepMs));
@@ -86,6 +90,7 @@ export class WorkerPolls {
     const assigned = assignRuns(
       machine.queue,
       eligible.map(({ poll }) => [poll.worker, poll.concurrency]),
+      // The string that is hashed to choose among equally busy workers.
       (key) => `${key}${machine.queue.get(key)?.order}`,
       {
         countMax: Math.max(0, ...eligible.map((worker) => rateAllowanceOf(worker).count)),
@@ -118,15 +123,17 @@ export class WorkerPolls {
 
   #serve(worker: Worker, claims: readonly RunHead[], assigned: readonly RunHead[]): void {
     const ended = new Set(worker.poll.tokens);
-    // A claim's token is its `version`. This leaves in `ended` the tokens that have no claim, and finds the claims that
-    // the worker does not know because a response was lost. Those are resent before any new claim is made: each claim
-    // uses up one of the registry keys (fences) that the poll offers, and the worker still offers those of the lost
-    // claims.
+    // Compare the leader's claims with the tokens that the worker knows. A claim's token is its `version`. Afterwards,
+    // `ended` has the tokens without a claim, and `undelivered` the claims that the worker does not know because a
+    // response was lost.
     const undelivered = claims.filter(({ version }) => !ended.delete(version));
     const ageMs = this.#clock.now() - worker.atMs;
     if (undelivered.length + ended.size + assigned.length === 0 && ageMs < pollMs) return;
     let size = 0;
     const fitting = assigned.filter((run) => (size += run.size) <= responseSizeMax);
+    // Resend undelivered claims before making new ones. Each claim takes one of the fences (registry keys that guard a
+    // handler's writes) that the poll offers. The worker still offers the fences of the undelivered claims, so a new
+    // claim would get one that is already taken.
     const mayClaim = undelivered.length === 0 && ageMs <= pollAgeMsMax;
     const claimed = mayClaim ? this.#machine.claim(fitting, worker.poll, this.#clock.wallMs()) : undelivered;
     worker.respond?.({ claimed, ended: [...ended] });

@@ -11,12 +11,18 @@ import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { listNames } from '../../../host/node-health.js';
 
 const pollIntervalMs = 250;
-/** Time before the backup in which events may still have been in flight to a stream. */
+/**
+ * Safety margin for `findRecordedMs`. Events from this last moment before the backup may not have reached their streams
+ * yet.
+ */
 const inFlightMs = 1000;
 
 /**
- * The state that each member has reported, by name. Its `unserved` describes the data that waits for absent nodes, and
- * `unsettled` what is still starting, moving or without a complete replica.
+ * The state that each member has reported, by name. The fields that matter here are:
+ * - `storage`: `folder` for a data directory, `other` for storage that cannot be backed up, or `none`.
+ * - `unserved`: descriptions of the data that is unavailable until absent nodes return.
+ * - `unsettled`: descriptions of what is still starting, moving or without a complete replica.
+ * - `voters`: if the member is a voter of the embedded Raft registry, the addresses of all voters, and otherwise empty.
  */
 type Conditions = ReadonlyMap<string, NodeCondition>;
 
@@ -58,7 +64,9 @@ async function findMissingMajority(
   // An earlier release does not report whether it is a voter.
   if (all.some(({ storage, voters }) => storage !== 'none' && voters === undefined)) return undefined;
   const lists = all.map(({ voters = [] }) => voters).filter((list) => list.length > 0);
-  // A removed voter may still report an outdated list, so use the list on which the largest share of its voters agrees.
+  // Each running voter reports the full list of voters, but one that was removed may still report an outdated list. Use
+  // the list that is reported by the largest fraction of the voters on it. The voters on it that have not reported it
+  // are the missing ones.
   const count = (list: readonly string[]): number => lists.filter((other) => other.join() === list.join()).length;
   const [voters] = lists.toSorted((left, right) => count(right) / right.length - count(left) / left.length);
   if (voters === undefined) {
@@ -68,7 +76,8 @@ async function findMissingMajority(
   const missing = voters.length - count(voters);
   if (missing <= 0) return undefined;
   const voting = (await guest.members()).filter(({ name }) => conditions.get(name)?.voters?.join() === voters.join());
-  // The list may contain host names, which cannot be matched with the addresses of the members.
+  // Try to name the missing voters. The list may have host names where the members have IP addresses, so a running
+  // voter can stay unmatched. The message then says "among".
   const unmatched = voters.filter((voter) => !voting.some(({ address }) => address === voter));
   const description = `${missing} of ${voters.length} voters (${unmatched.length > missing ? 'among ' : ''}${unmatched.join(', ')})`;
   if (2 * missing >= voters.length) return description;
@@ -83,12 +92,11 @@ function listUnserved(conditions: Conditions): readonly string[] {
 }
 
 /**
- * A time up to which all streams were certainly recording, or `undefined` if any node with a data directory reports a
- * problem.
+ * Returns a time up to which the streams in the backup have recorded all events, which is stored with the backup. It is
+ * `undefined` if any node with a data directory reports a problem, because a stream may then have stopped recording
+ * earlier.
  */
 function findRecordedMs(conditions: Conditions): number | undefined {
-  // `storage` is `folder` for a data directory, `other` for storage that cannot be backed up, or `none`. `isWorking`
-  // means that no health warning reports a stopped component.
   const storing = [...conditions.values()].filter(({ storage }) => storage === 'folder');
   if (!storing.every(({ isWorking, unsettled }) => isWorking === true && unsettled.length === 0)) return undefined;
   return Math.floor(Math.min(...storing.map(({ wallMs }) => wallMs))) - inFlightMs;

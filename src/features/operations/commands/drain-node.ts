@@ -16,8 +16,9 @@ const replicaWaitMs = 5000;
 
 /**
  * Implements `scalebus drain`, which moves the work of a node to the others and then stops it. The node itself waits
- * until that is safe, for up to `waitMs`, and 0 skips the check. The command prints what the node is waiting for, and
- * resolves when it has left the cluster.
+ * until that is safe, for up to `waitMs`, and 0 skips the check. It is safe when no other node is being drained, and
+ * nothing is *unsettled*: no data is still starting, moving or without a complete replica. The command prints what the
+ * node is waiting for, and resolves when the node has left the cluster.
  *
  * The command connects as a guest, without joining the cluster. `guest.host` is the node to which it is connected.
  */
@@ -70,7 +71,8 @@ async function findUnsettled(guest: GuestNode, drained: string): Promise<readonl
     others.map(async ({ node }) => [node, await fetchCondition(guest, node)] as const),
   );
   const storing = conditions.filter(([, { storage }]) => storage !== 'none');
-  // A single remaining node has no replicas, however well the handover went.
+  // If only one node with storage remains, its data cannot have replicas, however well the handover went. That is no
+  // reason for a warning.
   if (storing.length < 2) return [];
   return storing.flatMap(([node, { unsettled }]) => unsettled.map((text) => `on ${node} ${text}`));
 }
@@ -93,8 +95,8 @@ async function requestDrain(work: GuestCommandRuntime, name: string, waitMs: num
   const clock = new NodeClock();
   const untilMs = clock.now() + waitMs;
   const remainingMs = (): number => untilMs - clock.now();
-  // A node of release 0.2.0 misjudges partitioned streams, so this command does the waiting for it, and then skips the
-  // node's own check.
+  // In a cluster with partitioned streams, the safety check of a node of release 0.2.0 never passes. This command then
+  // does the check and the waiting itself, and tells the node to skip its own.
   const checksInCommand = waitMs > 0 && (await misjudgesPartitions(work, name, remainingMs));
   if (checksInCommand) await awaitSafeStop(work, name, remainingMs, () => describeWait(work.guest, name));
   const request = { waitMs: checksInCommand ? 0 : waitMs };
@@ -121,7 +123,6 @@ async function explainWait(
 
 async function describeWait(guest: GuestNode, name: string): Promise<string> {
   const [members, instances] = await Promise.all([guest.members(), guest.instances(operationsContract.name)]);
-  // `unsettled` describes data that is not safe yet, and `rivals` are other nodes that are being drained.
   const { unsettled, rivals } = await findDrainObstacles(guest, name, members, instances);
   // Sort the reasons, because the nodes respond in any order.
   const reasons = obstaclesToText({ unsettled: unsettled.toSorted(), rivals: rivals.toSorted() });
@@ -133,7 +134,8 @@ async function isMember(guest: GuestNode, { name, epoch }: MemberView): Promise<
   try {
     return (await guest.members()).some((one) => one.name === name && one.epoch === epoch);
   } catch (error) {
-    // A node rejects its own guests once it has handed everything over.
+    // If this command is connected to the drained node, that node refuses its calls once it has handed everything over.
+    // So any error but a timeout means that the node has left.
     if (guest.host.name === name && readField(error, 'code') !== 'deadline-exceeded') return false;
     throw error;
   }

@@ -7,8 +7,9 @@ import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 const checkEveryMs = 500;
 
 /**
- * Whether `scalebus drain` has to check on behalf of the node that it is safe to stop. A busy node is retried while
- * `remainingMs`, the remaining wait, is positive. If the login may not list streams, the node runs its own checks.
+ * Whether `scalebus drain` has to check on behalf of the node that it is safe to stop. If the node does not respond,
+ * the request is retried while `remainingMs`, the remaining wait, is positive. Returns false if the user lacks the
+ * permission to list streams, which the check needs. The node then runs its own check.
  */
 export async function misjudgesPartitions(
   { guest, pause }: GuestCommandRuntime,
@@ -17,7 +18,8 @@ export async function misjudgesPartitions(
 ): Promise<boolean> {
   for (;;) {
     try {
-      // `isCorrected` means that the node misreports partitioned streams, and the cluster has some.
+      // `fetchCondition` sets `isCorrected` if it had to correct the node's report. That happens if the node's release
+      // misjudges partitioned streams, and the cluster has some.
       return (await fetchCondition(guest, name, singleAttempt)).isCorrected;
     } catch (error) {
       if (readField(error, 'code') === 'unauthorized') return false;
@@ -34,7 +36,8 @@ export async function awaitSafeStop(
   remainingMs: () => number,
   describeWait: () => Promise<string>,
 ): Promise<void> {
-  // Only a node can announce that it stops next, so two such commands could pass their checks at the same moment.
+  // Normally a node announces that it is the next to stop, so that other drains wait. A command cannot do that for it,
+  // so two such commands could pass their checks at the same moment. Warn the user.
   terminal.note(`${name} runs 0.2.0, so this command checks the partitions for it: start no other drain meanwhile`);
   for (let reasons = await describeWait(); reasons !== ''; reasons = await describeWait()) {
     if (remainingMs() <= 0) throw new ClusterError('unavailable', `${name} keeps running, ${reasons}`);

@@ -125,8 +125,8 @@ async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup
       'data: data',
       `processes: ${nodes.length}`,
       ...(prepared.hasSinks ? [`copies: ${Math.min(nodes.length, 3)}`] : []),
-      // Only a broker can read sessions and retained messages. It requires a login, or every user of the machine could
-      // read them.
+      // The stored MQTT sessions and retained messages can only be read through a broker, so configure one. It requires
+      // a login, or every user of the machine could read them.
       ...(prepared.brokerSlots === undefined
         ? []
         : [
@@ -163,10 +163,12 @@ async function restoreDirectories(
     const registry = saved && newVoters.length > 0 ? { ...saved, voters: newVoters } : saved;
     if (registry !== undefined) await restoreRegistry(directories, registry, createId);
     for (const { state } of directories.values()) {
+      // Record in each directory that it was restored, under which label, and up to when its streams are complete.
       writeRestoreNote(state, label, backup.recordedMs);
       await state.stored();
     }
-    // Only the nodes of a cluster with the option `copies` have this table.
+    // The backup has no config files, so infer the option `copies` from the data: only the nodes of a cluster with that
+    // option write the state table named `takers`.
     const hasReplication = [...directories.values()].some(({ state }) => state.table('takers').size > 0);
     const [brokerSlots] = [...directories.values()].flatMap(({ state }) => readStoredSlots(state, 'mqtt') ?? []);
     return { label, voters: registry?.voters ?? [], hasSinks: hasReplication, brokerSlots };

@@ -51,7 +51,10 @@ export interface DeviceRow {
    * device last received or requested its order, or requested a chunk.
    */
   isInterrupted: boolean;
-  /** True while the device waits for the order as the reply to its own request, so no command is sent. */
+  /**
+   * Some devices request their order instead of waiting for a command. True while such a request is being handled. The
+   * order then goes into the reply, and is not also sent as a command.
+   */
   isAsking: boolean;
 }
 
@@ -192,7 +195,8 @@ export class DeviceRows {
     this.#updateCounts(row, -1);
     Object.assign(row, changes);
     this.#updateCounts(row, 1);
-    // Only these two changes cause a write to the registry.
+    // A row is stored again only when its state changes, or when the device is first known to have its order. Other
+    // stored fields are written along with these changes.
     if (row.state !== state || (row.has === 'yes' && has !== 'yes')) this.#markChanged(row);
     setMembership(this.open, row, isOpen(row));
     setMembership(this.scheduled, row, !isOpen(row) && row.dueMs > 0);
@@ -204,8 +208,8 @@ export class DeviceRows {
   }
 
   /**
-   * Returns the pages that changed since the last call. They are in ascending order, so that a partial write leaves no
-   * gap between stored pages.
+   * Returns the numbers of the pages that changed since the last call. They are in ascending order, because rows are
+   * identified by their position: if the write is interrupted, the stored pages must have no gap.
    */
   takeChangedPages(): readonly number[] {
     const pages = [...this.#changedPages].toSorted((left, right) => left - right);
@@ -225,6 +229,7 @@ export class DeviceRows {
     this.counts[shownStateOf(row)] += by;
     if (row.work === 'look') this.checksInFlight += by;
     if (row.work === 'look' && row.state === 'waiting' && row.isOnline) this.candidateChecks += by;
+    // Round 0 means that the device has no order.
     if (row.round === 0) return;
     const round = this.#rounds.get(row.round) ?? { ordered: 0, failed: 0 };
     this.#rounds.set(row.round, round);

@@ -1,8 +1,12 @@
 /**
- * A rollout updates the firmware of many devices in stages called waves, so that a bad firmware is noticed early. An
- * order is the message that instructs one device to update, and is open until the update has ended. The head is the
- * overall state of the rollout, and a row is the state of one device. A row's `has` says whether the device has
- * received its order, and its `work` is the check (`look`) or order (`send`) that is in flight.
+ * A rollout updates the firmware of many devices in stages called waves, so that a bad firmware is noticed early. A
+ * user describes it in a configuration document. An order is the message that instructs one device to update, and is
+ * open until the update has ended. The head is the overall state of the rollout, and a row (`DeviceRow`) is the state
+ * of one device.
+ *
+ * An order reaches a device in one of two ways. Normally the driver sends it as a command. Some devices instead request
+ * it, which is called a pull, and get it in the reply. Delivery can be uncertain, so a row's `has` is `no`, `maybe` or
+ * `yes`.
  */
 import { ClusterError } from '../../../base/errors.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
@@ -47,8 +51,8 @@ const afterConnectMs = 1000;
  */
 const lateChecksMax = 4;
 /**
- * A running rollout halts if it has had no leader for this long. Only its age distinguishes a restored backup from a
- * cluster that was down.
+ * A running rollout halts if no node has led it for this long. Its state may then come from a restored backup, which
+ * cannot be told apart from a cluster that was down for a long time.
  */
 const leaderlessMaxMs = 600_000;
 
@@ -121,6 +125,8 @@ export class RolloutMachine {
     const row = this.rows.restore(stored);
     if (!isOpen(row)) return row;
     const nowMs = this.#environment.nowMs();
+    // If the device has its order, keep the original deadline. Otherwise the order may have to be resent after
+    // `quietMs`, and the timeout counts from then.
     const endMs = (row.has === 'yes' ? row.orderedMs + row.delayMs : nowMs + quietMs) + this.#head.settings.timeoutMs;
     row.isInterrupted = true;
     this.rows.change(row, { dueMs: nowMs, quietSinceMs: nowMs, deadlineMs: Math.max(endMs, nowMs + quietMs) });
@@ -128,8 +134,9 @@ export class RolloutMachine {
   }
 
   /**
-   * Halts a running rollout that has had no leader for too long. It may come from a backup, and users may since have
-   * cancelled it or installed a later version.
+   * Halts a running rollout that has had no leader for too long. Its state may come from a backup. Since that backup
+   * was taken, users may have cancelled the rollout or installed a later version, so continuing could downgrade
+   * devices.
    */
   onLeaderless(durationMs: number): void {
     if (this.#head.state !== 'running' || Math.abs(durationMs) < leaderlessMaxMs) return;
@@ -139,8 +146,8 @@ export class RolloutMachine {
   }
 
   /**
-   * Replaces `step` while the devices are not allowed to connect. It extends the deadlines, so that each open order has
-   * its full timeout afterwards.
+   * The driver calls this instead of `step` while the rollout's tenant is suspended, so that its devices cannot
+   * connect. It extends the deadlines, so that each open order has its full timeout afterwards.
    */
   onSuspended(): void {
     const deadlineMs = this.#environment.nowMs() + quietMs + this.#head.settings.timeoutMs;
@@ -168,6 +175,7 @@ export class RolloutMachine {
     this.#lastScanMs = nowMs;
     let remaining = readyPerStepMax;
     for (const row of rows.scheduled) {
+      // A `dueMs` of 0 moves a waiting device that is online to `rows.ready`. It is checked when there is capacity.
       if (row.state === 'waiting' && row.isOnline && row.dueMs <= nowMs) {
         rows.change(row, { dueMs: 0 });
         if ((remaining -= 1) === 0) break;
@@ -180,19 +188,21 @@ export class RolloutMachine {
     return this.#orders.splice(0);
   }
 
-  /** The last check before a stored order is sent. */
+  /** Whether an order that was issued and stored may still be sent. The driver asks immediately before sending. */
   maySend(row: DeviceRow): boolean {
     return row.state === 'ordered' && row.has !== 'yes' && !row.isAsking && this.blockedReason === undefined;
   }
 
   /**
-   * Applies the result of a directory listing to a row. The listing may be older than the last event, so `absent` does
-   * not mark a device as offline.
+   * Applies the result of listing the device directory to a row. `absent` means offline, and `missing` that the listing
+   * did not include the device. The listing may be older than the last connection event, so `absent` does not mark a
+   * device as offline. `newer` is the name of a newer rollout whose filter selects the device.
    */
   onListed(row: DeviceRow, listed: 'online' | 'absent' | 'missing', newer?: string): void {
     if (row.state === 'skipped' && listed !== 'missing') this.rows.change(row, { state: 'waiting', reason: undefined });
     if (row.state !== 'waiting' || this.#cedeToNewer(row, newer)) return;
-    // The directory may only have lost the record when a node failed, so a check decides.
+    // A missing device may have been removed, but its record may also have been lost when a node failed. Schedule a
+    // check, which finds out.
     if (listed === 'missing') this.rows.change(row, { isOnline: false, dueMs: this.#environment.nowMs() });
     else if (listed === 'online' && !row.isOnline) this.rows.change(row, { isOnline: true, dueMs: 0 });
   }
@@ -226,6 +236,7 @@ export class RolloutMachine {
     if (!isOpen(row) || !isCurrentOrder || (version ?? this.#head.settings.version) !== this.#head.settings.version) {
       return;
     }
+    // In some protocols, a device that fails without a reason restarts its update by itself. Give it time for that.
     if (state === 'failed' && error === undefined && this.#environment.retriesItself === true) {
       this.rows.change(row, { state: 'downloading', has: 'yes', dueMs: this.#environment.nowMs() + deviceRetryMs });
     } else if (state === 'failed') this.#finishRow(row, 'failed', error ?? noReason);
@@ -254,6 +265,8 @@ export class RolloutMachine {
     if (outcome.kind === 'taken') row.isInterrupted = false;
     if (row.state !== 'ordered' || row.has === 'yes') return;
     if (outcome.kind !== 'unsent') row.sends += 1;
+    // If no earlier send can have arrived, the outcome is certain: a refusal fails the device, and an unsent order is
+    // withdrawn, so that the device waits for a new one.
     if (row.has === 'no' && outcome.kind === 'refused') this.#finishRow(row, 'failed', outcome.reason);
     else if (row.has === 'no' && outcome.kind === 'unsent') {
       this.rows.change(row, { state: 'waiting', round: 0, orderedMs: 0 });
@@ -279,7 +292,8 @@ export class RolloutMachine {
         this.#restartTimeout(row, nowMs);
       }
     }
-    // While I/O is in flight, the device waits for the reply to its request, so it must not be sent a command as well.
+    // If a check or a send is in flight, the reply to the device's request has to wait for it. Mark the row, so that
+    // the order is not sent as a command as well.
     row.isAsking = row.work !== undefined;
     if (row.state !== 'waiting' || row.work !== undefined || this.blockedReason !== undefined) return false;
     if (this.#countCapacity() <= this.rows.candidateChecks) return false;
@@ -396,6 +410,8 @@ export class RolloutMachine {
     const { ordered, failed } = this.rows.countRound(round);
     const remainingOrders = Math.min(this.#countWaveRemainder(), this.rows.waiting);
     if (
+      // Compute the failure rate over the orders so far. Early in a wave, count the orders that are still to come as
+      // well, up to `failureSampleMin` in total.
       failed * 100 >
       settings.failedPercentMax * Math.max(ordered, Math.min(ordered + remainingOrders, failureSampleMin))
     ) {
@@ -423,7 +439,8 @@ export class RolloutMachine {
     this.#evaluateWave();
     if (this.blockedReason !== undefined || this.#countCapacity() <= 0) return;
     const nowMs = this.#environment.nowMs();
-    // Progress of an earlier update must not count, even if the clock of the node that recorded it is ahead.
+    // Progress counts for this order only if it was recorded at or after `orderedMs`. So choose a time after all
+    // existing progress, which belongs to an earlier update, even if the clock of the node that recorded it is ahead.
     const orderedMs = Math.floor(Math.max(nowMs, ...snapshot.progress.map(({ atMs }) => atMs + 1)));
     const has = row.isAsking ? 'maybe' : 'no';
     this.rows.change(row, { state: 'ordered', round: this.#head.round, orderedMs, has, sends: 0 });
@@ -453,8 +470,8 @@ export class RolloutMachine {
   }
 
   /**
-   * Resends the order to a device that has been online but silent. Silence proves nothing if a node did not respond to
-   * the check (`isPartial`).
+   * Resends the order to a device that has been online but silent, or schedules its next check. If a node did not
+   * respond to the check (`isPartial`), that node may have received progress, so the device does not count as silent.
    */
   #resendOrWait(row: DeviceRow, snapshot: DeviceSnapshot, nowMs: number): void {
     if (!snapshot.isOnline) row.quietSinceMs = nowMs;
@@ -466,8 +483,9 @@ export class RolloutMachine {
   }
 
   /**
-   * Returns true if the device may have abandoned its download, which a resent order restarts. Silence alone is no
-   * evidence, because one chunk can be the whole file.
+   * Returns true if the device may have abandoned its download, which a resent order restarts. That needs an
+   * interruption such as a reconnect. Silence alone is no evidence, because a device that fetches the whole file as one
+   * chunk is silent for the whole download.
    */
   #mayHaveDropped({ isInterrupted, state }: DeviceRow): boolean {
     return (
@@ -483,7 +501,8 @@ export class RolloutMachine {
     if (row.hasReturned) return;
     const pauseMs = retryDelayMs(checkBackoff, row.pauses);
     const isDeliveryCertain = row.has === 'yes' && !this.#mayHaveDropped(row);
-    // The next check is at the earliest future time of these: the backoff, the deadline, and the time for a resend.
+    // The next check is at the earliest future time of these: the backoff, the deadline, and the time for a resend. If
+    // no resend can be needed, that time is 0, which the filter drops.
     const timesMs = [nowMs + pauseMs, row.deadlineMs, isDeliveryCertain ? 0 : row.quietSinceMs + quietMs];
     this.rows.change(row, { pauses: row.pauses + 1, dueMs: Math.min(...timesMs.filter((atMs) => atMs > nowMs)) });
   }

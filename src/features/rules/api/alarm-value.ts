@@ -29,6 +29,8 @@ export function findReasonText(alarm: AlarmCause): string | undefined {
 
 /** Describes how the current value differs from what the reason says, or returns `undefined` if it does not. */
 function findNewerText({ value, readings = [] }: AlarmCause, reason: string): string | undefined {
+  // The value is either a connection state of a device or a report. A state is compared with the reason's text, unless
+  // the reason begins with a reading. A report is compared with the readings that the reason names.
   const state = findStateText(value);
   const reasonIsAboutState = readings[0] === undefined || !reason.startsWith(`${readings[0].name} is `);
   if (state !== undefined && reasonIsAboutState) return reason.startsWith(state) ? undefined : state;
@@ -42,8 +44,9 @@ function findNewerText({ value, readings = [] }: AlarmCause, reason: string): st
 }
 
 /**
- * False if the value of an alarm is only the event from which its reason was derived. A value chosen by `select` is
- * still worth showing.
+ * Whether the value of an alarm is worth showing in addition to its reason. By default, the value is the event that
+ * raised the alarm, such as a device's report or its connection state, and the reason already describes that. A rule
+ * can choose another value with its field `select`, and that one is shown.
  */
 export function addsToReason({ reason, readings = [], value }: AlarmCause): boolean {
   if (reason === undefined) return true;
@@ -77,8 +80,8 @@ export function findStateText(value: unknown): string | undefined {
 }
 
 /**
- * True if the value is the state of a device that has lost its connection. The state of a silent but connected device
- * has no `reason`.
+ * True if the value is a `/device-state` event of a device that has lost its connection. Such an event has its own
+ * field `reason`, which says why. The event for a device that is connected but silent has none.
  */
 export function isDisconnected(value: unknown): boolean {
   return findStateText(value) !== undefined && typeof readField(value, 'reason') === 'string';

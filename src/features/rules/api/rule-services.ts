@@ -23,8 +23,8 @@ export interface RuleServices {
   /** Resolves with the sequence number when the stream has stored the event. */
   append(stream: string, event: RuleOutput): Promise<number>;
   /**
-   * Resolves when the event is in the queue of the bridge. `isKept` enforces that whatever the bridge's `ack` setting
-   * is, and makes the bridge deduplicate retries.
+   * Passes an event to a bridge, which forwards it to an external system. With `isKept`, this resolves only when the
+   * event is in the bridge's queue, whatever the bridge's `ack` setting is, and the bridge deduplicates retries.
    */
   forward(bridge: string, event: RuleOutput & { readonly isKept?: true }): Promise<void>;
   map(name: string): RuleMap;

@@ -51,7 +51,8 @@ export function findTopicDevice(rule: string, topic: string): string | undefined
 }
 
 /**
- * Returns the pattern for the reports of all devices that a pattern selects, or `undefined` if it does not select
+ * Converts the topic pattern of a rule to the pattern for the reports of the same devices. For example,
+ * `/device-state/boiler/**` gives the report topic of every boiler. Returns `undefined` if the pattern does not select
  * devices.
  */
 export function findReportPattern({ segments: patternSegments }: TopicPattern): string | undefined {
@@ -60,6 +61,7 @@ export function findReportPattern({ segments: patternSegments }: TopicPattern): 
   if (at < 0 || segments.slice(0, at).includes('**')) return undefined;
   const [product, id] = segments.slice(at + 1);
   if (product === undefined || (id === undefined && product !== '**')) return undefined;
+  // `**` matches any number of segments, so it stands for all products and ids, or for all ids.
   const device = product === '**' ? ['*', '*'] : [product, id === '**' ? '*' : id];
   return `/${[...segments.slice(0, at + 1), ...device].join('/')}${reportEnd}`;
 }

@@ -15,7 +15,10 @@ import type { KnownDevice } from './known-device.js';
 export interface AttributesQueueDeps {
   readonly clock: Clock;
   readonly monitor: RuleMonitor;
-  /** The tenant's memory account for waiting events. */
+  /**
+   * The memory account for waiting events, if the rule belongs to a tenant. Undefined for a rule of the cluster's
+   * operator.
+   */
   readonly account: MemoryAccount | undefined;
   /** Reads a device. Rejects while the directory is unreachable. */
   load(device: string): Promise<KnownDevice>;
@@ -26,7 +29,7 @@ export interface AttributesQueueDeps {
 /** A queued event or output. */
 export interface QueueItem {
   readonly bytes: number;
-  /** True if the sender waits for the result. */
+  /** True if the sender waits for the result, such as a device whose report is acknowledged only afterwards. */
   readonly isAwaited: boolean;
   /** The attributes of its device: from the cache when the item was queued, or else from the next completed read. */
   known: KnownDevice | undefined;
@@ -52,8 +55,9 @@ const awaitedMsMax = 20_000;
 const unawaitedMsMax = 600_000;
 const loadBackoff: Backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 /**
- * Maximum number of items per event loop turn. The node's budget of evaluation steps does not limit them, because small
- * events use none of it, and many devices can become ready together.
+ * Maximum number of items per event loop turn. The node also limits the expression steps that rules may evaluate in one
+ * turn, but small events do not count against that limit. Without this one, many devices that become ready together
+ * could block the event loop.
  */
 const turnItemsMax = 200;
 /** How often ready items are retried while the rule is full. */
@@ -62,21 +66,21 @@ const fullRetryMs = 10;
 const deviceBytes = 2000;
 
 /**
- * Holds the events or outputs of a rule until the attributes of their device have been read. `RuleAttributes` has three
- * such queues: for new events, for accepted events that lack an attribute after a change of the rule, and for outputs.
+ * Holds the events of a rule, or its outputs (what it passes to its actions), until the attributes of their device have
+ * been read.
  *
  * Expressions can use the attributes of a device, such as its labels, but they are synchronous. A device that is not
  * cached is therefore read from the device directory first. Each device has its own queue, so that its events stay in
  * order and an unreadable device blocks no other. A device's queue is in one of these states:
  *
- * - Loading: its first item has no attributes. One read serves all its items. A failed read is retried with backoff,
- *   and only then do items expire.
+ * - Loading: its first item has no attributes. One read serves all its items. A failed read is retried with backoff.
+ *   Items that have waited too long are dropped after each failure, and at no other time.
  * - Ready: its first item can run. The ready queues run one item each, round-robin, in a later turn of the event loop
  *   and while the rule is not full.
  * - Empty: it is deleted.
  *
- * The queued bytes count against the tenant's quota, or else against the limit that is shared with the node's
- * `OperatorQueue`s.
+ * For a tenant's rule, the queued bytes count against the tenant's quota. For the operator's rules, they count against
+ * one limit for all events that wait on this node.
  */
 export class AttributesQueue {
   readonly #deps: AttributesQueueDeps;
@@ -114,6 +118,7 @@ export class AttributesQueue {
       untilMs: after(clock.now(), item.isAwaited ? awaitedMsMax : unawaitedMsMax),
     };
     const refusal = this.#findCapacityError(item);
+    // Count the bytes even for a refused item, because `#dropItem` subtracts them.
     this.#addBytes(item.bytes);
     if (refusal !== undefined) {
       monitor.report(refusal);

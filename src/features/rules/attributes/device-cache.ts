@@ -42,7 +42,7 @@ export interface AttributesLease {
 }
 
 interface Entry {
-  /** The labels, settings, desired values (`wanted`) and latest values (`values`) of the device. */
+  /** The labels, settings, desired values and latest reported values of the device. */
   known: KnownDevice;
   bytes: number;
   /**
@@ -52,11 +52,11 @@ interface Entry {
   /** The version in the last `/device-state` event, or 0 if there has been none since the read. */
   version: number;
   /**
-   * Version of the desired values. It is compared separately, because they can change in the same write as the
-   * connection.
+   * Version of the desired values. They can change in the same event as the connection, so the comparison in `onState`
+   * would miss that change without it.
    */
   readonly wantedVersion: unknown;
-  /** True if the directory entry has changed since it was read. */
+  /** True if the device's record in the directory has changed since it was read. */
   isOutdated: boolean;
   /** Time at which the read began. */
   readonly readAt: number;
@@ -107,7 +107,7 @@ const appliedReportsMax = 2048;
  */
 export class DeviceCache {
   /**
-   * Receives the name of each device whose directory entry or state has changed, after the cache has processed the
+   * Receives the name of each device whose record or connection state has changed, after the cache has processed the
    * change.
    */
   readonly changes: Listeners<string> = new Listeners();
@@ -120,8 +120,8 @@ export class DeviceCache {
   /** Stale devices that have had an event, and are waiting for a background refresh. */
   readonly #refreshQueue = new BoundedQueue<string>(refreshQueueMax);
   /**
-   * The time and device of each report that was applied, for deduplication. Every rule passes in the same report, and a
-   * tenant controls the number of its rules.
+   * The time and device of each report that was applied, by report object. Every rule that gets a report passes it to
+   * this cache, and a tenant can have any number of rules, so it must be merged only once.
    */
   #appliedReports = new WeakMap<object, string>();
   #appliedCount = 0;
@@ -185,9 +185,12 @@ export class DeviceCache {
   }
 
   /**
-   * Applies a `/device-state` event. One write of the directory changes either the entry or the connection, so an event
-   * that changes neither state nor node means that the entry has changed. A device that connects for each report
-   * therefore causes no read.
+   * Applies a `/device-state` event, and decides whether the cached attributes are outdated.
+   *
+   * The directory publishes such an event for every write, without saying what has changed. One write changes either
+   * the device's connection or its record, which has the labels and settings. So if the connection state and the node
+   * are the same as before, the record has changed. If they differ, the cached attributes stay valid, and a device that
+   * connects for each report causes no read.
    */
   onState(name: string, event: unknown): void {
     this.#applyState(name, event);
@@ -232,7 +235,10 @@ export class DeviceCache {
     this.#graceStartedAt = Math.min(this.#graceStartedAt, this.#deps.clock.now());
   }
 
-  /** Clears the cache, because some reports are no longer subscribed to and their values would become wrong. */
+  /**
+   * Clears the cache. Call it when a rule stops subscribing to reports, because the cached latest values of those
+   * devices would no longer be updated.
+   */
   forgetValues(): void {
     this.#valuesGeneration += 1;
     this.#clear();
@@ -366,7 +372,8 @@ export class DeviceCache {
     [entry.known, entry.bytes] = [known, bytes];
     const bytesMax = this.#deps.findBytesMax();
     if (this.#bytes <= bytesMax) return;
-    // Evict in batches, because each new iteration of the map has to skip the slots of the entries deleted before.
+    // Evict a little more than necessary, so that this loop runs rarely. Each iteration of a `Map` from its start has
+    // to skip the entries that were deleted there, so evicting one at a time would be slow.
     for (const oldest of this.#entries.keys()) {
       if (this.#bytes <= bytesMax * (31 / 32)) break;
       this.#delete(oldest);

@@ -44,8 +44,9 @@ export interface KnownDevice {
 const none: Readonly<Record<string, never>> = Object.freeze({});
 
 /**
- * Builds the snapshot. The command line and the import store untyped settings as strings, so their types are inferred
- * as for a table cell, unless the model declares them as text.
+ * Builds the snapshot. The command line and the device import store settings as strings if they do not know their
+ * types. A string such as `"90"` or `"true"` is therefore converted to a number or a boolean, unless the product's
+ * model declares the setting as text.
  */
 export function toKnown(device: ReadDevice, values: KnownDevice['values']): KnownDevice {
   const { labels = none, settings, isWantedUnknown, model } = device;
@@ -90,8 +91,9 @@ export function mergeValues(older: readonly LastValue[], newer: readonly LastVal
 }
 
 /**
- * Returns the named attributes for a message. In `latest`, the values of the message's own report take precedence over
- * those of newer reports.
+ * Returns the named attributes for a message. The name `latest` stands for the latest value of each property. If the
+ * message is a report, its own values are used there, even if the cache already has those of a newer report. That is
+ * why they are merged with the highest possible time.
  */
 export function toAttributes(known: KnownDevice, names: readonly string[], { topic, value }: RuleMessage): Fields {
   const attributes: Record<string, unknown> = {};

@@ -31,10 +31,10 @@ export interface RuleAttributesDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock'
   isFull(): boolean;
 }
 
-/** Delay before a stored event that its queue has dropped is queued again. */
+/** Delay before `runStored` tries again after the attributes of a device could not be read. */
 const retryMs = 1000;
-// A tenant is charged one evaluation step for this many bytes of latest values that are added to an event, up to
-// `latestStepsMax`.
+// The CPU time of a tenant's rules is limited by a budget of expression evaluation steps. Adding the latest values of a
+// device to an event costs one step for this many bytes, up to `latestStepsMax`.
 const latestBytesPerStep = 8;
 const latestStepsMax = 50_000;
 
@@ -43,13 +43,17 @@ type Next<Message> = (message: Message) => void | Promise<void>;
 /**
  * Adds the attributes of a device, such as its labels and settings, to the events of one rule, so that expressions can
  * read them. They are put into the event's `facts` on the node that receives it. The attributes then travel with the
- * event, so the node that holds the rule's state for it never needs the device directory. Attributes are added later
- * only to events and outputs that an earlier version of the rule has accepted.
+ * event, so the node that holds the rule's state for it never needs the device directory.
+ *
+ * A rule can be edited while it runs, and the new version may read attributes that the old one did not. Events that the
+ * old version has already accepted, and its outputs (what it passes to its actions), then get their attributes at a
+ * later stage.
  *
  * `RunningRule` creates one instance for all its versions, and calls `use` for each. A message passes synchronously if
  * its device is in the `DeviceCache` and has nothing queued. Otherwise it waits in an `AttributesQueue`, which
  * preserves the order per device. Attributes that a message already has are never overwritten. If the rule reads
- * `latest`, this class also subscribes to the reports of its devices to keep the cached values current.
+ * `latest`, the last reported values, this class also subscribes to the reports of its devices to keep the cached
+ * values current.
  */
 export class RuleAttributes {
   readonly #deps: RuleAttributesDeps;
@@ -83,16 +87,16 @@ export class RuleAttributes {
   }
 
   /**
-   * True while accepted events wait for their attributes. The rule's state is then behind, and must not be used to
-   * predict whether a later event would change it.
+   * True while accepted events wait for their attributes. The rule's state does not include them yet, so it must not be
+   * used to decide that a later event would change nothing and can be skipped.
    */
   get holdsTaken(): boolean {
     return !this.#acceptedEvents.isEmpty;
   }
 
   /**
-   * Switches to this version of the rule. If its topics differ, the queued events are dropped, because it MUST NOT
-   * receive them.
+   * Switches to this version of the rule. If it subscribes to other topics, the queued events are dropped, because the
+   * new version MUST NOT receive events from the old topics.
    */
   use(rule: CompiledRule, hasSameTopics: boolean): void {
     const { names, reports } = rule.attributes;
@@ -128,10 +132,12 @@ export class RuleAttributes {
   }
 
   /**
-   * Called for an event that another node has forwarded, because this node holds the rule's state for the event's key.
-   * Returns the event with its attributes, which are missing if the other node runs an earlier version. Returns
-   * `undefined` if they must be read first. An event with an id is then retried by its sender, and any other is passed
-   * to `keyed` later.
+   * Called for an event that another node has forwarded, because this node holds the rule's state for the event's key,
+   * such as its device. The event lacks attributes if the other node runs an earlier version of the rule.
+   *
+   * Returns the event with its attributes, or `undefined` if they must be read first. In that case, an event with an id
+   * is not queued: its sender retries it, and the device is prefetched meanwhile. An event without an id is queued, and
+   * passed to `keyed` later.
    */
   completeForwarded(forwarded: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
     const { event, id } = forwarded;
@@ -147,8 +153,9 @@ export class RuleAttributes {
   }
 
   /**
-   * Runs the actions for an output, which is what a rule passes to its actions. An output that has no event, or comes
-   * from an earlier version, gets the current attributes. If they cannot be read, only the actions that need them fail.
+   * Runs the actions for an output. An output lacks attributes if a timer has caused it, or if it comes from an earlier
+   * version of the rule. It then gets the current ones. If they cannot be read, the actions run without them, so that
+   * only those that need them fail.
    */
   runOutput(output: RuleMessage, run: RunActions, findDevice: () => string | undefined): Promise<void> | undefined {
     const queue = this.#outputs;
@@ -162,8 +169,8 @@ export class RuleAttributes {
   }
 
   /**
-   * Runs the actions for an acknowledged event that a stateless rule has stored. It waits for the attributes for as
-   * long as the rule runs.
+   * Runs the actions for an event that a stateless rule has stored and acknowledged. Nobody would resend that event, so
+   * it waits for its attributes for as long as the rule runs.
    */
   runStored(event: RuleMessage, run: RunActions): Promise<void> | undefined {
     const device = this.#findDevice(event);
@@ -228,8 +235,9 @@ export class RuleAttributes {
     const device = this.#findDevice(message);
     if (device === undefined) return next(message);
     const passed = this.#attachForDevice(device, queue, { message, isAwaited }, next);
-    // Apply the report to the cache here too. The report subscription may receive it later, or may have received it
-    // before the read began.
+    // If the event is a report, apply it to the cache here too, so that the device's next event sees its values. The
+    // separate report subscription may get it too late for that. It may also have got it before the device was being
+    // read, when the cache ignored it.
     if (this.#needsValues && queue === this.#newEvents) this.#onReport(device, message);
     return passed;
   }

@@ -15,7 +15,8 @@ export function listArrivalProducts(text: string): readonly string[] {
   const rule = [...parseYaml(text)][0]?.tree.contents;
   const find = (name: string): ParsedNode | undefined => findChild(rule, name);
   const usesTime = (findChild(find('alarm'), 'raise') ?? find('window')) !== undefined || text.includes('elapsedMs');
-  // A total cannot have `time`.
+  // A rule with `total`, which aggregates over many devices, cannot have the field `time`, so the advice would not
+  // apply.
   if (!usesTime || (find('time') ?? find('total')) !== undefined) return [];
   return itemsOf(find('from')).flatMap((node) => {
     const [, product] = /^\/?device\/([^/]+)\/(?:\*\*|[^/]+\/(?:message\/|\*\*))/.exec(textOf(node)) ?? [];
@@ -26,7 +27,8 @@ export function listArrivalProducts(text: string): readonly string[] {
 
 /**
  * Returns a warning if a rule uses the arrival time for readings that have their own timestamps. `products` comes from
- * `listArrivalProducts`, and `timed` are the products with timestamps.
+ * `listArrivalProducts`. `timed` are the products whose readings have timestamps. It contains `*` if a protocol
+ * profile, which converts the messages of devices, supplies timestamps for any product.
  */
 export function findArrivalWarning(products: readonly string[], timed: ReadonlySet<string>): string | undefined {
   const product = [...timed].find((name) => name !== '*' && (products.includes('*') || products.includes(name)));

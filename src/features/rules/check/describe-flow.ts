@@ -8,9 +8,12 @@ import type { FlowBox, RuleFlow } from '../rule-view.js';
 import { findChild, itemsOf, pairsOf, textOf } from '../fields/yaml-nodes.js';
 
 /**
- * Builds the diagram that the console draws for a rule, from the YAML of a valid rule. Each field becomes a box: first
- * the stages that an event passes in order, such as `where` and `window`, and then the actions. `steps` has the
- * available filters and actions by name. It yields regularly, because a rule can have thousands of steps.
+ * Builds the diagram that the console draws for a rule, from the YAML of a valid rule. Each top-level field becomes a
+ * box: first the stages that an event passes in order, such as `where` and `window`, and then the actions, such as `to`
+ * or `http`. Some fields contain a list of steps, each with its own action, and these become nested boxes.
+ *
+ * The second argument has the definitions of all available filters and actions by field name, both built-in and custom.
+ * The generator yields regularly, because a rule can have thousands of steps.
  */
 export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> {
   const isSliceFull = countSteps(stepsPerSlice);
@@ -18,19 +21,25 @@ export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> 
   const rule = document?.tree.contents ?? null;
   const actions = flowFields(steps).filter((name) => name !== 'retry' && name !== 'onFailure');
   const filters = [...new Set([...Object.keys(steps), 'every'])].filter((name) => !actions.includes(name));
+  // Builds the box for the YAML value of a field. `kind` is the name of the field, and `id` the path of the box in the
+  // rule, such as `steps.2`. If the value is a list of steps, the ids of their boxes begin with the last argument. For
+  // a top-level field, all three are the name of the field.
   function* toBox(node: ParsedNode, kind: string, id: string, path: string): Sliced<FlowBox> {
-    // The step `everyMs` can also be written as `every`, unless the program has a custom step of that name.
+    // The built-in filter `everyMs` can also be written as `every`. The box gets the id under which the filter reports,
+    // unless a custom step is called `every`.
     const box = {
       id: id === 'every' && !Object.hasOwn(steps, id) ? 'everyMs' : id,
       kind,
       line: document?.placeAt(node.range[0]).line ?? 1,
     };
+    // These fields contain a list of steps, unless a custom step has taken the name `escalate`.
     return kind === 'steps' || kind === 'parallel' || (kind === 'escalate' && !Object.hasOwn(steps, kind))
       ? { ...box, text: '', steps: yield* toList(node, path) }
       : { ...box, text: toLine(node) };
   }
   const kinds = [...actions, ...filters];
-  // Builds the box for one item of a list of steps. An item without an action or filter is a `select`.
+  // Builds the box for one item of a list of steps. Its kind is the first action or filter among its fields, or
+  // `select` if it has none. Options such as `if` become text, and `else` and `onFailure` become nested boxes.
   function* toStep(item: ParsedNode, id: string): Sliced<FlowBox> {
     const kind = findFields(item, kinds)[0]?.[0] ?? 'select';
     const box = yield* toBox(findChild(item, kind) ?? item, kind, id, `${id}.${kind}`);
@@ -67,8 +76,12 @@ export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> 
 const stepsPerSlice = 100;
 const stages = ['from', 'at', 'total', 'time', 'each', 'with', 'where', 'window', 'aggregate', 'having', 'alarm'];
 
+/**
+ * Returns the name and the value of those fields among `names` that a YAML map has, in the order of `names`. Letter
+ * case, `_` and `-` are ignored.
+ */
 function findFields(map: ParsedNode | null, names: readonly string[]): (readonly [string, ParsedNode])[] {
-  // A rule can have thousands of steps, so each name is normalized only once. The first of two spellings wins.
+  // Index the fields by their normalized names. The list is reversed, so that the first of two spellings wins.
   const byName = new Map(
     pairsOf(map)
       .toReversed()

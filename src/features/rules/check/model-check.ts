@@ -50,7 +50,8 @@ export class ModelCheck {
   *check(rule: ParsedNode): Sliced<void> {
     const sources = itemsOf(findChild(rule, 'from')).map((node) => this.#checkSource(node));
     const totals = pairsOf(findChild(findChild(rule, 'total'), 'properties'));
-    // An event from a source without a model may have any property.
+    // Properties are checked only if every pattern in `from` names a product with a model. An event from any other
+    // topic may have any property.
     if (totals.length > 0) yield* this.#checkTotals(rule, totals, sources);
     else if (sources.length > 0 && sources.every((source) => source !== undefined)) {
       for (const node of scalarsOf(rule)) yield* this.#checkProperties(node, sources);
@@ -138,6 +139,7 @@ export class ModelCheck {
       const commands = { read: {}, write: {}, ...model.commands };
       this.#reportIfUnknown(this.#positionOf(field), `a command of ${textOf(product)}`, name, commands);
     }
+    // The input of the built-in `write` command consists of the properties to set.
     const fields =
       name === 'write' && !(name in model.commands) ? model.properties : model.commands[name]?.input?.fields;
     for (const [inputName, value] of pairsOf(input)) {

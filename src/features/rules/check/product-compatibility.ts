@@ -29,10 +29,12 @@ const checksOf = perNode('checks of rules against products', ({ parts }) => ({
 }));
 
 /**
- * Returns the hooks with which stored rules are checked when a product is applied. `open` returns a function that
- * describes why a rule does not match the new model. `review` warns of rules that use the arrival time although the
- * product's readings have their own timestamps, which its `timeField` or a protocol profile declares. Its `take` is
- * first called with each product that is being applied.
+ * Returns the hooks with which stored rules are checked when the document of a product is applied:
+ * - `open` takes the product, and returns a function that describes why a rule does not match its new model.
+ * - `review` warns of rules that date readings by their arrival, although the product's readings have their own
+ *   timestamps. Those are declared by the product's `timeField`, or by a protocol profile, which converts the messages
+ *   of devices. `take` is first called with each product that is being applied, and then `findWarning` with the YAML of
+ *   each rule.
  */
 export function followProducts(node: HostNode): NonNullable<ResourceKind['follows']> {
   const { clock } = node.parts;
@@ -71,8 +73,8 @@ export function listTimedProducts(node: HostNode, tenant: string | undefined): S
 }
 
 /**
- * Rechecks a running rule whenever its products change. `trouble` returns the mismatch between the rule and the product
- * models, if any.
+ * Rechecks a running rule whenever its products change. `trouble` describes the mismatch between the rule and the
+ * product models, if any. `update` switches to a new version of the rule.
  */
 export async function watchCompatibility(
   node: HostNode,

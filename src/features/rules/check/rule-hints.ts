@@ -27,21 +27,22 @@ export function findHint(
   return findHintForPassed(counters);
 }
 
-/** `matched` and `unknown` also count the latest values that a new rule evaluates, which are not events. */
+/** Returns a hint if the rule has produced nothing because its events lack `field`. */
 function findMissingFieldHint(
   counters: Readonly<Record<string, number>>,
   field: string | undefined,
 ): string | undefined {
   if (field === undefined) return undefined;
   const { in: eventCount = 0, filtered = 0, failed = 0, out = 0, unknown = 0, matched = 0 } = counters;
-  // `out` counts the events that produced an output.
+  // The rule has produced no output, and every evaluation lacked a field. A new rule also evaluates the stored latest
+  // values of devices. Those count in `matched` and `unknown` but are not events, so compare with the larger total.
   if (out === 0 && unknown >= Math.max(eventCount - failed, matched)) {
     return `no event had the field ${field}; check its name`;
   }
   return eventCount > 0 && filtered === eventCount ? `no event has passed, and some lacked ${field}` : undefined;
 }
 
-/** `behind` counts events from a clock that was reset, and `unheard` published events that had no subscriber. */
+/** Returns a hint for a rule that some events do pass. */
 function findHintForPassed({ behind = 0, published, unheard }: Readonly<Record<string, number>>): string | undefined {
   if (behind > 0) return 'the clock of a device was reset, so its events counted at their arrival';
   return published !== 0 && unheard === published ? 'nobody subscribes to what the rule publishes' : undefined;

@@ -97,7 +97,8 @@ class ActionServices implements RuleServices {
   map(name: string): SharedMap {
     const { parts } = this.#node;
     const shared = this.#node.api(sharedFeature);
-    // A node that is only a standby for a rule must still hold a replica of the map.
+    // Join the nodes that store shared maps now, and not at the first use. Otherwise a node that is only a standby for
+    // the rule would hold no replica of the map.
     shared.join().catch((error: unknown) => parts.logger.debug('shared data is not ready for a rule', { error }));
     return shared.map(name);
   }

@@ -19,8 +19,8 @@ type AlarmsNode = Parameters<typeof clusterAlarms>[0];
 /** The responses of all nodes to one list request. */
 interface OwnerResponses {
   /**
-   * The responses of all rounds, oldest first. Each part has the alarms of one rule on one node, the rule's number of
-   * `slots`, and the slots that this node has `served`, with their alarm counts.
+   * The responses of all rounds of queries, oldest first. Each item has the alarms of one rule on one node, the rule's
+   * total number of `slots`, and the slots that this node serves (`served`), with their alarm counts.
    */
   readonly parts: readonly OwnAlarms[];
   /** True if `parts` covers every slot of every rule. */
@@ -31,8 +31,8 @@ interface OwnerResponses {
 const responseTimeoutMs = 2000;
 const pageMax = 1000;
 /**
- * How long a list retries while slots are moving. It covers a handover but not a failover, so that after a failure the
- * caller gets the alarms of the other slots without waiting.
+ * How long a list retries while slots are missing. That is long enough for a planned handover between two nodes. A
+ * failover takes longer, and is not awaited: the caller gets the alarms of the other slots, marked as partial.
  */
 const movingMs = 1000;
 const movingBackoff: Backoff = { backoffMs: 20, backoffMaxMs: 200 };
@@ -83,8 +83,8 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
   // characters of a rule name.
   const newestLast = parts.flatMap(({ alarms }) => alarms).toSorted((left, right) => left.atMs - right.atMs);
   const found = new Map(newestLast.map((alarm) => [`${alarm.rule} ${alarm.key}`, alarm]));
-  // A node truncates a response that gets too large (`isCut`). The page must end before the earliest such cut, or it
-  // would skip alarms of that node.
+  // A node truncates a response that gets too large (`isCut`), and its last alarm then only marks where. The page must
+  // end before the earliest such cut. Otherwise the next page would begin after alarms that this node has not sent.
   const [firstCutKey] = parts
     .flatMap(({ rule, alarms, isCut }) => (isCut === true ? `${rule} ${alarms.at(-1)?.key}` : []))
     .toSorted();
@@ -92,7 +92,8 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
     .filter((sortKey) => firstCutKey === undefined || sortKey < firstCutKey)
     .toSorted()
     .slice(0, query.limit);
-  // A lost node makes the list partial: it may be raising alarms on the other side of a partition.
+  // The list is also partial while the cluster has lost contact with a node, which may be raising alarms on the other
+  // side of a network partition.
   const partial =
     !isComplete || hasErrors || parts.some((part) => part.partial) || node.cluster.partition.lostCount > 0;
   const next = found.size > sortKeys.length ? { next: sortKeys.at(-1) ?? '' } : {};

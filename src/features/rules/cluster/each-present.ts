@@ -1,7 +1,10 @@
 /**
- * Reads what the cluster already knows about the topics of a rule, and presents it as events. A rule that has just
- * started evaluates its alarm on them, so a boiler that is already too hot raises an alarm without a new report. The
- * `read` of each topic returns its merged value (`whole`), and the events that it consists of, newest first (`parts`).
+ * Reads the current values that the cluster has stored for the topics of a rule, and converts them to events. A rule
+ * that has just started evaluates its alarm on them, so a boiler that is already too hot raises an alarm without a new
+ * report.
+ *
+ * Each topic is returned as a `PresentTopic`. Its `read` returns the current value (`whole`), and the events from which
+ * that value is merged, newest first (`parts`). Only the latest values of a device can come from several events.
  */
 import { busRootOf, findTenant, mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
@@ -88,8 +91,11 @@ function toFilter({ segments: [, ...segments] }: TopicPattern): string {
 }
 
 /**
- * True if the device is offline only because its node has gone, so that it may reconnect. A child goes offline with its
- * parent, also if the node of both has stopped.
+ * True if the device is offline only because its cluster node has stopped or failed, so that it will probably reconnect
+ * to another one.
+ *
+ * A child device is connected through a parent, such as a gateway, and has the reason `parent-offline` whenever that
+ * parent disconnects. It may reconnect unless the parent is in the given set of parents that are really offline.
  */
 function mayReconnect({ reason, via }: DeviceInfo, goneParents: ReadonlySet<string>): boolean {
   // `via` is the parent through which the device was connected.
@@ -98,8 +104,8 @@ function mayReconnect({ reason, via }: DeviceInfo, goneParents: ReadonlySet<stri
 }
 
 /**
- * Returns the parents with which these devices went offline, except for those that are offline only because their node
- * has gone.
+ * Returns the parents of these devices that are really offline. A parent that has only lost its cluster node, and may
+ * reconnect, is not included.
  */
 async function findGoneParents(node: HostNode, devices: readonly DeviceInfo[]): Promise<ReadonlySet<string>> {
   const parents = [...new Set(devices.flatMap(({ reason, via }) => (reason === 'parent-offline' ? (via ?? []) : [])))];
@@ -155,9 +161,10 @@ function toTopics(
 }
 
 /**
- * Reconstructs reports from the latest values. Values with the same time and order came from one report. The order is
- * the position of a report among those of its device: `[connection, arrival, arrivedMs, ownMs]`. A value without one is
- * ordered by its time.
+ * Reconstructs reports from the latest values. Each value has its time and its order, a tuple that gives the position
+ * of its report among those of the device: `[connection number, arrival number, arrival time, device time]`. Values
+ * with the same time and order came from one report. A value without a stored order gets one with an unknown connection
+ * (0), so that it is ordered by its time.
  */
 function toReports(
   name: string,
@@ -169,7 +176,8 @@ function toReports(
     ([property, timeMs]) =>
       [property, timeMs, properties[property], byName.get(property) ?? ([0, 1, timeMs, timeMs] as const)] as const,
   );
-  // `replaced` has the previous value of each property that is now `null`.
+  // For a property that a report has set to `null`, `replaced` has the value from before. Its report is reconstructed
+  // too.
   const values = [...replaced, ...last].map(([property, timeMs, value, order]) => ({
     property,
     timeMs,

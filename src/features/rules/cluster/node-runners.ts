@@ -39,8 +39,8 @@ import { uptimeOf } from '../../devices/api/uptime.js';
 export interface StartedRunner {
   readonly runner: RuleRunner;
   /**
-   * Stops the rules. With the reason `deleted` their state is erased, `removed` means that they continue on other
-   * nodes, and `ended` that the program has stopped them.
+   * Stops the rules. The reason says what happens to them: `deleted` erases their state, `removed` means that they
+   * continue on other nodes, and `ended` that the program has stopped them.
    */
   stop(reason?: string): Promise<void>;
 }
@@ -97,10 +97,10 @@ export async function startRunner(
     clock: parts.clock,
     logger: parts.logger,
     services: actionServicesOf(node),
-    // The registry of the rules for which the acknowledgement of a device report waits.
+    // A rule registers here so that a device's report is acknowledged only after the rule has accepted it.
     sinks: nodeSinksOf(node),
-    // `isPlain`: the node runs without replication. `isStrict`: it has replication, so a rule's key never has two
-    // owners.
+    // Without replication, a rule stores nothing extra for the reports that it accepts. With replication, the state for
+    // a key of a rule never has two owners.
     isPlain: durablePublisherOf(node) === undefined,
     isStrict: replicationFactorOf(node) !== undefined,
     host: {
@@ -166,16 +166,17 @@ function removeMetrics({ parts: { metrics } }: HostNode, runner: RuleRunner): vo
 }
 
 /**
- * Reads the metrics of a runner, and skips counters that have not changed. Copying the counters of 10,000 idle rules
- * would take half a core.
+ * Reads the metrics of a runner. The counters of a rule are skipped if their sum has not changed, because copying the
+ * counters of 10,000 idle rules would take half a core.
  */
 function readIfChanged(runner: RuleRunner): () => readonly CounterReading[] {
   const totals = new Map<string, number>();
   return () =>
     runner.stats().flatMap((stats) => {
       const { name, counters } = stats;
-      // `out` is omitted: it decreases when an action fails, which a Prometheus counter must not do. In the sum it
-      // would also cancel out that failure.
+      // `out` counts the events that produced an output. When an action fails, the event moves from `out` to `failed`.
+      // A Prometheus counter must never decrease, so `out` is not exported. It is not part of the sum either, where its
+      // decrease would hide the increase of `failed`.
       const total = Object.values(counters).reduce((sum, count) => sum + count, -counters.out);
       if (totals.get(name) === total) return stateToReadings(stats);
       totals.set(name, total);

@@ -52,7 +52,6 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
         return listLocalAlarms(alarmRules(), query, readField(input, 'mayCut') === true);
       },
       change: (input) => {
-        // `wish` is the action: `acknowledge` or `clear`.
         const { wish, ...request } = readAlarmCommand(input.wish, input);
         const keyed = alarmRules().get(request.rule);
         if (keyed === undefined) {
@@ -68,7 +67,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   rpc.register(alarmsContract, { ...alarms, list }, { id: 'node' });
   const clocks = new PeerClocks(node);
   const queries = new PeerQueries(node, placement);
-  // Stateful rules read these clocks, so they stop first.
+  // The stateful rules use the services below until they have stopped, so stop the rules first.
   parts.onStop('rule state', async () => {
     const withState = [...runners].filter((runner) => runner.stats().some(({ state }) => state !== undefined));
     await Promise.all(withState.map((runner) => runner.stop()));
@@ -85,7 +84,8 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
     clockId: nameToClockId(node.name),
     aheadOf: (clockId) => clocks.aheadOf(clockId),
     hasOldNodes: () => clocks.oldNodes.size > 0,
-    // Queries the owner of a key whether an event would change its state.
+    // Lets a rule ask the owner of a key whether an event would change its state, so that other events need not be
+    // forwarded.
     questions: queries,
     mutes: mutes.table,
   };
@@ -93,7 +93,8 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
 
 /**
  * Lists the alarms that this node owns. It returns one more than `limit`, which shows whether another page follows. The
- * cursor `after` is a rule name and a key, separated by a space. With `mayCut`, the list also ends at a size limit.
+ * cursor `after` is a rule name and a key, separated by a space. `mayCut` means that the caller understands truncated
+ * responses, so the list may also end early at a size limit.
  */
 function listLocalAlarms(
   rules: ReadonlyMap<string, KeyedRule>,
@@ -106,7 +107,8 @@ function listLocalAlarms(
   return (rule === undefined ? [...rules.keys()].toSorted() : [rule]).flatMap((name) => {
     const localAlarms = rules
       .get(name)
-      // Rules before the cursor still report their counts, but no alarms.
+      // The arguments are the key after which to begin, the maximum number of alarms, and the size limit. A rule before
+      // the cursor gets the maximum 0: it lists no alarms, but still reports its counts for the total.
       ?.ownAlarms(name === afterRule ? after.slice(name.length + 1) : '', name < afterRule ? 0 : remaining, size);
     remaining = localAlarms?.isCut === true ? 0 : remaining - (localAlarms?.alarms.length ?? 0);
     return localAlarms ?? [];

@@ -44,7 +44,8 @@ import { hiddenPlaceholder } from '../../../state/resources/api/hide-secrets.js'
 /** Returns the `ServedRules` of a node. The first call registers the service `scalebus.rules`. */
 export const serveRules = perNode('service of rules', (node): ServedRules => {
   const rules = new ServedRules(node);
-  // This pool is separate from that of the running rules, so that a full node can still validate rules and do dry runs.
+  // The heap budget for compiling the rules of validations and dry runs. It is separate from that of the running rules,
+  // so that both still work on a node whose running rules have used up theirs.
   const pool = {
     freeBytes: shareOfHeap('ruleChecks', hostOf(node).environment.readHeap?.().limitBytes ?? Infinity),
     remedy: 'wait for other checks and dry runs, or raise --max-old-space-size',
@@ -205,8 +206,8 @@ function addRows<Row extends ServedRow>(sum: Row, row: Row): Row {
 
 function withHint<Row extends ServedRow>(served: Row): Omit<Row, 'hasAlarm' | 'missingField'> {
   const { hasAlarm = false, missingField, ...row } = served;
-  // `unheard` counts published events without a subscriber. Ignore it for an alarm, which is listed whether or not
-  // anyone subscribes to its changes.
+  // `findHint` warns if nobody subscribes to what a rule publishes, which the counter `unheard` shows. Suppress that
+  // for a rule with an alarm, because alarms can be listed without subscribing.
   const counters = hasAlarm ? { ...served.counters, unheard: 0 } : served.counters;
   const hint =
     served.hint ?? (served.pausedOn.length === 0 ? findHint(served.from, counters, [], missingField) : undefined);
@@ -242,7 +243,8 @@ async function withHeap<Result>(pool: HeapPool, use: (heap: HeapShare) => Promis
 }
 
 /**
- * Parses the YAML of a request in time slices, so that the compiler does not have to. Throws `too-large` or
+ * Parses the YAML of a request in time slices, and calls `use` with it as the compiler's input. The parsed document is
+ * cached during that call, so the compiler does not block the event loop by parsing it again. Throws `too-large` or
  * `overloaded`.
  */
 async function withSources<Result>(
@@ -253,10 +255,12 @@ async function withSources<Result>(
   if (typeof rawText !== 'string' || rawText.length > textLengthMax) {
     throw new ClusterError('invalid-options', `text: give the YAML of a rule, at most ${textLengthMax} characters`);
   }
-  // Replace masked secrets, which is safe because a check or dry run sends nothing. This placeholder is valid for every
-  // secret, and has the same length, so columns do not shift.
+  // The text may come from `info`, which masks secrets. Replace each mask with a dummy that is valid for every kind of
+  // secret. That is safe because a check or dry run sends nothing. The dummy has the same length, so the columns in
+  // error messages do not shift.
   const text = rawText.replaceAll(hiddenPlaceholder, 'https://hidden');
-  // Apply the YAML limits here. The compiler has none, because it also reads stored rules.
+  // Apply the limits on the size and complexity of YAML here. The compiler enforces none, because it must also be able
+  // to read any rule that is already stored.
   const options = { file: 'rule', limits: findYamlLimits(0) };
   const sources = [{ file: 'rule', text, otherFields: resourceFields, heap }];
   return withYaml(node.parts.clock, text, () => use(sources), options);

@@ -40,14 +40,18 @@ interface RegisteredRunner {
 export class ServedRules {
   /** The custom steps, functions and product models with which checks and dry runs compile rules. */
   language: RuleLanguage;
-  /** For the runner of a resource, a function that returns why its rule cannot work. */
+  /**
+   * For each runner whose rule comes from an applied document, a function that returns why the rule cannot work, if
+   * anything is wrong.
+   */
   readonly errorSources: WeakMap<RuleRunner, () => string | undefined> = new WeakMap();
   readonly #node: HostNode;
   /** The runners by rule name, newest first. A file and a resource may have a rule of the same name. */
   readonly #rules = new Map<string, readonly RegisteredRunner[]>();
   /**
-   * One bus responder for each paused rule. All nodes see responders, so a node that starts the rule knows immediately
-   * that it is paused.
+   * Marks the paused rules for the whole cluster. For each, this node registers a responder (a request handler) on a
+   * bus topic with the rule's name. Nobody calls it. The bus announces responders to all nodes, so a node that starts
+   * the rule sees immediately that it is paused.
    */
   readonly #pauseResponders = new Map<string, BusSubscription>();
 
@@ -57,8 +61,8 @@ export class ServedRules {
   }
 
   /**
-   * Adds custom steps and functions to `language`, so that checks and dry runs know all that the rules of this node
-   * have.
+   * Adds custom steps and functions to `language`, so that checks and dry runs can use the same ones as the running
+   * rules of this node.
    */
   extend({ steps, functions, expressionStepsMax }: RuleExtensions): void {
     const { language } = this;
@@ -137,7 +141,8 @@ export class ServedRules {
     } = this.#node;
     return new Observable((subscriber) => {
       const send = (activity: RuleActivity): void => subscriber.next({ ...activity, node });
-      // Both limit the rate of a tap. `offer` takes each activity, and decides what is sent.
+      // A summary counts similar entries, and an excerpt sends only the first ones of each second. `offer` takes each
+      // entry, and decides what is sent.
       const { offer, stop } = (isSummary ? createSummary : createExcerpt)({ clock, send, shorten: shortenActivity });
       subscriber.add(stop);
       subscriber.add(ended.add(() => subscriber.complete()));
@@ -146,8 +151,9 @@ export class ServedRules {
   }
 
   /**
-   * Opens a table for a dry run. Only tables that a rule of this node uses are allowed, because a dry run must not read
-   * other files of the node.
+   * Opens a CSV table for a dry run. Only tables that a running rule of this node uses are allowed, because a dry run
+   * must not read other files of the node. The path of a table is relative to its rule's file, so the rules named in
+   * `preferred` are searched first. `mayUse` excludes rules whose tables the caller may not read.
    */
   async openTable(
     table: string,

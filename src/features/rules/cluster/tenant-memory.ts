@@ -53,7 +53,8 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
   const stopWatchingTenants = parts.access.whenTenants(() =>
     quota.suspension.set(parts.access.findTenant(tenant)?.phase !== undefined),
   );
-  // Reset the counts, because the metrics already include those of the tenant's earlier rules.
+  // The quota outlives this watch. Its overflows from an earlier watch were already added to the metrics, and would be
+  // added again, so reset the counts.
   for (const account of quota.accounts) account.overCount = 0;
   const log = new LimitedLog(parts.logger, parts.clock, 1);
   const loggedCounts = new Map<string, number>();

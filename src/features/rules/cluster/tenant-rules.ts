@@ -45,8 +45,10 @@ export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access
 }
 
 /**
- * Translates topics and names for the sinks: the streams, rules and bridges for which the acknowledgement of a report
- * waits. The name of a rule is already a cluster name, but the stream name of a step is not.
+ * Translates topics and names for the registry of sinks. A sink is a stream, rule or bridge that must accept a device's
+ * report before the report is acknowledged. A rule passes its own name as a cluster name already, so `claim` and
+ * `remove` leave it unchanged. `mayBeListed`, which checks whether a sink exists, gets the stream name that the tenant
+ * has written in a step, so that name is translated.
  */
 function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
   return {
@@ -55,8 +57,9 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
       sinks.claim({
         ...sink,
         patterns: toClusterPatterns(tenant, patterns),
-        // Tenants have no disk quota, so the reports for a stuck rule are not stored in a backlog stream. They are
-        // queued within the tenant's memory limit (`ruleMax`), and then apply backpressure to the tenant's own devices.
+        // An operator's rule that is stuck stores its reports on disk, in a backlog stream. Tenants have no disk quota,
+        // so this is turned off for them. Their reports are queued within the tenant's memory limit (`ruleMax`), and
+        // beyond it, the tenant's own devices get backpressure.
         takesBacklog: undefined,
         take: (event) => {
           const topic = findOwnTopic(tenant, event.topic);
@@ -106,8 +109,8 @@ export function toTenantServices(
       services.command({ product: toClusterName(tenant, product), id }, ...commandArgs),
     append: async (stream, event) =>
       services.append(toClusterName(tenant, stream), { ...event, topic: toClusterTopic(tenant, event.topic) }),
-    // The map in which `notify` steps record when they last sent a message is safe to share, because its keys begin
-    // with the cluster name of the rule.
+    // Shared maps are refused, except for the one in which `notify` steps record when they last sent a message. Its
+    // keys begin with the cluster name of the rule, so tenants cannot see each other's.
     map: (name) => (name === repeatLimitMap ? services.map(name) : refuse('write a shared map')),
     fetch: async (request, cancel) => {
       // The header could select another virtual host on an allowed server.

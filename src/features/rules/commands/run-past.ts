@@ -41,7 +41,7 @@ export async function runPast(
   input: PastInput,
 ): Promise<void> {
   const { file, from, to, zone, only = [], rule } = input;
-  // `work.typed` lists the flags that the user has passed.
+  // Use the value of `--timeout` only if the user has passed that flag.
   const hasTimeoutFlag = work.typed.some(({ flag }) => flag === 'timeout');
   const deadlineMs = hasTimeoutFlag ? work.timeoutMs : work.usesLogin() ? undefined : commandDeadlineMs;
   const optionalFields = withoutUndefined({

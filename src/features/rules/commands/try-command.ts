@@ -47,7 +47,7 @@ export function createTryCommand(loadLanguage: LoadLanguage): Command {
     }),
     run: async (work, input) => {
       const { from, file: files } = input;
-      // `work.typed` lists the flags that the user has passed.
+      // Find a flag that the user has passed, but that belongs to the other mode.
       const misplaced = work.typed.find((one) =>
         (from === undefined ? historyFlagNames : localFlagNames).includes(one.flag),
       );

@@ -37,7 +37,7 @@ export class PastAlarms {
       const device = findTenant(alarm.rule) === undefined ? name : toOwnName(name);
       const bytes = toLiveBytes(alarm.value, valueBytesMax, true);
       const value = bytes > valueBytesMax ? null : alarm.value;
-      // Only a name of the form `product/id` is a device. `alarmSeverities`, used below, lists the most severe first.
+      // Only a name of the form `product/id` is a device.
       keyAlarms.push({
         key,
         ...(device.includes('/') && { device }),
@@ -51,6 +51,7 @@ export class PastAlarms {
     } else if (last !== undefined && change === 'cleared') {
       keyAlarms[keyAlarms.length - 1] = { ...last, clearedMs: atMs };
     } else if (last !== undefined && alarmSeverities.indexOf(severity) < alarmSeverities.indexOf(last.severity)) {
+      // The severity has risen: `alarmSeverities` lists the most severe first.
       keyAlarms[keyAlarms.length - 1] = { ...last, severity };
     }
   }

@@ -192,7 +192,7 @@ export class PastEvents {
     const names = [...new Set(runs.map(({ name }) => name))].filter((name) => !this.#devices.has(name));
     const loadDevice = async (name: string): Promise<void> => {
       // An id with a slash belongs to a device behind an edge (a remote site), and begins with the prefix of that edge.
-      // The directory is always read for such a device.
+      // Its topics can only be built from its directory entry, which names the edge, so the directory is always read.
       const mustRead = needsFacts || nameToRef(name).id.includes('/');
       const info: DeviceInfo = mustRead
         ? await readCompleteInfo(this.#node, name)

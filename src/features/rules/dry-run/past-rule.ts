@@ -1,3 +1,11 @@
+/**
+ * Two optional parts of a rule matter here:
+ * - `total` periodically aggregates the latest values of many devices. Its results, and not the reports of the devices,
+ *   are then the events that the rest of the rule processes.
+ * - `with` declares joins, which look up additional values for each event. A join of the kind `latest` provides the
+ *   last event of another topic. That is unrelated to the device attribute `latest`, which has the last reported value
+ *   of each property of a device.
+ */
 import { OwnEvent, SharedEvent } from '../../../cluster/bus/event.js';
 import { createSubscriptionFilter, type SubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
 import { toLiveBytes } from '../../../base/heap-bytes.js';
@@ -30,10 +38,7 @@ export interface PastRuleDeps {
   readonly joins: RuleJoins;
   readonly parts: ProgramParts;
   readonly findModel?: FindModel | undefined;
-  /**
-   * Start of the run. Earlier events only initialize the rule's `total` (an aggregate over many devices), its joins
-   * (the values of `with`) and the latest values of devices.
-   */
+  /** Start of the run. Earlier events only initialize the total, the joins and the latest values of devices. */
   readonly fromMs: number;
   /** If false, no action runs. */
   readonly runsActions: boolean;
@@ -55,15 +60,15 @@ interface PastKey {
 interface PastTopic {
   /** Undefined if the topic does not match `from`. */
   readonly captures: Readonly<Record<string, string>> | undefined;
-  /** True if the topic matches a `latest` join of the rule. */
+  /** True if a join of the rule needs the last event of this topic. */
   readonly isJoined: boolean;
 }
 
 /** Size at which the cache of topics is cleared. */
 const topicsMax = 200_000;
 /**
- * The size of a key is estimated only once in this many uses, because that takes longer than processing an event. The
- * keys of a tenant's rule are estimated on every use.
+ * The size of a key's state is estimated only once in this many uses, because that takes longer than processing an
+ * event. For a tenant's rule, which is recognized by its CPU `budget`, it is estimated on every use.
  */
 const sizeEstimateInterval = 64;
 
@@ -93,7 +98,7 @@ export class PastRule {
   readonly #keys = new Map<string, PastKey>();
   /** Timers of the keys. An entry is stale, and is skipped, if its time is not the key's `wakeMs`. */
   readonly #timers = new TimerQueue<PastKey>();
-  /** Latest values by device. Undefined unless the rule reads `latest`. */
+  /** The last reported values by device. Undefined unless the rule reads the device attribute `latest`. */
   readonly #latest: Map<string, { readonly values: readonly LastValue[]; readonly bytes: number }> | undefined;
   /**
    * Time at which a rule with `total` next aggregates the latest values of its devices. It is `Infinity` until the
@@ -109,7 +114,8 @@ export class PastRule {
     const removed = new RemovedDevices(rule);
     const acting = deps.runsActions ? rule : { ...rule, buildActions: () => () => undefined };
     [this.rule, this.monitor, this.#deps] = [rule, monitor, deps];
-    // Only a stateful rule has a `role`. Its actions run for its outputs, and those of a stateless rule for its events.
+    // A stateless rule runs its actions for each event that passes. A stateful one, which has a `role` under which its
+    // state is stored, runs them for its outputs, such as the result of a window.
     this.#runActions = (rule.role === undefined ? buildForEvents : buildForOutputs)(acting, parts, monitor);
     this.#evaluateEvent = createEventEvaluator(rule, rule.joins.length > 0 ? joins : undefined);
     this.#machine = new RuleMachine(rule.plan, {
@@ -127,7 +133,8 @@ export class PastRule {
     this.#from = toFilter((rule.total ?? rule).from);
     this.#joined = toFilter(findJoined(rule));
     this.#latest = rule.attributes.names.includes('latest') ? new Map() : undefined;
-    // A table can list the expected keys of a `silent` alarm. Their silence is timed from the start of the run.
+    // A `silent` alarm fires for a key that sends no events, and a joined table can list the keys to expect. Their
+    // silence is timed from the start of the run.
     for (const key of joins.watchedKeys()) {
       if (isStateKey(key)) this.#updateKey(key, (state) => this.#machine.watch(state, fromMs));
     }
@@ -139,8 +146,9 @@ export class PastRule {
   }
 
   /**
-   * Returns the next time at which `fire` has work. Events may still follow at `incompleteMs` and later. A total includes the
-   * readings with exactly its timestamp, so a total at or after that time is not due yet.
+   * Returns the next time at which `fire` has work. The caller has passed all events before `incompleteMs`, but more
+   * may follow at that time. A total must include the readings that have exactly its timestamp, so it is due only if
+   * its time is before `incompleteMs`.
    */
   findNextMs(incompleteMs: number): number {
     return Math.min(this.#timers.nextMs, this.#nextTotalMs < incompleteMs ? this.#nextTotalMs : Infinity);
@@ -194,6 +202,7 @@ export class PastRule {
 
   #addToTotal(table: TotalTable, { device, value, timeMs }: PastEvent): void {
     const { everyMs = 1 } = this.rule.total ?? {};
+    // The first total is due at the first multiple of `everyMs` at or after this report and the start of the run.
     const sinceMs = Math.max(timeMs, this.#deps.fromMs) - 1;
     this.#nextTotalMs = Math.min(this.#nextTotalMs, sinceMs - (sinceMs % everyMs) + everyMs);
     table.setLabels(device.name, device.labels);
@@ -216,7 +225,8 @@ export class PastRule {
     this.#resetBudget();
     this.#deps.onTaken?.(event);
     try {
-      // The verdict is the event's key in a stateful rule, and otherwise whether the event passes `where`.
+      // For a stateful rule, this is the event's key, unless the event is filtered. For a stateless rule, it is whether
+      // the event passes `where`.
       const verdict = totalKey ?? this.#evaluateEvent(event, event);
       if (verdict === true) void this.#runActions(event);
       else if (typeof verdict !== 'string') monitor.recordOutcome('filtered', event);
@@ -231,8 +241,8 @@ export class PastRule {
   }
 
   /**
-   * Resets the step limit and the budget before each event or timer. A running rule of a tenant would wait for its
-   * quota, but no real time passes in a replay.
+   * Resets the limits on expression evaluation before each event or timer. A tenant's running rule waits until its CPU
+   * budget has refilled, but no real time passes in a replay, so it is refilled here.
    */
   #resetBudget(): void {
     this.rule.meter?.open();
@@ -263,7 +273,9 @@ export class PastRule {
   #onOutput(output: RuleMessage, isFired: boolean): void {
     if (isFired) this.monitor.fired(output);
     if (this.rule.plan.alarm !== undefined && isAlarm(output.output)) return this.alarms.take(output.output);
-    // A window that began before the run is incomplete, and must not replace the correct result in the history.
+    // Skip the actions for a window that began before the run. It is incomplete, and storing its result would replace
+    // the correct one in the history. An output that is not a window has no start, and the comparison with `NaN` lets
+    // it pass.
     if (!(Number(output.variables?.['windowStartMs']) < this.#deps.fromMs)) void this.#runActions(output);
   }
 

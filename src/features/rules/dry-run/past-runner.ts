@@ -28,6 +28,7 @@ export interface PastRunnerSetup extends Pick<PastRequest, 'scope' | 'tenant' | 
   /** Simulated clock with which the rules were compiled. It starts at the year 1970. */
   readonly clock: DryRunClock;
   readonly edited: OpenRule;
+  /** The version that runs in the cluster, if `edited` is compared with it. */
   readonly stored: OpenRule | undefined;
   readonly fromMs: number;
   readonly toMs: number;
@@ -204,7 +205,7 @@ export class PastRunner {
   }
 
   *#describe({ rule, monitor, alarms }: PastRule, reachedMs: number): Sliced<PastVersion> {
-    // `unheard` counts outputs that no subscriber received. A dry run has no subscribers, so it would be misleading.
+    // A replay has no subscribers, so reset `unheard`, the number of published events that no subscriber received.
     const counters = { ...monitor.counters, unheard: 0 };
     const { lastError } = monitor;
     const hint =
