@@ -81,8 +81,9 @@ export interface ConsoleParts extends GuardParts {
 }
 
 /**
- * A request whose memory is charged to its login. `hold` charges further bytes, and `countAsTraffic` subjects the
- * request to the quotas for messages and connections.
+ * A request whose memory is charged to its caller. `hold` charges further bytes until the request ends.
+ * `countAsTraffic` subjects the request to the quotas for messages and connections, from which administrative requests
+ * are exempt.
  */
 type HeldRequest = ConsoleRequest & Pick<OwnRequest, 'hold' | 'countAsTraffic'>;
 
@@ -115,19 +116,22 @@ const [pollAuditMs, auditedPollsMax] = [3_600_000, 10_000];
  *
  * A request passes these stages in order:
  * 1. Health probes, which need no checks.
- * 2. Checks of the source and content type, and CORS preflights.
+ * 2. Checks of the request's origin and content type, and CORS preflights.
  * 3. The files of the page and the session endpoints, which need no login.
  * 4. Authentication. Only then is the body of an API request read.
  * 5. Routing, quotas and memory accounting.
  * 6. Scheduling, so that neither many requests nor a large body block the event loop.
  * 7. The operation, with its permission check and its audit entry.
  *
- * A live response (server-sent events) stays charged to its login, and ends when that login ends.
+ * A live response stays charged to its caller while it is open, and ends when the caller's login ends.
  */
 export class ConsoleApp {
   readonly guard: RequestGuard;
   readonly #parts: ConsoleParts;
-  /** The callers of the open live responses, except those that have their own limit. */
+  /**
+   * The callers of the open live responses. Responses with `hasOwnLimit`, such as the task stream of a worker, are not
+   * included, because their operation limits how many are open.
+   */
   readonly #viewers = new Set<Caller>();
   readonly #pollAuditLimit = new KeyLimit(pollAuditMs, auditedPollsMax);
   readonly #budget: TurnBudget;
@@ -186,7 +190,9 @@ export class ConsoleApp {
   }
 
   /**
-   * Reads the body, and authenticates again if the login may have changed. The client controls how long its body takes.
+   * Reads the body, and then handles the API request. A client can send its body as slowly as it likes, and its login
+   * may be revoked in the meantime. The request is therefore authenticated again if the caller's permissions have
+   * changed, or if reading took longer than the recheck interval of the console's options.
    */
   #respondWithBody(
     request: ConsoleRequest,
@@ -220,7 +226,10 @@ export class ConsoleApp {
     return this.#runWithQuotas(found, request, caller);
   }
 
-  /** Runs a route, and charges the body to the login from before it is parsed until the response has ended. */
+  /**
+   * Runs a route. The heap that the parsed body needs is charged to the caller before parsing, and stays charged until
+   * the response has ended.
+   */
   async #runWithQuotas(found: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<ConsoleResponse> {
     const { usage } = this.#parts;
     const counted = { isTraffic: false };
@@ -232,7 +241,8 @@ export class ConsoleApp {
     let heldBytes = 0;
     let releaseMemory: (() => void) | undefined;
     const hold = (bytes: number): void => {
-      // Release and reopen the reservation, so that its earlier part does not cause a refusal.
+      // A request has one reservation. Release it before reserving the new total, because the earlier bytes would
+      // otherwise count twice and could cause a refusal.
       releaseMemory?.();
       releaseMemory = undefined;
       heldBytes += bytes;
@@ -242,12 +252,14 @@ export class ConsoleApp {
       hold(findJsonHeapBytes(request.body));
       const response = await this.#runInTenantTurn(found, { ...request, hold, countAsTraffic }, caller);
       if (!('run' in response)) return response;
-      // Only the connection quota can refuse here, because an operator must be able to watch a node whose heap is full.
+      // A live response counts as a connection. `findRefusal` also refuses when the heap is full, but an operator must
+      // be able to watch a node in that state. The check therefore only runs for callers with a connection quota.
       if (counted.isTraffic && caller.principal.quotas.connectionsMax !== undefined) {
         throwRefusal(usage.findRefusal(caller.principal, 'connections'));
       }
       const live = this.#endWithLogin(response, request, caller);
-      // A live response retains its input. Release it when the client disconnects, because the response may never run.
+      // A live response retains its input, so the memory stays charged. It is released when the client disconnects, and
+      // not at the end of `run`, because `run` may never be called.
       if (releaseMemory !== undefined) request.gone.listen(releaseMemory);
       releaseMemory = undefined;
       return live;
@@ -257,7 +269,8 @@ export class ConsoleApp {
   }
 
   /**
-   * Applies fair scheduling to a tenant's publish, as for its other clients. Its administrative requests do not wait.
+   * If a tenant's user publishes an event, the request waits in the node's scheduler, which shares the CPU fairly
+   * between tenants. All other requests start immediately.
    */
   #runInTenantTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<ConsoleResponse> {
     const { tenant } = caller;
@@ -280,6 +293,8 @@ export class ConsoleApp {
   async #run({ route, path }: FoundRoute, request: HeldRequest, caller: Caller): Promise<ConsoleResponse> {
     const { operation, query, body } = route;
     const { right, audit } = operation;
+    // A strict endpoint rejects every unknown query parameter. The others reject only those that look like a misplaced
+    // option, such as a field of the body.
     if (operation.hasStrictQuery === true) checkQuery({ ...query, ...commonQuery }, request);
     else refuseMisplaced({ ...query, ...commonQuery }, body, request);
     const input = { ...readQuery(query, request), ...(body && readBody(body, request)), ...path };
@@ -288,6 +303,7 @@ export class ConsoleApp {
     try {
       // Refuses a user who must first replace an initial password.
       requireOwnPassword(caller, operation.http);
+      // `admit` checks the caller's permission, and `answer` is the handler.
       operation.admit(input, caller);
       response = await operation.answer(input, this.#createRequest(request, caller));
       return response instanceof Live ? response : await longJsonResponse(this.#parts.clock, response);
@@ -297,8 +313,9 @@ export class ConsoleApp {
     } finally {
       if (audit !== undefined) {
         const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, response) };
-        // Requests that need no administrative permission (`right`), such as those of producers, go to a separate part
-        // of the audit log, as do refused ones. They therefore cannot push out the entries of administrators.
+        // The audit log has a separate part for refused requests and for routine ones, so that they cannot push out the
+        // entries of administrators. A request is routine if its operation requires no fixed permission, or if the
+        // caller relies on a permission for single names, such as `append` to one stream.
         const isNonAdministrative = right === undefined || findNamedPermission(operation, caller) !== undefined;
         const kind = isNonAdministrative || result === 'unauthorized' ? 'other' : 'administration';
         const entry = { ...caller.author, from: request.from, ...change, result };
@@ -385,6 +402,7 @@ export class ConsoleApp {
         if (!hasOwnLimit) this.#viewers.add(caller);
         const quotaUsage = usage.open(caller.principal);
         quotaUsage.add('connections', 1, heapCosts.connection + toObjectBytes(request.headers));
+        // Lets the node end this response as a last resort when its heap is nearly full.
         quotaUsage.allowClosing(fail);
         try {
           await run(send, end);

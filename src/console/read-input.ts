@@ -42,9 +42,10 @@ export function checkQuery(shape: Shape, { query }: Pick<ConsoleRequest, 'query'
 }
 
 /**
- * A lenient check of the query, for endpoints that were released with the promise to ignore unknown parameters such as
- * cache busters. Throws `invalid-options` only for a parameter that is clearly meant as an option: a field of the body,
- * or an option that the same operation has in the library.
+ * A lenient alternative to `checkQuery`, for endpoints that are documented to ignore unknown parameters such as cache
+ * busters. It throws `invalid-options` only if the client clearly expects a parameter to have an effect that it would
+ * not have. That is the case for a field of the body, and for `group` and `idempotencyKey`, which are options of the
+ * Node.js API that not every endpoint supports.
  */
 export function refuseMisplaced(
   shape: Shape,
@@ -96,7 +97,8 @@ function readFields<S extends Shape>(shape: S, input: object, from: 'code' | 'te
   try {
     return read(fields(shape), input, { from, allowsEmpty: 'except-data' });
   } catch (cause) {
-    // Drop the error's details, which serve only to find the lines in a file.
+    // Drop the error's details. They serve to find the line in a configuration file, and mean nothing to an HTTP
+    // client.
     throw new ClusterError('invalid-options', withoutCode(errorText(cause)), { cause });
   }
 }
@@ -133,7 +135,8 @@ function* readInSlices(body: Uint8Array): Sliced<unknown> {
   if (isJsonTooDense(text)) throw new ClusterError('too-large', `the body is refused: ${tooDenseText}`, { ran: false });
   yield;
   let value: unknown;
-  // While parsing, check that each chunk is plain data that can be sent to another node.
+  // The parser passes each parsed chunk to the callback. It checks that the chunk can be sent to another node, for
+  // example that it is not nested too deeply. This saves a second pass over a valid body.
   const chunks = { areData: true };
   try {
     value = yield* parseExactJsonInSlices(
@@ -145,11 +148,13 @@ function* readInSlices(body: Uint8Array): Sliced<unknown> {
     throw new ClusterError('invalid-value', 'the body is not valid JSON', { cause: error });
   }
   if (chunks.areData) {
+    // If the body has a large field `value`, encode it now, so that forwarding it does not block the event loop later.
     yield* prepareLongValue(value, text);
     return value;
   }
   yield;
-  // Check the whole value again, because a later field with the same name may have replaced the invalid one.
+  // A chunk was invalid, but it may not be part of the result: if JSON has two fields with the same name, the later one
+  // replaces the earlier one. So check the final value.
   const problem = yield* findDataErrorInSlices(value);
   if (problem === undefined) return value;
   throw new ClusterError('invalid-value', 'the body is nested too deeply, or has a field that cannot be sent', {

@@ -18,11 +18,14 @@ import { allowCall } from './clients/service-calls.js';
 import type { OwnRequest } from './own-request.js';
 import { isTraffic } from './traffic.js';
 
-/** A call that a command makes through the console, because it has a login instead of the cluster key. */
+/**
+ * A service call that the command line sends to the console, the HTTP server of a node. It does so when it has a user's
+ * login but not the cluster key, without which it cannot connect to the nodes directly.
+ */
 export interface RelayedCall {
   readonly service: string;
   readonly method: string;
-  /** The input, encoded by the codec and then as Base64, because JSON would change bytes, dates and large numbers. */
+  /** The input as MessagePack in Base64, because JSON would change bytes, dates and large numbers. */
   readonly input: string;
   readonly node?: string;
   readonly timeoutMs?: number;
@@ -41,10 +44,12 @@ const codec = createMsgpackCodec({ codeGeneration: false, compiledShapes: false 
 const inputHeapBytesMax = 16 * 1024 * 1024;
 
 /**
- * Serves `POST /api/relay`, through which the command line calls a service method when it has a login instead of the
- * cluster key. A method of a built-in service is allowed only if an *operation* declares it. That declaration has the
- * permission and the audit rule, and its `wire` identifies the method. Any other service needs the permission `call`.
- * See docs/decisions/0054-people-and-scripts.md.
+ * Serves `POST /api/relay`: checks the user's permission, makes the call on the user's behalf, and writes the audit
+ * log.
+ *
+ * A method of a built-in service is allowed only if there is an *operation* for it, which is the declaration of an API
+ * request with its permission and audit rule. The field `wire` of an operation names its service method. A service of
+ * the application needs the permission `call`. See docs/decisions/0054-people-and-scripts.md.
  */
 export async function relayCall(call: RelayedCall, request: OwnRequest): Promise<Uint8Array | Live<Uint8Array>> {
   const input = decodeInput(call.input);
@@ -68,7 +73,8 @@ export async function relayCall(call: RelayedCall, request: OwnRequest): Promise
     );
   }
   try {
-    // An audited change is not cancelled with its request, so that the audit log gets the result.
+    // `request.options()` cancels the call when the client disconnects. An audited call does not get it, because the
+    // change might still take effect, and the audit log must have its real result.
     const output = await run({ ...(audit === undefined && request.options()), ...routing });
     recordAudit('done', output);
     return await (encodeLater(request.clock, codec, output) ?? codec.encode(output));
@@ -99,16 +105,16 @@ function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): 
   const { node, caller } = request;
   const { audit } = operation;
   return {
-    // A call under a permission for single names, such as `append` to one stream, is routine work and not
-    // administration.
+    // If the caller relies on a permission for single names, such as `append` to one stream, the call is routine work
+    // and not administration. It is then audited like a frequent call.
     audit: audit && findNamedPermission(operation, caller) ? { ...audit, isFrequent: true } : audit,
     run: (options) => {
-      // Check the permission. Without a fixed one (`right`), it depends on names in the input, which are validated
-      // first.
+      // `admit` checks the permission. If the operation has no fixed permission, the check reads names from the input,
+      // such as that of a stream, so those fields are validated first.
       operation.admit(operation.right === undefined ? readPermissionFields(operation, input) : Object(input), caller);
       checkKind(call, wire.method.kind === 'stream');
-      // Pass the user's name, so that another node charges the items to this user too, and the history records who gave
-      // a command.
+      // The node that handles the call needs the user's name. It charges the buffered items of a stream to that user,
+      // and records in the device history who sent a device command.
       const optionsWithUser = { ...options, headers: { 'scalebus-user': caller.name } };
       const send = (value: unknown): Promise<unknown> => callWire(node.rpc, wire, value, optionsWithUser);
       const items = (value: unknown): AsyncIterable<unknown> => follow(node.rpc, wire, value, optionsWithUser);
@@ -137,7 +143,8 @@ function planCall(call: RelayedCall, input: unknown, { node, caller, countAsTraf
   countAsTraffic();
   const { service, method } = call;
   return {
-    // Replace braces, because in an audit action they are placeholders for the input.
+    // The client chooses the names, and a `{` in an audit action would start a placeholder for a field of the input.
+    // The subject `at` stands for the node that was called.
     audit: { action: `services/${service}/${method}`.replaceAll('{', '('), subject: ['at'], isFrequent: true },
     run: ({ cancel, ...options }) => {
       const allowed = allowCall(node, caller, { service, method, input, options });

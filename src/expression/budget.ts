@@ -33,9 +33,9 @@ export const errorSteps = 300;
 const depthMax = 64;
 
 /**
- * Minimum remaining quota for starting something that can be deferred. `event` is accepting a new event, and `work` is
- * what a rule does later, such as running timers and sending outputs. Events need more, so that they leave capacity for
- * the work that they cause.
+ * Steps that must remain in the quota before a rule starts something that could also wait. `event` is accepting a new
+ * event. `work` is what a rule does later because of its events, such as running timers and sending outputs. The
+ * threshold for events is higher, so that a flood of events cannot starve that work.
  */
 const stepsToBegin = { event: 0.75 * quotaStepsMax, work: 0.5 * quotaStepsMax };
 
@@ -43,8 +43,8 @@ const stepsToBegin = { event: 0.75 * quotaStepsMax, work: 0.5 * quotaStepsMax };
 export const quotaRetryMs = 100;
 
 /**
- * After an event is refused, later events are refused for this long too. Otherwise they would overtake it as soon as
- * the quota starts to refill.
+ * After `checkCapacity` has rejected an event, it rejects all events for this long. The sender retries the rejected
+ * event, and without this period its later events would be accepted first as soon as the quota starts to refill.
  */
 const refusalMs = 50;
 
@@ -69,7 +69,7 @@ export class Budget {
   /** Steps refilled since the first call of `isLowFor` in this event loop turn. Undefined before that call. */
   #refilledInTurn: number | undefined;
   #refusal: ClusterError | undefined;
-  /** Cached error of `checkCapacity`, because capturing its stack would be most of the cost of a refusal. */
+  /** Cached error of `checkCapacity`, because capturing its stack would be most of the cost of a rejection. */
   #busyError: ClusterError | undefined;
 
   private constructor(clock: BudgetClock, tenant: string) {
@@ -125,8 +125,8 @@ export class Budget {
       this.#refilledInTurn = 0;
       this.#clock.afterTurn(this.#endTurn);
     }
-    // Ignore the steps refilled in this turn. On a slow machine they come back as fast as they are used, and the turn
-    // would never end.
+    // Callers keep working until this returns true. On a slow machine, steps are refilled as fast as they are spent, so
+    // such a loop would block the event loop forever. Steps that were refilled in this turn are therefore ignored.
     return this.#quota - (this.#refilledInTurn ?? 0) < stepsToBegin[workKind];
   }
 
@@ -137,7 +137,7 @@ export class Budget {
   /** Throws `overloaded` if the quota is low, so that the sender of an event retries. */
   checkCapacity(workKind: keyof typeof stepsToBegin): void {
     const nowMs = this.#clock.wallMs();
-    // Within `refusalMs` of a refusal, refuse again without a check. The wall clock may jump back, hence the absolute
+    // Within `refusalMs` of a rejection, reject again without a check. The wall clock may jump back, hence the absolute
     // value.
     if (Math.abs(nowMs - this.#refusedAtMs[workKind]) >= refusalMs) {
       if (!this.isLowFor(workKind)) return;
@@ -180,10 +180,12 @@ export class Budget {
     if (typeof value === 'string' || isBytes(value)) return this.spend(value.length / charactersPerStep);
     if (typeof value !== 'object' || value === null) return undefined;
     if (depth > depthMax) this.#refuse('too-large', `a value is nested deeper than ${depthMax}`);
-    // Determining the class of an object that may come from another realm is slow.
+    // Any other object costs extra, because it may come from another realm (`node:vm`), and the checks that recognise a
+    // `Map` or `Set` from there are slow.
     if (!Array.isArray(value) && !isPlainObject(value) && !(value instanceof Optional)) this.spend(60);
     const parts = toParts(value);
-    // `toParts` has already spent time on listing the fields of a map, so count that even if `spend` below throws.
+    // For anything but an array, `toParts` has already done the work of listing the keys and values. That is added
+    // directly, so that it counts even if `spend` below throws.
     if (parts !== value) this.#used += parts.length * 2;
     this.spend(4 + parts.length);
     for (const part of parts) this.weigh(part, depth + 1);
@@ -198,6 +200,7 @@ export class Budget {
 const tooManySteps = `the expression needs more than ${evaluationStepsMax} steps, which is the limit for a tenant; use smaller values or fewer loops`;
 const quotaIsUsed = `the rules of the tenant need more than ${quotaStepsMax} steps at once, or ${quotaStepsPerSecond} in a second`;
 
+/** Lists what a container holds: the items of a list, or the keys and values of an object or map. */
 function toParts(value: object): readonly unknown[] {
   if (Array.isArray(value)) return value;
   if (!isPlainObject(value)) return instanceToParts(value);

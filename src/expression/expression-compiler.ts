@@ -47,14 +47,19 @@ export interface ExpressionScope {
   readonly meter?: WorkMeter | undefined;
   /** Defers compilation. If undefined, each expression is compiled and checked immediately. */
   readonly later?: CompileLater | undefined;
+  /** The device attributes that expressions may use. Undefined if they may use none. */
   readonly offered?: OfferedAttributes | undefined;
-  /** The names from `offered` that are declared in this compiler. Their values are in `facts` of the message. */
+  /**
+   * The attribute names that are declared as variables. Only set in the variant that `#compilerFor` creates. Their
+   * values are in `facts` of the message.
+   */
   readonly facts?: readonly string[];
 }
 
 /**
- * Device attributes, such as `labels` and `settings`, that are only declared for an expression that would be invalid
- * without them. They therefore reserve no name, and never change the meaning of a valid expression.
+ * The attributes of the device from which a message comes, such as `labels` and `settings`. They are declared as
+ * variables only for an expression that would be invalid without them. A rule can therefore use the same names for
+ * something else, such as a capture, and a valid expression never changes its meaning.
  */
 export interface OfferedAttributes {
   /** The CEL type of each name. */
@@ -68,10 +73,12 @@ export interface OfferedAttributes {
  * Language. An expression can use `value`, `topic`, `headers`, `source`, `nowMs` and the names that the rule's topic
  * patterns capture.
  *
- * Each expression is type-checked by cel-js, and then runs in one of two ways. Its work is measured in abstract steps.
+ * Each expression is type-checked by the library cel-js, and then runs in one of two ways. Its work is measured in
+ * abstract steps.
  * - With a `budget` (the rules of tenants), it always runs in cel-js, which charges every step to the budget.
- * - Otherwise a simple expression is also compiled to closures (`compileFast`). cel-js only runs if they return no
- *   number, boolean or short string, and its steps are counted by `meter`, if there is one.
+ * - Otherwise a simple expression is also compiled to closures (`compileFast`), which are tried first. Their result is
+ *   used if it is a number, a boolean or a short string (`isShort`). In all other cases cel-js runs, and its steps are
+ *   counted by `meter`, if there is one.
  */
 export class ExpressionCompiler {
   /**
@@ -85,8 +92,8 @@ export class ExpressionCompiler {
   readonly #clock: WallClock;
   readonly #names: readonly string[];
   /**
-   * Cache of `withVariables`. Every field of every step requests a compiler, and its expressions keep that compiler
-   * alive.
+   * Cache of `withVariables`. A rule calls it for each field of each of its actions, and a compiled expression retains
+   * its compiler. Without the cache, a large rule would hold many identical compilers in memory.
    */
   readonly #derivedCompilers = new Map<string, ExpressionCompiler>();
   /** A variant of this compiler that also declares the device attributes. Created on first use. */
@@ -166,9 +173,11 @@ export class ExpressionCompiler {
   }
 
   /**
-   * Wraps `fullCondition`, the compiled form of `text`, so that it returns `undefined` (unknown) if a field of one of the
-   * variables in `roots` is missing from the message. `unknownIf` selects how readily the result is unknown. `text` is
-   * only parsed at the first message, when it is known to be valid.
+   * Makes a condition three-valued. The result behaves like `fullCondition`, the compiled form of `text`, but returns
+   * `undefined` (unknown) if it depends on a field that is missing from the message. Only fields of the variables in
+   * `roots` count. `unknownIf` selects whether `null` and fields that are guarded by `has()` count too.
+   *
+   * `text` is parsed only at the first message. Compilation may be deferred, so it is not known to be valid before.
    */
   toPartial(
     text: string,
@@ -203,8 +212,8 @@ export class ExpressionCompiler {
   }
 
   /**
-   * Returns a test of whether a device report has a property that any of these expressions reads from the variable
-   * `previous`.
+   * Returns a test of whether a device report has a property that any of these expressions reads from `previous`, the
+   * variable with an earlier report. For `value.properties.t > previous.properties.t`, a report passes if it has `t`.
    */
   toServesAsPrevious(texts: readonly string[]): RuleValue<boolean> {
     let runs: readonly RuleValue<boolean>[] | undefined;
@@ -323,6 +332,7 @@ export class ExpressionCompiler {
     };
   }
 
+  /** Returns the function that patches a parsed expression to charge its steps to the budget or the meter. */
   #findInstrument(): Instrument | undefined {
     const { budget, meter, functions } = this.#scope;
     if (budget !== undefined) return (root) => meterExpression(root, budget);

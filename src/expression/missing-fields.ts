@@ -1,14 +1,18 @@
 /**
- * Three-valued CEL conditions, for the filters and alarms of rules. A condition is *unknown* for a message in which a
- * field that it reads is missing, which is normal because a device may report any subset of its properties. `&&`, `||`
- * and `!` treat unknown as SQL does.
+ * Three-valued CEL conditions, for the filters and alarms of rules. A device may report any subset of its properties,
+ * so a field that a condition reads is often missing. The condition is then *unknown* instead of failing. `&&`, `||`
+ * and `!` treat unknown as SQL does: without `a`, the condition `a > 80 || b > 5` is true if `b` is 6, and unknown if
+ * `b` is 4.
  *
  * The fields that a condition reads are taken from its AST. If a message has all of them, the normal compiled condition
  * runs. Otherwise the condition is split at its logical operators, and each operand is evaluated separately.
  *
- * In the AST of cel-js, `id` is a variable, `value` a literal, `!_` a negation, and `.?` and `[?]` are optional field
- * access. The `args` of a function `call` are `[name, arguments]`, and those of a method call (`rcall`) are `[name,
- * receiver, arguments]`.
+ * A *presence test* checks whether a field exists, as `has(x.y)` and `x.y != null` do. It is a *guard* if the condition
+ * also reads that field, as in `has(x.y) && x.y > 80`. The CEL variable `value` is the payload of the message.
+ *
+ * In the AST of cel-js, the operator `id` is a variable, `value` a literal, `!_` a negation, and `.?` and `[?]` are
+ * optional field access. The `args` of a function `call` are `[name, arguments]`, and those of a method call (`rcall`)
+ * are `[name, receiver, arguments]`.
  */
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { ClusterError, readField } from '../base/errors.js';
@@ -44,8 +48,8 @@ export interface ParsedCondition {
 }
 
 /**
- * A field access: `names` has the variable and then its nested fields. `valuePath` is the path argument of a `valueAt`
- * call on them.
+ * A field that an expression reads. For `value.a.b`, `names` is `['value', 'a', 'b']`. For `valueAt(value.a, "b.c")`,
+ * `names` is `['value', 'a']` and `valuePath` is `b.c`.
  */
 interface Path {
   readonly names: readonly string[];
@@ -82,9 +86,11 @@ export function testsPresence(ast: ASTNode): boolean {
 }
 
 /**
- * Returns the fields of `value` that a condition reads, provided that each of its presence tests only guards one of
- * them. A value with none of these fields is unrelated to the condition. Any other presence test gives a meaning to the
- * absence of a field, so the result is then empty.
+ * Returns the fields of `value` that a condition reads, if it has presence tests and all of them are guards. For
+ * example, `has(value.t) && value.t > 80` is only about `t`, so a message without `t` says nothing about it.
+ *
+ * Otherwise the result is empty. In `!has(value.t)`, for example, the author means the absence itself, so the result of
+ * the condition must stand.
  */
 function findGuarded(ast: ASTNode, paths: readonly Path[]): readonly Path[] {
   const readPaths = dropParents(paths).filter((path) => path.names[0] === 'value' && path.takesNull !== true);
@@ -97,8 +103,8 @@ function findGuarded(ast: ASTNode, paths: readonly Path[]): readonly Path[] {
 }
 
 /**
- * Returns the AST nodes that test whether `value` has a field. These include `x.?y` and `has(x.y) ? … : …`, which do
- * not count as guards.
+ * Returns the presence tests for fields of `value`. The result also has the nodes of `x.?y` and `has(x.y) ? … : …`.
+ * These supply a default for the missing field, so they are never guards.
  */
 function findPresenceTests(node: unknown): readonly ASTNode[] {
   if (Array.isArray(node)) return node.flatMap((part) => findPresenceTests(part));
@@ -120,7 +126,8 @@ export function toMissingFieldFinder(
   unknownIf: UnknownIf,
 ): RuleValue<string | undefined> {
   const readPaths = findPaths(ast, roots, isInAnyBranch);
-  // A guard as in `x != null && int(x) > 1` shows that the other branch cannot handle `null`.
+  // At the level `failing`, `null` normally counts as a value. The exception is a condition such as `x != null &&
+  // int(x) > 1`, whose comparison with `null` shows that the rest of it needs a real value.
   const guardsNull = isInAnyBranch && readPaths.some((path) => path.takesNull === true);
   const paths = unknownIf === 'failing' && !guardsNull ? allowNull(readPaths) : readPaths;
   return (message) => {
@@ -191,6 +198,10 @@ function pathToString({ names, valuePath }: Path): string {
   return [...names, valuePath ?? []].flat().join('.');
 }
 
+/**
+ * Compiles a node by splitting it at its logical operators. Each remaining operand is unknown if a field that it needs
+ * is missing.
+ */
 function compilePart(node: ASTNode, condition: ParsedCondition): PartialCondition {
   const compile = (part: ASTNode): PartialCondition => compilePart(part, condition);
   const { op, args } = node;
@@ -201,7 +212,8 @@ function compilePart(node: ASTNode, condition: ParsedCondition): PartialConditio
   const paths = findPaths(node, condition.roots, false);
   const twoValued = condition.compile(sourceOf(node, condition.text));
   if (condition.unknownIf === 'failing') {
-    // Only evaluating a function shows whether it accepts `null`.
+    // The AST does not show whether a function accepts `null`. So if a field is `null`, evaluate the operand anyway,
+    // and treat a failure as unknown.
     return unknownIfMissing(allowNull(paths), (message) =>
       isAnyPathMissing(paths, message) ? tryEvaluate(twoValued, message) : twoValued(message),
     );
@@ -209,7 +221,8 @@ function compilePart(node: ASTNode, condition: ParsedCondition): PartialConditio
   const run = unknownIfMissing(paths, twoValued);
   const tested = findTestedField(node);
   if (tested?.names[0] !== 'value' || tested.valuePath !== undefined) return run;
-  // A presence test must be false for `null`. Otherwise the other fields of the condition could not decide its result.
+  // At this level `null` counts as missing, but `has(value.t)` is true for it. Make it false. Otherwise `has(value.t)
+  // && value.t > 80` would be unknown for `null`, although it is false for an absent field.
   return (message) => {
     const result = run(message);
     return result === true && isPathMissing(tested, message) ? false : result;
@@ -229,6 +242,7 @@ export function tryEvaluate(condition: PartialCondition, message: RuleMessage): 
   }
 }
 
+/** Makes `null` count as a value for each path, except where an operator would fail on it. */
 function allowNull(paths: readonly Path[]): readonly Path[] {
   return paths.map((path) => ({ ...path, takesNull: path.refusesNull !== true }));
 }
@@ -323,11 +337,13 @@ function findPaths(root: ASTNode, roots: readonly string[] | undefined, isInAnyB
   return paths.filter(({ names: [name = ''] }) => roots?.includes(name) !== false);
 }
 
+/** Returns the operands of a node in which to look for fields. `has(x.y)` needs only `x`. */
 function findEvaluatedOperands({ op, args }: ASTNode, isInAnyBranch: boolean): unknown {
   if (op === '&&' || op === '||') return isInAnyBranch ? args : [];
   if (op === '?:') return isInAnyBranch ? args : args[0];
   if (op === 'call' && args[0] === 'has') return args[1][0]?.op === '.' ? args[1][0].args[0] : [];
-  // The arguments of a macro may never run.
+  // Of a method call, only the receiver counts. The method may be a macro such as `exists`, whose arguments may never
+  // run.
   return op === 'rcall' ? args[1] : args;
 }
 

@@ -17,9 +17,11 @@ import { type StepCounter, WorkMeter } from './work-meter.js';
 type Run = (context: Record<string, unknown>) => unknown;
 
 /**
- * Runs an expression in cel-js. After an error, it retries once with converted values if the message has some that
- * cel-js cannot read, such as objects from another realm. The search for them visits all values, so `payForSearch` is
- * called first to charge for that work.
+ * Returns a function that evaluates an expression for a message.
+ *
+ * cel-js cannot read some values, such as objects from another realm (`node:vm`). They are rare, so the message is only
+ * searched for them after an error. If it has any, the evaluation is retried once with converted copies. The search
+ * visits every value, so `payForSearch` is called first to charge for that work.
  */
 export function runInLibrary(
   text: string,
@@ -45,9 +47,12 @@ export function runInLibrary(
 }
 
 /**
- * Like `runInLibrary`, for a rule that belongs to no tenant. `run` MUST charge its steps to `meter`. If the steps run
- * out, this throws, and leaves a function with the meter that finishes the evaluation in slices. The rule's scheduler
- * runs that function and handles the message again. This time, the result comes from the cache `meter.known`.
+ * Like `runInLibrary`, but limits the work with `meter`, to which `run` MUST charge its steps. It is for rules that
+ * belong to no tenant. If the steps run out, and the rule's scheduler allows a second attempt, this happens:
+ * 1. `meter.toError` stores the callback `finish`, and the function throws.
+ * 2. The scheduler runs `finish`, which evaluates the expression again in slices.
+ * 3. The scheduler handles the same message again, with the result in `meter.known`. The function returns that result
+ *    without evaluating anything.
  */
 export function runCounted(expression: SlicedExpression, run: Run, clock: WallClock, meter: WorkMeter): RuleValue {
   const { text } = expression;
@@ -122,8 +127,9 @@ function* runInSlices(
     return yield* evaluate(message);
   } catch (error) {
     yield;
-    // Search for unreadable values and retry, as `runInLibrary` does. The search is skipped if a limit has already
-    // ended the evaluation (`refusal`), or if the search itself would exceed a hard limit. A soft limit only warns.
+    // Search for unreadable values and retry, as `runInLibrary` does. There is no retry if the evaluation has failed at
+    // a limit. If the search itself needs more steps than are allowed without a pause, a hard limit (`isHard`) prevents
+    // it, and a soft limit only causes a warning.
     const isSearchTooLong =
       evaluation.refusal === undefined && countSearch(message, evaluation.capacity) > evaluation.capacity;
     if (isSearchTooLong && !meter.isHard) meter.warn?.();
@@ -172,8 +178,8 @@ function toContext(message: RuleMessage, clock: WallClock): Record<string, unkno
 
 function toFailure(text: string, cause: unknown, value?: unknown): ClusterError {
   const why = firstLine(cause);
-  // A hint may suggest `json(value)` for bytes. The value is only passed for that if the expression uses it outside
-  // such a call.
+  // If `runtimeHint` gets a value that is bytes, it suggests `json(value)` or `string(value)`. That would not help an
+  // author who has already written this, so the value is only passed if `value` occurs without a `)` after it.
   return new ClusterError(
     'handler-failed',
     `${text}: ${why}${runtimeHint(why, /\bvalue\b(?!\))/.test(text) ? value : undefined)}`,

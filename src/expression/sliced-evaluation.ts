@@ -38,7 +38,10 @@ const totalStepsFactor = 100;
 /** A slice has `stepsMax` divided by this many steps. */
 const slicesInStepsMax = 20;
 
-/** The internal representation of a macro's loop in cel-js. */
+/**
+ * The internal form in cel-js of a macro such as `map` or `exists`. It is a fold: `init` gives the accumulator, `step`
+ * updates it for each item while `condition` is true, and `result` converts it at the end.
+ */
 interface Loop {
   readonly errorsAreFatal: boolean;
   readonly init: ASTNode;
@@ -54,7 +57,7 @@ interface LoopContext {
   setIterValue(item: unknown, evaluator: Evaluator): LoopContext;
 }
 
-/** Progress of a loop, saved across slices. `sum` is the accumulator. */
+/** Progress of a loop, saved across slices. */
 interface LoopState {
   readonly items: readonly unknown[];
   at: number;
@@ -163,7 +166,8 @@ export class SlicedEvaluation implements StepCounter {
         if (error !== halt || this.#refusal !== undefined) throw error;
         const finished = this.#finishedNodes.slice(0, this.#finishedCount);
         for (const [at, node] of finished.entries()) this.#savedNodes.set(node, { outcome: this.#outcomes[at] });
-        // cel-js passes the root through its evaluator only in the first slice.
+        // A slice only starts new work once all saved nodes have been resumed. The root would never be, because it
+        // passes through `#runNode` only in the first slice.
         this.#savedNodes.delete(parsed.ast);
       } finally {
         this.#finishedCount = 0;

@@ -4,8 +4,9 @@ import type { Sliced } from '../base/time/slices.js';
 /** Counts the work of a CEL expression in abstract steps, whose costs are in `work-costs.ts`. */
 export interface StepCounter {
   /**
-   * Costs above this number of steps need not be computed exactly. It is always finite, because shared parts of a value
-   * count once per reference, so counting could take very long.
+   * The number of steps at which a function that estimates a cost may stop counting, because the cost is then too high
+   * anyway. It is always finite, even if a soft limit lets the evaluation continue. A value that refers to the same
+   * object many times counts it each time, so an unbounded count could itself block the event loop.
    */
   readonly capacity: number;
   /** Charges for work that cannot pause, before the work is done. Throws if it must not be done now. */
@@ -14,6 +15,7 @@ export interface StepCounter {
 
 /** An evaluation that ran out of steps, and can be run again in slices. */
 export interface UnfinishedEvaluation {
+  /** Identifies the expression. It is the key of the result in `KnownResults`. */
   readonly expression: object;
   /**
    * Evaluates the expression again in slices, and runs `prepare` on its value. The resulting function returns the value
@@ -35,17 +37,17 @@ export const warningStepsMax = 2_000_000;
 export const halt = new ClusterError('too-large', 'the expression goes on in slices');
 
 /**
- * Keeps the expressions of one rule from blocking the event loop, by counting their steps. It is for the rules of the
- * cluster operator, which belong to no tenant. An evaluation that is too long can be finished in slices, that is, with
- * pauses for other work.
+ * Keeps the expressions of one rule from blocking the event loop, by counting their steps. It is for rules that belong
+ * to no tenant. An evaluation that is too long can be finished in slices, that is, with pauses for other work.
  *
- * A span is the work to which one limit applies, and `#span` is its kind:
- * - `one` (the default): each evaluation may use `stepsMax`.
- * - `shared`, from `open` to `close`: all evaluations share `stepsMax`.
- * - `repeatable`, from `openRepeatable` to `close`: all evaluations share the given steps. When those run out, the
- *   evaluation throws `halt`, and the rule scheduler can finish it in slices and repeat its work.
+ * A *span* is the work to which one limit applies. There are three kinds:
+ * - `one` (the default): a single evaluation, which may use `stepsMax`.
+ * - `shared`, from `open` to `close`: all evaluations together may use `stepsMax`.
+ * - `repeatable`, from `openRepeatable` to `close`: work that the rule scheduler can start again, such as handling one
+ *   message. All evaluations share the given steps. The one that runs out throws `halt`. The scheduler finishes that
+ *   evaluation in slices, and then repeats the work, which finds the result in `known`.
  *
- * The code between `open` and `close` is synchronous, so everything that runs the rule can use one meter.
+ * A span is synchronous, so spans never overlap, and all code that runs the rule can use the same meter.
  */
 export class WorkMeter implements StepCounter {
   /** Maximum number of steps without a pause. */
@@ -86,7 +88,7 @@ export class WorkMeter implements StepCounter {
     this.warn?.();
   }
 
-  /** Begins work that cannot pause. */
+  /** Begins a `shared` span, for work that can neither pause nor be repeated. */
   open(): void {
     this.#reset('shared', this.stepsMax);
   }

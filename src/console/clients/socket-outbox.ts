@@ -12,8 +12,9 @@ export interface OutboxSocket {
   /** Checks whether the socket has buffered data that the operating system has not accepted yet. */
   isBehind(): boolean;
   /**
-   * Queue length, in characters, above which messages are written immediately instead of in a later turn. Otherwise the
-   * client would count as slow.
+   * Queue length, in characters, above which messages are written immediately instead of in a later turn of the event
+   * loop. The connection treats a client with a long queue as slow and drops its events, which must not happen only
+   * because this node has postponed the writes.
    */
   waitingMax(): number;
 }
@@ -22,8 +23,11 @@ export interface OutboxSocket {
 interface QueueEntry {
   text: SocketMessage;
   /**
-   * `due`: the message is not available yet, and `text` is its fallback. `ready`: the entry can be written. `lines`:
-   * `text` packs several short messages as UTF-8, each followed by a line feed, which their JSON never contains.
+   * - `due`: the message is still being serialized. Until it is done, `text` is the fallback that was given to
+   *   `sendLater`.
+   * - `ready`: the entry can be written.
+   * - `lines`: like `ready`, but `text` packs several short messages as UTF-8. Each is followed by a line feed, which
+   *   its JSON never contains.
    */
   state: 'due' | 'ready' | 'lines';
   /** Set if the entry stands for one event to several subscriptions. `text` is then empty. */
@@ -32,17 +36,20 @@ interface QueueEntry {
 
 /** One event for several subscriptions. Its messages are only built when they are written. */
 interface FanOut {
+  /** The JSON that follows the `id` field, which is the same in all of the messages. */
   readonly afterId: string;
+  /** The ids of the subscriptions. */
   readonly ids: number[];
   /** Approximate length of one message, in characters. */
   readonly length: number;
 }
 
 const shortMessageLengthMax = 1024;
+/** Maximum number of short messages that are packed into one entry, and of ids in one fan-out. */
 const linesPerEntry = 32;
 /**
- * Bounds of the number of short messages that are written to a socket while it is behind. Each costs some heap objects
- * and a callback there.
+ * The initial and the largest value of `#window`. Short messages are not all handed to a socket that is behind, because
+ * each costs some heap objects and a callback in the socket's buffer, while they are cheap in this queue.
  */
 const [windowMin, windowMax] = [16, 4096];
 const lineFeed = 10;
@@ -75,8 +82,9 @@ export class SocketOutbox {
   /** Number of short messages written since the socket's buffer was last empty. */
   #bufferedShortCount = 0;
   /**
-   * Limit of `#bufferedShortCount`. It doubles whenever the client drains a full window. It must be able to grow, because a TLS
-   * socket reports buffered data until the end of each turn of the event loop, however fast its client reads.
+   * Writing pauses when `#bufferedShortCount` reaches this limit. The limit doubles whenever it was reached and the
+   * socket's buffer has then become empty. A fixed small limit would throttle fast TLS clients, because a TLS socket
+   * reports buffered data until the end of each turn of the event loop, however fast its client reads.
    */
   #window = windowMin;
   /** Number of writes whose `onWritten` is outstanding. */
@@ -109,9 +117,12 @@ export class SocketOutbox {
   }
 
   /**
-   * Sends an event to the subscription `id`. `afterId` is the JSON of the message after its `id` field, which is the
-   * same for all subscriptions. If one event goes to very many subscriptions of this socket, only their ids are queued,
-   * which keeps the work per subscription small. Returns false if it only added an id to an existing entry.
+   * Sends an event to the subscription `id`. The messages of one event differ only in their `id` field, and `afterId`
+   * is the JSON that follows that field.
+   *
+   * The first `linesPerEntry` subscriptions of this socket that receive a short event each get a normal message. For
+   * further ones, only the id is added to a `FanOut`, which keeps the work per subscription small. Returns false if the
+   * call only added an id to an existing entry.
    */
   sendEvent(id: number, afterId: string): boolean {
     this.#repeats = afterId === this.#afterId ? this.#repeats + 1 : 0;
@@ -193,7 +204,8 @@ export class SocketOutbox {
 
   #canWrite(): boolean {
     if (this.#waitingLength === 0) return false;
-    // Pause while the window is full, but only if a pending write will call `onWritten` and resume the queue.
+    // Pause at the limit of buffered short messages, but only if a pending write will call `onWritten` and resume the
+    // queue.
     if (this.#bufferedShortCount >= this.#window && this.#pendingWrites > 0 && this.#socket.isBehind()) return false;
     const [first] = this.#entries;
     return first?.state !== 'due';

@@ -42,17 +42,20 @@ export interface SessionParts extends OperationCallParts {
    * the promise rejects, or if the connection ends first.
    */
   readonly sendLater: (text: Promise<Uint8Array>, standIn: object) => void;
+  /** Serializes long event values without blocking the event loop, and caches the JSON of events for all clients. */
   readonly longValues: LongValues;
   /**
-   * Limits the JSON that the items of all streams produce per turn of the event loop. Many streams may have items
-   * ready, and a socket accepts a million characters before it is full.
+   * Limits the characters of JSON that the items of all streaming calls produce per turn of the event loop. `isFull`
+   * alone would not keep a turn short, because many streams may have items ready, and each socket accepts a million
+   * characters before it is full.
    */
   readonly streamItems: TurnBudget;
   /** Checks whether too much output is queued for the client. */
   readonly isFull: () => boolean;
   /**
-   * Checks whether the message of a long event still fits into the send queue. `isFull` is not enough: all
-   * subscriptions accept the event before the first of their messages is built and queued.
+   * Checks whether the message of a long event still fits into the send queue, just before that message is built. The
+   * earlier check with `isFull` is not enough: long messages are built asynchronously, so every subscription of the
+   * client passes that check before the first message has made the queue longer.
    */
   readonly hasCapacity: () => boolean;
 }
@@ -71,8 +74,9 @@ interface Operation {
 
 const operationsMax = 1000;
 /**
- * A subscription whose patterns expand to more alternatives than this, on average, may be deferred to a later turn of
- * the event loop. A pattern with alternatives, such as `/{a,b}/x`, expands to one pattern for each combination.
+ * A pattern with alternatives, such as `/{a,b}/x`, expands to one pattern for each combination. If the patterns of a
+ * subscription expand to more than this number each, on average, subscribing is expensive, and the connection may defer
+ * it to a later turn of the event loop.
  */
 const immediateAlternativesMax = 8;
 const initialCredit = 64;
@@ -185,8 +189,8 @@ export class SocketSession {
     caller().require(type, topic);
     const value = frame.data('value');
     const clientHeaders = withoutSystemHeaders(frame.headers(), 'client');
-    // "Signing" adds system headers that the client cannot set itself: the user of a request, or the account whose
-    // quota is charged for a retained event.
+    // `signRequest` and `signEvent` use no cryptography. They add headers that the client cannot set itself: the user
+    // who sends a request, or the account whose quota is charged for a retained event.
     const headers =
       type === 'request'
         ? signRequest(topic, clientHeaders, caller().name, principal.scope)
@@ -289,9 +293,11 @@ export class SocketSession {
   }
 
   /**
-   * Sends an event whose message is not cached. `json` is the cached JSON of its value (a string), a promise of the
-   * whole message for a long value, `noCapacity` if too many long values are queued, or `undefined` if the value must
-   * be serialized here.
+   * Sends an event whose whole message is not in the cache. `json` is one of these:
+   * - a string: the JSON of the event's value, which another subscription has already serialized
+   * - a promise of the whole message, if the value is long
+   * - `noCapacity`, if too many long values are being serialized, so that the client misses the event
+   * - `undefined`, if the value must be serialized here
    */
   #writeEvent(id: number, event: BusEvent, reader: object): void {
     const { send, sendLater, longValues, hasCapacity, dropped } = this.#parts;
@@ -311,6 +317,7 @@ export class SocketSession {
     send(before + json + after);
   }
 
+  /** Records that a subscription has missed `count` events, or an unknown number if it is `undefined`. */
   #recordGap(id: number, count: number | undefined): void {
     if (!this.#operations.has(id)) return;
     this.#parts.dropped.add(count ?? 0);
@@ -326,7 +333,10 @@ export class SocketSession {
   }
 }
 
-/** Returns the number of expanded patterns for a subscription with many alternatives, and 0 for any other message. */
+/**
+ * Returns the cost by which the connection decides whether to defer a message. That is the number of expanded patterns
+ * for a subscription above `immediateAlternativesMax`, and 0 for any other message.
+ */
 export function countExpansions(frame: SocketFrame): number {
   if (frame.type !== 'subscribe') return 0;
   try {

@@ -19,8 +19,8 @@ export interface DayColumns {
 
 /**
  * The last 24 hours of the fleet's figures, which are cluster-wide totals such as connected devices and active alarms.
- * `FleetRecord` adds one sample per minute, called a minute here, and the console draws its charts from them. This is a
- * ring buffer with one entry per minute of the day, held in memory and stored in the data directory.
+ * `FleetRecord` adds one entry per minute, and the console draws its charts from them. This is a ring buffer with one
+ * slot for each minute of the day, held in memory and stored in the data directory.
  */
 export class FleetDay {
   readonly #store: StateStore | undefined;
@@ -42,7 +42,7 @@ export class FleetDay {
     }
   }
 
-  /** Adds a minute, unless that minute is already present with at least as many figures. */
+  /** Adds an entry, unless there is already one for the same time with at least as many figures. */
   add(figures: FleetFigures): void {
     const existing = this.#minutes.get(minuteOfDay(figures));
     if (existing?.atMs === figures.atMs && Object.keys(existing).length >= Object.keys(figures).length) return;
@@ -51,14 +51,14 @@ export class FleetDay {
     if (this.#store !== undefined) this.#unstored.add(figures);
   }
 
-  /** Returns the minutes of the 24 hours before `wallMs`, oldest first. */
+  /** Returns the entries of the 24 hours before `wallMs`, oldest first. */
   list(wallMs: number): readonly FleetFigures[] {
     return [...this.#minutes.values()]
       .filter((figures) => isWithinLastDay(figures, wallMs))
       .toSorted((left, right) => left.atMs - right.atMs);
   }
 
-  /** Stores the new minutes. After a failure, the next call retries them. */
+  /** Stores the new entries. After a failure, the next call retries them. */
   store(): void {
     if (this.#unstored.size === 0) return;
     const changes = Array.from(this.#unstored, (figures) => ({
@@ -76,14 +76,14 @@ export class FleetDay {
   }
 }
 
-/** Checks whether a minute is within the last 24 hours. A clock that was wrong can leave minutes in the future. */
+/** Checks whether an entry is within the last 24 hours. A clock that was wrong can leave entries in the future. */
 export function isWithinLastDay({ atMs }: FleetFigures, wallMs: number): boolean {
   return atMs > wallMs - (minutesMax - 0.5) * minuteMs && atMs < wallMs + minuteMs / 2;
 }
 
 /**
- * Converts minutes, oldest first, into columns. These end with the previous minute unless a newer entry exists, because
- * the current minute may not be recorded yet.
+ * Converts entries, oldest first, into one column for each figure. The current minute may not be recorded yet, so the
+ * columns end with the previous minute unless a newer entry exists.
  */
 export function toColumns(minutes: readonly FleetFigures[], names: readonly Figure[], wallMs: number): DayColumns {
   const endMs = Math.max(minutes.at(-1)?.atMs ?? 0, (Math.floor(wallMs / minuteMs) - 1) * minuteMs);

@@ -9,6 +9,7 @@ import { fetchFigures } from './fetch-figures.js';
 import { FleetDay, isWithinLastDay, minuteMs } from './fleet-day.js';
 import { figureNames, type FleetFigures, type Round, roundToFigures } from './fleet-figures.js';
 
+/** The service with which consoles exchange their history. It returns the entries that are newer than `afterMs`. */
 const fleetContract = defineService('scalebus.fleet', {
   version: '1.0.0',
   methods: { minutes: call<{ readonly afterMs: number }, readonly FleetFigures[]>({ idempotent: true }) },
@@ -16,7 +17,8 @@ const fleetContract = defineService('scalebus.fleet', {
 const { minutes } = wiresOf(fleetContract);
 
 /**
- * Number of consoles that record. If all did, the number of calls would grow with the square of the number of nodes.
+ * Number of nodes that record the history. Each of them queries all nodes, so if every node recorded, the number of
+ * calls would grow with the square of the cluster size.
  */
 const recordersMax = 3;
 const storePeriodMs = 10 * minuteMs;
@@ -25,12 +27,13 @@ const cacheMs = 2000;
 const copyTimeoutMs = 2000;
 
 /**
- * Provides the figures of the fleet to the console, now and for the last 24 hours. The figures are cluster-wide totals,
- * such as connected devices and active alarms. A round is one query of all nodes for their values, and a minute is the
- * recorded result of one round.
+ * Provides the *figures* of the console's overview, which are cluster-wide totals such as connected devices and active
+ * alarms. It has their current values, and a history of the last 24 hours with one entry per minute. Both come from
+ * *rounds*, in which this node queries all nodes for their values.
  *
- * The first `recordersMax` nodes with a console run a round once a minute, and every console copies minutes from the
- * others on demand. See docs/decisions/0086-record-of-the-fleet.md.
+ * Of the nodes with a console, the first `recordersMax` by name are the *recorders*. They run a round once a minute,
+ * and add its result to their history. Every console copies missing entries from the others when its history is read.
+ * See docs/decisions/0086-record-of-the-fleet.md.
  */
 export class FleetRecord {
   readonly #node: Pick<HostNode, 'name' | 'parts'>;
@@ -39,10 +42,10 @@ export class FleetRecord {
   readonly #cancel: CancelTimer;
   /** The round of the previous minute, as the baseline for rates. Undefined while this node does not record. */
   #lastRecordedRound: Round | undefined;
-  /** The latest round that was fetched for a viewer. */
+  /** The latest round that `readCurrent` has run. */
   #lastViewedRound: Round | undefined;
   #current: { readonly untilMs: number; readonly figures: Promise<FleetFigures> } | undefined;
-  /** Wall time up to which the minutes of the other consoles have been copied. */
+  /** Wall time up to which the history of the other consoles has been copied. */
   #copiedUntilMs = 0;
   #copying: Promise<void> | undefined;
   #isStopped = false;
@@ -60,7 +63,9 @@ export class FleetRecord {
     node.parts.onStop('record of the fleet', async () => this.#stop());
   }
 
-  /** Returns the current figures. The first result may omit `reports`, because a rate needs two rounds. */
+  /**
+   * Returns the current figures. The first result may omit the rate of device reports, because a rate needs two rounds.
+   */
   readCurrent(): Promise<FleetFigures> {
     const nowMs = this.#node.parts.clock.now();
     if (this.#current === undefined || nowMs >= this.#current.untilMs) {
@@ -90,12 +95,13 @@ export class FleetRecord {
     this.#lastRecordedRound = undefined;
     if (!this.#findRecorders().includes(this.#node.name)) return;
     const round = await fetchFigures(this.#rpc, this.#node.parts);
-    // This node has just become a recorder, so it first fetches the earlier minutes.
+    // This node has just become a recorder, so it first fetches the history from before that.
     if (previousRound === undefined) await this.#copy();
     if (this.#isStopped) return;
     this.#lastRecordedRound = round;
     const atMs = Math.round(round.atMs / minuteMs) * minuteMs;
-    // Record zeros after the last node with devices has gone, but nothing in a cluster that never had one.
+    // A round is empty if no node runs devices, rules, bridges or streams. Its zeros are only recorded if the history
+    // has other values, so that the charts show the drop, while a cluster without those features records nothing.
     if (round.nodes.size > 0 || this.#day.list(atMs).some(hasNonZeroFigure)) {
       this.#day.add({ ...roundToFigures(round, previousRound), atMs });
     }
@@ -106,7 +112,7 @@ export class FleetRecord {
     return nodesOf(this.#rpc, minutes.service).slice(0, recordersMax);
   }
 
-  /** Copies the minutes that other consoles have. Concurrent callers share one round of calls. */
+  /** Copies the new history entries of other consoles. Concurrent callers share the same calls. */
   #copy(): Promise<void> {
     this.#copying ??= this.#copyFromOthers().finally(() => (this.#copying = undefined));
     return this.#copying;
@@ -127,8 +133,9 @@ export class FleetRecord {
       if (result.status === 'rejected') logger.debug('a console has not given its record', { error: result.reason });
       else for (const figures of result.value) if (isWithinLastDay(figures, clock.wallMs())) this.#day.add(figures);
     }
-    // Advance only if every console has returned something, because one that has just started may not have copied the
-    // history yet. Stay three minutes behind, because the newest minutes may not be recorded yet.
+    // Later calls request only the entries after `#copiedUntilMs`, so it must not pass an entry that is still missing.
+    // It advances only if every console has returned entries, because one that has just started may not have the
+    // history yet. It stays three minutes behind, because the newest entries may not be recorded yet.
     const isComplete = results.length > 0 && results.every((one) => one.status === 'fulfilled' && one.value.length > 0);
     if (isComplete) this.#copiedUntilMs = startMs - 3 * minuteMs;
   }

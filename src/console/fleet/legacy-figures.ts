@@ -1,15 +1,21 @@
-/** The consumer metric of nodes up to release 0.2.0, which do not have the method `figures`. */
+/**
+ * Supports nodes up to release 0.2.0 in the console's fleet overview. They do not have the method `figures`, which
+ * returns a node's counts of devices, alarms and backlogs.
+ */
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import { callWire } from '../../host/operations/call-nodes.js';
 import { nodeWires } from '../../node/operations.js';
 import { figureMetrics, type NodeFigures } from '../../node/summary/node-figures.js';
 
+/** The metric in which such a node has the backlog of its stream consumers. */
 const legacyConsumersMetric = 'scalebus_consumer_waiting';
 
 /**
- * Derives an older node's figures (its counts of devices, alarms and backlogs for the console's fleet overview) from
- * its general statistics. Such a node sums all states of a bridge, and counts a bridge's queue as a consumer, so those
- * two figures can be unknown if its bridge metric is not zero.
+ * Derives the counts of an older node from its general statistics, which have one total for each metric. Two backlogs
+ * cannot always be derived, and are then `undefined`:
+ * - `bridges`: the total includes messages that were already delivered, so only a total of 0 gives the backlog.
+ * - `consumers`: the total includes the queues of bridges, so it is only exact if it is 0 or no bridge has any
+ *   messages.
  */
 export async function fetchLegacyFigures(
   rpc: RpcApi,

@@ -1,8 +1,9 @@
 /**
- * The dependencies of a bridge, which carries events to an external system and back. A bridge has one or more parts. A
- * part is a queue, which is stored as a stream, and a connection to the server. The node that is the leader of that
- * stream sends its records, and stores how far it has come (the *progress*). A record is *finished* once it is
- * delivered or dropped. `BridgeParts` is not a list of such parts, but the context that they share on one node.
+ * The dependencies of a bridge, which carries events to an external system and back.
+ *
+ * A bridge has one or more *parts*. Each part has a queue of outgoing messages, which is stored as a stream, and a
+ * connection to the external server. The node that is the leader of that stream sends its records. A record is
+ * *finished* once it is delivered or dropped, and the stored *progress* says which records are finished.
  */
 import type { Clock } from '../../base/clock.js';
 import type { LimitedLog } from '../../base/limited-log.js';
@@ -22,7 +23,7 @@ import type { Sinks } from '../../state/sinks/api.js';
 /** A queue whose leader is this node. */
 export interface QueueLeader {
   readonly log: Pick<Log, 'id' | 'first' | 'end' | 'next' | 'trim'>;
-  /** True if only one side of a network partition can store progress. */
+  /** True if the queue never has two working leaders: during a network partition, only one side can store progress. */
   readonly isStrict: boolean;
   /**
    * True if both sides of a network partition can have a leader. Their records are merged afterwards, but only the
@@ -83,21 +84,25 @@ export interface QueueState {
   /** The first sequence that is not finished. */
   readonly oldest: number;
   readonly end: number;
-  /** How long the queue may make no progress although its server works. */
+  /**
+   * The longest time for which the queue may make no progress although its server works. Another bridge that waits for
+   * this queue stops waiting after that.
+   */
   readonly standstillMs: number;
 }
 
 /** The responses of all nodes to a query for the queues of one bridge. */
 export interface QueueResponses {
-  /** True if a node has confirmed that the bridge sends to the given server (`place`). */
+  /** True if a node has confirmed that the bridge sends to the server in the query. */
   readonly isSender: boolean;
   readonly states: readonly QueueState[];
   readonly errors: readonly unknown[];
 }
 
 /**
- * Queries the MQTT bridges on all nodes, so that a bridge can find the retained messages that other bridges still have
- * to send to the same server. A `place` identifies a bridge's first server by its hosts and user.
+ * Queries the MQTT bridges on all nodes. Before a bridge subscribes, it waits for the retained messages that other
+ * bridges still have to send to the same server, because it would otherwise receive outdated values. `place` identifies
+ * that server by its hosts and user.
  */
 export interface OtherBridges {
   /** Lists the bridges that may send to `place`: those known to do so, and those whose file this node does not have. */
@@ -122,12 +127,13 @@ export interface BridgeDeps {
    */
   readonly preferAsLeader: (queue: string) => () => void;
   /**
-   * Delivers device reports to their sinks, which are the streams, rules and bridges for which the acknowledgement of a
-   * report waits. Defined only if replication is on.
+   * Publishes an event, and waits until its *sinks* have stored it. These are the streams, rules and bridges whose
+   * patterns match its topic. Defined only if replication is on.
    */
   readonly sinks?: Sinks | undefined;
   /**
-   * Registers the bridge as a sink. Defined even without replication on this node, because other nodes may have it on.
+   * Registers the bridge as a sink, so that a device report is only acknowledged once the bridge has stored it. Defined
+   * even if this node has replication off, because other nodes may have it on.
    */
   readonly claims?: Pick<Sinks, 'claim' | 'remove'>;
   readonly clock: Clock;
@@ -150,12 +156,14 @@ export interface BridgeDeps {
   readonly fetchWriteError: (bridge: string) => Promise<string | undefined>;
 }
 
-/** The state and services that all parts of one bridge share on one node. */
+/** The dependencies and counters that all classes of one bridge share on one node. */
 export interface BridgeParts extends BridgeDeps {
   readonly name: string;
   /** Rate-limited log, for warnings that every message could cause. */
   readonly log: LimitedLog;
+  /** Counts the outgoing events that are not in a queue, because they are still on their way there or were rejected. */
   readonly intake: Record<keyof BridgeIntakeCounters, number>;
+  /** Counts the messages from the external server, by outcome. */
   readonly received: Record<keyof BridgeReceiveCounters, number>;
 }
 

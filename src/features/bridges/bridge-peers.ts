@@ -21,8 +21,9 @@ export interface SentMessage {
   readonly value: unknown;
   readonly options: BridgeSendOptions;
   /**
-   * Marks the output of a rule that is retried with the same id until the queue has stored it, regardless of `ack`. It
-   * is separate from `options`, because an earlier release rejects unknown options.
+   * If true, the call only resolves once the queue has stored the message, even if the bridge's `ack` setting would
+   * confirm it earlier. A rule sets this for an output that must not be lost, and retries it with the same id. The flag
+   * is not in `options`, because an earlier release rejects unknown options.
    */
   readonly isKept?: true | undefined;
 }
@@ -35,6 +36,8 @@ interface RetainedQuery {
 /**
  * The RPC service between the nodes that run a bridge, which carries events to an external system. Each node registers
  * one instance for each bridge that it runs, with the bridge's name as the instance id.
+ *
+ * During a rolling upgrade, some nodes run an earlier release, which does not have all of these methods.
  */
 const peersContract = defineService('scalebus.bridge-peers', {
   version: '1.0.0',
@@ -45,17 +48,21 @@ const peersContract = defineService('scalebus.bridge-peers', {
     skip: call<void, number>(),
     send: call<SentMessage>(),
     receipts: call<readonly Receipt[]>({ idempotent: true }),
-    // `queues` and `retained` find the retained MQTT messages that are still queued for a server. An earlier release
-    // has neither. `queues` returns `undefined` unless the bridge sends to the given server.
+    // `queues` and `retained` let another bridge find the retained MQTT messages that are still queued for a server.
+    // The input of `queues` is the id of that server, and it returns `undefined` unless this bridge sends there. An
+    // earlier release has neither method.
     queues: call<string, readonly QueueState[] | undefined>({ idempotent: true }),
     retained: call<RetainedQuery, FoundRetained | undefined>({ idempotent: true }),
-    // `flush` and `awaitSent` are only for the internal bridges of features, which an earlier release does not run.
-    // Their input is the timeout. `flush` returns true once the accepted events are in their queues. `awaitSent`
-    // returns, for each queue, the wall time before which all messages are delivered or dropped.
+    // The input of the next three methods is a timeout in milliseconds. They are only called for the internal bridges
+    // of features, such as the one with which the device history writes to a database.
+    //
+    // `flush` returns true once the events that this node has accepted are in their queues.
     flush: call<number, boolean>({ idempotent: true }),
+    // Waits until the queues are sent. Returns, for each queue, the wall time before which all messages are delivered
+    // or dropped.
     awaitSent: call<number, readonly number[]>({ idempotent: true }),
-    // Like `awaitSent`, but does not wait for message keys that the connector has told to wait because a part of the
-    // server is down. An earlier release has only `awaitSent`.
+    // Like `awaitSent`, but ignores the message keys that are on hold because the part of the server that stores them
+    // is down, and returns those keys. An earlier release has only `awaitSent`.
     awaitPassing: call<number, readonly SentState[]>({ idempotent: true }),
   },
 });
@@ -88,11 +95,8 @@ async function readLocalRetained(
 
 /**
  * Lets any node query and control a bridge, wherever it runs. A bridge has one or more parts, each a queue with its
- * connection, and they may run on different nodes. `runners` has the parts that this node runs. This class registers an
- * RPC service for each local bridge, and calls those services on all nodes to combine their results.
- *
- * The `file.place` of a bridge identifies its first server by hosts and user. The bridges of features are internal
- * ones, such as the one with which the history writes to a database.
+ * connection. They may run on different nodes, and each has a *runner* on its node. This class registers an RPC service
+ * for each local bridge, and calls those services on all nodes to combine their results.
  */
 export class BridgePeers implements OtherBridges {
   readonly #rpc: HostNode['rpc'];
@@ -148,7 +152,10 @@ export class BridgePeers implements OtherBridges {
     };
   }
 
-  /** Lists the bridges that may send to a server. One that does not run on this node cannot be ruled out. */
+  /**
+   * Lists the bridges that may send to a server. This includes every bridge that does not run on this node, because its
+   * server is unknown here.
+   */
   names(serverId: string): readonly string[] {
     return [...new Set(this.#rpc.instances(peersContract).map(({ id }) => id))].filter((name) => {
       const localBridge = this.#localBridges.get(name);
@@ -193,7 +200,10 @@ export class BridgePeers implements OtherBridges {
     );
   }
 
-  /** If a node does not respond, its parts are missing and the bridge is `away`. */
+  /**
+   * Combines the status reports of all nodes. If a node does not respond, its parts are missing, and the state of the
+   * bridge is `away`.
+   */
   async info(name: string): Promise<BridgeInfo> {
     const responses = await Promise.allSettled(
       this.#nodesOf(name).map((node) => this.#client.report(undefined, { node, instanceId: name, timeoutMs: 2000 })),
@@ -206,8 +216,11 @@ export class BridgePeers implements OtherBridges {
 
   /**
    * Waits until all messages that the nodes have accepted for a single-part bridge are delivered or dropped, except
-   * those whose keys the connector has told to wait. In the result, all messages from before the wall time `untilMs`
-   * are finished. It is `Infinity` if all are, and 0 if that is unknown.
+   * those in the result's `waitingKeys`, which are on hold. It first flushes the messages from the memory of each node
+   * into the queue, and then waits for the queue.
+   *
+   * All other messages from before the wall time `untilMs` are delivered or dropped. It is `Infinity` if none is left,
+   * and 0 if a node has failed, so that nothing is known.
    */
   async awaitSent(name: string, waitMs: number): Promise<SentState> {
     const nodes = this.#nodesOf(name);
@@ -247,7 +260,10 @@ export class BridgePeers implements OtherBridges {
     return counts.reduce((sum, count) => sum + count, 0);
   }
 
-  /** Always sends through the same node, which preserves the order. */
+  /**
+   * Passes a message to a bridge that does not run on this node. It always uses the first node by name, so that
+   * consecutive messages keep their order.
+   */
   send(name: string, message: SentMessage): Promise<void> {
     return this.#client.send(message, { node: this.#nodesOf(name)[0], instanceId: name, timeoutMs: 60_000 });
   }

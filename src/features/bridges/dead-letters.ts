@@ -13,7 +13,7 @@ const truncatedHeadersBytesMax = 32 * 1024;
 /**
  * Stores the dead letters of one queue of a bridge. A dead letter is a message that the bridge has stopped trying to
  * send or publish. It is kept with the reason in the stream `<queue>.dead`, from which `scalebus bridge replay` retries
- * it. The stream is created when the first letter is added. `parts` has the dependencies of the bridge.
+ * it. The stream is created when the first letter is added.
  */
 export class DeadLetters {
   readonly name: string;

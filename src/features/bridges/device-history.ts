@@ -2,7 +2,13 @@ import type { FeatureHost } from '../../host/feature.js';
 import type { ReadDeviceHistory } from '../devices/api.js';
 import { loadBridges } from './load-bridges.js';
 
-/** Lets `devices.history` read the database that a bridge writes. */
+/**
+ * Lets `devices.history` read the reports of a device from the database that a bridge writes. The returned function
+ * takes the name of that bridge.
+ *
+ * This is a plug-in for the devices feature, and `feature.ts` registers it. The feature loader imports the module on
+ * demand, and requires its export to be named `extend`.
+ */
 export function extend(host: FeatureHost): (bridge: string) => ReadDeviceHistory {
   return (bridge) =>
     async function* read(device, range) {

@@ -29,7 +29,7 @@ export class Echoes {
 
   /**
    * True if sending the event would be an echo. `match` has the forward, the item of the bridge file that has selected
-   * the event, and `file.place` identifies the server.
+   * the event.
    */
   has(file: BridgeFile, event: BusEvent, match: Match): boolean {
     const back = event.headers[backHeader];
@@ -57,7 +57,8 @@ export class Echoes {
       const { id } = await (await queues.open(queue)).info();
       if (id !== undefined) this.#origin = toOrigin(id);
     } catch (error) {
-      // Until the next attempt, only the hop limit ends a loop.
+      // Without its id, the bridge cannot recognise its own loop marks. Until the next attempt, such a loop only ends
+      // when the message has passed the maximum number of bridges.
       logger.debug('a bridge does not know its own mark yet', { bridge, error });
     }
     this.#isFetchingOrigin = false;
@@ -68,7 +69,7 @@ function findRemoteTopic(event: BusEvent, match: Match): string | undefined {
   try {
     return match.forward.topic(toEvent(event, match, ''));
   } catch {
-    // The sender will hit the same error, and create a dead letter.
+    // The event is queued anyway. Sending it will cause the same error, and create a dead letter.
     return undefined;
   }
 }

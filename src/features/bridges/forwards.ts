@@ -31,23 +31,21 @@ import { decodeInSlices, type Forward } from './file/read-routes.js';
 type StringMap = BusEvent['headers'];
 
 /**
- * The remote topic, key and headers that are derived from an event's topic and headers. `given` has the headers of the
- * event itself.
+ * The remote topic, key and headers of an outgoing message, with the headers of the event from which they were derived.
  */
 interface Address extends Pick<BridgeMessage, 'topic' | 'key' | 'headers'> {
   readonly given: StringMap;
 }
 
-/** A forward, an item of the bridge file that selects events to send, that matches a topic. */
+/** A forward whose patterns match a topic. A forward is an item of the bridge file that selects events to send. */
 export interface Match {
   /** The index of the forward in the bridge file. */
   readonly route: number;
   readonly forward: Forward;
   readonly captures: StringMap;
   /**
-   * Identifies the set of forwards among which this one matched: their fingerprints (`traits`), separated by commas.
-   * For a message from `send` that matches no pattern, it is the index of its forward, a colon, and the fingerprints of
-   * all forwards.
+   * The fingerprints of all forwards that match the topic, separated by commas. For a message from `send` that matches
+   * no pattern, it is the index of the fallback forward, a colon, and the fingerprints of all forwards.
    */
   readonly among: string;
   /** Caches the address of the last message, because most messages of a topic have the same address. */
@@ -65,14 +63,16 @@ const topicsMax = 100_000;
 
 /**
  * Finds the forwards that match a topic, and maps queued records to outgoing messages. A forward is an item of a bridge
- * file that selects events, and defines their remote topic, key and value. `Intake` matches events before it queues
- * them, and `Sender` maps them when it reads the queue.
+ * file that selects events, and defines their remote topic, key, value and `where` condition. `Intake` matches events
+ * before it queues them, and `Sender` maps them when it reads the queue.
  *
- * The bridge file can change while records wait in the queue. A forward is recognised across such edits by its traits,
- * a fingerprint of its fields. Each record carries a `RouteMark` in a header, with the traits of the forwards that
- * matched when it was queued, and the index of its own forward among them. If the same forwards still match, the index
- * is used directly. Otherwise `followRoute` finds the forward's successor, and the mapping fails if there is none.
- * Records from earlier releases have no traits, which are then taken from `past`, the stored history of the forwards.
+ * The bridge file can be edited while records wait in the queue, and forwards have no names. They are therefore
+ * recognised by a *fingerprint* of their fields (`Forward.traits`). Each record has a `RouteMark` in a header, with the
+ * fingerprints of all forwards that matched when it was queued, and the index of its own forward in that list.
+ * - If the same forwards still match, the index is used directly.
+ * - Otherwise `followRoute` finds the edited version of the forward, and the mapping fails if there is none.
+ * - The mark of a record from an earlier release has no fingerprints. They are taken from `past`, the stored history of
+ *   the forwards.
  */
 export class Forwards {
   readonly #forwards: readonly Forward[];
@@ -87,8 +87,9 @@ export class Forwards {
   }
 
   /**
-   * Returns the forwards that match a topic. A message that was sent to the bridge (`isSent`) and matches no pattern
-   * uses the first forward without patterns, or else the first forward.
+   * Returns the forwards that match a topic. `isSent` marks a message that a program or rule has passed to the bridge's
+   * `send`, instead of publishing it. If such a message matches no pattern, it gets the *fallback forward*: the first
+   * one without patterns, or else the first one.
    */
   match(topic: string, isSent: boolean): readonly Match[] {
     const matches = this.#matchesByTopic.get(topic) ?? this.#computeMatches(topic);
@@ -106,8 +107,8 @@ export class Forwards {
     const mark = readRouteMark(headers);
     if (mark.among !== undefined) return headers;
     const among = this.#amongOf(topic, sequence, mark);
-    // If no known forward matches, leave the mark incomplete. An empty list would prevent a match with a forward that
-    // is restored later.
+    // If no known forward matches, leave the mark without fingerprints. An empty list would match nothing forever, even
+    // if the user restores the forward and replays the record.
     return among === '' ? headers : { ...headers, [routeHeader]: routeMarkToString({ ...mark, among }) };
   }
 
@@ -126,9 +127,9 @@ export class Forwards {
       record.id ??
       `${origin}-${timeMs}-${sequence}`;
     const { forward } = match;
-    // A record of an earlier release may have been queued under a version of the file that is no longer known, so its
-    // condition is checked again. Not if the condition reads the current time (`isWhereTimeDependent`), because its result may have
-    // changed for that reason alone.
+    // The `where` condition was checked when the record was queued. Check it again if it has been edited since, or if
+    // that is unknown because the mark has no fingerprints. In the second case, skip a condition that reads the current
+    // time, because it could now reject the record only for having waited.
     const needsWhereCheck = isWhereNew || (mark.among === undefined && !forward.isWhereTimeDependent);
     const mapping = { record, match, id, origin, isUnasked: needsWhereCheck };
     if (isLongToMap(forward, record.value)) return mapInSlices(mapping);
@@ -140,6 +141,10 @@ export class Forwards {
     return message;
   }
 
+  /**
+   * Returns the fingerprints for a record whose mark has none: from the stored history if it covers the record, and
+   * otherwise from the current forwards.
+   */
   #amongOf(topic: string, sequence: number, { kind }: RouteMark): string {
     const past = this.#findPast?.(sequence);
     const isSent = kind === 'sent';
@@ -147,13 +152,15 @@ export class Forwards {
   }
 
   /**
-   * Finds the current version of a record's forward. `isWhereNew` is true if its condition has changed since the record
-   * was queued.
+   * Finds the current version of a record's forward, and whether its `where` condition has changed since the record was
+   * queued.
    */
   #findCurrentForward({ topic, sequence }: StreamEvent, mark: RouteMark): { match: Match; isWhereNew: boolean } {
     const among = mark.among ?? this.#amongOf(topic, sequence, mark);
     const current = this.match(topic, mark.kind === 'sent')[mark.index];
     if (current?.among === among) return { match: current, isWhereNew: false };
+    // The file was edited. The string is either `list` or `fallback:list`. In the second form, `fallback` is the index
+    // of the fallback forward, and `list` has all forwards instead of only the matching ones.
     const [list = '', fallback] = among.split(':').toReversed();
     const oldFingerprints = list.split(',');
     const oldIndex = fallback === undefined ? mark.index : Number(fallback);
@@ -209,8 +216,8 @@ export function keyOf(forward: Forward, event: BusEvent): string {
 }
 
 /**
- * Returns the id that the sender chose. Each forward needs a distinct id, or a server would drop the second message as
- * a duplicate.
+ * Returns the id that the caller of `send` chose. If several forwards match, the later ones get the suffixes `#2`, `#3`
+ * and so on, because a server would drop messages with the same id as duplicates.
  */
 function findSenderId(headers: StringMap, index: number): string | undefined {
   const id = headers[idHeader];

@@ -15,9 +15,11 @@ import { Forwards, keyOf, type Match, toEvent } from './forwards.js';
 import { QueueWriter } from './queue-writer.js';
 
 /**
- * How an event reached the bridge. `sent` is set for a call of `send`. `keptId` is an id that stays the same across
- * retries, and is set for a device report that is waiting for its acknowledgement. A durable rule output has both, and
- * an ordinary bus event has neither.
+ * How an event reached the bridge:
+ * - An ordinary bus event has neither field.
+ * - A call of `send` has `sent`.
+ * - A device report that waits for its acknowledgement has `keptId`, an id that stays the same when it is retried.
+ * - A *durable* output of a rule, which the rule retries until it is stored, has both.
  */
 interface Arrival {
   readonly sent?: BridgeSendOptions;
@@ -26,21 +28,26 @@ interface Arrival {
 
 const busArrival: Arrival = {};
 /**
- * Maximum time that a durable rule output waits for the queue. It is below the deadline of a call from another node.
+ * Maximum time that a durable rule output waits for the queue. The rule may be on another node, and must get this
+ * node's error before its own call times out.
  */
 const durableWaitMaxMs = 30_000;
 
 /**
- * Appends the events of a bridge to its queues. It runs on every node that has the bridge, so accepting an event does
- * not depend on the node that sends to the server.
+ * Appends the outgoing events of a bridge to its queues. It runs on every node that has the bridge, so accepting an
+ * event does not depend on the node that sends to the external server.
  *
- * Events arrive in three ways: from a bus subscription, from `send`, and as device reports for which the bridge is a
- * sink, which means that the device is only acknowledged once the bridge has the report. Each matching forward (an item
- * of the bridge file that selects events) gets its own record, unless its condition or loop detection filters the event
- * out. The message key selects one of the bridge's queues, called a part.
+ * Events arrive in three ways:
+ * - from a bus subscription
+ * - from `send`, which programs and rules call
+ * - as device reports. The bridge registers as a *sink* for its topics, which means that a device is only acknowledged
+ *   once the bridge has stored its report.
  *
- * The field `ack` decides when the caller is acknowledged, except that a report is always acknowledged once it is
- * stored. Reports and durable rule outputs may be retried, so their record ids are derived from `keptId`, which lets
+ * Each matching *forward* (an item of the bridge file that selects events) gets its own record, unless its condition or
+ * loop detection filters the event out. The message key selects one of the bridge's queues, which is called a *part*.
+ *
+ * The bridge's field `ack` decides when the caller is acknowledged, except that a report is always acknowledged once it
+ * is stored. Reports and durable rule outputs may be retried, so their record ids are derived from `keptId`, which lets
  * the queue deduplicate them.
  */
 export class Intake {
@@ -83,9 +90,10 @@ export class Intake {
     });
     const take = (event: SinkEvent): Promise<unknown> | undefined =>
       this.#onEvent({ ...event, captures: {} }, { keptId: event.id });
-    // While a sink is stuck, its reports can wait in a backlog, a separate stream. The bridge of the device history
-    // (the only one with `endState`) must not use one: it serves queries and removals by the position of its queue, and
-    // would not see those reports.
+    // If a sink is stuck, the cluster may store its reports in a separate backlog stream, and acknowledge them from
+    // there. The internal bridge of the device history, the only one with `endState`, does not allow that. Before a
+    // query or a removal, the history waits until the bridge's queue is sent, and that would miss the reports in a
+    // backlog.
     const takesBacklog = file.endState === undefined || undefined;
     this.#sinkRegistration = claims?.claim({ kind: 'bridge', name, patterns, group, take, takesBacklog });
     await this.#subscription.ready({ scope: 'cluster', timeoutMs: 2000 }).catch((error: unknown) => {
@@ -95,12 +103,15 @@ export class Intake {
     await this.#sinkRegistration?.known();
   }
 
-  /** Withdraws this node's sink, so that reports no longer wait for it. */
+  /** Unregisters the bridge as a sink on this node, so that the acknowledgements of reports no longer wait for it. */
   async withdraw(): Promise<void> {
     await this.#sinkRegistration?.withdraw();
   }
 
-  /** Like `withdraw`, for a bridge that other nodes are about to start: reports keep waiting for it. */
+  /**
+   * Like `withdraw`, for a bridge that moves to other nodes. Acknowledgements keep waiting for the bridge, so that it
+   * misses no report before it has started there.
+   */
   handOver(): void {
     this.#sinkRegistration?.handOver();
   }
@@ -160,7 +171,10 @@ export class Intake {
     this.#deliveries.abandon();
   }
 
-  /** Takes an event, unless this bridge has itself received it from the server and published it on this topic. */
+  /**
+   * Queues an event, unless it would loop: `fromHeader` shows that this same bridge has received it from the server,
+   * and has published it on this topic.
+   */
   #onEvent(event: BusEvent, arrival: Arrival): Promise<unknown> | undefined {
     const from = event.headers[fromHeader];
     if (from === undefined || from !== loopMark(this.#parts.name, event.topic)) return this.#enqueue(event, arrival);
@@ -206,27 +220,30 @@ export class Intake {
       const isReport = mayBeRetried && sent === undefined;
       const awaitsDelivery = !isReport && this.#file.ack === 'delivered';
       const kind = sent === undefined ? 'event' : 'sent';
-      // The route mark tells the sender of the queue to which forward the record belongs, and which node waits for its
-      // receipt.
+      // The node that later sends the record reads this header. It says to which forward the record belongs, and which
+      // node waits for a receipt of its delivery.
       const mark = routeMarkToString({
         kind,
         index,
         waiter: awaitsDelivery ? this.#parts.self : '',
         among: match.among,
       });
-      // A report's order header has no meaning outside the cluster. A route mark that a publisher has set is replaced.
+      // Remove the header with which this cluster orders the reports of a device, because it means nothing to the
+      // server. If the publisher has set a route header, it is overwritten.
       const { [orderHeader]: _order, ...headers }: Record<string, string> = event.headers;
       headers[routeHeader] = mark;
       const value = queues.encode(event.value);
       const head = { source, id, key, headers, edge: undefined, missed: undefined };
       const stored = this.#writerOf(part).write({ topic, value, head }, mayBeRetried);
-      // A report is acknowledged once it is stored, regardless of `ack`, because a retry would get no second receipt.
+      // A report never waits for delivery, regardless of `ack`. If it were retried, the queue would drop the duplicate,
+      // so no receipt would arrive for the retry.
       if (isReport) return stored;
       return mayBeRetried ? this.#acknowledgeDurable(id, stored) : this.#acknowledge(id, stored);
     } catch (error) {
       this.#recordMissed(1, `${topic}: ${errorText(error)}`);
       const clusterError = ClusterError.from(error, 'invalid-value');
-      // A condition that fails would fail for every retry too, so change the code to one that is not retried.
+      // `handler-failed` means that the forward's condition has thrown. The caller would retry that code, and the
+      // condition would throw again each time, so report a code that is not retried.
       const isFinal = keptId !== undefined && clusterError.code === 'handler-failed';
       return Promise.reject(
         isFinal ? new ClusterError('invalid-value', withoutCode(clusterError.message)) : clusterError,
@@ -251,8 +268,9 @@ export class Intake {
   }
 
   /**
-   * Waits for the acknowledgement of a durable rule output. Rejects with `deadline-exceeded` only if the queue has
-   * stored the message.
+   * Waits for the acknowledgement of a durable rule output. The error code of a timeout tells the rule whether the
+   * message is safe: it is `unavailable` if the queue has not stored it yet, and `deadline-exceeded` if it is stored
+   * but not delivered.
    */
   async #acknowledgeDurable(id: string, stored: Promise<unknown>): Promise<void> {
     const { ackTimeoutMs, name } = this.#file;
@@ -277,8 +295,9 @@ export class Intake {
   }
 
   /**
-   * Warns of possible loss. The bus reports a gap for every lost node, even if nothing was in flight. Acknowledged
-   * reports do not depend on the bus.
+   * Warns that events from a node may have been lost. This is not certain, because the bus reports a gap for every lost
+   * node, even if nothing was in flight. With replication, acknowledged device reports are safe, because they reach the
+   * bridge as a sink and not through the bus.
    */
   #onGap(node: string): void {
     const { log, sinks, name: bridge } = this.#parts;
@@ -299,7 +318,7 @@ function findKey(event: BusEvent, match: Match, id: string): string {
   try {
     return keyOf(match.forward, toEvent(event, match, id));
   } catch {
-    // The sender will hit the same error, and create a dead letter.
+    // Any queue will do. Sending the record will cause the same error, and create a dead letter.
     return event.topic;
   }
 }

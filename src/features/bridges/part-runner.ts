@@ -31,8 +31,8 @@ export interface SentState {
 /** Delay before changed progress is saved. After a crash, messages delivered in this time are sent again. */
 const saveDelayMs = 100;
 /**
- * Number of open spans (ranges of unfinished records) that add 1 ms to the save delay, up to `checkIntervalMs`. The
- * progress grows large when some keys are blocked while others are delivered.
+ * The save delay grows by 1 ms for this many ranges of unfinished records, up to `checkIntervalMs`. If some keys are
+ * blocked while others are delivered, the progress lists many such ranges, and becomes expensive to save.
  */
 const spansPerMs = 20;
 /** Interval of the periodic check, which also renews the lease. */
@@ -77,7 +77,6 @@ export class PartRunner {
   readonly leader: QueueLeader;
   /** The index of this part within the bridge. */
   readonly #part: number;
-  /** The dependencies that the classes of one bridge share. They are unrelated to `#part`. */
   readonly #deps: BridgeParts;
   readonly #deadLetters: DeadLetters;
   readonly #sender: Sender;
@@ -127,8 +126,9 @@ export class PartRunner {
       deadLetter: (message, reason, text) => this.#sender.deadLetterConfirmed(message, reason, text),
       countLost: (count) => this.#sender.countDropped('queue-limit', count),
     };
-    // `endStateAt` is the delivery count at which the connector state was saved. If it differs from `delivered`, an
-    // earlier release has delivered messages since, without updating that state.
+    // The stored progress has the connector's state in `endState`, and the delivery count at that time in `endStateAt`.
+    // If that count differs from `delivered`, an earlier release has delivered messages since, without updating the
+    // state.
     file.endState?.load(progress.endState, owner, progress.endStateAt !== progress.delivered);
     // `progress.node` is the last holder of the lease, or '' if there has been none.
     this.#leaseFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + checkIntervalMs;
@@ -186,7 +186,8 @@ export class PartRunner {
       part: this.#part,
       oldest: oldestOf(this.#sender.window.progress()),
       end: this.leader.log.end,
-      // The requesting bridge may have connected while this one is still backing off.
+      // Another bridge reads this state to wait for this queue. It may be connected already while this bridge is still
+      // in its reconnect backoff, so the time without progress that it must tolerate includes that backoff.
       standstillMs: sendTimeoutMs + failover.backoffMaxMs,
     };
   }
@@ -295,15 +296,15 @@ export class PartRunner {
   /** Returns the server's error if messages cannot be written. */
   #findWriteError(): string | undefined {
     const links = this.#links;
-    // `trouble` is the error of the server while it keeps rejecting the messages of some forwarding rule or key.
+    // The window has an error while the server keeps rejecting the messages for some destination or key.
     const { trouble } = this.#sender.window;
     if (links === undefined) return undefined;
     if (!this.#hasBacklog) return links.failover.active === undefined ? links.lastError : undefined;
     return trouble === undefined ? links.lastError : this.file.secrets.describe(trouble);
   }
 
+  /** Raises or clears the warning that `scalebus status` shows while messages wait and cannot be written. */
   #updateWarning(): void {
-    // `concerns` holds the warnings that `scalebus status` shows.
     const { clock, concerns, name } = this.#deps;
     if (this.#findWriteError() === undefined) this.#lastHealthyMs = clock.now();
     const writeError = this.lastingWriteError;
@@ -340,7 +341,7 @@ export class PartRunner {
     this.#openSpans = sendProgress.open.length + (endState?.keys.length ?? 0);
     // `open` has the ranges `[first, next)` of unfinished records before the send `position`.
     const firstUnfinished = sendProgress.open[0]?.[0] ?? sendProgress.position;
-    // Remember earlier versions of the forwarding rules for as long as records that were queued under them remain.
+    // Remember earlier versions of the bridge's `forwards` for as long as records that were queued under them remain.
     const past = notePastForwards(this.#progress.past ?? [], this.file.forwards, {
       needed: firstUnfinished,
       end: this.leader.log.next,
@@ -352,7 +353,8 @@ export class PartRunner {
     try {
       await this.leader.saveProgress(progressToBytes(progress));
     } catch (error) {
-      // The queue itself may have filled the disk. Then there is no space for the position until the delivered records are gone.
+      // The queue itself may have filled the disk. The progress can then never be saved until the finished records are
+      // gone, so trim them first.
       if (readField(error, 'code') === 'disk-full' && this.#isLeader()) this.leader.log.trim(firstUnfinished);
       throw error;
     }
@@ -412,7 +414,6 @@ export class PartRunner {
    */
   async #findRetained(selector: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined> {
     const { file } = this;
-    // `place` identifies the MQTT server, so that other bridges to the same server can be found.
     const { place } = file;
     const { filters } = selector;
     const [ofThisQueue, ofOtherBridges] = await Promise.all([

@@ -99,8 +99,8 @@ export class QueueWriter {
     return results;
   }
 
+  /** Raises or clears the warning that `scalebus status` shows while the stream rejects records because of its disk. */
   #updateDiskWarning(refusals: readonly ClusterError[]): void {
-    // `concerns` holds the warnings that `scalebus status` shows.
     const { concerns, name } = this.#deps;
     const diskError = refusals.find(({ code }) => code === 'disk-full' || code === 'disk-failed');
     if (diskError === undefined || this.#isStopped) return this.#clearWarning?.();

@@ -33,8 +33,8 @@ import type { BridgeFile } from './file/read-bridge.js';
 import { mayEndOwnLoop, type Route } from './file/read-routes.js';
 
 /**
- * Maximum number of messages that are published concurrently. This many fit into the queue of a subscription with
- * default options.
+ * Maximum number of messages that are published concurrently. It is small enough not to overflow the queue of a bus
+ * subscriber that has the default options.
  */
 const concurrencyMax = 256;
 /** Size of the deduplication cache. It holds the most recent message ids, in two generations of this size. */
@@ -49,17 +49,16 @@ const letterBytesMax = valueBytesMax - 1024;
 const topicHeader = 'scalebus-remote-topic';
 
 /**
- * Publishes on the bus the messages that a bridge's subscriptions receive from the external server. Each part of the
- * bridge (a queue with its connection) has one receiver, to which the open connection passes its batches. A route is
- * one item of the field `subscription`.
+ * Publishes on the bus the messages that a bridge receives from the external server. Each part of the bridge (a queue
+ * with its connection) has one receiver, to which the open connection passes its batches. The `route` of a message is
+ * the index of its subscription in the bridge file.
  *
  * Batches are processed one at a time, and only while the node is ready to publish. Every message is either published,
  * dropped (filtered, looped back, or a duplicate of a recent id), or stored as a dead letter for a later replay.
  * `deliver` resolves only after that, so the connector can then acknowledge the batch to the server.
  *
  * With `ack: received`, publishing does not wait for the subscribers. Otherwise it waits until they have handled the
- * event. If replication is on, it publishes through `sinks`, which waits until the streams, rules and bridges that
- * select the topic have stored it.
+ * event. If replication is on, it waits until the streams, rules and bridges that select the topic have stored it.
  */
 export class Receiver {
   readonly #file: BridgeFile;
@@ -91,8 +90,9 @@ export class Receiver {
     const batch: ReceivedMessage[] = [];
     for (const letter of letters) {
       const { headers, value, key } = letter;
-      // The bridge may have been edited since the letter was stored. `among` lists the fingerprints (`traits`) that its
-      // routes had then, and `index` is the letter's position in that list.
+      // The subscriptions may have been edited since the letter was stored. Its mark has the fingerprints that they had
+      // then, and the index of the letter's own subscription, from which `followRoute` finds the current index. An
+      // earlier release stored no fingerprints, and -1 marks a letter that must not be published.
       const { index, among } = readRouteMark(headers);
       const route =
         among === undefined || index < 0 ? index : followRoute(among.split(','), index, currentFingerprints);
@@ -129,8 +129,8 @@ export class Receiver {
   async #processMessage(message: ReceivedMessage): Promise<void> {
     const { received } = this.#deps;
     const { topic, headers = {} } = message;
-    // Only the bridge's own id header is deduplicated. Ids that servers assign could collide between two servers of the
-    // list.
+    // Only messages with the header `scalebus-id` are deduplicated. The ids that a server assigns are not used, because
+    // the primary and a backup server could give the same id to different messages.
     const id = headers[idHeader] === undefined ? undefined : `${message.route} ${topic} ${headers[idHeader]}`;
     const route = this.#file.subscriptions[message.route];
     if (route === undefined) received.filtered += 1;
@@ -181,8 +181,8 @@ export class Receiver {
   }
 
   /**
-   * Returns the id of the server (`place`) to which no bridge may send this route's messages back. Returns `undefined`
-   * if they may go back, because the route's own condition or mapping may be meant to end the loop.
+   * Returns the id of the server to which no bridge may send this route's messages back. Returns `undefined` if they
+   * may go back, because the route has a condition and a mapping, and so may be a deliberate loop that ends by itself.
    */
   #findSourceServer(route: Route): string | undefined {
     return mayEndOwnLoop(route) ? undefined : this.#file.place;
@@ -206,8 +206,8 @@ export class Receiver {
   }
 
   /**
-   * Publishes without replication. A lost node is retried. A handler that throws is not, because all later messages
-   * would have to wait.
+   * Publishes without replication. If a subscriber's node is lost, the publish is retried. If a handler throws, it is
+   * not, because the handler would probably throw again while all later messages wait.
    */
   async #publishConfirmed(topic: string, value: unknown, options: PublishOptions): Promise<Receipt> {
     const { bus, clock } = this.#deps;
@@ -278,9 +278,9 @@ export class Receiver {
 
 function headersOf({ id, headers }: ReceivedMessage): Record<string, string> {
   const all: Record<string, string> = id === undefined ? { ...headers } : { [idHeader]: id, ...headers };
-  // This header would charge an account of this cluster for a message from another system.
+  // This header names the account whose quota is charged for a retained message. Another system must not choose one.
   if (all[retainerHeader] !== undefined) delete all[retainerHeader];
-  // Only programs of this cluster set `meta`.
+  // This header carries the metadata of a call context, which only programs of this cluster may set.
   if (all[metaHeader] !== undefined) delete all[metaHeader];
   return all;
 }

@@ -11,7 +11,7 @@ import { type BridgeParts, type FoundRetained, type QueueState, queueName } from
 import type { BridgeFile } from './file/read-bridge.js';
 import { untilSent } from './waiting-retained.js';
 
-/** A bridge that is about to subscribe to `filters`. `place` identifies its first server by hosts and user. */
+/** A bridge that is about to subscribe to `filters` on the server that `place` identifies. */
 interface Requester {
   readonly file: BridgeFile;
   readonly parts: BridgeParts;
@@ -29,7 +29,7 @@ const pollIntervalMs = 200;
 export async function findRetainedOfOthers(requester: Requester): Promise<readonly WaitingRetained[]> {
   const { file, parts, place } = requester;
   const { others, untilStarted } = parts;
-  // The bridges of a node start one after the other.
+  // The bridges of a node start one after the other, so wait for the rest. One that has not started would be missed.
   await untilStarted(file.sendTimeoutMs);
   const names = others.names(place).filter((name) => name !== file.name);
   return (await Promise.all(names.map((name) => queryBridge(requester, name)))).flat();
@@ -51,13 +51,12 @@ async function findQueues(requester: Requester, name: string): Promise<readonly 
   const { clock, others, queues } = parts;
   const untilMs = clock.now() + file.connectTimeoutMs;
   for (;;) {
-    // `isSender` is true once any node has confirmed that this bridge sends to the same server.
     const { states, isSender, errors } = await others.queues(name, place);
     let firstMissingPart = 0;
     while (states.some(({ part }) => part === firstMissingPart)) firstMissingPart += 1;
     const failure = isSender ? undefined : errors.find((error) => readField(error, 'code') !== 'not-found');
     if (failure !== undefined) warnQueryFailed(requester, name, failure);
-    // Done if the bridge is irrelevant, or if no queue exists beyond those that have reported.
+    // Done if the bridge sends to another server, or if no queue exists beyond those that have reported.
     if (!isSender || !queues.has(queueName(name, firstMissingPart)) || cancel.cancelled) return states;
     // `not-found` comes from an earlier release, which does not have this method.
     if (clock.now() >= untilMs || errors.some((error) => readField(error, 'code') === 'not-found')) {

@@ -12,7 +12,10 @@ import type { BridgeFile } from './file/read-bridge.js';
 import { Intake } from './intake.js';
 import { PartRunner } from './part-runner.js';
 
-/** Nodes try to create a missing queue in turns. This is how long a node waits for each node that is ahead of it. */
+/**
+ * All nodes that run a bridge notice a missing queue at the same time. So that they do not all create it, each waits
+ * for its turn. This is the length of one turn.
+ */
 const turnMs = 400;
 const turnsMax = 5;
 
@@ -27,11 +30,13 @@ const turnsMax = 5;
 export class RunningBridge {
   readonly intake: Intake;
   readonly runners: Map<number, PartRunner> = new Map();
-  /** The dependencies and counters that the classes of this bridge share. Unrelated to the bridge's parts. */
   readonly #deps: BridgeParts;
   readonly #alarm: Alarm;
   readonly #unlisten: Unlisten;
-  /** For each part, the function that withdraws this node as a preferred leader. */
+  /**
+   * This node asks to lead the queue of each part, because only a leader that runs the bridge can send it. These
+   * functions withdraw those requests.
+   */
   readonly #withdrawPreferences: (() => void)[] = [];
   #file: BridgeFile;
   /** The latest reconciliation of the queues and runners. Reconciliations run one at a time. */
@@ -101,7 +106,6 @@ export class RunningBridge {
   }
 
   async #reconcileAll(): Promise<void> {
-    // `concerns` holds the warnings that `scalebus status` shows.
     const { queues, clock, concerns, log, name } = this.#deps;
     // Queues left over from a version with more parts are still drained.
     let partCount = Math.max(this.#file.parts - 1, ...this.runners.keys()) + 1;

@@ -111,8 +111,7 @@ export class Sender {
     text: string,
   ): Promise<void> {
     const { dead, self: source } = this.#deps;
-    // The route header lets a replay find the forwarding rule again. `among` has the fingerprints of the rules, and the
-    // empty `waiter` means that no node waits for a receipt.
+    // The route header lets a replay find the message's forwarding rule again. No node waits for a receipt.
     const among = this.#forwards.match(message.topic, true)[0]?.among;
     const headers = { [routeHeader]: routeMarkToString({ kind: 'sent', index: 0, waiter: '', among }) };
     await dead.add({ ...message, source, headers }, `${reason}: ${this.#file.secrets.describe(text)}`);
@@ -258,7 +257,9 @@ export class Sender {
     this.run();
   }
 
-  /** Reports the delivery, or the `failure`, of each message to the node on which its publisher waits (`waiter`). */
+  /**
+   * Reports the delivery, or the `failure`, of each message to the node on which its publisher waits, if there is one.
+   */
   #sendReceipts(items: readonly Outgoing[], failure?: string): void {
     const { sendReceipts, logger, name: bridge } = this.#deps;
     const byNode = new Map<string, Receipt[]>();

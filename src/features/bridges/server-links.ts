@@ -41,7 +41,7 @@ export interface LinkOwner {
   onClosed(): void;
 }
 
-/** `words` is the connector's latest description of what it is waiting for. It is added to a timeout error. */
+/** What the connector has last said that it is waiting for, such as a locked table. It is added to a timeout error. */
 interface Wait {
   words?: string;
 }
@@ -96,7 +96,7 @@ export class ServerLinks {
     leave: () => void this.#leave(this.#file.sendTimeoutMs),
   };
   #attempt: Attempt | undefined;
-  /** Number of links that have sent and then failed since the last response. */
+  /** Number of consecutive links that failed after they had sent a batch. A usable response resets it. */
   #failedSenders = 0;
   #lastError: string | undefined;
 
@@ -120,8 +120,8 @@ export class ServerLinks {
   }
 
   /**
-   * The error of the last link. It is cleared when the next link opens or, if the failed link had sent, when the next
-   * one gets a response.
+   * The error of the last link that failed. It is normally cleared when the next link opens. But if the link failed
+   * after sending, a new connection does not show that writing works, so the error stays until a batch gets a response.
    */
   get lastError(): string | undefined {
     return this.#lastError;

@@ -15,8 +15,8 @@ import { Forwards } from './forwards.js';
 import type { Progress, SendProgress } from './machine/progress.js';
 
 /**
- * One queue of a bridge, with its send progress. `parts` has the bridge's shared dependencies, and `past` the earlier
- * versions of its forwarding rules (forwards), under which older records were queued.
+ * One queue of a bridge, with its send progress. `past` has the earlier versions of the bridge's `forwards`, under
+ * which older records were queued.
  */
 export interface Backlog {
   readonly file: BridgeFile;

@@ -1,7 +1,8 @@
 /**
- * The API with which another feature writes to an external system, through an internal bridge. The history uses it to
- * write to databases. The feature supplies the connector, which speaks the protocol, and the bridge provides the queue
- * on disk, retries and failover.
+ * The API with which another feature of scalebus writes to an external system, through an internal bridge. For example,
+ * the device history uses it to write to databases. The feature supplies the *connector*, which speaks the protocol,
+ * and the bridge provides the queue on disk, retries and failover. Every message has a key, and messages with the same
+ * key keep their order.
  */
 import type { FeatureHost } from '../../../host/feature.js';
 import { must } from '../../../base/assert.js';
@@ -24,8 +25,9 @@ export { timescaleSql, toHypertableSql } from '../connectors/sql/postgresql-tabl
 export { serverToLogin } from '../connectors/sql/server-login.js';
 
 /**
- * The definition of a feature's bridge, which has a single queue. Its fields come from a resource, so it can only read
- * the secrets that a bridge resource may read.
+ * The definition of a feature's bridge, which has a single queue. Its fields come from a document that a user has
+ * applied to the cluster. Like any such bridge, it may therefore read only the environment variables and secret files
+ * that are set aside for bridges.
  */
 export interface FeatureBridgePlan extends Omit<BridgeSource, 'name'> {
   /** The name of the bridge. It contains a dot, so it cannot collide with a user's bridge. */
@@ -36,7 +38,7 @@ export interface FeatureBridgePlan extends Omit<BridgeSource, 'name'> {
   readonly keyOf: (event: BusEvent) => string;
   /**
    * Follow-up work that the connector still has to do for messages that it has already confirmed. It is stored with the
-   * position of the queue. (`end` is the API's name for a connector.)
+   * position of the queue.
    */
   readonly endState?: ConnectorState;
 }
@@ -46,8 +48,9 @@ export interface FeatureBridge {
   /** Resolves when the queue has the message. */
   send(topic: string, value: unknown): Promise<void>;
   /**
-   * Waits until the messages accepted so far are delivered or dropped, except those whose key the connector has told to
-   * wait. After a timeout, the result has the time up to which all messages are finished.
+   * Waits until the messages accepted so far are delivered or dropped. It does not wait for keys that the connector has
+   * put on hold with the failure kind `wait`. After a timeout, the result has the time before which all other messages
+   * are delivered or dropped.
    */
   awaitSent(waitMs: number): Promise<SentState>;
   info(): Promise<BridgeInfo>;
@@ -59,8 +62,8 @@ export interface FeatureBridge {
   /** True if any node runs bridges of a release that does not support `ConnectorState`. */
   hasEarlierRelease(): boolean;
   /**
-   * Stops the bridge. Its queue is retained, and the acknowledgements of device reports keep waiting for the bridge
-   * unless `isDeleted` is set.
+   * Stops the bridge, and retains its queue. A device report is only acknowledged once the bridge has stored it. That
+   * stays so after the stop, because the bridge is expected to start again, unless `isDeleted` is set.
    */
   stop(isDeleted: boolean): Promise<void>;
 }
@@ -95,6 +98,7 @@ async function read(
   { name, connectors, keyOf, endState, ...source }: FeatureBridgePlan,
   clock: Clock,
 ): Promise<BridgeFile> {
+  // `{}`: there are no user-defined functions. `true`: only the secrets that are set aside for bridges can be read.
   const tools = createFileTools(clock, {}, true);
   const file = await readBridge({ ...source, name: 'feature' }, new Map(Object.entries(connectors)), tools);
   // `isFixedByTopic` would declare that the key depends only on the topic, but `keyOf` may also read the value.

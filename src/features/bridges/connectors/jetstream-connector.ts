@@ -93,8 +93,8 @@ export const jetstreamConnector: BridgeEnd = {
           close: session.close,
         };
       },
-      // Make only the requests that the bridge makes too. A login that only publishes may not have permission to look
-      // up its streams.
+      // The test only looks up the streams of subscriptions, as the running bridge does. It does not look up the
+      // streams to which it would publish, because a login that only publishes may not have permission for that.
       async test(server, context) {
         const session = await open(server, context);
         for (const source of sources) await findConsumer(session, source).catch(explainDomain(domain));
@@ -147,7 +147,10 @@ async function openSession(
   };
 }
 
-/** Adds the domain to the client's error, which only says that nobody responded. */
+/**
+ * Returns an error handler that names the configured JetStream domain. For a wrong domain, the client library only
+ * reports that JetStream is not enabled.
+ */
 function explainDomain(domain: string | undefined): (cause: unknown) => never {
   return (cause) => {
     if (domain === undefined || readField(cause, 'name') !== 'JetStreamNotEnabled') throw cause;
@@ -162,8 +165,8 @@ function toLogin({ username, password }: BridgeServer): { user?: string; pass?: 
 }
 
 /**
- * Checks with a separate socket that the server sends its greeting. The client cannot close a socket before the
- * greeting, so every attempt at a hung server would leak one.
+ * Checks with a separate socket that the server sends its greeting (`INFO`). The client library cannot close its socket
+ * before the greeting, so every attempt to connect to a hung server would leak one.
  */
 function waitForGreeting(server: BridgeServer, { cancel }: BridgeContext): Promise<unknown> {
   const address = firstHost(server, 4222);
@@ -232,7 +235,8 @@ async function toRefusal(session: Session, error: unknown, subject: string): Pro
     return { kind: 'retry', needsWitness: true, reason: `no stream of JetStream has the subject ${subject}` };
   }
   if (/permissions violation for publish/i.test(reason)) return { kind: 'retry', needsWitness: true, reason };
-  // A full stream and a full subject have the same code.
+  // The code is the same if the whole stream is full and if only this subject has reached its limit, so it does not
+  // show whether other messages would succeed.
   if (readField(error, 'name') === 'JetStreamApiError') return { kind: 'unclear', reason };
   throw isTimeout
     ? new ClusterError('deadline-exceeded', `no answer within ${session.context.sendTimeoutMs} ms`)
@@ -240,8 +244,8 @@ async function toRefusal(session: Session, error: unknown, subject: string): Pro
 }
 
 /**
- * True if no stream has the subject. If a plain subscriber listens to such a subject, a publish times out instead of
- * failing.
+ * True if no stream stores the subject. A publish to such a subject normally fails immediately, but it times out if an
+ * ordinary NATS subscriber listens there. This check distinguishes that from an unresponsive server.
  */
 async function hasNoStream({ jetstream, connection, context, api }: Session, subject: string): Promise<boolean> {
   const manager = await jetstream.jetstreamManager(connection, {

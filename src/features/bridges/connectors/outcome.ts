@@ -26,8 +26,8 @@ export type Attempt<Data> = (items: readonly Item<Data>[]) => Promise<Refusal | 
  * server's protocol, creates one for each batch, and returns its `failures`. If a server rejects a whole request,
  * `send` bisects it to find the bad messages, so that they do not block the good ones.
  *
- * A *lane* consists of the messages with the same topic and key that come from the same item of the bridge's `forwards`
- * (`route`). Their order must be preserved.
+ * A *lane* is a sequence of messages whose order must be preserved. They have the same topic, the same key, and the
+ * same `route`, which is the index of the item of the bridge's `forwards` that has selected them.
  */
 export class Outcome {
   readonly #batch: readonly BridgeMessage[];

@@ -41,8 +41,9 @@ function findTime(value: unknown): ExactTime | undefined {
   }
   if (!isTimeValue(value)) return undefined;
   const count = Number(value);
-  // Read times before 1970 and from 1973 on as milliseconds, because they can be a date of birth. Numbers in between
-  // are seconds, or come from a clock that was never set.
+  // The unit of a number is normally inferred from its size, which only works for recent times. An older time, such as
+  // a date of birth, is read as milliseconds if it is before 1970 (negative) or between 1973 and 2001 (1e11 to 1e12).
+  // The numbers from 0 to 1e11 are not, because they are either seconds or come from a clock that was never set.
   const isEarlyMs = count < 0 || (count >= 1e11 && count < 1e12);
   if (typeof value === 'object' || isEarlyMs) return { ms: Math.floor(count), ns: 0 };
   return typeof value === 'bigint' ? parseDigits(String(value)) : findNumber(count);
@@ -52,18 +53,21 @@ function findNumber(count: number): ExactTime | undefined {
   // Fast path: most times are recent whole milliseconds.
   if (Number.isInteger(count) && count >= 1e12 && count < 1e13) return { ms: count, ns: 0 };
   if (findEpochMs(count) === undefined) return undefined;
-  // A double cannot hold all digits of nanoseconds and can be slightly below its microsecond, so round to that.
+  // This is nanoseconds. A double cannot hold all of their digits, and may be slightly too small, which would give the
+  // previous microsecond. So round to the nearest microsecond.
   if (count >= 1e18) return parseDigits(String(((BigInt(count) + 500n) / 1000n) * 1000n));
   // Keep microseconds: six decimals for seconds (below 1e11), and three for milliseconds (below 1e14).
   return parseDigits(count.toFixed(count < 1e11 ? 6 : count < 1e14 ? 3 : 0));
 }
 
+/** Parses a decimal number that is either a compact date and time, or an epoch timestamp in any unit. */
 function parseDigits(text: string): ExactTime | undefined {
   const [, day, clock, ms, part = '0'] = timeDigits.exec(text) ?? [];
   if (day !== undefined) return parseIsoTime(`${day}T${clock}.${ms ?? part}`);
   if (findEpochMs(Number(text)) === undefined) return undefined;
   const [whole = '', fraction = ''] = text.split('.');
-  // Pad to nanoseconds, which have 19 or 20 digits. Each unit has three digits more than the previous one.
+  // Convert to nanoseconds, which have up to 20 digits, by appending digits in groups of three. For example, 10 digits
+  // are seconds and get 9 more, and 13 digits are milliseconds and get 6 more.
   const paddingDigits = 20 - whole.length - ((20 - whole.length) % 3);
   const digits = whole + fraction.padEnd(paddingDigits, '0').slice(0, paddingDigits);
   return { ms: Number(digits.slice(0, -6)), ns: Number(digits.slice(-6)) };

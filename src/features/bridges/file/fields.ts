@@ -42,7 +42,10 @@ export interface FileReading extends FieldTools {
   readonly options: ReadOptions;
 }
 
-/** Reads the declared fields of a built-in connector. */
+/**
+ * Parses the fields that a schema declares. It is for the built-in connectors, because custom ones only have the
+ * methods of `BridgeSettings`.
+ */
 export function take<G extends Group>(settings: BridgeSettings, group: G): Resolved<G> {
   assert(settings instanceof Fields, 'a built-in end gets the fields of a file');
   return settings.take(group);
@@ -75,7 +78,7 @@ export class Fields implements BridgeSettings {
     this.#file = file;
   }
 
-  /** Parses the fields that `group` declares, and marks them as read. */
+  /** Parses the fields that the schema declares, and marks them as read. Other fields are left for later calls. */
   take<G extends Group>(group: G): Resolved<G> {
     const { language, secrets } = this.#file;
     const options = { ...this.#file.options, typed: this.#sourceStrings, path: this.#path, allowsEmpty: true };
@@ -88,6 +91,7 @@ export class Fields implements BridgeSettings {
       if (field.traits.isOld !== true) this.#knownNames.add(unitNameOf(group.shape, name, field) ?? name);
     }
     const { captures } = this;
+    // The parsers of expression and secret fields only receive `options`, and look up their tools by that object.
     toolsByOptions.set(options, {
       secrets,
       get language() {
@@ -102,7 +106,7 @@ export class Fields implements BridgeSettings {
     }
   }
 
-  /** Parses a single field of a declared group, and marks it as read. */
+  /** Parses a single field of a schema, and marks it as read. */
   takeOne<S extends Shape, Name extends keyof S & string>(
     { shape }: Group<S>,
     name: Name,
@@ -194,8 +198,8 @@ export class Fields implements BridgeSettings {
   }
 
   /**
-   * Parses one field in isolation from its siblings, because names of headers and columns may differ only in letter
-   * case.
+   * Parses one field through a temporary group that contains only this field. The parser accepts several spellings of a
+   * name, so it would otherwise confuse two headers or columns whose names differ only in letter case.
    */
   #readOne<F extends Field>(name: string, field: F): Resolved<F> | undefined;
   #readOne(name: string, field: Field): unknown {

@@ -1,7 +1,10 @@
 /**
  * Parses the routes of a bridge file. A route is either a forward, which selects bus events to send to the server, or a
  * subscription, which publishes the server's messages on the bus. Both can filter a message, and map its topic and
- * value.
+ * value. `type` is the type of the bridge, such as `mqtt` or `kafka`.
+ *
+ * The topics of this cluster's MQTT clients are under `/mqtt` on the bus. The field `localTopic` names such a topic or
+ * filter in MQTT notation.
  */
 import { findJsonInSlices, parseWithinHeap } from '../../../io/nodejs/parse-within-heap.js';
 import { bytesToText } from '../../../base/text.js';
@@ -39,8 +42,9 @@ export interface Forward extends Route {
 }
 
 /**
- * Assigns each field of a route, by its normalized name, to one of the groups that the route's fingerprint hashes
- * separately.
+ * Maps the name of a route's field, in lower case, to its group. The fingerprint of a route has one hash for each
+ * group: `remote` (its location on the server), `local` (its bus topics), `where`, and `rest` for all other fields.
+ * After an edit of one group, the other hashes still identify the route.
  */
 type FieldGroups = ReadonlyMap<string, keyof RouteStrings>;
 
@@ -94,8 +98,8 @@ export function readSubscription(fields: Fields, type: string): Route {
   const to = fields.takeOne(subscriptionFields, 'to');
   const traits = computeFingerprint(fields, subscriptionGroups);
   if (to !== undefined) return { ...readValueFields(fields, true), topic: to, traits };
-  // Without `to`, the bus topic is `/<root>/<remote topic>`. Under `/mqtt`, payloads stay bytes by default, as those of
-  // MQTT clients do.
+  // Without `to`, the bus topic is `/mqtt/<localTopic>` if that field is set, and otherwise `/<type>/<remote topic>`.
+  // Under `/mqtt`, payloads stay bytes by default, as those of MQTT clients do.
   const root = fields.takeOne(subscriptionFields, 'localTopic') === undefined ? type : 'mqtt';
   const filter = type === 'mqtt' ? fields.take(remoteFilter).remoteTopic : undefined;
   const path = readTopic(fields, 'localTopic', filter, ({ topic }) => topic);
@@ -106,6 +110,10 @@ export function readSubscription(fields: Fields, type: string): Route {
   };
 }
 
+/**
+ * Parses `where`, `value` and `decode`. By default a payload stays bytes, unless an expression reads it or
+ * `needsDecodedValue` is set.
+ */
 function readValueFields(fields: Fields, needsDecodedValue: boolean): Omit<Route, 'topic' | 'traits'> {
   const { where, value, decode } = fields.take(valueFields);
   const defaultDecoder = needsDecodedValue || where !== undefined || value !== undefined ? 'auto' : 'bytes';
@@ -165,7 +173,7 @@ function readTopic(
 
 /**
  * Returns a function that replaces each wildcard in `target` by the levels that the corresponding wildcard in `filter`
- * matched.
+ * matched. With the filter `plant/+/#` and the target `site/+/#`, the topic `plant/a/b/c` becomes `site/a/b/c`.
  */
 function createRemap(filter: string, target: string): (topic: string) => string {
   const unused = filter.split('/');
@@ -183,9 +191,9 @@ function createRemap(filter: string, target: string): (topic: string) => string 
 }
 
 /**
- * True for a route with both `where` and `value`. Such a route may be a deliberate loop, which changes a message once
- * and then stops it with its condition. The bridge therefore does not drop its messages as echoes that only return to
- * where they came from.
+ * True for a route with both `where` and `value`. A bridge normally drops a message that would go back to the server
+ * and topic that it came from. Such a route is exempt, because it may be a deliberate loop: `value` changes the
+ * message, and `where` stops it when it comes around again.
  */
 export function mayEndOwnLoop({ where, value }: Pick<Route, 'where' | 'value'>): boolean {
   return where !== undefined && value !== undefined;

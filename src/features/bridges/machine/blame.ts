@@ -1,7 +1,7 @@
 /**
- * Decides whether a message or the server is to blame when a bridge cannot deliver. A *forward* (`route` in the code)
- * is an item of the bridge file that sends events to one destination, such as a table. The evidence is whether other
- * messages of the same forward are delivered.
+ * Decides whether a message or the server is to blame when a bridge cannot deliver. The evidence is whether other
+ * messages of the same *forward* are delivered. A forward is an item of the bridge file that sends events to one
+ * destination, such as a table.
  */
 
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
@@ -14,7 +14,10 @@ export interface Suspicion {
   failures: number;
   /** Failures after another message of the forward was delivered. At `strikesMax`, the message is blamed. */
   strikes: number;
-  /** The forward's number of deliveries at the first failure, or when the server was last found to be the cause. */
+  /**
+   * The forward's `deliveredCount` at the first failure of this message. Only later deliveries are evidence against it.
+   * The count is taken again whenever the evidence is discarded because another suspect was delivered.
+   */
   passes: number;
   /** The forward's `recoveries` at the time when `passes` was taken. */
   recoveries: number;
@@ -25,8 +28,8 @@ export interface BlameItem {
   readonly sequence: number;
   readonly key: string;
   /**
-   * Identifies the forward. Only messages of the same forward prove that the server works, because one table can fail
-   * while another works.
+   * The index of the message's forward. Only messages of the same forward prove that the server works, because one
+   * table can fail while another works.
    */
   readonly route?: number;
   suspicion?: Suspicion;
@@ -67,12 +70,17 @@ interface RouteRecord {
 }
 
 const strikesMax = 4;
+/**
+ * The server is blamed after this many failures without a delivery in between, or after `newFailuresMax` different
+ * messages have failed.
+ */
 const failuresMax = 64;
 const newFailuresMax = 8;
 /**
- * After this many consecutive bad messages of one key, its next messages get a single attempt, provided that the
- * forward had a delivery within `recentDeliveryMs`. With the full number of attempts, they would fill the send window and block
- * all keys. The threshold is above 1 because a single attempt cannot rule out the server as the cause.
+ * After this many consecutive bad messages of one key, its next messages are blamed at their first failure, provided
+ * that the forward had a delivery within `recentDeliveryMs`. A device that sends only bad messages would otherwise
+ * produce them faster than they are dropped, until they fill the bridge's send buffer and block all keys. The threshold
+ * is above 1 because a single failure cannot rule out the server as the cause.
  */
 const badStreakMin = 3;
 /** How long a delivery counts as evidence that the server works. */

@@ -31,8 +31,8 @@ export function loopMark(origin: string, topic: string): string {
 }
 
 /**
- * Returns the value of `backHeader`. The hash includes the local topic, so it does not match a reply that has kept the
- * headers.
+ * Returns the value of `backHeader`. The hash includes the bus topic of the event. A program that replies on another
+ * topic often copies the headers, and that reply must still reach the server.
  */
 export function backMark(remoteId: string, remoteTopic: string, topic: string): string {
   return loopMark(`${remoteId} ${remoteTopic}`, topic);
@@ -65,9 +65,11 @@ export interface RouteMark {
   /** The node that waits for the delivery, or an empty string. */
   readonly waiter: string;
   /**
-   * Comma-separated fingerprints (`traits`) of the routes that `index` refers to. For a sent message that matched no
-   * pattern: the index of its forward, a colon, and the fingerprints of all forwards. Earlier releases neither write
-   * nor read this field.
+   * The comma-separated fingerprints of the routes that `index` refers to. A fingerprint is a hash of a route's fields,
+   * by which the route is found again after the bridge file was edited.
+   *
+   * A `sent` message that matched no pattern uses a fallback forward. The value is then the index of that forward, a
+   * colon, and the fingerprints of all forwards. Earlier releases neither write nor read this field.
    */
   readonly among: string | undefined;
 }

@@ -1,8 +1,10 @@
 /**
- * A record in the queue of a bridge belongs to a forward, the item of the bridge file that selected it. Records of
- * earlier releases identify their forward only by index. So that they survive an edit of the bridge, the progress that
- * is stored with the queue includes the forwards that were in effect when the waiting records were queued. `traits` is
- * the fingerprint by which a forward is recognised after an edit.
+ * Keeps a history of a bridge's forwards, the items of its file that select the events to send.
+ *
+ * Each record in the bridge's queue belongs to one forward. Records that an earlier release has queued identify it only
+ * by its index, which may point to another forward once the file is edited. The forwards that were in effect for each
+ * range of waiting records are therefore stored with the queue. Each has a fingerprint (the stored field `traits`), a
+ * hash of its fields by which it is found in the edited file.
  */
 import { matchesSegments, parsePattern, type TopicPattern, topicToSegments } from '../../../base/topic.js';
 
@@ -24,8 +26,9 @@ export interface PastForwards {
 const editsMax = 32;
 
 /**
- * Records the current forwards for the sequences before `end`. Drops the versions that only apply to records before
- * `needed`, the first unfinished sequence.
+ * Returns the history with `current` as the version for the records before the sequence `end` that have none yet. Drops
+ * the versions that are no longer needed, because all their records are before `needed` and so have been delivered or
+ * dropped.
  */
 export function notePastForwards(
   past: readonly PastForwards[],

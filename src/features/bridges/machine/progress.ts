@@ -18,7 +18,11 @@ export interface SendProgress extends Pick<BridgeCounters, 'delivered' | 'droppe
   readonly open: readonly Span[];
   /** Records before this sequence count as sent at least once. */
   readonly sent: number;
-  /** Number of records that were counted and then lost when a corrupt log was truncated. */
+  /**
+   * Number of sequences that were lost when a corrupt log was truncated, after their records had been counted. New
+   * records reuse those sequences, so the number of records that ever entered the queue is the last sequence plus this
+   * number.
+   */
   readonly cut: number;
 }
 
@@ -38,7 +42,11 @@ export interface Progress extends SendProgress {
    * created the progress.
    */
   readonly past?: readonly PastForwards[];
-  /** The stored form of the connector's `ConnectorState`. Earlier releases preserve it unchanged. */
+  /**
+   * The stored form of the `ConnectorState`: work that the connector, the code for one kind of server, still has to do
+   * for messages that it has confirmed. Earlier releases preserve it unchanged. "End" is the stored name for a
+   * connector.
+   */
   readonly endState?: unknown;
   /**
    * The value of `delivered` when `endState` was stored. The two differ if an earlier release has delivered messages

@@ -12,8 +12,8 @@ export interface SendRules extends Retry {
   /** Messages per second. May be infinite. */
   readonly rate: number;
   /**
-   * True if the connector returns `holdForOutage` (a part of the server is down) in normal operation. It is then reported as an
-   * error only when the window is full, which blocks the other keys.
+   * True if the connector uses the failure kind `wait` in normal operation, and not only when a part of the server is
+   * down. Such failures are then reported as an error only when the window is full, because that blocks the other keys.
    */
   readonly isWaitingNormal?: boolean;
 }
@@ -33,7 +33,10 @@ export interface WindowItem extends BlameItem {
   batchMax?: number;
   /** True if the message was sent more than once. */
   isRepeated?: boolean;
-  /** A message stays `sent` while it waits for a retry. It is `skipped` between `takeStuck` and `drop`. */
+  /**
+   * `new` until the first attempt, and then `sent`, also while the message waits for a retry. It is `skipped` from
+   * `takeStuck` until `drop`, while an operator's command moves it to the dead letters.
+   */
   stage: 'new' | 'sent' | 'skipped' | 'finished';
 }
 
@@ -53,8 +56,9 @@ const bytesMax = 64 * 1024 * 1024;
 /** Retry delay of a message that fails while others are delivered. */
 const suspectRetryMs = 250;
 /**
- * Extra backoff doublings for a refused message that is only dropped once another message has been delivered. Each
- * attempt may break the connection, and such a delivery shortens the delay anyway.
+ * How many steps further along the exponential backoff a refused message starts while it waits for a witness. Each
+ * attempt may make the server close the connection, so attempts should be rare. The long delay does no harm, because it
+ * is cut short as soon as another message is delivered.
  */
 const refusedDoublings = 4;
 
@@ -63,14 +67,20 @@ const refusedDoublings = 4;
  * and counts the outcome of each record. It does no I/O: the sender feeds it with `add`, sends the batches from `take`,
  * and passes each result to `settle`.
  *
- * A message is finished when it was delivered or dropped. Until then it is ready, in flight, held, or on its way to the
- * dead letters. A failed message is held until its retry, and later messages of its key are held behind it, while other
- * keys continue.
+ * A message is *finished* when it was delivered or dropped. Until then it is ready, in flight, held, or on its way to
+ * the dead letters. A failed message is *held* until its retry, and later messages of its key are held behind it, while
+ * other keys continue.
  *
- * After an `unclear` failure, which either a message or the server may have caused, the batch is bisected until one
- * message fails alone. The next batch is then a witness: a single message of another key in the same forward (`route`),
- * the item of the bridge file that selected it. Its result helps `Blame` to decide which is the cause. A failure with
- * `needsWitness` likewise drops a message only after another one of its forward was delivered.
+ * The connector gives each failure a kind:
+ * - `retry`: the message is held with exponential backoff, until its attempts are used up.
+ * - `refused` and `too-large`: it goes to the dead letters.
+ * - `wait`: a part of the server is down. The key is held until that outage ends, and uses no attempts.
+ * - `unclear`: either a message or the server is the cause. The batch is bisected until one message, the *suspect*,
+ *   fails alone. The next batch is then a *witness*: a single message of another key for the same destination
+ *   (`route`). Its result helps `Blame` to decide which is the cause.
+ *
+ * A failure with the flag `needsWitness` likewise drops a message only after another one with its `route` was
+ * delivered.
  *
  * Every sequence before `#position` is finished, in `#items`, or in `#unread`. So each record counts as exactly one of
  * delivered, dropped, waiting and in flight.
@@ -89,7 +99,7 @@ export class SendWindow<Item extends WindowItem> {
    * another message of the same forward is delivered.
    */
   readonly #blockedKeys = new Map<string, { untilMs: number; readonly items: Item[]; readonly isSuspect: boolean }>();
-  /** Contains the first message of each key that is held indefinitely after a `holdForOutage` failure. */
+  /** Has the first message of each key that is held after a failure of the kind `wait`, and schedules their retries. */
   readonly #outages = new Outages<Item>();
   readonly #blame = new Blame();
   /**
@@ -153,8 +163,8 @@ export class SendWindow<Item extends WindowItem> {
   }
 
   /**
-   * The keys for which the connector has returned `holdForOutage`. The empty key is omitted, because a message without a key may
-   * be about anything.
+   * The keys that are held after a failure of the kind `wait`. Callers use this to avoid waiting for those keys. The
+   * empty key is omitted, because a message without a key may concern any of the others.
    */
   get waitingKeys(): ReadonlySet<string> {
     return new Set(Array.from(this.#outages.items, ({ key }) => key).filter((key) => key !== ''));
@@ -215,8 +225,8 @@ export class SendWindow<Item extends WindowItem> {
   }
 
   /**
-   * Applies the result of a batch, and returns the messages to dead-letter. Results for a recalled batch or a skipped
-   * message are ignored.
+   * Applies the result of a batch, and returns the messages to dead-letter. The result is ignored for a batch that
+   * `requeueInFlight` has put back, and for a skipped message.
    */
   settle(nowMs: number, batch: readonly Item[], failures: readonly BridgeFailure[]): readonly DroppedMessage<Item>[] {
     if (!this.#batchesInFlight.delete(batch)) return [];

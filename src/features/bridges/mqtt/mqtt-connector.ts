@@ -6,17 +6,21 @@ import { LinkHistory } from './mqtt-outbox.js';
 import { type MqttSettings, readMqttSettings, selectRetained } from './mqtt-settings.js';
 
 /**
- * The bridge connector for a remote MQTT broker. Besides the main connection, it opens short ones with separate client
- * ids: probes, which check whether a preferred server is back, and tests. It also removes the persistent session on a
- * backup server that the bridge has left, which would otherwise keep collecting messages.
+ * The bridge connector for a remote MQTT broker. Besides the main connection, it opens short ones for three purposes:
+ * - `probe` checks whether a preferred server is back.
+ * - `test` implements `scalebus bridge test`.
+ * - `endSession` removes the persistent session on a backup server that the bridge has left, which would otherwise keep
+ *   collecting messages. Two servers may be nodes of one broker cluster and share that session, which must then stay.
+ *   So it first runs a *sharing check*: it creates a session on one server, and looks for it on the other.
  */
 export const mqttConnector: BridgeEnd = { configure };
 
 /** Session expiry of a probe in MQTT 5, in case the probe never removes its session. */
 const probeSessionSeconds = 60;
 /**
- * `endSession` first tests whether two servers are one cluster. It stops doing so after the active connection was lost
- * during this many consecutive tests. A single loss may be a coincidence.
+ * Some servers allow only one connection per login, so that the sharing check closes the bridge's main connection.
+ * After this has happened in this many consecutive checks, `endSession` does nothing any more. A single loss may be a
+ * coincidence.
  */
 const lostLinksMax = 2;
 
@@ -29,14 +33,14 @@ function configure(plan: BridgePlan): BridgeConnector {
   const connector: BridgeConnector = {
     connect: (server, context) => client.connect(server, context),
     probe: (server, context) => client.probe(server, context),
-    // Probes and `endSession` share a client id. A concurrent probe would end the session with which `endSession` tests
-    // whether two servers are one cluster.
+    // Run probes and `endSession` one at a time. They use the same client id, so a concurrent probe would remove the
+    // session that the sharing check looks for.
     probesInTurn: true,
     test: (server, context) => client.test(server, context),
     selectRetained: (filters) => selectRetained(settings, filters),
   };
   if (settings.login.cleanStart || settings.subscriptions.length === 0) return connector;
-  // `endSession` would connect with the bridge's own client id, and so take over the active connection.
+  // If the user has given probes the bridge's own client id, the sharing check would take over the main connection.
   if (settings.clientId !== undefined && settings.clientId === settings.probeClientId) return connector;
   return { ...connector, endSession: (left, active, context) => client.endSession(left, active, context) };
 }
@@ -47,7 +51,7 @@ function configure(plan: BridgePlan): BridgeConnector {
  */
 interface Part {
   readonly history: LinkHistory;
-  /** Consecutive times that the active link was lost while `endSession` tested whether two servers are one cluster. */
+  /** Number of consecutive sharing checks during which the main connection was lost. */
   lostLinks: number;
 }
 
@@ -81,28 +85,30 @@ class MqttClient {
   }
 
   /**
-   * Removes the bridge's session on the backup server `left`. Skips that if both servers are one cluster, because they
-   * then share the active session.
+   * Removes the bridge's session on the backup server `left`, and resolves with true if there was one. Does not remove
+   * it if `left` shares its sessions with `active`, the server now in use.
    */
   async endSession(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
     const [bridgeClientId, probeId] = [this.#idOf(context), this.#probeIdOf(context)];
     if (this.#partOf(context).lostLinks >= lostLinksMax) return false;
     const isShared = await this.#testSharedSessions(left, active, context);
-    // Remove the probe session on `active`, unless the test found one there. That may be the bridge's active session,
-    // because some servers use the user name as the client id.
+    // Clean up the session that the check has created on `active`. If the check found a session there, leave it: some
+    // servers use the user name as the client id, so it may be the bridge's real session.
     if (!isShared) await this.#connectAndClose(active, context, probeId, 'end');
-    // If `left` has not kept the probe session, it keeps no sessions at all, and there is nothing to remove.
+    // Reconnect to see whether `left` has kept the session from the check. If not, it keeps no sessions at all, and the
+    // bridge has none there.
     const keepsSessions = !isShared && (await this.#connectAndClose(left, context, probeId, 'keep'));
     await this.#connectAndClose(left, context, probeId, 'end');
     if (!keepsSessions) return false;
+    // A clean start does not report whether a session existed, so first resume the session, and then remove it.
     const hadSession = await this.#connectAndClose(left, context, bridgeClientId, 'keep');
     await this.#connectAndClose(left, context, bridgeClientId, 'end');
     return hadSession;
   }
 
   /**
-   * Tests whether two servers share sessions, by creating a probe session on `left` and checking for it on `active`.
-   * Leaves that session on both.
+   * The sharing check: creates a session under the probe's client id on `left`, and resolves with true if `active` has
+   * it too. Leaves that session on both servers.
    */
   async #testSharedSessions(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
     const probeId = this.#probeIdOf(context);
@@ -121,8 +127,8 @@ class MqttClient {
   }
 
   /**
-   * Counts whether the test has ended the active link. Some servers allow only one connection per login, so the test
-   * would end every new link there.
+   * Records whether the main connection was lost during the sharing check, which cancels `context.cancel`. Warns when
+   * `lostLinksMax` is reached.
    */
   #countLostLink(context: BridgeContext): void {
     const part = this.#partOf(context);

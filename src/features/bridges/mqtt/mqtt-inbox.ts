@@ -16,6 +16,9 @@ const bytesMax = 32 * 1024 * 1024;
  * Buffers the messages that one connection of an MQTT bridge has received from the remote broker, until the bridge
  * takes them. Each message gets as its `route` the index of the first matching subscription, or -1 if it is not to be
  * published. The inbox also builds the filters for SUBSCRIBE.
+ *
+ * After an outage, the bridge's outgoing queue may still hold retained messages that are newer than those on the remote
+ * broker. The broker's values for those topics are *outdated*, and must not replace the newer ones in this cluster.
  */
 export class MqttInbox {
   readonly #subscriptions: MqttSettings['subscriptions'];
@@ -45,8 +48,8 @@ export class MqttInbox {
   }
 
   /**
-   * For each subscription, whether it could deliver an outdated value of a retained message that the bridge has yet to
-   * send.
+   * For each subscription, whether it must wait because it could deliver an outdated value. `waiting` has the topics of
+   * the retained messages that are still queued. If that list is incomplete (`isPartial`), all subscriptions wait.
    */
   findSubscriptionsToDefer(waiting: WaitingRetained | undefined): readonly boolean[] {
     const topics = [...(waiting?.topics ?? [])];
@@ -56,8 +59,9 @@ export class MqttInbox {
   }
 
   /**
-   * Sets the topics whose retained messages the bridge is about to replace on the server. Incoming messages on them are
-   * still delivered, but without the retain flag. Otherwise the two sides would swap their values.
+   * Sets the topics whose retained values on the broker are outdated. Incoming messages on them are still delivered,
+   * but without the retain flag. Otherwise this cluster would retain the broker's old value while the broker gets this
+   * cluster's, and the two would disagree.
    */
   setOutdated(topics: ReadonlySet<string> | undefined): void {
     this.#outdatedTopics = topics;
@@ -71,8 +75,9 @@ export class MqttInbox {
   filters(group: string | undefined): readonly SubscribeFilter[] {
     // MQTT forbids No Local in a shared subscription.
     return this.#subscriptions.map((subscription) => {
-      // A message whose retain flag was cleared may have been newer than ours. Only the server knows, so request its
-      // retained messages again: Retain Handling 0 sends them on every SUBSCRIBE, and 1 only for a new subscription.
+      // A message whose retain flag was cleared may in fact have been newer than the queued one. So fetch the broker's
+      // retained messages again, to end up with the same values: Retain Handling 0 sends them on every SUBSCRIBE, and 1
+      // only for a new subscription.
       const item =
         this.#hasClearedRetain && subscription.retainHandling === 1
           ? { ...subscription, retainHandling: 0 as const }

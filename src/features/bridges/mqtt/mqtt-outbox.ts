@@ -11,13 +11,18 @@ import { isRetained, isTopic, type MqttSettings } from './mqtt-settings.js';
 
 /**
  * State that outlives a connection, used to find a message that the server refuses. An MQTT 3.1.1 server can refuse a
- * message only by closing the connection. After two closes at the same message, messages are sent one at a time until
- * the offending one is found.
+ * message only by closing the connection, and many messages may be in flight then.
+ *
+ * If the connection closes twice with the same message as the oldest unacknowledged one, the messages in flight are
+ * sent again one at a time. A message at which it closes `closesMax` times in a row is taken to be the cause.
  */
 export class LinkHistory {
   /** Acknowledged messages of batches that did not finish. They are not sent again. */
   readonly confirmed: WeakSet<BridgeMessage> = new WeakSet();
-  /** The oldest unacknowledged message at the last close. `closeCount` counts the consecutive closes at this message. */
+  /**
+   * The oldest unacknowledged message when the server last closed the connection. `closeCount` is the number of
+   * consecutive closes with this same message.
+   */
   suspect: BridgeMessage | undefined;
   closeCount = 0;
   /** Number of messages that must still be sent one at a time. */
@@ -25,9 +30,11 @@ export class LinkHistory {
   /** Number of messages that the server has accepted. */
   passes = 0;
   /**
-   * Messages that made the server close the connection even when sent alone. The value is `passes` at that close: while
-   * that number is unchanged, the message is refused without being sent. It becomes `reported` once the bridge has that
-   * failure.
+   * Messages that made the server close the connection even when sent alone. They are always sent alone from then on.
+   * The value decides what happens at the next attempt:
+   * - A number is the value of `passes` at that close. If the server has accepted nothing since, the message is
+   *   reported as refused without being sent, which keeps the new connection open for other messages.
+   * - `reported` means that the bridge has been told of that failure. If it tries again, the message is really sent.
    */
   readonly closers: WeakMap<BridgeMessage, number | 'reported'> = new WeakMap();
 }
@@ -37,7 +44,7 @@ interface Batch {
   readonly confirmed: BridgeMessage[];
   readonly failures: BridgeFailure[];
   readonly done: Pending<readonly BridgeFailure[]>;
-  /** Number of `messages` that `fill` has handled. */
+  /** Index of the first of `messages` that has not been published, confirmed or refused yet. */
   sent: number;
 }
 
@@ -170,7 +177,9 @@ export class MqttOutbox {
     if (cached?.topic === topic) return cached.properties;
     if (!isTopic(topic) || Object.values(headers).some((text) => utf8Length(text) > 0xffff)) return undefined;
     const found = headersToProperties(headers) ?? {};
-    // The publisher's ordered list of user properties does not include headers that bridges have added.
+    // If the message comes from an MQTT client, `found` has that client's user properties in their original order.
+    // Headers that were added later, such as those of bridges, are not among them, and are appended. The client's own
+    // `scalebus-` properties are replaced by the current headers.
     const publisherProperties = (found.userProperties ?? []).filter(([name]) => !name.startsWith('scalebus-'));
     const added = Object.entries(headers).filter(
       ([name]) => !name.startsWith('mqtt-') && publisherProperties.every(([other]) => other !== name),

@@ -41,7 +41,11 @@ const formats = {
   elasticsearch: createElasticsearchFormat,
   influx: createInfluxFormat,
 };
-/** Maximum number of posts while a format adapts to type conflicts. A server reports one conflict per response. */
+/**
+ * Maximum number of times that the same messages are posted because of type conflicts. InfluxDB rejects a field whose
+ * type differs from that of earlier points, but names only one such field per response. The format then adapts that
+ * field, and the messages are posted again.
+ */
 const roundsMax = 16;
 const compress = promisify(gzip);
 
@@ -52,9 +56,10 @@ const compress = promisify(gzip);
  * `Refusal`), `Outcome` bisects the batch to find the bad messages. Other errors fail the connection, so the bridge
  * retries or fails over.
  *
- * A broken server may reject everything, so a rejection is only trusted if the server has accepted something in both
- * this batch and the previous one. Otherwise the failure gets `needsWitness`: the bridge then drops the message only
- * after another message from the same item of `forwards` has succeeded.
+ * A rejected message normally goes to the dead letters. But a misconfigured server may reject everything, which must
+ * not empty the queue. A rejection is therefore only trusted if the server has accepted a request in both this batch
+ * and the previous one. Otherwise the failure gets the flag `needsWitness`, with which the bridge keeps the message
+ * until another one for the same destination has been delivered.
  */
 export const httpConnector: BridgeEnd = {
   configure(plan) {
@@ -160,8 +165,10 @@ async function checkHealth(
 }
 
 /**
- * True if the request is an insert into a ClickHouse that supports deduplication tokens. If the server rejects this
- * query, requests are sent as configured.
+ * True if the configured URL is an `INSERT` into a ClickHouse server that supports deduplication tokens, and does not
+ * set one itself. ClickHouse skips an insert whose data equals that of a recent one, which would lose new messages with
+ * the same values. With a token, it compares the tokens instead. If the test query fails with an error response, no
+ * token is used.
  */
 async function supportsToken(client: HttpClient, request: Omit<HttpRequest, 'method'>): Promise<boolean> {
   const [root, queryString] = request.path.split('?');
@@ -243,7 +250,8 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
         if (refusal === undefined) acceptedRequests += 1;
         return refusal;
       });
-      // If nothing of the previous batch succeeded, the server may only have recovered in the middle of this one.
+      // If the whole previous batch was rejected, the server may have been broken until the middle of this one. Its
+      // first rejections would then say nothing about the messages.
       const isTrusted = isServerHealthy && acceptedRequests > 0;
       if (items.length > 0) isServerHealthy = acceptedRequests > 0;
       return isTrusted ? outcome.failures() : requireWitnesses(outcome.failures(), items);
@@ -253,8 +261,8 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
 }
 
 /**
- * Sets `needsWitness` on the server's rejections, because a server may respond with 400 to everything, as for a wrong
- * port or parameter.
+ * Sets `needsWitness` on the failures of the messages that were sent. Messages that could not be encoded, or that are
+ * too large, are bad whatever the state of the server.
  */
 function requireWitnesses(failures: readonly BridgeFailure[], sent: readonly Item<string>[]): BridgeFailure[] {
   const indexes = new Set(sent.map(({ index }) => index));

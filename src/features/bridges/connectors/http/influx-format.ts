@@ -39,16 +39,18 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
     if (unit === undefined) throw settings.fault('server', 'give ns, us, ms or s as precision');
     return unit;
   };
+  // Rejects an invalid precision while the bridge is configured, and not only at its first message.
   for (const url of urls) unitOf(new URLSearchParams(url.split('?')[1]));
   const routes = forwards.map((forward) => {
     requireString(forward, 'remoteTopic', 'give the name of the measurement');
     const { tags = {}, time, integers, paths } = take(forward, influxFields);
     return { tags: Object.entries(tags), time, paths, integers: new Set(integers) };
   });
-  // The `precision` of the URL is only kept if it is milliseconds or seconds, and all forwards give their own time.
-  // Otherwise times are sent as nanoseconds, which every version reads by default. Microseconds are unsafe, because
-  // versions 1 and 2 have different names for them, and version 1 treats an unknown name as nanoseconds. The default
-  // timestamp needs nanoseconds too, because its last digits keep two points apart.
+  // The URL's parameter `precision` sets the unit of the timestamps. It is only kept if it is milliseconds or seconds,
+  // and every item of `forwards` has a `time` expression. Otherwise it is removed and nanoseconds are sent, which every
+  // version of InfluxDB reads by default. There are two reasons:
+  // - Versions 1 and 2 have different names for microseconds, and version 1 reads an unknown name as nanoseconds.
+  // - Without a `time` expression, the digits below a millisecond are needed to keep two points apart (see below).
   const hasExplicitTimes = routes.every(({ time }) => time !== undefined);
   const keepsPrecision = (query: URLSearchParams): boolean => hasExplicitTimes && unitOf(query) >= 1_000_000n;
   // Field types that the server has reported in type conflicts, by measurement and field.
@@ -69,8 +71,9 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
         series += `,${escapeName(name)}=${text.length > charactersPerSlice ? yield* escapeLongName(text) : escapeName(text)}`;
       }
       const fields = yield* writeFields(message, route, types);
-      // Points with the same series and time overwrite each other. The sequence number separates two points in one
-      // millisecond, and is the same for a retry.
+      // Points with the same series and time overwrite each other. Without a `time` expression, the message's sequence
+      // number in the queue therefore fills the nanoseconds. It separates two points in one millisecond, and is the
+      // same for a retry.
       const point = `${series} ${fields}`;
       if (time === undefined) {
         return `${point} ${BigInt(Math.floor(message.timeMs)) * 1_000_000n + BigInt(message.sequence % 1e6)}`;
@@ -89,7 +92,10 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
   };
 }
 
-/** Writes the field set of a point. `types` has the types that the server has reported, by measurement and field. */
+/**
+ * Writes the field set of a point. `integers` names the fields to write as integers, and `paths` adds a field for each
+ * nested value. `types` has the types that the server has reported in conflicts, by measurement and field.
+ */
 function* writeFields(
   { topic, value: messageValue }: BridgeMessage,
   { integers, paths }: { readonly integers: ReadonlySet<string>; readonly paths: boolean },
@@ -119,8 +125,9 @@ function* writeFields(
 }
 
 /**
- * Adapts an encoded field (`text`) to the type that the server has reported. `topLevelFields` has the top-level fields of the
- * value. Returns `undefined` if the field should be omitted.
+ * Adapts an encoded field (`text`) to the type that the server already has for it. Returns `undefined` if the field
+ * should be omitted. A top-level field that cannot be adapted is returned unchanged, so that the server rejects the
+ * message instead of silently losing the value.
  */
 function adaptField(
   [name, value]: Field,
@@ -189,6 +196,9 @@ function hasValue(value: unknown): boolean {
   return typeof value === 'number' ? Number.isFinite(value) : value !== null && value !== undefined;
 }
 
+/**
+ * Matches a name that is empty, has a control character, or has a backslash at its end or before a special character.
+ */
 const unwritable = /^$|[\0-\x1f]|\\(?:[,= "]|$)/;
 
 /**

@@ -20,7 +20,7 @@ export function isKafkaTopic(name: string): boolean {
   return /^(?!\.{1,2}$|__)[\w.-]{1,249}$/.test(name);
 }
 
-/** Returns Kafka's name and message for an error code. `isPassing` is true if Kafka marks the error as retriable. */
+/** Returns Kafka's name (`id`) and message for an error code, and whether Kafka marks the error as retriable. */
 export function describeCode(kafka: Kafka, code: number): { id: string; reason: string; isPassing: boolean } {
   const id = kafka.protocolErrorsCodesById[code] ?? `error ${code}`;
   const protocolError = kafka.protocolErrors[id];

@@ -44,9 +44,10 @@ interface Request extends PartitionItems, PartitionBatch {
 }
 
 /**
- * Errors that Kafka returns before it stores anything, and that are caused by records or by the settings of one topic.
- * `unclear` means that either a message or the server may be the cause. With `needsWitness`, the bridge only drops a
- * message if others from the same item of `forwards` succeed, which shows that the server works.
+ * The Kafka errors that are caused by records or by the settings of one topic, with how the bridge treats each. Kafka
+ * returns them before it stores anything. `unclear` means that either a message or the server may be the cause. With
+ * `needsWitness`, the bridge only drops the message once another one for the same destination has been delivered, which
+ * shows that the server works.
  */
 const refusalKinds = new Map<unknown, Omit<Refusal, 'reason'>>([
   ['MESSAGE_TOO_LARGE', { kind: 'too-large' }],
@@ -58,8 +59,8 @@ const refusalKinds = new Map<unknown, Omit<Refusal, 'reason'>>([
   ['TOPIC_AUTHORIZATION_FAILED', { kind: 'retry', needsWitness: true }],
 ]);
 /**
- * Matches errors of the producer or its login. Kafka itself marks transient errors as retriable. Any other error may be
- * caused by a record.
+ * Matches the Kafka errors that concern the producer or its login. Like those that Kafka marks as retriable, they are
+ * never blamed on a record.
  */
 const producerError = /PRODUCER|SEQUENCE|CLUSTER_AUTHORIZATION|UNSUPPORTED_VERSION/;
 
@@ -83,8 +84,8 @@ export class KafkaWriter {
   readonly #client: KafkaClient;
   readonly #settings: WriterSettings;
   /**
-   * Used only for connections, metadata and the producer id. Its own `send` loses track of the sequence numbers when
-   * one partition rejects a request.
+   * The producer of the client library. It is used only for connections, metadata and the producer id, because its
+   * `send` loses track of the sequence numbers when one partition rejects a request.
    */
   readonly #producer: Producer;
   /** The next sequence number for each `topic:partition`, under the current `#producerId`. */
@@ -239,9 +240,7 @@ export class KafkaWriter {
     }
   }
 
-  /**
-   * Sends requests to one leader. `isFirst` is false for a retry. Rejects unless every request has a result afterwards.
-   */
+  /** Sends requests to one leader. Rejects unless every request has a result afterwards. */
   async #sendTo(leader: Broker | undefined, requests: readonly Request[], isFirst: boolean): Promise<void> {
     if (leader === undefined) throw new ClusterError('unavailable', 'Kafka: a partition has no leader');
     const codes = await produce(this.#client, await this.#producer.connections.get(leader), requests);
@@ -255,11 +254,12 @@ export class KafkaWriter {
         );
         continue;
       }
-      // `isPassing` is true if Kafka marks the error as retriable.
       const { id, reason, isPassing } = describeCode(this.#client.kafka, codes[at] ?? -1);
       const knownRefusal = refusalKinds.get(id);
       const isLinkError = knownRefusal === undefined && (isPassing || producerError.test(id));
-      // An earlier attempt may have been stored, so its sequence numbers must not be reused for other records.
+      // A rejection is only final on the first attempt. On a retry, Kafka may have stored an earlier attempt whose
+      // response was lost. Bisecting would then reuse its sequence numbers for other records, so the attempt fails
+      // instead.
       if (isLinkError || !isFirst) failure = reason;
       else request.result = { kind: 'unclear', ...knownRefusal, reason };
       // After an unknown error, the batch may have been stored all the same.

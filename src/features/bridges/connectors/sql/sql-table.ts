@@ -40,7 +40,10 @@ export class SqlTable {
   readonly #database: Database;
   readonly #dialect: Dialect;
   readonly #quote: Dialect['quote'];
-  /** The index of `upsertTime` in a row, or -1. */
+  /**
+   * The index in a row of the column `mapping.upsertTime`, or -1 if there is none. An upsert compares that column, so
+   * that an older row does not replace a newer one.
+   */
   readonly #timeIndex: number;
   /** The column types. The array is only replaced when a type changes, so it can be compared by identity. */
   #types: readonly ColumnType[] = [];
@@ -91,8 +94,9 @@ export class SqlTable {
     for (const values of this.mapping.toRows(message)) {
       const row: Cell[] = [];
       for (const [at, value] of values.entries()) {
-        // With the field `each`, a message becomes many rows that repeat the values of most columns. Reuse the cell of
-        // the previous row, so that they share its memory.
+        // If the forward has the option `each`, a message becomes one row for each field of an object, and the other
+        // columns have the same values in all these rows. Reuse the cell of the previous row, so that they share its
+        // memory.
         let cell = Object.is(value, previousValues[at]) ? cells.at(-1)?.[at] : undefined;
         cell ??= isLongJson(value)
           ? yield* toLongCell(value, types[at], { dialect, isFull: isSliceUsedUp })
@@ -103,7 +107,8 @@ export class SqlTable {
       cells.push(row);
       previousValues = values;
     }
-    // PostgreSQL sorts NaN above all numbers, so no row would ever replace this one.
+    // Reject NaN as the time of an upsert. PostgreSQL sorts it above all numbers, so no later row would ever replace
+    // this one.
     if (
       types[this.#timeIndex]?.kind === 'number' &&
       !cells.every((row) => Number.isFinite(Number(row[this.#timeIndex])))
@@ -120,7 +125,8 @@ export class SqlTable {
   async insert(items: readonly Item<Rows>[], nowMs: number, clock: Clock): Promise<Refusal | undefined> {
     const refusal = await this.#insertConverted(items, nowMs, clock);
     if (refusal === undefined || items.length > 1) return refusal;
-    // The table may have changed during this batch, in which case the message is not to blame.
+    // A single message was rejected. If a column type has changed since its rows were converted, the message may not be
+    // to blame, so convert and insert it once more.
     return (await this.readTypes()) ? this.#insertConverted(items, nowMs, clock) : refusal;
   }
 
@@ -159,6 +165,7 @@ export class SqlTable {
       return { kind: 'too-large', reason: 'the rows of this message do not fit into one statement' };
     }
     try {
+      // Only MySQL has `fill`, which inlines the parameters without blocking the event loop.
       const filling = this.#database.fill?.(sql, cells);
       if (filling === undefined) await this.#database.query(sql, cells);
       else await this.#database.query(await finishSoon(clock, filling));
@@ -194,7 +201,8 @@ export class SqlTable {
       );
       const { rows, types } = await this.#database.query(sql, [...keys.values(), ...range]);
       const rowsByTime = [...groupBy(rows, ([timeMs]) => Number(timeMs))];
-      // The last millisecond of a full page may continue on the next one.
+      // The rows of the last millisecond of a full page may be incomplete. Drop them, and start the next page at that
+      // time.
       startMs = rows.length === pageRows ? rowsByTime.pop()?.[0] : undefined;
       if (startMs !== undefined && rowsByTime.length === 0) {
         throw new ClusterError('too-large', `a device has ${pageRows} or more rows with one time`);
@@ -209,8 +217,9 @@ export class SqlTable {
   }
 
   /**
-   * Returns the column that an upsert compares. Strings need not sort like their times, so other types than time and
-   * number are only compared if `upsertTime` is explicit.
+   * Returns the time column that an upsert compares, with the rule for comparing it. A column of another type than time
+   * or number is only compared if the user has named it in `upsertTime`, because a time that is stored as a string need
+   * not sort chronologically.
    */
   #findTime(nowMs: number): { column: string; order: UpsertOrder } | undefined {
     const { upsertTime, isUpsertTimeExplicit } = this.mapping;

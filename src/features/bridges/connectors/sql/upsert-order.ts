@@ -17,13 +17,17 @@ const units = [
 
 /**
  * Decides whether, in the upsert of an SQL bridge, a row replaces another one with the same key. It compares their time
- * columns, both within a batch and as SQL for the server. An older row does not replace a newer one. A missing time, or
- * a stored time in the future, is not compared, because it would block all later reports.
+ * columns, both within a batch and as SQL for the server. An older row does not replace a newer one.
+ *
+ * There are two exceptions, in which the row is always replaced: if either time is missing, and if the existing time is
+ * in the future. Otherwise one report from a device with a wrong clock would block all its later reports.
  */
 export class UpsertOrder {
   readonly #isNumber: boolean;
   /**
-   * The values that lie in the future, as open ranges. A numeric column has one range for each unit that it may use.
+   * The values that lie in the future, as exclusive bounds. A time column has one range without an upper bound. A
+   * numeric column may hold seconds, milliseconds, microseconds or nanoseconds, so it has one range for each unit: from
+   * now in that unit, up to the numbers that must be in the next smaller unit.
    */
   readonly #future: readonly (readonly [above: string | number, below?: number])[];
 
@@ -43,7 +47,10 @@ export class UpsertOrder {
     );
   }
 
-  /** The rule of `replaces` for two SQL expressions. The limits come from the clock, so they need no escaping. */
+  /**
+   * The rule of `replaces` as an SQL condition on two expressions. The bounds are inlined without escaping, which is
+   * safe because they are computed from this node's clock.
+   */
   toSql(next: string, old: string): string {
     const ahead = this.#future.map(([above, below]) =>
       below === undefined ? `${old} > '${above}'` : `(${old} > ${above} AND ${old} < ${below})`,

@@ -23,13 +23,13 @@ import { noTopicError } from './name-servers.js';
 import { chooseQueue } from './routes.js';
 import type { Target, TargetParts, WriteTargets } from './write-targets.js';
 
-/** An item of the bridge's `forwards` on one link. `targets` has the brokers of its topic. */
+/** An item of the bridge's `forwards`, with the brokers of the topic to which it sends. */
 export interface WriteRoute {
   readonly targets: WriteTargets;
   readonly tag: EventFunction<string> | undefined;
 }
 
-/** One queue of a topic at a broker. `target` is that broker, and `master` the address of its master. */
+/** One queue of a topic at a broker. `master` is the address of that broker's master. */
 interface Destination {
   readonly targets: WriteTargets;
   readonly target: Target;
@@ -43,8 +43,13 @@ const checkIntervalMs = 30_000;
 const checkAfterErrorMs = 1000;
 const busyRetries = { attempts: 5, backoffMs: 100, backoffMaxMs: 1000 };
 /**
- * Response codes that are about a broker or topic, and not about a message. With 10 to 12 the message is stored, but
- * less durably than promised.
+ * Response codes that are about a broker or topic, and not about a message. In RocketMQ's `ResponseCode`, the numbers
+ * are:
+ * - 10 to 12: a flush timeout or a missing slave. The message is stored, but less durably than promised.
+ * - 14 and 15: the service is not available, or the client's version is not supported.
+ * - 29: a parameter of the request is invalid.
+ * - 215: flow control.
+ * - 501: the broker is not the leader of the queue.
  */
 const brokerCodes = new Set([
   responseCodes.busy,
@@ -62,11 +67,12 @@ const brokerCodes = new Set([
 
 /**
  * The RocketMQ producer for one link (connection) of a bridge. `send` groups a batch by topic, broker and queue. Each
- * queue has one request at a time, so a key keeps its order.
+ * queue has one request at a time, so the messages of a key keep their order.
  *
- * A broker that fails is marked as down, by storing the error as its `state`. Its messages get the result `wait`, with
- * which the bridge retries them without using up attempts, while other brokers continue. A background loop refreshes
- * the routes from the name servers and retries such brokers. The link only fails when no broker is usable.
+ * A broker that fails is marked as down, by storing the error as its `state`. Its messages fail with the kind `wait`,
+ * with which the bridge retries them without using up attempts, while other brokers continue. A background loop fetches
+ * the brokers of each topic from the name servers, and checks whether those that are down have recovered. The link only
+ * fails when no broker is usable.
  *
  * Calls of `send` must not overlap.
  */
@@ -207,8 +213,9 @@ export class ClassicWriter {
   #toRequest({ targets, queueId }: Destination, items: readonly Item<Outgoing>[]): Request {
     const { topic } = targets.settings;
     const [first] = items;
-    // The fields are: group, topic, template for a missing topic, its queue count, queue, system flag, time, and flag.
-    // With the topic as its own template, no topic is created.
+    // The protocol uses one-letter names. `a` is the producer group, `b` the topic, `e` the queue, `f` the system flag,
+    // `g` the time, `h` the application flag, `i` the properties, and `m` marks a batch. A broker can create a missing
+    // topic as a copy of the topic `c`, with `d` queues. Naming the topic itself there prevents that.
     const fields = {
       a: this.#group,
       b: topic,
@@ -244,8 +251,9 @@ function classifyResponse({ targets, target }: Destination, count: number, respo
   // For a batch above its size limit, a broker returns its internal error code.
   if (/size exceeded|length limit/.test(remark)) return { kind: 'too-large', reason };
   if (count > 1 || targets.count === 1) return { kind: 'unclear', reason };
-  // A single message was rejected. If this broker has stored nothing since its last such rejection, suspect the broker
-  // and let the message wait. Success at other brokers does not show that this one works.
+  // A single message was rejected, and the topic has several brokers. After `unclear`, the bridge drops a message if
+  // others are delivered. But they may go to other brokers, which does not show that this one works. So the result is
+  // only `unclear` if this broker has stored a message since its last such rejection. Otherwise the message waits.
   if (!target.hasStored) return toWait({ targets, target }, reason);
   target.hasStored = false;
   return { kind: 'unclear', reason };

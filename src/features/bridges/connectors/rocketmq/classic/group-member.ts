@@ -38,15 +38,16 @@ const connectionCodes = new Set<unknown>(['link-lost', 'deadline-exceeded', 'una
 
 /**
  * Reads the subscriptions of a bridge from RocketMQ, as a member of a consumer group. It lasts as long as one link
- * (connection) of the bridge. A topic consists of queues on several brokers, which its route lists. Brokers do not
- * assign queues, so every member computes by itself which ones it reads: its share.
+ * (connection) of the bridge. A topic consists of queues on several brokers, and its *route* lists them. Brokers do not
+ * assign queues, so every member computes by itself which ones it reads: its *share*.
  *
- * Each round fetches the routes, sends heartbeats, computes the share, and takes or renews the locks of its queues.
- * Rounds run periodically, and after a broker reports a change of members.
+ * Each rebalance *round* fetches the routes, sends heartbeats, computes the share, and takes or renews the locks of its
+ * queues. Rounds run periodically, and after a broker reports a change of members.
  *
  * - A `QueueReader` is only started for a queue that this member has locked, and is stopped if the lock is lost or its
  *   broker fails.
- * - A queue is only unlocked after its offset is stored.
+ * - A queue that leaves the share is *handed over*: its reader finishes the current delivery and stores its offset, and
+ *   only then is the queue unlocked.
  * - The link fails if no broker works, or if one rejects a pull.
  */
 export class GroupMember {
@@ -94,7 +95,8 @@ export class GroupMember {
     this.#stop();
     try {
       await this.#releaseAll();
-      // A round may be taking locks, which would block those queues for a minute. The round reports its own failure.
+      // A round may still be taking new locks. They would keep the other members from those queues until they expire,
+      // so wait for the round and release again. Its error is ignored here, because `#run` handles it.
       await Promise.allSettled([this.#locking]);
       await this.#releaseAll();
       const fields = { clientID: this.#link.clientId, consumerGroup: settings.group };
@@ -227,7 +229,8 @@ export class GroupMember {
     const { context, settings } = this.#parts;
     const { group } = settings;
     const atMs = context.clock.now();
-    // Do not send one in every round: members with different subscriptions would trigger each other's rounds forever.
+    // A heartbeat whose subscriptions differ from those of another member makes the broker notify the group, which
+    // starts a round. If every round sent a heartbeat, two such members would trigger each other forever.
     if (atMs - (this.#joined.get(hostToString(master))?.atMs ?? -Infinity) >= roundIntervalMs) {
       await this.#request(master, this.#heartbeat());
       this.#joined.set(hostToString(master), { master, atMs });
@@ -248,7 +251,9 @@ export class GroupMember {
 
   #heartbeat(): Request {
     const { settings } = this.#parts;
-    // With version 0, the broker keeps the filter of a Java member, which does not send it with each pull.
+    // The broker keeps one filter per topic for the whole group: the one with the highest `subVersion`. A Java client
+    // in the same group relies on that filter, while this member sends its own with each pull. Version 0 therefore
+    // leaves the Java client's filter in place.
     const subscriptionDataSet = this.#topics.map((topic) => ({
       topic,
       subString: filterOf(settings, topic),
@@ -343,7 +348,9 @@ export class GroupMember {
   #onNotice({ code, body }: Frame): void {
     if (code === requestCodes.membersChanged) this.#wake();
     if (code !== requestCodes.resetOffsets) return;
-    // RocketMQ 4 leaves an offset reset to the members. Its table is not valid JSON, because the keys are objects.
+    // When an operator resets the group's offsets, a RocketMQ 4 broker only sends the new ones to the members, which
+    // must apply them. The body maps queues to offsets, as in `{"topic":"t",…}:42`. Such keys are not valid JSON, so
+    // the pairs are extracted with a regular expression.
     for (const [, key = '', offset] of bytesToText(body.subarray(0, jsonBytesMax)).matchAll(
       /(\{[^{}]*\}):(\d{1,15})/g,
     )) {
