@@ -110,7 +110,7 @@ export async function startParts(
     const createEngine = (await options.loadEngine?.()) ?? createOwnEngine;
     const codec = createMsgpackCodec(options, environment.logger);
     const busCodec = chooseBusCodec(codec, options.bus);
-    // Rate-limits failed logins.
+    // Rate-limits failed logins, so that keys and passwords cannot be guessed.
     const guesses = new GuessLimit(environment);
     const accounts = new LinkAccounts(options.access, usage);
     const linkParts = { membership, guesses, accounts, createEngine, codec: busCodec, ports };
@@ -123,6 +123,7 @@ export async function startParts(
     membership.attachStreams(links);
     const shared = { links, membership, clock, logger, metrics };
     const tables = new SharedTables(shared);
+    // The codecs for RSocket clients that are not scalebus nodes.
     const foreignCodecs = [foreignJsonCodec, createPlainMsgpackCodec()];
     const forClients = { foreignCodecs, accounts, forwardsClients: options.rsocketForwarding };
     const tags = { ...environment.hostTags, ...options.tags };
@@ -131,8 +132,10 @@ export async function startParts(
     const rpc = new NodeRpc(
       { ...shared, tables, random: random.fork('rpc'), codec, ...forClients, usage, tags, readHeapLimit },
       options.rpc,
+      // Passing a list of middleware, even an empty one, turns on the propagation of request contexts.
       options.context || options.middleware.length > 0 ? options.middleware : undefined,
     );
+    // `usage.late` limits the handlers that keep running after their caller has gone.
     const forBus = { exposeStacks: options.exposeStacks, late: usage.late, contexts: rpc.contexts };
     const bus = createClusterBus(
       { ...shared, tables, random: random.fork('bus'), self: links.self, codec: busCodec, ...forBus },
@@ -216,6 +219,7 @@ function createBusViews(
   return { bus, builtInBus: createBuiltInBus(bus), programBus, contexts };
 }
 
+/** Opens the tables of streams, the registry and placement, and announces this node's first rows. */
 function openTables(
   tables: SharedTables,
   membership: NodeMembership,
@@ -225,7 +229,7 @@ function openTables(
   const registryTable = tables.open('registry');
   const placementTable = tables.open('placement');
   announceZone(placementTable, tags);
-  // Announce that this node does not take part in placement yet, which assigns replicated state to nodes.
+  // Placement assigns replicated state to nodes, and starts later. Announce that this node does not take part yet.
   placementTable.set(nodeRow, nodeRowValue(false));
   return { streamTable, registryTable, placementTable, zoneOf: createZoneOf(membership, placementTable, tags) };
 }

@@ -11,8 +11,8 @@ import type { NodeEnvironment } from '../host/environment.js';
 import type { DatagramHandler, DatagramSocket } from '../io/transport/datagrams.js';
 
 /**
- * Name prefix under which a node connects to verify an address. Before it has joined, a node has no links (connections
- * between members), so it connects as a guest, a client that is not a member, with this prefix and its own address.
+ * Prefix of the guest name under which a node connects to verify an address. The other side recognizes it by this
+ * prefix, and trusts the address that the guest declares.
  */
 const visitorPrefix = `${guestNamePrefix}node-`;
 /** How long an address stays trusted without a link. */
@@ -28,12 +28,14 @@ const verificationsMax = { in: 16, out: 256 };
 
 /**
  * The gossip socket of a node that has mutual TLS and no cluster key, and so cannot authenticate the UDP datagrams
- * themselves. It passes datagrams only from and to addresses that some node has declared as its own over TLS. It is not
- * enough that the port of an address presents a valid certificate, because an attacker could forward that port to a
- * member.
+ * themselves. It passes datagrams only from and to addresses that some node has declared as its own in a handshake over
+ * TLS. It is not enough that the port of an address presents a valid certificate, because an attacker could forward
+ * that port to a member.
  *
- * A datagram from or to an unknown address is queued while this node verifies the address with a "visit": a short TLS
- * connection as a guest, which is a client that does not join the cluster.
+ * Members declare their addresses on their *links*, the connections between them. A node that has not joined yet has no
+ * links. A datagram from or to an unknown address is therefore queued while this node verifies the address: it briefly
+ * connects to it over TLS as a *guest*, a client that does not join the cluster, and both sides declare their
+ * addresses.
  */
 export class CertifiedGossip implements DatagramSocket {
   readonly local: Address;
@@ -87,8 +89,8 @@ export class CertifiedGossip implements DatagramSocket {
     this.#socket.listen((from, bytes) => {
       if (this.#isTrusted(from)) return handle(from, bytes);
       const copy = bytes.slice();
-      // A current node connects to declare its address before it sends. A node of an earlier release does not, so
-      // verify its address from this side.
+      // A node of this release connects and declares its address before it sends. A node of an earlier release does
+      // not, so verify its address from this side.
       return this.#queueAndVerify(from, 'in', () => (this.#isTrusted(from) ? handle(from, copy) : undefined));
     });
   }
@@ -116,8 +118,8 @@ export class CertifiedGossip implements DatagramSocket {
   }
 
   /**
-   * Datagrams come from an IP address, even if the node declared a host name. That IP address is trusted only while the
-   * name resolves to it.
+   * Whether datagrams may pass from and to an address. They come from an IP address even if the node declared a host
+   * name, so an IP address is also trusted while a declared name resolves to it.
    */
   #isTrusted(address: string): boolean {
     if (this.#isDeclared(address)) return true;

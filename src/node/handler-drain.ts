@@ -12,8 +12,8 @@ import type { ResolvedCoreOptions } from './options/core-options.js';
 import { StreamDrain } from './stream-drain.js';
 
 /**
- * Maximum time that a stop waits for work that may never end: a held lock, a closing stream source, and by default an
- * idle stream.
+ * Maximum time that a stop waits for work that may never end: a held lock, the cleanup of a stream's producer, and by
+ * default an idle stream.
  */
 const graceMsMax = 3000;
 
@@ -37,15 +37,18 @@ interface DrainedFeatures {
 
 /**
  * Drains the application's handlers during a shutdown: stops their intake and waits for them while the features still
- * work. See docs/internals/node.md, Stopping.
+ * work. Handlers run for RPC calls, for events of the bus, and in *consumers*, which read recorded events. In this
+ * file, a *stream* is always a streaming response, and its *producer* is the generator or Observable that the handler
+ * returned. See docs/internals/node.md, Stopping.
  *
  * `NodeHost` calls it in two phases. `begin` withdraws the node from its peers, waits for the work that was already
- * accepted, and lets the features hand over. The node's own calls and events are still delivered, so stopping the
- * modules can start further handlers. `finish` waits for those, aborts `drained`, and closes the remaining streams.
+ * accepted, and lets the features hand over. `NodeHost` then runs the application's `onStop` hooks. The node's own
+ * calls and events are still delivered, so those hooks can start further handlers. `finish` waits for those, aborts
+ * `drained`, and closes the remaining streams.
  *
- * All waits for handlers share one time budget, the option `drain`, of which `leftMs` remains. Open-ended streaming
- * calls have a separate budget of the same length, which starts in `begin` (see `StreamDrain`). Work that may never end
- * gets only a short grace period.
+ * All waits for handlers share one time budget, the option `drain`, of which `leftMs` remains. Streams without a
+ * deadline have a separate budget of the same length, which starts in `begin` (see `StreamDrain`). Work that may never
+ * end gets only a short grace period.
  */
 export class HandlerDrain {
   readonly #clock: Clock;
@@ -59,11 +62,11 @@ export class HandlerDrain {
   /** The end of the grace period of each lock that was granted during the stop and is still held. */
   readonly #lateLocks = new Set<{ readonly graceEndsAt: number }>();
   #leftMs: number;
-  /** The sources of running handlers. Undefined until `begin`. */
+  /** The three subsystems in which handlers run. Undefined until `begin`, so it also shows whether a stop has begun. */
   #sources: { readonly calls: CallDrain; readonly events: BusDrain; readonly consumers: RunningConsumers } | undefined;
   #streams: StreamDrain | undefined;
   #isCheckScheduled = false;
-  /** Number of calls to `hold` that have not been released. */
+  /** Number of distributed locks that the application holds. */
   #heldLockCount = 0;
 
   constructor(clock: Clock, logger: Logger, { drainMs, drainIdleMs }: ResolvedCoreOptions) {
@@ -100,12 +103,14 @@ export class HandlerDrain {
   }
 
   /**
-   * Returns a promise that settles like `stopping`, for one caller. If a consumer's handler awaits it, the stop does
-   * not wait for that handler, which would deadlock.
+   * Returns the promise for one caller of `stop()`, which settles like `stopping`. If that caller is a consumer's
+   * handler and awaits it, the handler and the stop would wait for each other. The consumers are therefore told which
+   * functions await the promise, and stop counting such a handler as running.
    */
   watchCaller(stopping: Promise<void>, parts: RunningParts | undefined): Promise<void> {
     const consumers = parts === undefined ? [] : [...consumersOf(parts.builtInBus).all];
-    // A handler that calls `stop()` before its first `waitForPromise` is already counted in `openCount`.
+    // If no consumer has an event in progress, the caller cannot be one of their handlers. An event counts in
+    // `openCount` even if its handler calls `stop()` before its first `await`.
     if (consumers.every(({ openCount }) => openCount === 0)) return stopping;
     return findWaiters(stopping, (names) => {
       for (const consumer of consumers) consumer.awaitedBy?.(names);
@@ -151,8 +156,8 @@ export class HandlerDrain {
       cancelTimer();
     }
     streams.endIdle(isRemote);
-    // First wait only for the sources of streams that have already ended. Active streams continue during the handover,
-    // so that the two waits overlap.
+    // End no further stream yet, and only wait for the producers of those that have already ended. Active streams
+    // continue during the handover, so that waiting for them and for the handover overlap.
     await this.#closeStreams(() => false);
     await this.#waitForPromise(features.handOver(this.#leftMs));
     await this.#awaitStreams(isRemote);
@@ -179,7 +184,10 @@ export class HandlerDrain {
     return isIdle;
   }
 
-  /** A lock that was granted at the last moment must not be revoked immediately, so this wait may exceed `drain`. */
+  /**
+   * Waits until the locks that were granted during the stop are released or their grace periods end. A lock that was
+   * granted at the last moment must not be revoked immediately, so this wait may exceed `drain`.
+   */
   async #awaitLateLocks(): Promise<void> {
     for (const lock of this.#lateLocks) {
       const ms = lock.graceEndsAt - this.#clock.now();
@@ -195,7 +203,7 @@ export class HandlerDrain {
     );
   }
 
-  /** True if no consumer handler is running, and no handler whose call has already ended. */
+  /** True if no consumer handler is running, and no RPC handler is still running after its call has ended. */
   #areConsumersAndLateHandlersDone(): boolean {
     if (this.#sources === undefined) return true;
     const { calls, consumers } = this.#sources;
@@ -203,8 +211,8 @@ export class HandlerDrain {
   }
 
   /**
-   * Waits for the chosen streams. The time is not charged to `leftMs`, or an endless stream would leave none for the
-   * handlers that modules start when they stop.
+   * Waits for the chosen streams to end. The time is not charged to `leftMs`, or an endless stream would leave none for
+   * the handlers that the `onStop` hooks start.
    */
   async #awaitStreams(isChosen: (stream: OpenStream) => boolean): Promise<void> {
     const streams = this.#streams;
@@ -217,8 +225,8 @@ export class HandlerDrain {
   }
 
   /**
-   * Ends the chosen streams and waits for their sources to close. A generator closes only at its next `yield`, which an
-   * idle one may never reach, so this wait is short. It may exceed `drain`.
+   * Ends the chosen streams and waits for their producers to close. A generator closes only at its next `yield`, which
+   * an idle one may never reach, so this wait is short. It may exceed `drain`.
    */
   async #closeStreams(isChosen: (stream: OpenStream) => boolean): Promise<void> {
     const closed = this.#streams?.close(isChosen);

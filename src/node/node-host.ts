@@ -39,8 +39,8 @@ import { markNewDirectory } from '../host/join-marks.js';
 import { checkRestoredLabel } from '../host/restore-note.js';
 
 /**
- * Time after which a stopping module is logged as slow. A confirmation from another node takes far less, so such a
- * module may be waiting for one that cannot arrive.
+ * Time after which a stopping module is logged as slow. A round trip to another node takes far less, so such a module
+ * may be waiting for an event or call that this node no longer receives.
  */
 const slowModuleMs = 1000;
 
@@ -59,6 +59,9 @@ const slowModuleMs = 1000;
  *
  * Start order: storage, cluster parts (`startParts`), `onLinked` hooks, wait for the peers' tables of services and
  * subscriptions, `onJoined` hooks, `onRunning` hooks.
+ *
+ * Each feature declares a stage in which it stops: `first` if it runs application code, `work` by default, `storage` if
+ * it records the events of other features, and `last` if they may hold its locks.
  *
  * Stop order, by default: drain the application's handlers, stop the features of the stage `first`, stop the modules,
  * wait for the last handlers, stop the other features, stop the cluster parts, close the storage. A step that fails
@@ -271,7 +274,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       parts.membership.listenError((cause) => this.#stopBecauseReplaced(cause));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
       raiseCertificateWarnings(parts, healthOf(this));
-      // Record refused logins in the audit log. `way` is the entry point, such as the console or RSocket.
+      // Record refused logins in the audit log, with their entry point, such as RSocket.
       parts.guesses.listen(({ way, ...refused }) => {
         auditOf(this).record({ ...refused, action: 'login', subject: way === 'console' ? '' : way });
       });
@@ -322,7 +325,6 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     const steps = new StopSteps(logger);
     this.#topicMeter?.stop();
     this.#topicMeter = undefined;
-    // Features stop in stages, in this order.
     await this.#features.stop(['first', 'work', 'storage', 'last'], this.#withTimeout(steps));
     const parts = this.#parts;
     this.#parts = undefined;
@@ -364,20 +366,26 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       await this.#stopModules();
     }
     if (parts !== undefined) await step('handlers', () => this.#handlerDrain.begin(parts, features));
-    // No module timeout here: jobs have `drainMs` as their own limit, which may be longer.
+    // Unlike the later stages, this one does not get the stop timeout of modules. It waits for running jobs, whose own
+    // limit is `drainMs`, and that may be longer.
     await this.#features.stop(['first'], step);
   }
 
-  /** With `modules-first` this runs twice, because the last handlers may start further modules. */
+  /**
+   * Stops the modules. With `stopOrder: 'modules-first'` this runs both before and after the drain, because the last
+   * handlers may start further modules.
+   */
   async #stopModules(): Promise<void> {
     const steps = this.#steps;
-    // First let the modules that have connected clients move them to other nodes.
+    // First let modules such as the MQTT broker move their clients to other nodes. The argument is the time that they
+    // get in addition to their own limit.
     for (const evacuate of evacuationsOf(this)) {
       const moving = evacuate(0);
       if (moving !== undefined) await steps.step('clients', () => moving);
     }
     await steps.step('features', () => this.#features.prepareStop());
-    // Rules and bridges unsubscribe when they stop, and no event may be in flight to them at that point.
+    // Rules and bridges share events with other nodes through subscription groups, and unsubscribe when they stop. An
+    // event that is in flight to them at that point would be lost, so first make the peers choose other members.
     if (!this.#modules.isEmpty || this.#features.hasStarted('work', 'storage')) {
       await steps.step('bus', async () => this.#parts?.bus.leaveGroups(Math.min(2000, this.drainMs)));
     }
@@ -386,7 +394,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
 
   /**
    * Stops an application module, and logs a hint about `stopOrder` if that is slow. Other nodes have stopped sending by
-   * now, and slowness is the only sign that the module is waiting for them.
+   * now, so a module that waits for an event or call from them hangs, and only its slowness reveals that.
    */
   async #stopWithHint(module: string, stop: () => Promise<void>): Promise<void> {
     if (this.options.stopOrder !== undefined || this.#parts === undefined || this.members().length < 2) return stop();

@@ -1,15 +1,16 @@
 /**
- * The operations and commands that every node has, whatever its features. An operation declares one request:
+ * The operations and commands that every node has, whatever its features. A command (`defineCommand`) is a subcommand
+ * of the command line. It reaches a node through `guest`, a client that does not join the cluster. An operation
+ * (`defineOperation`) is a request that the console serves:
  *
- * - `http` is its endpoint in the console, and `answer` handles that HTTP request.
+ * - `http` is its endpoint, and `answer` handles that HTTP request. `events` describes a response of server-sent
+ *   events.
  * - `right` is the permission that it needs.
  * - `wire` is the built-in RPC method that it calls. `relay` calls that method for a command that is logged in to a
  *   console.
  * - `tenants` translates its input and output for the accounts of a tenant.
- * - `audit` lists the input fields that the audit log records.
+ * - `audit` lists the input fields that the audit log records, and `recorded` has further settings for that log.
  * - `commands` names the equivalent commands, and `differs` says how the endpoint differs from them.
- *
- * Commands reach a node through `guest`, a client that does not join the cluster.
  */
 import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.js';
 import type { BusEvent } from '../cluster/bus/api.js';
@@ -437,9 +438,9 @@ async function* filterPermitted(
 function requireGroup(patterns: readonly string[], caller: PermissionHolder): void {
   caller.require('manage', 'cluster');
   for (const { text } of patterns.flatMap((pattern) => parsePattern(pattern))) {
-    // Check the pattern by testing two sample topics, with its wildcards replaced by `%`. No permission names that
-    // segment, so only a wildcard permission can allow it. `**` is tested as one and as eight segments, and only a `**`
-    // permission allows both.
+    // Permissions are checked for topics, not for patterns, so test two sample topics in which `%` replaces the
+    // wildcards. No permission names that segment, so only one with a wildcard can allow it. `**` is tested as one and
+    // as eight segments, and only a permission with `**` allows both.
     for (const anyDepth of ['%', '%/%/%/%/%/%/%/%']) {
       caller.require('subscribe', text.replaceAll('**', anyDepth).replaceAll('*', '%'));
     }

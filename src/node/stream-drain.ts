@@ -20,7 +20,10 @@ export class StreamDrain {
   readonly #logger: Logger;
   readonly #idleMs: number;
   readonly #endsAt: number;
-  /** The streams seen open during the stop, with their last activity. Their sources may still have to close. */
+  /**
+   * The streams that were seen open during the stop, with their last activity. A stream stays here after it has ended,
+   * so that `close` can wait for the generator or Observable behind it to finish its cleanup.
+   */
   readonly #seen = new Map<OpenStream, { readonly itemCount: number; readonly activeAt: number }>();
   readonly #listOpen: () => readonly OpenStream[];
   #hasLogged = false;
@@ -75,7 +78,7 @@ export class StreamDrain {
     }
   }
 
-  /** Ends the chosen streams. Resolves when the sources of all ended streams have closed. */
+  /** Ends the chosen streams. Resolves when the generators or Observables of all ended streams have closed. */
   close(isChosen: (stream: OpenStream) => boolean): Promise<unknown> {
     for (const stream of this.list().filter(isChosen)) {
       stream.refuse(new ClusterError('stopped', 'the serving node stops: call again'));

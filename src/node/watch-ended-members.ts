@@ -43,12 +43,13 @@ const endedTopic = 'scalebus.ended';
 const addressesMax = 1024;
 
 /**
- * Reports to the membership which processes have provably ended. A member that merely vanishes may be on the other side
- * of a partition, so it keeps counting against the quorum; an ended one does not (decision 133).
+ * Reports to the membership which processes have provably ended. A node has a quorum if it reaches a majority of the
+ * members. One that has merely vanished may be on the other side of a partition, so it still counts in the total of
+ * which a majority is needed. One that has ended does not (decision 133).
  *
  * Proof is a graceful leave, a link that reports the exit of the process, a different node at the same address, or an
- * announcement by gossip. A refusal or a reset alone is no proof, because a firewall can send them too. A crashed node
- * with a data directory keeps counting, because its data is unreachable.
+ * announcement by gossip. A refused or reset connection alone is no proof, because a firewall can cause those too. A
+ * crashed node with a data directory keeps counting, because its data is unreachable.
  */
 export function watchEndedMembers(
   { membership, links }: { readonly membership: NodeMembership; readonly links: LinkManager },
@@ -82,8 +83,8 @@ export function watchEndedMembers(
     links.listenExit((peer) => {
       if (!canProveEnd(peer)) return;
       membership.markEnded(peer);
-      // A link reports the exit only if it was closed gracefully. The OS instead resets a connection that has unread
-      // bytes, so other members may not have this proof, and are told by gossip.
+      // A link reports the exit only if the peer's operating system closed the connection normally. It resets a
+      // connection that has unread bytes instead, so other members may not have this proof, and are told by gossip.
       announce(peer);
     }),
     // A node without storage announces its own end when its process exits.

@@ -92,11 +92,13 @@ async function logIn(
     return client;
   };
   const { optionalTls, tls, host } = login;
-  // `pg` also requires TLS for `sslnegotiation=direct`, or if the program has changed `pg.defaults`.
+  // If the address says nothing about TLS, `pg` may have its own setting: from `PGSSLMODE`, from
+  // `sslnegotiation=direct` in the URL, or from `pg.defaults`. That setting is respected, with no fallback.
   const driverDecidesTls = tls === undefined && Boolean(process.env['PGSSLMODE'] || create(toOptions(login)).ssl);
   // A host that begins with a slash is the directory of a Unix socket, which has no TLS.
   if (optionalTls === undefined || driverDecidesTls || host.startsWith('/')) return attempt(tls);
   const isTlsFirst = optionalTls === 'prefer';
+  // Each attempt uses either TLS without certificate verification, or plaintext (`false`).
   return attempt(isTlsFirst && uncheckedTls).catch((firstError: unknown) => {
     if (!hasConnected || noFallbackStates.test(String(readField(firstError, 'code')))) throw firstError;
     return attempt(!isTlsFirst && uncheckedTls).catch((secondError: unknown) => {
@@ -126,7 +128,8 @@ function toOptions({ host, port, database, user, password, tls, checksName, driv
   const driverOptions = driverUrl === undefined ? {} : parseIntoClientConfig(driverUrl);
   const baseOptions = { ...driverOptions, host, database, user, password, ...withoutUndefined({ port }) };
   if (tls === undefined || tls === false) return { ...baseOptions, ...withoutUndefined({ ssl: tls }) };
-  // `pg` replaces `servername` by the host, and some of its versions compare an IP address with `localhost`.
+  // Check the certificate's name here, because `pg` would check the wrong one: it replaces `servername` by the host,
+  // and if the host is an IP address, some of its versions compare the certificate with `localhost`.
   const check: typeof checkServerIdentity = (name, certificate) =>
     checksName ? checkServerIdentity(tls.servername ?? (host || name), certificate) : undefined;
   return { ...baseOptions, ssl: { ...tls, checkServerIdentity: check } };

@@ -25,7 +25,7 @@ interface Opener {
   readonly nodeName?: string;
 }
 
-/** The result of reading one of the manifest files: the parsed manifest (`sign`) with its text, or the error. */
+/** The result of reading one of the manifest files: its content, both parsed and as text, or the error. */
 type ManifestFile =
   | { readonly sign: DirectoryManifest; readonly text: string }
   | { readonly sign?: undefined; readonly text?: undefined; readonly cause: unknown };
@@ -45,11 +45,11 @@ export async function checkManifest(files: Files, opener: Opener): Promise<boole
     await write(files, mainFile, encodeManifest(newManifest));
     manifestFiles.set(mainFile, { sign: newManifest, text: encodeManifest(newManifest) });
   }
-  // Create `logs` on every start: a power failure during the first start can preserve the manifest but lose this
-  // directory.
+  // Create the subdirectory `logs` on every start: a power failure during the first start can preserve the manifest but
+  // lose the subdirectory.
   await files.makeFolder('logs');
-  // Sync the root, because logs sync only their own directories, and the process that created `logs` may have died
-  // before syncing it.
+  // Sync the data directory itself, so that its entry for `logs` is durable. No log does that, and the process that
+  // created `logs` may have died before doing it.
   await files.syncFolder('');
   if (storedManifest !== undefined) checkFormat(storedManifest);
   const main = manifestFiles.get(mainFile);
@@ -91,8 +91,9 @@ function checkFormat({ format, writtenBy }: DirectoryManifest): void {
 }
 
 /**
- * Logs that the main manifest is corrupt. Throws unless the backup manifest or the log of the state store (`$state`,
- * which is `%24state` on disk) proves that the directory is ours, because the file might belong to the user.
+ * Logs that the main manifest is corrupt, after which the caller overwrites it. An unreadable `scalebus.json` might
+ * instead be an unrelated file of the user, so this throws unless something proves that this is a data directory:
+ * either the backup manifest, or the log of the state store (`$state`, which is `%24state` on disk).
  */
 async function reportCorruption(
   files: Files,

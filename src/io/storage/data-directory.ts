@@ -48,8 +48,12 @@ export interface DataDirectory {
   readonly pause: () => DirectoryPause;
   /** Whether the disk is low on space, or worse. */
   readonly isLow: () => boolean;
-  /** Polls how many bytes can be written before logs drop or reject records. */
+  /**
+   * Polls how many bytes can still be written before the disk is so full that logs delete old records or reject new
+   * ones.
+   */
   readonly readHeadroom: () => Promise<DiskHeadroom>;
+  /** Returns how long the recent syncs of the disk took. */
   readonly readSpeed: () => DiskSpeed;
   /** Flushes everything and releases the directory's lock. */
   close(): Promise<void>;
@@ -101,7 +105,8 @@ export async function openDataDirectory(parts: DataDirectoryDeps): Promise<DataD
 }
 
 /**
- * Locks the directory. The returned `renewFolder` locks it again and rewrites its manifest if someone has emptied it.
+ * Locks the directory, and returns two functions. `unlock` releases the lock. `renewFolder` restores a directory that
+ * someone has emptied while the node runs: if the manifest is gone, it takes the lock again and writes a new manifest.
  */
 async function lockDirectory(
   files: Files,
@@ -125,8 +130,9 @@ async function lockDirectory(
 }
 
 /**
- * Opens the state store with its two safeguards. `mark` records the end of its log in a separate file, so that a lost
- * tail is detected. `check` rereads the log in the background, and rewrites it if it is corrupt.
+ * Opens the state store with its two safeguards. The `LengthMark` records the end of the store's log in a separate
+ * file, so that a lost tail is detected. The `LogScrubber` rereads the log in the background, and rewrites it if it is
+ * corrupt.
  */
 async function openState(
   logs: LogStore,
@@ -134,7 +140,8 @@ async function openState(
   restoreDirectory: () => Promise<void>,
 ): Promise<{ readonly state: LogStateStore; readonly mark: LengthMark; readonly check: LogScrubber }> {
   try {
-    // The records depend on each other, so `cut` truncates the log at corruption after which nothing was acknowledged.
+    // A change must not survive without the changes before it. With `damage: 'cut'`, a corrupt record in the unsynced
+    // tail of the log therefore discards all later records too.
     const log = await logs.open('$state', { damage: 'cut', fileBytes: stateFileBytes });
     const recordedEnd = await readLengthMark(files);
     const state = await LogStateStore.open(log, logger, recordedEnd);

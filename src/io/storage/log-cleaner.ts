@@ -18,9 +18,7 @@ export interface CleanerHost {
   readonly syncAll: () => Promise<void>;
 }
 
-/**
- * A replacement segment that is being written. `old` lists the segments that it replaces, and `at` is the write offset.
- */
+/** A temporary file that is being written, and that will replace one or more consecutive segments. */
 interface Replacement {
   readonly file: OpenFile;
   readonly rewriter: SegmentRewriter;
@@ -44,12 +42,12 @@ export class LogCleaner {
   }
 
   /**
-   * Compacts the segment that contains `from`, together with small segments after it. Only records before `limit` may
-   * be removed. Resolves with `undefined` if there is no complete segment.
+   * Compacts the segment that contains the sequence `from`, together with small segments after it. Only records before
+   * `limit` may be removed. Resolves with `undefined` if that segment is still being written or reaches beyond `limit`,
+   * or if the copy was interrupted.
    */
   async clean(from: number, limit: number, isNeeded: RecordFilter): Promise<CleanedRecords | undefined> {
     const { segments } = this.#log;
-    // `limitOf` returns the sequence after the last record of a segment.
     const first = segments.all.find((segment) => segments.limitOf(segment) > from);
     if (first === undefined || !this.#isComplete(first, limit)) return undefined;
     const next = segments.limitOf(first);
@@ -66,7 +64,8 @@ export class LogCleaner {
       await this.#write(replacement, rewriter.finish());
       const { kept, removed } = rewriter;
       if (removed > 0 || replacement.old.length > 1) {
-        // Sync the log first: a removed record may have been superseded by one that is not durable yet.
+        // Sync the log first. A record may have been removed because a newer one supersedes it, and if that one is not
+        // durable yet, a power failure would lose both.
         await this.#host.syncAll();
         // The gate limits how many syncs the logs of a node run concurrently.
         await this.#log.shared.gate.run('normal', () => replacement.file.sync());
@@ -86,15 +85,17 @@ export class LogCleaner {
   }
 
   /**
-   * Copies the needed records, adding further segments while the draft is small. Returns the sequence after the copied
-   * range, or `undefined` if the log was closed or deleted the records meanwhile.
+   * Copies the needed records into the replacement. While the replacement is smaller than half a segment, it takes in
+   * the next segment too. Returns the sequence after the copied range, or `undefined` if the log was closed or deleted
+   * the records meanwhile.
    */
   async #copy(replacement: Replacement, limit: number): Promise<number | undefined> {
     const { segments, shared } = this.#log;
     const { old, rewriter } = replacement;
     const [first] = old;
     let end = first === undefined ? 0 : segments.limitOf(first);
-    // A view of the log that ends at `end`. The reader never waits for new records, so `more` and `forget` do nothing.
+    // A view of the log that ends at `end`. The reader never waits for new records and is not registered with the log,
+    // so the two callbacks do nothing.
     const source = {
       get first(): number {
         return segments.all[0]?.first ?? end;

@@ -25,8 +25,11 @@ export interface LogDiskEvents {
 /**
  * Performs the file I/O for appending to a log. `LogWriter` is a state machine that only decides what to write and
  * sync. This class creates, writes and syncs the files of the log (its segments), and reports the results through
- * `LogDiskEvents`. A segment with `replaces` is written as a temporary file, and supersedes older files once it is
- * synced and renamed. Syncs pass through `shared.gate`, a semaphore for all logs of the node.
+ * `LogDiskEvents`.
+ *
+ * After a disk error, the writer repeats the affected records in a *draft*: a segment that has a temporary name, and
+ * that supersedes the older files only once it is synced and renamed. Syncs pass through `shared.gate`, a semaphore for
+ * all logs of the node.
  */
 export class LogDisk implements WriterEffects {
   readonly #log: LogContext;
@@ -34,8 +37,8 @@ export class LogDisk implements WriterEffects {
   /** New segments whose directory entries have not been synced yet. */
   readonly #unsyncedNames = new Set<WriterSegment>();
   /**
-   * A segment that `isRemoved` wrongly reported as deleted. It is not checked again: some file systems report that for
-   * every file, and listing the directory on each sync would be slow.
+   * A segment whose file claimed to be unlinked (`isRemoved`), although the directory still listed it. Its later syncs
+   * skip that check: some file systems claim this for every file, and listing the directory on each sync would be slow.
    */
   #falselyRemoved: WriterSegment | undefined;
   /** The last I/O error, which is passed on as the cause when records are dropped or may be lost. */
@@ -84,8 +87,8 @@ export class LogDisk implements WriterEffects {
   }
 
   async #write(segment: WriterSegment, at: number, parts: readonly Uint8Array[]): Promise<void> {
-    // `segment.at` is the size that the file has after this write. An `at` of 0 is the first write, which creates the
-    // file.
+    // The writer has already advanced the segment's offset past this write, so it is the new size of the file. The
+    // write at offset 0 is the first one, and creates the file.
     const bytes = segment.at;
     try {
       const { segments } = this.#log;
@@ -100,8 +103,7 @@ export class LogDisk implements WriterEffects {
     this.#log.shared.metrics.writtenBytes.add(bytes - at);
     if (at === 0) {
       this.#unsyncedNames.add(segment);
-      // `first` is the first sequence of the segment, `life` the generation of the log, and `seed` that of its
-      // checksums.
+      // The file exists now, so add it to the log's list of segments. `true` marks it as not synced yet.
       const { name, first, life, seed } = segment;
       this.#log.segments.add({ name, first, life, bytes }, seed, true);
     }
@@ -149,6 +151,7 @@ export class LogDisk implements WriterEffects {
 
   async #syncDirectoryEntry(segment: WriterSegment): Promise<void> {
     const { segments } = this.#log;
+    // A draft gets its final name now that its content is durable.
     if (segment.replaces) await segments.publish(segment.name);
     await segments.syncDirectoryEntries();
     segment.replaces = false;

@@ -8,8 +8,8 @@ import { WriterSegment } from './machine/writer-segment.js';
 import type { LogContext } from './storage-context.js';
 
 /**
- * The state of a log with no write in progress. `first` is its oldest sequence, `next` the one that the next record
- * gets, and `life` its generation.
+ * The state of a log with no write in progress. `first` is its oldest sequence, and `next` the one that the next record
+ * gets.
  */
 export interface IdleLog {
   readonly id: string;
@@ -30,7 +30,8 @@ export async function cutLog(log: IdleLog, next: number, { segments, shared }: L
   const createdMs = Math.max(log.timeMs, shared.clock.wallMs());
   const segment = WriterSegment.create({ id: log.id, first: next, life: generation, createdMs }, shared.checksum);
   const header = segment.takeHeader();
-  // The gate limits concurrent syncs. The segment is written as a temporary file, which `publish` renames.
+  // The gate limits concurrent syncs. The segment is created under a temporary name (`true`), and renamed once it is
+  // synced.
   await shared.gate.run('high', async () => {
     const file = await segments.create(segment.name, true);
     await file.write([header], 0);

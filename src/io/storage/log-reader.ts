@@ -106,7 +106,7 @@ export class SegmentLogReader implements LogReader {
     const current = this.#current ?? (await this.#open());
     if (current === undefined) return [];
     const { walk, segment, file } = current;
-    // `limitOf` is the sequence after the last record that belongs to the segment.
+    // Read up to the end of this segment or of the log, whichever comes first.
     const limit = Math.min(this.#log.files.limitOf(segment), this.#log.end);
     walk.extend(limit);
     // `walk.at` is the file offset of the next batch, and `walk.neededBytes` is the smallest window with which the walk
@@ -146,8 +146,7 @@ export class SegmentLogReader implements LogReader {
       if (step === 'end') return true;
       if (step === 'more') return false;
       if (step === 'gap') {
-        // `walk.expected` is the sequence that the walk expects next. After a gap, it is the first one behind the
-        // corrupt bytes.
+        // The walk has skipped corrupt bytes. Report the sequences before the next valid batch as lost.
         if (walk.expected > this.#position) batches.push(this.#gapTo(walk.expected, 'damaged'));
         continue;
       }
@@ -175,18 +174,20 @@ export class SegmentLogReader implements LogReader {
 
   /**
    * Opens the segment that contains the position. Returns `undefined` if it was deleted or replaced meanwhile, so that
-   * the caller retries. The walk gets the checksum `seed` of the segment, and `life: 0` to accept batches of every
-   * generation.
+   * the caller retries.
    */
   async #open(): Promise<OpenSegment | undefined> {
     const { files, checksum, end } = this.#log;
     const segment = must(files.find(this.#position), 'a segment with the record');
     try {
       const head = await files.head(segment);
+      // The checksums of the batches start from a seed in the segment header. Without a valid header they all fail, and
+      // the segment is read as a gap.
       const seed = head.kind === 'good' ? head.seed : 0;
       const file = await files.openForReading(segment);
       if (files.has(segment)) {
         const from = await this.#seek(segment, file, seed);
+        // The minimum generation is 0, so that batches of every generation are accepted.
         this.#current = { segment, file, walk: new SegmentWalk({ ...from, seed, life: 0, limit: end }, checksum) };
         return this.#current;
       }
@@ -210,7 +211,8 @@ export class SegmentLogReader implements LogReader {
     const indexed = index.find(this.#position) ?? { sequence: segment.first, at: segmentStart };
     let from = { at: indexed.at, first: indexed.sequence };
     const walk = new SegmentWalk({ ...from, seed, life: 0, limit: this.#position }, this.#log.checksum);
-    // The file offset by which the requested batch has ended, as far as the index knows. It keeps the reads short.
+    // The offset of the first indexed batch after the position. Reads stop there, because the batch that is sought lies
+    // before it.
     const end = index.findEnd(this.#position) ?? segment.bytes;
     while (walk.expected < this.#position) {
       const base = walk.at;

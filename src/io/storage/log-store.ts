@@ -11,9 +11,9 @@ import type { StorageContext } from './storage-context.js';
 /**
  * Opens, recovers and tracks all logs of a data directory. One timer runs the periodic maintenance of all of them.
  *
- * A log is a directory of append-only files, called segments, whose records are numbered by sequence. Each opening
- * starts a new generation (`life`), so that a sequence that a crash lost and that is assigned again is not mistaken for
- * a duplicate.
+ * A log is a directory of append-only files, called segments, whose records are numbered by sequence. A crash can lose
+ * the last records, whose sequences are then assigned again. Each opening therefore increments the log's generation, so
+ * that other nodes do not mistake the new records for duplicates.
  */
 export class LogStore implements Logs {
   readonly #context: StorageContext;
@@ -43,10 +43,9 @@ export class LogStore implements Logs {
       );
       if (scanned.loss !== undefined) this.#reportLoss(name, scanned.loss);
       const opened = isClean(scanned) ? scanned : await this.#recoverTail(name, scanned, options);
-      // The start marker is a file that records where the log begins, so that the deletion of its oldest segments is
-      // noticed. `opened.note` is its stored content, and `opened.lostFrom` is the first sequence of segments that it
-      // shows to be missing. Only logs that skip corruption need a marker. The others know from their snapshots where
-      // they must begin.
+      // The start marker is a file that records where the log begins, so that an external deletion of its oldest
+      // segments is noticed. If that has happened, `lostFrom` is the first missing sequence. Only logs that skip
+      // corrupt records maintain a marker.
       if (options.damage === 'skip') opened.files.useStartMarker(opened.note, opened.lostFrom);
       const parts = { name, shared: this.#context, segments: opened.files, options };
       const log = new SegmentLog(parts, opened, () => this.#logs.delete(name));
@@ -114,10 +113,12 @@ export class LogStore implements Logs {
     const sync = (work: () => Promise<void>): Promise<void> => gate.run(priority, work);
     const requiresSync = durability === 'synced';
     if (!requiresSync) await syncEnd(opened, sync);
-    // `rewriteEnd` copies the records from `from` on to a new segment and syncs it. It runs even if there is nothing to
-    // copy: after a failed sync, the last generation may exist only in the page cache, and its number must never be
-    // reused. `opened.synced`, the sequence before which all records are known to be synced, may point into a deleted
-    // segment, so it is raised to the first existing one.
+    // A log that acknowledges only synced records copies its unsynced tail to a new segment, because after a failed
+    // sync of the old file, another sync would prove nothing. The copy begins no earlier than the oldest segment that
+    // still exists.
+    //
+    // Other logs copy nothing, but also create and sync the new segment. Its name makes the generation durable.
+    // Otherwise a power failure could erase the last generation, and its number would be used again.
     const from = requiresSync ? Math.max(opened.synced, opened.files.all[0]?.first ?? 1) : opened.next;
     try {
       return await rewriteEnd(opened, { id: opened.id ?? newId(), from, checksum, sync });
@@ -132,10 +133,12 @@ export class LogStore implements Logs {
   }
 
   /**
-   * Corrects the time of the last append for a log with records that were copied from another log (`hasOrigins`). Their
-   * age counts from their arrival, a time that a crash may have lost, so retention by age assumes that they have just
-   * arrived. `ownMs` is the latest time that this node stored from its own clock. If the clock is behind it, the clock
-   * is wrong and the stored times are used.
+   * Corrects the time of the last append, from which retention computes the age of the newest records.
+   *
+   * Records that were copied from another log, such as that of an edge, carry that log's timestamps, but their age must
+   * count from their arrival here. A crash loses the arrival time, so a log with an age limit assumes that they have
+   * just arrived. A log without one only makes sure that the time is not in the future. If the clock is behind a time
+   * that this node has stored itself, the clock is wrong, and the stored times are used instead.
    */
   #correctTime(opened: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
     const wallMs = this.#context.clock.wallMs();
@@ -180,8 +183,9 @@ export class LogStore implements Logs {
   }
 
   /**
-   * Checks two logs per call, round-robin, so that the cost does not grow with the number of idle logs, plus any log
-   * with an unlinked open file. Files are rarely deleted alone, so if one is missing, all logs are checked.
+   * Checks whether another program has deleted files of the logs. Each call checks two logs, round-robin, so that the
+   * cost does not grow with the number of idle logs, plus any log whose open file appears to be unlinked. Files are
+   * rarely deleted alone, so if one is missing, all logs are checked.
    */
   async #checkFiles(): Promise<void> {
     this.#isChecking = true;

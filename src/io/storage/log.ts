@@ -194,7 +194,7 @@ export interface Log {
   read(from: number): LogReader;
   /**
    * @internal Like `read`, but includes hidden records (see `LogGrace`). Custom implementations of `Log` omit this
-   * member, so call it through the function `readKept`.
+   * member, so call it through the function `readRetained`.
    */
   readKept?(from: number): LogReader;
   /** Approximate size on disk of the records from a sequence on. It is 0 only if there are none. */

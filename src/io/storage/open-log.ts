@@ -19,9 +19,14 @@ export interface OpenedLog {
   readonly id: string | undefined;
   readonly first: number;
   readonly next: number;
-  /** A new generation, which no record of this log has. */
+  /**
+   * The generation for new records, which is higher than that of any existing one. It distinguishes them from records
+   * that had the same sequences and were lost in a crash.
+   */
   readonly life: number;
+  /** The latest leader term in the log, for logs that are replicated. */
   readonly term: number;
+  /** Time of the newest batch of records. */
   readonly timeMs: number;
   /**
    * True if some records were copied from another log and carry its timestamps. Not set if the log ends with a closing
@@ -32,6 +37,7 @@ export interface OpenedLog {
   readonly ownMs?: number;
   /** The segment to append to. If undefined, a new one is created. */
   readonly segment: WriterSegment | undefined;
+  /** The incomplete end that was cut off, if any. */
   readonly loss: LogLoss | undefined;
   /**
    * All records before this sequence are known to be on disk. Later ones were written by a process that may have died
@@ -77,8 +83,8 @@ export async function openLog(location: LogLocation, policy: CorruptionPolicy): 
   const recovered = await recoverState(location, new SegmentFiles(location, arrangeSegments(segments)), policy);
   const startMarker = new StartMarker(location, entries);
   const oldest = recovered.files.all[0]?.first ?? 0;
-  // Where the log should begin. Only the policy `skip` uses the start marker; `Infinity` means that nothing is
-  // expected. If the oldest segment begins later, segments were deleted externally.
+  // Compare where the log should begin with where its oldest segment begins. If the segment begins later, older ones
+  // were deleted externally. Only the policy `skip` uses the start marker; `Infinity` turns the check off.
   const expectedFirst = policy === 'skip' ? Math.max(startMarker.first ?? Infinity, recovered.first) : Infinity;
   const lostFrom = expectedFirst < oldest ? expectedFirst : undefined;
   return { ...recovered, note: startMarker, lostFrom, first: lostFrom ?? Math.max(recovered.first, oldest) };
@@ -95,7 +101,8 @@ async function recoverState(location: LogLocation, files: SegmentFiles, policy: 
   const closing = head.kind === 'good' && policy !== 'refuse' ? await findClosing(location, files, last) : undefined;
   if (closing !== undefined) {
     const segment = await resume(files, last, closing.next);
-    // Tell the writer that the file already ends with a closing mark, so that it does not append a second one.
+    // The file already ends with a closing mark. Reserving 0 bytes for one records that, so that the writer does not
+    // append a second one.
     segment?.takeMark(0);
     return {
       ...closing,
@@ -113,10 +120,10 @@ async function recoverState(location: LogLocation, files: SegmentFiles, policy: 
   const isIntact = end.lostBytes === 0 && corrupt === undefined;
   const segment = end.canContinue ? await resume(files, last, end.next) : undefined;
   const { id, first, life } = await findIdAndGeneration(files, end);
+  const loss = end.lostBytes === 0 ? undefined : { from: end.next, bytes: end.lostBytes };
   // If batches are unreadable, the generation jumps by 1000. Those batches may have had higher generations than any
   // readable one, and other nodes may have received them, so reusing such a number would make new records look like
   // duplicates.
-  const loss = end.lostBytes === 0 ? undefined : { from: end.next, bytes: end.lostBytes };
   return { ...end, files, segment, id, first, life: isIntact ? life : life + 1000, loss };
 }
 
@@ -139,6 +146,7 @@ async function findIdAndGeneration(
   return { id: undefined, first, life: generation };
 }
 
+/** Prepares appending to an existing segment. Returns `undefined` if its header is unreadable. */
 async function resume(files: SegmentFiles, segment: Segment, next: number): Promise<WriterSegment | undefined> {
   const head = await files.head(segment);
   return head.kind === 'good' ? WriterSegment.resume(segment, head.seed, next) : undefined;
@@ -178,7 +186,8 @@ async function scanSegment({ checksum }: LogLocation, files: SegmentFiles, segme
   const { first, life, bytes } = segment;
   const limit = files.limitOf(segment);
   const head = await files.head(segment);
-  // Without a valid header there is no checksum seed, so no batch can be verified.
+  // The checksums of the batches start from a seed in the segment header, so without a valid header no batch can be
+  // verified. The minimum generation is 0, so that batches of every generation are accepted.
   const start = { seed: head.kind === 'good' ? head.seed : 0, at: segmentStart, first, life: 0, limit };
   const walk = new SegmentWalk(start, checksum);
   const scan = new SegmentScan(walk, { first, next: limit }, head.kind === 'good' ? head.header.createdMs : 0);
@@ -187,8 +196,8 @@ async function scanSegment({ checksum }: LogLocation, files: SegmentFiles, segme
   try {
     for (;;) {
       const base = walk.at;
-      // Most files are far smaller than a window. Requesting one byte past the end makes the short read signal the end
-      // of the file.
+      // The file is read in windows of up to `windowBytes`, but most files are far smaller. Requesting one byte past
+      // the end makes the short read signal the end of the file.
       const leftBytes = base <= bytes ? bytes - base + 1 : windowBytes;
       const lengthBytes = Math.max(Math.min(windowBytes, leftBytes), walk.neededBytes);
       const window = await readWindow(file, base, lengthBytes);

@@ -9,13 +9,14 @@ import type { LogContext } from './storage-context.js';
 /** Minimum age at which a segment is rolled (writing continues in a new file), however small `ageMs` is. */
 const fileMsMin = 5000;
 /**
- * Segment count from which a log no longer rolls by age, because small files would pile up while a reader prevents
- * their deletion.
+ * Number of segments from which a log no longer starts new ones by age. Otherwise small files would pile up while a
+ * reader prevents their deletion.
  */
 const agedFilesMax = 32;
 /**
- * Replaces `agedFilesMax` while a grace period (see `RetentionManager`) keeps expired segments on disk. Otherwise those
- * files would stop the rolling, and later records could not expire.
+ * The higher limit that applies during a grace period (see `RetentionManager`). Expired segments then stay on disk and
+ * could reach `agedFilesMax`. All later records would go into one file, and none of them could expire before the
+ * newest.
  */
 const graceFilesMax = 1024;
 
@@ -148,12 +149,12 @@ export class RetentionManager {
     };
     const grace = this.#log.options.findGrace?.();
     this.#grace = grace;
-    // `graceFrom` is the oldest sequence that the earlier limit still protects. `from` becomes the new first readable
-    // sequence.
+    // `graceFrom` is the oldest sequence that the earlier limit still protects. The new limits decide where reading
+    // begins, unless the grace period keeps the protected records readable.
     const graceFrom = grace === undefined ? Infinity : retainedFrom(grace, { ...state, first: this.#firstRetained });
     let from = Math.min(retainedFrom(limits, state), grace?.isReadable === true ? graceFrom : Infinity);
-    // Records from `neededFrom` on are still within the limits or held, so deleting them is reported as a loss. It is
-    // clamped, because a hold may point before the first record.
+    // Records from `neededFrom` on are still within the limits or held, so deleting them is reported as a loss. A hold
+    // may point before the first record, but records that are already gone must not be reported again.
     const neededFrom = Math.max(this.#first, Math.min(from, state.heldFrom));
     // Drop one segment at a time. The next poll of the disk shows whether more must go.
     const secondSegmentFirst = segments[1]?.first ?? from;
@@ -191,10 +192,12 @@ export class RetentionManager {
   }
 
   /**
-   * Whether the last segment is durable enough that all older ones may be deleted. `lacksSync` means that its file has
-   * not been synced yet. Without an age limit, it is enough that it has a stored record. With one, even a log with
-   * little traffic often has all its records in a new file, so that file must be synced regardless of the log's
-   * durability.
+   * Whether the last segment is durable enough that all older ones may be deleted. That is so once its file has been
+   * synced.
+   *
+   * A log without an age limit does not wait for the sync if the file has a record that is stored with the log's
+   * durability. A log with an age limit always waits: its older segments expire even when there is little traffic, so
+   * it would often consist of a single unsynced file.
    */
   #isLastSegmentDurable(): boolean {
     const last = this.#files.all.at(-1);

@@ -20,8 +20,10 @@ export interface RewriteOptions {
  *
  * The process that wrote these records died before it recorded them as synced. They are readable, but perhaps only from
  * the page cache. Syncing the old file is not enough: if an earlier sync had failed, another one would report success
- * and do nothing. The records keep their generation (`life`), which identifies a record together with its sequence,
- * because they may already have been forwarded.
+ * and do nothing.
+ *
+ * A record is identified by its sequence and the generation of the log in which it was appended. The copies keep both,
+ * because other nodes may already have received the records.
  */
 export async function rewriteEnd(opened: OpenedLog, options: RewriteOptions): Promise<OpenedLog> {
   const { files, next, timeMs, life } = opened;
@@ -31,8 +33,8 @@ export async function rewriteEnd(opened: OpenedLog, options: RewriteOptions): Pr
   const bytes = [segment.takeHeader(), ...batches.map((batch) => seal(batch, segment.seed, options))];
   segment.at = bytes.reduce((sum, part) => sum + part.length, 0);
   segment.next = next;
-  // The file is created under a temporary name. `publish` renames it after the sync, and `syncDirectoryEntries` syncs the
-  // directory.
+  // The file is created under a temporary name (`true`) and renamed after the sync, so that an incomplete copy never
+  // supersedes the old file.
   const file = await files.create(segment.name, true);
   await file.write(bytes, 0);
   await options.sync(async () => {

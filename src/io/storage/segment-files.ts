@@ -10,8 +10,9 @@ import type { StartMarker } from './start-marker.js';
 import { readWindow } from './read-window.js';
 
 /**
- * A segment of an open log: one file with consecutive records. Its name has the sequence of its first record (`first`)
- * and its generation (`life`). A file of a later generation supersedes older files from its first sequence on.
+ * A segment of an open log: one file with consecutive records. Its name consists of the sequence of its first record
+ * and its generation, a number that grows whenever the log is opened, is truncated or recovers from a disk error. A
+ * file of a later generation supersedes older files from its first sequence on.
  */
 export interface Segment extends SegmentFile {
   bytes: number;
@@ -20,14 +21,15 @@ export interface Segment extends SegmentFile {
   /** Sparse index from sequences to file offsets, built while the segment is read. */
   index: SeekIndex | undefined;
   /**
-   * The end sequence of the segment, set when compaction replaces its file. Readers that have the old file open
-   * continue with it.
+   * The sequence after the last record, saved when compaction replaces this segment. Readers that have the old file
+   * open continue with it, and its end can then no longer be derived from the list of segments.
    */
   endedAt: number | undefined;
   /** True while the file has its temporary name. */
   isDraft: boolean;
   /**
-   * Checksum seed from the header that this process wrote or read. A file with a different seed is not this segment.
+   * The checksum of the segment header that this process wrote or first read. It is called the seed, because the
+   * checksums of the batch headers start from it. A file with a different seed is not this segment.
    */
   seed: number | undefined;
   /** True if the file was deleted or replaced externally. */
@@ -153,8 +155,8 @@ export class SegmentFiles {
   }
 
   /**
-   * Moves the start marker to the oldest segment. The loss of a log's only file is evident without a marker, so most
-   * logs need none.
+   * Moves the start marker to the oldest segment. The marker is first created when the log has a second segment,
+   * because the loss of a log's only file is evident without it.
    */
   #moveStartMarker(): void {
     const marker = this.#startMarker;

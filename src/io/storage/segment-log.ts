@@ -35,8 +35,8 @@ import { WriteTick } from './write-tick.js';
  *
  * This class is the driver of `LogWriter`, which decides what to write and sync. It connects the writer to the disk
  * (`LogDisk`), to retention, to readers, and to the callers that wait in `stored` or `ready`. Appends are written
- * together at the end of the event loop turn. With the timing `tick`, the writer may instead hold them back until the
- * next tick of a 40 ms timer. This is unrelated to the method `hold`, which protects records from deletion.
+ * together at the end of the event loop turn. With the timing `tick`, their write may instead be deferred until the
+ * next tick of a 40 ms timer.
  *
  * The log is open until `close` is called. From then on appends and new readers are refused, while the remaining
  * records are synced and the closing mark is written, an entry that spares the next open a scan. Readers see only
@@ -85,16 +85,16 @@ export class SegmentLog implements Log, ReadableLog {
     this.#retention = new RetentionManager(log, opened.first, this.#writer);
     log.segments.onAbsent = () => this.checkFiles();
     // If the last segment is old, continue in a new file. Only whole files expire, so a new record in the old file
-    // would keep its old records for another `ageMs`. Delete nothing yet, because callers create their holds only after
-    // opening.
+    // would keep its old records for another `ageMs`. Delete nothing yet, because callers can protect the records that
+    // they need (see `Log.hold`) only after opening.
     if (this.#retention.shouldRollByAge(next, timeMs)) this.endFile();
   }
 
   get #missingFiles(): MissingFiles {
     const writer = this.#writer;
     this.#lazyMissing ??= new MissingFiles(this.#log, {
-      // A file must exist if it has stored records, or if it is being written under its final name (`replaces` marks a
-      // temporary one).
+      // A file must exist if it has stored records, or if it is being written under its final name, not a temporary
+      // one.
       mustExist: ({ name, first }) => first < this.end || (writer.segment?.name === name && !writer.segment.replaces),
       abandon: ({ name }) => {
         if (writer.segment?.name === name) writer.abandon(this.#disk);
@@ -216,8 +216,7 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     const promise = this.#waiters.wait(durability);
     if (timing === 'turn') this.#tick?.noteWait();
-    // Make sure that the wait ends soon: schedule the sync that it needs, or write the records that were held for the
-    // tick.
+    // Make sure that the wait ends soon: schedule the sync that it needs, or write the deferred records.
     if (this.#waiters.needsSync || (timing === 'turn' && this.#writer.isHolding)) this.#scheduleEndOfTurn();
     return promise;
   }
@@ -237,7 +236,7 @@ export class SegmentLog implements Log, ReadableLog {
 
   #addReader(reader: SegmentLogReader): LogReader {
     if (this.#closing !== undefined) throw stoppedError(this.name);
-    // Write held records now. The reader may want only the records up to now, and must not wait for the tick.
+    // Write the deferred records now. The reader may want only the records up to now, and must not wait for the tick.
     if (this.#writer.isHolding) this.#scheduleEndOfTurn();
     (this.#readers ??= new Set()).add(reader);
     return reader;
@@ -322,7 +321,7 @@ export class SegmentLog implements Log, ReadableLog {
 
   /**
    * Applies the retention limits. If `isSpaceShort`, the disk is nearly full, and the oldest segment is dropped if the
-   * log's options allow that. Called when the number of segments changes, and periodically by the store.
+   * log's options allow that. Called when the number of segments changes, and periodically by `LogStore`.
    */
   retain(isSpaceShort: boolean): void {
     const { timeMs } = this.#writer;
@@ -331,7 +330,7 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   /**
-   * Periodic maintenance, called by the store. A log that was idle since the last call is synced, gets its closing
+   * Periodic maintenance, called by `LogStore`. A log that was idle since the last call is synced, gets its closing
    * mark, and releases its caches and file handle.
    */
   async maintain(): Promise<void> {
@@ -351,12 +350,11 @@ export class SegmentLog implements Log, ReadableLog {
       this.#writer.requestSync(this.#disk);
       return;
     }
-    // Append the closing mark.
     await markEnd(this.#idleState(), this.#log);
     if (this.#writer.isIdle && this.files.isOpen(segment.name)) await this.files.close(segment.name);
   }
 
-  /** Accepts appends again after a disk error. The store calls it while the disk is not full. */
+  /** Accepts appends again after a disk error. `LogStore` calls it while the disk is not full. */
   retry(): void {
     this.#writer.retry();
   }
@@ -389,7 +387,7 @@ export class SegmentLog implements Log, ReadableLog {
     if (timing === 'turn' || this.#isTurnScheduled || !writer.mayHold) return this.#scheduleEndOfTurn();
     const { clock } = this.#log.shared;
     if (!(this.#tick ??= new WriteTick(clock, this.#onTick)).tryDefer()) return this.#scheduleEndOfTurn();
-    // Callers that already wait must not share a promise with this held record, or they would be delayed until the
+    // Callers that already wait must not share a promise with this deferred record, or they would be delayed until the
     // tick.
     if (!writer.isHolding) this.#waiters.endTurn();
     this.#wasUsed = true;

@@ -14,12 +14,16 @@ export interface Validity {
   readonly name: string;
   readonly createdMs: number;
   readonly expiresMs: number;
-  /** Time from which the chain is valid or, for a CA list, any of its certificates. */
+  /**
+   * For a chain, the time from which both the leaf and its issuer are valid. For a CA list, the time from which any of
+   * its certificates is valid.
+   */
   readonly usableMs?: number;
   /** The other certificates of the chain or CA list, which peers may or may not need. */
   readonly others?: readonly Validity[];
 }
 
+/** A user of certificates in the node, such as a listener or a client. Its certificates can be renewed at any time. */
 interface CertificateSource {
   readonly current: () => readonly Validity[];
   /** Returns the errors of files that currently cannot be loaded. */
@@ -48,6 +52,7 @@ export function registerCertificates(
  */
 export function listCertificates(clock: Clock): readonly Validity[] {
   const all = [...(sourcesByClock.get(clock) ?? [])].flatMap(({ current }) => current());
+  // The last entry for a name overwrites the earlier ones in the map.
   return [...new Map(all.toSorted(latestFirst).map((one) => [one.name, one])).values()];
 }
 
@@ -70,6 +75,7 @@ export function readValidities(pems: Certificates, paths: Certificates = {}): re
     // Node.js also accepts bytes and arrays.
     const blocks = [pems[field]].join().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
     const all = blocks.flatMap((block) => findValidity(block) ?? []);
+    // For a CA list, the certificate that expires last. For a chain, the one of the first two that expires first.
     const expiryDefining = (field === 'ca' ? all : all.slice(0, 2)).toSorted(latestFirst).at(field === 'ca' ? 0 : -1);
     if (expiryDefining === undefined) return [];
     const file = listTlsFiles(paths).find((path) => path === paths[field]);

@@ -89,6 +89,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       else this.#onSocket(socket, remote, accept);
     });
     const failures = { counter: countAcceptFailures(metrics), faults: new WarningLog(clock, logger) };
+    // `true` marks the port as one for clients, which is the first to refuse connections when file descriptors run out.
     const listening = await startListening(server, local, failures, true);
     const close = (): Promise<void> => {
       for (const socket of this.#handshaking.keys()) socket.destroy();

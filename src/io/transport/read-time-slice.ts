@@ -2,8 +2,9 @@ import type { Clock, MonotonicMs } from '../../base/clock.js';
 import { readingMsMax } from './transport-defaults.js';
 
 /**
- * Minimum length of the slice for prioritized connections (`reserved`). An MQTT client's first packets cost several
- * times as much as its CONNECT, so with less time the admitted clients would fall behind.
+ * Minimum length of the slice for prioritized connections, such as MQTT clients that have been admitted. The packets
+ * that such a client sends next cost several times as much as its CONNECT, so with no more time than new connections
+ * get, the admitted clients would fall behind.
  */
 const reservedMsMin = 12;
 
@@ -16,9 +17,11 @@ export class ReadTimeSlice {
   readonly #clock: Clock;
   readonly #sliceMs: number;
   /**
-   * Reads within this time after `#sliceStartedAt` belong to the same slice, even in a later turn. That saves scheduling an
-   * end-of-turn callback for each of many calls in quick succession. It is 0 if the slice is shorter than
-   * `readingMsMax`, the slice of connections between nodes; client connections use such short slices.
+   * An optimization for many small reads in quick succession. Each new slice must schedule a callback that ends it, so
+   * reads within this time after `#sliceStartedAt` count toward the previous slice instead, even in a later turn.
+   *
+   * It is 1 ms for slices at least as long as those of connections between nodes (`readingMsMax`), and 0 for the
+   * shorter slices of client connections.
    */
   readonly #graceMs: number;
   #waiting: (() => void)[] = [];
@@ -54,8 +57,8 @@ export class ReadTimeSlice {
   /** Accounts for a delivery, and returns whether the connection may deliver more in this turn. */
   mayReadMore(): boolean {
     const now = this.#clock.now();
-    // The delivery began within the grace time and ended after it. Its slice keeps the earlier start, so that the
-    // delivery is counted.
+    // No end of the slice is scheduled, so the delivery began within the grace time, but it has ended after it. Start a
+    // slice that is backdated to the previous one, so that the time of this delivery is counted.
     if (!this.#isTurnEndScheduled && !this.#isInGrace(now)) this.#startSlice(this.#sliceStartedAt);
     this.#isTimeUsedUp ||= now - this.#sliceStartedAt >= this.#sliceMs;
     return !this.#isTimeUsedUp;
@@ -105,15 +108,17 @@ export class ReadTimeSlice {
       }
     } finally {
       if (readCount < waiting.length) this.#waiting = [...waiting.slice(readCount), ...this.#waiting];
-      // If connections still wait, the rest of this turn and the next turn share one time limit.
+      // If the time is used up or reads are still queued, keep this slice until the end of the next turn. Otherwise the
+      // reads of that turn would get a new slice immediately after this one.
       if (!hasTime || this.#waiting.length > 0) this.#clock.afterTurn(this.#afterNextTurn);
       else this.#isTurnEndScheduled = false;
     }
   };
 
   /**
-   * Waits for the end of the next turn. That takes two calls of `afterTurn`, because one at the end of a turn still
-   * runs in that turn.
+   * Schedules the queued reads for the end of the next turn. This function is itself passed to `afterTurn`, because the
+   * clock runs two rounds of such callbacks per turn, so a single call from the first round would still run in this
+   * turn.
    */
   readonly #afterNextTurn = (): void => this.#clock.afterTurn(this.#runQueuedReads);
 }

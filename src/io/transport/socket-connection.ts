@@ -68,7 +68,10 @@ export class SocketConnection implements InnerConnection {
    * too large. Created on first use.
    */
   #sendBufferAccount: SlowReader | undefined;
-  /** The part of the buffered bytes that belongs to shared packets, which `#sendBufferAccount` counts separately. */
+  /**
+   * The part of the unsent bytes that belongs to packets which other connections may have queued too (see
+   * `#writeRest`). `#sendBufferAccount` counts those separately.
+   */
   #sharedBytes = 0;
   #handlers: ConnectionHandlers | undefined;
   #state: 'open' | 'ending' | 'destroyed' | 'closed' | 'reported' = 'open';
@@ -120,9 +123,11 @@ export class SocketConnection implements InnerConnection {
   }
 
   /**
-   * Writes the bytes that the direct write left over through the stream. A large packet is counted as *shared*: a
-   * broker passes the same array to all subscribers, and without TLS nothing copies it, so its memory counts only once
-   * toward the limit.
+   * Writes through the socket's stream what the direct write has left over.
+   *
+   * A broker passes the same array to all subscribers of a large packet, so its memory must count only once toward the
+   * limit of all send buffers. Such a packet is reported as *shared*. That applies only to sockets that allow direct
+   * writes of this size, because those have no TLS, which would copy the bytes for each connection.
    */
   #writeRest(bytes: Uint8Array, writtenBytes: number): void {
     const rest = writtenBytes === 0 ? bytes : bytes.subarray(writtenBytes);
@@ -227,7 +232,8 @@ export class SocketConnection implements InnerConnection {
       const canDeliver = this.#readTimeSlice.mayRead();
       if (canDeliver) this.#handlers.onBytes(bytes);
       else this.#received.push(bytes.slice());
-      // Keep reading, unless the handler has called `readLater`.
+      // There is time left, so keep reading. If the handler has called `readLater`, `#delayReading` returns false
+      // instead, and resumes after a millisecond.
       if (canDeliver && this.#readTimeSlice.mayReadMore()) return !this.#shouldDelayNextRead || this.#delayReading();
       // The time slice is used up, so this connection queues for a later turn.
       this.#isReadingStopped = true;

@@ -87,6 +87,7 @@ function setReading(socket: unknown, isReading: boolean): void {
   const change = readField(handle, isReading ? 'readStart' : 'readStop');
   if (typeof change !== 'function') return;
   change.call(handle);
-  // Without this flag, Node.js would start the handle again.
+  // Node.js starts a handle by itself whenever its flag `reading` is false. Keep the flag true, so that a stopped
+  // handle stays stopped.
   Object.assign(Object(handle), { reading: true });
 }

@@ -46,7 +46,7 @@ class ParserFeed {
   /**
    * - `reading`: bytes are parsed as they arrive.
    * - `waitsForTurn`: the parsing budget is used up, and the connection is queued for a later turn.
-   * - `hasTurn`: that turn has come, and the next chunk is already paid for.
+   * - `hasTurn`: that turn has come, and the budget was already charged for the next parser call.
    * - `waitsForAnswer`: too many requests are pending, so parsing waits for a response to finish.
    */
   #state: 'reading' | 'waitsForTurn' | 'hasTurn' | 'waitsForAnswer' = 'reading';
@@ -60,6 +60,7 @@ class ParserFeed {
     this.#budget = budget;
     this.#readThrottle = reads;
     this.#openMax = openMax;
+    // The HTTP server has just added its `data` listener, which feeds the parser. Replace it, and call it from here.
     const parse = stream.listeners('data').at(-1);
     assert(parse !== undefined, 'the HTTP server reads its new connection');
     this.#parse = (bytes) => void Reflect.apply(parse, stream, [bytes]);
@@ -133,8 +134,8 @@ class ParserFeed {
 }
 
 /**
- * Finds the next chunk to parse. A chunk ends at an empty line at the latest, so it contains at most one request, and
- * nothing of that request's body or of the protocol after an upgrade.
+ * Finds the portion of the bytes for the next parser call. It ends at an empty line at the latest, so it contains at
+ * most one request, and nothing of that request's body or of the protocol after an upgrade.
  */
 function findChunk(bytes: Buffer): { readonly length: number; readonly lines: number } {
   let length = 0;

@@ -267,7 +267,7 @@ interface Target {
   readonly names?: NameCache;
 }
 
-/** A sender's most recent port, its formatted `host:port`, and the time of its last datagram (`heardAt`). */
+/** A sender's most recent port, its formatted `host:port`, and the time of its last datagram. */
 interface Origin {
   readonly port: number;
   readonly text: string;

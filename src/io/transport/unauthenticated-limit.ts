@@ -77,8 +77,8 @@ interface Entry {
 }
 
 /**
- * The unauthenticated connections of one address, oldest first. `silent` holds those that are not known to have sent
- * anything.
+ * The unauthenticated connections of one source address, oldest first. All addresses of an IPv6 /64 prefix count as one
+ * source. `silent` holds the connections that are not known to have sent anything.
  */
 interface Source {
   readonly name: string;
@@ -248,7 +248,10 @@ export class UnauthenticatedLimit {
     return true;
   }
 
-  /** Updates the size index. Sizes change by one, so the maximum can be maintained without a search. */
+  /**
+   * Moves an address to its new group in `#sourcesBySize`. Its number of connections changes by one, so `#largestSize`
+   * can be maintained without a search.
+   */
   #updateSizeIndex(source: Source, change: 1 | -1): void {
     const bySize = this.#sourcesBySize;
     const { size } = source.all;

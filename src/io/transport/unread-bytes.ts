@@ -1,13 +1,16 @@
 /**
  * Limits the total size of the send buffers of all clients of a node, so that clients that do not read cannot exhaust
- * its memory. These bytes are off-heap, so the limits on heap usage do not see them. Each such connection reports its
- * queued bytes through a `SlowReader`, and above the limit those with the most are closed.
+ * its memory. These bytes are off-heap, so the limits on heap usage do not see them. Each connection reports its queued
+ * bytes through its own `SlowReader`, and above the limit the connections with the most are closed.
+ *
+ * A *shared chunk* is one array that is queued for several connections, such as a large message with many subscribers.
+ * It counts only once toward the total.
  */
 export class UnreadBytes {
   readonly #bytesMax: number;
   readonly #onClosed: (bytes: number) => void;
   readonly #readers = new Set<SlowReader>();
-  /** Reference count of each shared chunk: the number of readers that have it queued. */
+  /** Reference count of each shared chunk: the number of connections that have it queued. */
   readonly #chunks = new Map<Uint8Array, number>();
   #bytes = 0;
   #isClosing = false;
@@ -30,7 +33,8 @@ export class UnreadBytes {
   }
 
   /**
-   * Called by `SlowReader` when its queued bytes change. Above the limit this closes readers, possibly the calling one.
+   * Called by `SlowReader` when its queued bytes change. Above the limit this closes connections, possibly the calling
+   * one.
    */
   change(reader: SlowReader, addedBytes: number): void {
     this.#bytes += addedBytes;
@@ -51,12 +55,15 @@ export class UnreadBytes {
     return before === 0 || count === 0 ? change * chunk.length : 0;
   }
 
-  /** Called by `SlowReader`. Returns the size of a chunk divided by the number of its readers. */
+  /** Called by `SlowReader`. Returns the size of a chunk divided by the number of connections that have it queued. */
   partOf(chunk: Uint8Array): number {
     return chunk.length / (this.#chunks.get(chunk) ?? 1);
   }
 
-  /** Closes the largest readers until a quarter of the capacity is free, so that the readers rarely need sorting. */
+  /**
+   * Closes the connections with the largest buffers. It frees a quarter of the capacity, so that they rarely need
+   * sorting.
+   */
   #closeLargest(): void {
     this.#isClosing = true;
     try {
@@ -73,7 +80,7 @@ export class UnreadBytes {
   }
 }
 
-/** One connection's share of `UnreadBytes`. `end` MUST be called when the connection closes. */
+/** Counts the queued bytes of one connection toward `UnreadBytes`. `end` MUST be called when the connection closes. */
 export class SlowReader {
   /**
    * Closes the connection immediately. It can be called during a write to any connection, so it MUST notify its owner
@@ -96,8 +103,8 @@ export class SlowReader {
   }
 
   /**
-   * Returns this reader's share of the memory. A shared chunk counts only proportionally, because closing one of its
-   * many readers frees nothing.
+   * Returns the memory that is attributed to this connection. A shared chunk counts only proportionally, because
+   * closing one of its many connections frees nothing.
    */
   weigh(): number {
     return this.#chunks.reduce((sum, chunk) => sum + this.#limit.partOf(chunk), this.#unsharedBytes);

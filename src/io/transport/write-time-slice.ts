@@ -12,8 +12,8 @@ const producingMsMax = 25;
 /** `mustWait` reads the clock after this many outgoing messages. */
 const messagesPerClockCheck = 256;
 /**
- * `mustWait` also reads the clock after this many packets. A device report produces no message, but its decoder and
- * rules take time.
+ * `mustWait` also reads the clock after this many incoming packets. Counting messages is not enough: a device report
+ * may produce none, but its decoder and rules still take time.
  */
 const packetsPerClockCheck = 8;
 /** After producing this many bytes of messages, senders are paused until those messages are written. */
@@ -34,12 +34,13 @@ const sharedBytesMin = 1024;
 export const findWriteTimeSlice: (clock: Clock) => WriteTimeSlice = perClock((clock) => new WriteTimeSlice(clock));
 
 /**
- * Limits the time spent writing to clients in one event loop turn. One message for thousands of clients takes as many
- * system calls.
+ * Limits the time spent writing to clients in one event loop turn, because one message for thousands of clients takes
+ * as many system calls. Writes run immediately until `writingMsMax` is used up. Further writes are queued, and run in
+ * order in later turns.
  *
- * Writes run immediately until `writingMsMax` is used up. Further writes are queued, and run in order in later turns.
- * If senders (connections whose packets produce messages) use too much time or produce too many bytes, `isBehind`
- * pauses them until the writes queued so far have run. They are then resumed in order.
+ * It also applies backpressure to *senders*, the connections whose packets produce those messages, such as an MQTT
+ * client that publishes. If they use too much time or produce too many bytes, they are paused until the writes queued
+ * so far have run, and are then resumed in order.
  *
  * Time and bytes accumulate across turns until a limit is reached, so light traffic schedules no end-of-turn callback.
  */
@@ -88,7 +89,7 @@ export class WriteTimeSlice {
     this.#schedule();
   }
 
-  /** Counts a message for a client. */
+  /** Counts a message that was produced for a client, and pauses the senders if there are too many bytes. */
   count(bytes: number): void {
     this.#messagesUntilCheck -= 1;
     this.#producedBytes += bytes;
@@ -120,8 +121,9 @@ export class WriteTimeSlice {
 
   /**
    * Counts time spent on a backlog: packets that were read earlier and had to wait, for example for a disk write. When
-   * that write completes, all their senders continue in the same turn, and `mustWait` does not measure that time.
-   * Senders are paused once it adds up to `producingMsMax`.
+   * that write completes, all their senders continue in the same turn. `mustWait` measures each sender separately and
+   * would let them all pass, so their times are added up here. Senders are paused once the sum reaches
+   * `producingMsMax`.
    */
   countBacklog(durationMs: number): void {
     this.#backlogMs += durationMs;
@@ -142,7 +144,9 @@ export class WriteTimeSlice {
     return result;
   }
 
-  /** Calls `read` when senders are resumed, in FIFO order. Call this only while `isBehind`. */
+  /**
+   * Queues a callback that resumes a paused sender. They run in FIFO order. Call this only while `isBehind` is true.
+   */
   readLater(read: () => void): void {
     this.#pausedSenders.add(read);
   }
@@ -190,8 +194,8 @@ export class WriteTimeSlice {
   }
 
   /**
-   * Schedules `#runQueue` for the next turn. Before the end of a turn, `#schedule` would give the same turn a second time
-   * slice.
+   * Schedules `#runQueue` for the end of the next turn, because this turn has used up its time. `#schedule` would run
+   * it at the end of this turn, with a fresh time budget.
    */
   #scheduleNextTurn(): void {
     if (!this.#isScheduled) this.#clock.afterTurn(() => endTurnWith(this.#clock, this.#runQueue));

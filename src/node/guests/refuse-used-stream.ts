@@ -19,17 +19,19 @@ export async function refuseUsedStream(host: FeatureHost, stream: string): Promi
   if (stream.startsWith('scalebus-job.')) {
     throw new ClusterError('in-use', `stream ${stream} holds the runs of a job: give --yes to lose them`);
   }
-  // The name of a stream yields the ids of the resources that could own it, as `kind/name`. A plain stream resource is
-  // no obstacle.
+  // Derive from the stream's name which resources (configuration documents) could own it. Their ids have the form
+  // `kind/name`. A resource of the kind `stream` only declares the stream, and does not prevent its removal.
   const ownerId = listOwnerIds(stream).find((one) => !one.startsWith('stream/'));
   if (ownerId === undefined) return;
   const [kind, name = ''] = ownerId.split('/');
   const { directory, clock } = (await host.use(streams)).streams.parts;
-  // A history keeps its data either in embedded streams or, through a bridge, in an external database. After a switch,
-  // the streams of the previous store remain, so check the store that this stream belongs to. An embedded history runs
-  // if it has a service instance. A bridge runs if some node offers to lead its queue.
+  // A history keeps its data either in embedded streams or, through a bridge, in an external database. If it was
+  // switched from one to the other, the old streams remain and may be removed. So check whether the variant that uses
+  // this stream is running, and not just the history.
   const isEmbeddedHistory = /^history\..+\.(?:inbox|commits|young|days|hours)\b/.test(stream);
   const bridgeQueue = kind === 'bridge' ? stream : `bridge.${name}.history`;
+  // An embedded history runs if it has a service instance, whose id is the history's name, or `part-0.<name>` if it is
+  // partitioned. A bridge runs if this node or another one asks to lead the stream that is its queue.
   const isRunning = (): boolean =>
     isEmbeddedHistory
       ? host.rpc.instances('scalebus.history-keeper').some((one) => [name, `part-0.${name}`].includes(one.id))

@@ -46,7 +46,7 @@ export interface TokenInfo extends Omit<StoredToken, 'hash' | 'mark'> {
   readonly id: string;
 }
 
-/** A user's request for a new token. `rights` limits its permissions, and `lifeMs` is its lifetime. */
+/** A user's request for a new token, with its lifetime and optionally a subset of the user's permissions (`rights`). */
 export interface TokenRequest extends Pick<StoredToken, 'label' | 'rights'> {
   readonly lifeMs: number;
 }
@@ -59,11 +59,13 @@ const registryWaitMs = 500;
 /** Further time that a revocation then waits for the registry. It is enough for a leader election. */
 const electionWaitMs = 2000;
 /**
- * Maximum number of ended tokens that are deleted each time a token is created. etcd accepts 128 writes in one commit.
+ * Maximum number of obsolete tokens, such as expired ones, that are deleted each time a token is created. They are
+ * deleted in one commit, and etcd accepts 128 writes in one.
  */
 const deletionsMax = 100;
 /**
- * Maximum JSON length of a token's permissions. Every account may have tokens, and none of them may fill the registry.
+ * Maximum JSON length of a token's permissions. Every account may create tokens, so without a limit any of them could
+ * fill the registry.
  */
 const permissionsLengthMax = 4096;
 const dayMs = 86_400_000;
@@ -91,12 +93,16 @@ export class ApiTokens {
   readonly #cachedTokens = new Map<string, LazyToken>();
   readonly #list: TokenList;
   /**
-   * Negative cache of ids that are not in the registry. A token is stored before it is handed out, so an
-   * unauthenticated client that repeats an id need not cost another read.
+   * Negative cache of ids that are not in the registry, so that a client that repeats an unknown id does not cause a
+   * read each time. An entry cannot hide a valid token, because a token is stored before anyone learns its id.
    */
   readonly #missing = new BoundedMap<string, true>(20_000);
-  /** Serializes token creation per owner. Otherwise concurrent requests would all pass the capacity check. */
+  /**
+   * Serializes token creation for each tenant, or for each user outside a tenant. Otherwise concurrent requests would
+   * all pass the quota check.
+   */
   readonly #serializers = new BoundedMap<string, Serializer>(1000);
+  /** Signals the connections that have logged in with a token when it is revoked. */
   readonly #revocations = new Revocations();
   /**
    * Ids of tokens that were revoked while the registry was unavailable. Each console that was notified deletes them
@@ -211,6 +217,7 @@ export class ApiTokens {
     toGrants(metadata);
     const [id, secret] = [toHex(secrets.randomBytes(6)), toHex(secrets.randomBytes(32))];
     const token = `sbt_${id}_${secret}`;
+    // Compute the HMAC that `check` verifies, in the same way as for a browser session.
     const { proof = [] } = logins.toSession(creator, toHashInput(token, metadata));
     const hash = btoa(String.fromCharCode(...proof));
     const owner = ownerOf(caller.name);
@@ -310,12 +317,13 @@ export class ApiTokens {
 
   async #store(id: string, token: StoredToken, account: string | undefined): Promise<void> {
     this.#requireRegistry();
-    // `living` are the valid tokens. `findMark` returns the fingerprint of an account's password, which is stored with
-    // the token so that it can be cleaned up after a password change.
+    // The token is stored with a fingerprint of its creator's password (`mark`), so that it can be cleaned up after a
+    // password change.
     const { living, endedIds, findMark } = await this.#list.read();
     if (endedIds.length > 0) await this.#remove(endedIds.slice(0, deletionsMax));
     const text = JSON.stringify({ ...token, mark: account === undefined ? undefined : await findMark?.(account) });
     requireCapacity(living, token.user, text.length);
+    // `ifRevision: 0` creates the key only if it does not exist.
     await this.#parts.registry.put(`${tokensPath}/${id}`, text, { ifRevision: 0 });
   }
 
@@ -391,8 +399,8 @@ function mayManageToken(caller: Caller, id: string, { user }: StoredToken): bool
 }
 
 /**
- * Returns the string that the token's hash covers. It includes these fields, so that write access to the registry
- * cannot widen a token.
+ * Returns the string that the token's hash covers. It includes the user, the expiry, the permissions and the parent, so
+ * that somebody who can write to the registry cannot change them without invalidating the token.
  */
 function toHashInput(token: string, { user, rights, expiresMs, parent }: Omit<StoredToken, 'hash'>): string {
   const lists = rights && Object.entries(rights).toSorted(([left], [right]) => (left < right ? -1 : 1));

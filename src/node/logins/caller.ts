@@ -18,8 +18,8 @@ export interface ConsoleUser {
 }
 
 /**
- * False for an account with a topic prefix. Its permissions would refer to different topics in the console, so it is
- * refused however it logged in.
+ * False for an account with a topic prefix, such as that of an edge whose topics the cluster moves below `/hall1`. In
+ * the console, its permissions would refer to other topics, so it is refused however it has logged in.
  */
 export function mayUseConsole(access: FixedAccess | undefined, account: string | undefined): boolean {
   return account === undefined || access?.prefixOf?.(account) === undefined;
@@ -185,6 +185,7 @@ export class Caller {
     );
   }
 
+  /** The areas of the console, such as `devices`, for which the caller has this permission. */
   areas(right: 'view' | 'manage'): readonly AdminArea[] {
     return adminAreas.filter((area) => this.allows(right, area));
   }
@@ -197,8 +198,8 @@ export class Caller {
 function followAccount(access: Access, account: string): () => Principal {
   let last: { readonly found: Principal; readonly own: Principal } | undefined;
   return () => {
-    // The console translates between a tenant's own names and the cluster-wide ones, so accounts of tenants are
-    // allowed.
+    // A tenant uses its own names for topics and devices, which differ from the cluster-wide ones. `translates-tenants`
+    // declares that this entry point converts them, and so may serve the accounts of tenants.
     const accountPrincipal = access.principalOf(account, 'translates-tenants');
     if (last?.found === accountPrincipal) return last.own;
     const { name, revoked } = accountPrincipal;
@@ -239,6 +240,7 @@ function narrowPrincipal(maker: Principal, token: UsedToken): Principal {
     receive: intersect('receive'),
   };
   const { name, scope } = maker;
+  // Within a tenant, `part` holds the quotas of the individual account, and the token shares those.
   const { quotas } = maker.part ?? maker;
   const tokenInfo = { id: token.id, maker, hasExpired: () => token.hasExpired() };
   return new Principal({ name, scope, quotas, grants, revoked: token.revoked, token: tokenInfo });

@@ -46,15 +46,16 @@ export class EarlyLogin extends ClusterError {
 /** A user whose password was verified. */
 export interface KnownUser {
   readonly user: ConsoleUser;
-  /** The hash of the password. Undefined for a user from a login function. */
+  /** A hash of the user's credentials, which changes whenever they do. Undefined for a user from a login function. */
   readonly key?: Uint8Array;
-  /** True if the key or password that was verified has since been replaced. */
+  /** True if the account key or the password that was verified has since been replaced. */
   readonly hasEnded?: () => boolean;
 }
 
 /**
- * A user with its credentials. An account can log in with a key, whose SHA-256 is `hashedKey`, or with a password, for
- * which `password` holds the password or its hash. `key` is derived from both, so it changes whenever one of them does.
+ * A user with its credentials. An account can log in with an account key, whose SHA-256 is `hashedKey`, or with a
+ * password, for which `password` holds the password or its hash. The password of a user of the console is checked like
+ * an account key.
  */
 interface StoredUser extends Required<Pick<KnownUser, 'user' | 'key'>> {
   readonly hashedKey: Uint8Array | undefined;
@@ -107,8 +108,9 @@ export class Logins {
   }
 
   /**
-   * Waits for the accounts to load if the name is unknown, and rejects with an `EarlyLogin` if they do not. Clients do
-   * not retry after a refusal, so a name must not be refused before then.
+   * Waits for the accounts to load if the name is unknown, and rejects with an `EarlyLogin` if they do not. The login
+   * must not be refused as wrong instead, because the name may belong to a valid account, and clients do not retry
+   * after a refusal.
    */
   async waitForUser(name: string): Promise<void> {
     if (this.#find(name) !== undefined || (await this.#sources.waitForAccounts())) return;

@@ -15,8 +15,8 @@ export interface TokenListParts {
   readonly clock: Clock;
   readonly logger: Logger;
   /**
-   * Resolves with a lookup of password marks. A mark is a fingerprint of an account's password. A token stores that of
-   * its creator, and has ended once the two differ.
+   * Resolves with a function that returns the fingerprint of an account's current password. A token stores the
+   * fingerprint of its creator's password, and has ended once the two differ.
    */
   readonly readMarks: () => ReturnType<typeof readPasswordMarks>;
 }
@@ -34,7 +34,7 @@ export interface TokenListing {
   readonly living: readonly LiveToken[];
   /** Ids of the tokens that have expired, whose parent or account is gone, or whose account's password has changed. */
   readonly endedIds: readonly string[];
-  /** Returns the password mark of an account. `undefined` if the resources cannot be read. */
+  /** Returns the fingerprint of an account's password. `undefined` if the accounts could not be read. */
   readonly findMark: Awaited<ReturnType<typeof readPasswordMarks>> | undefined;
 }
 
@@ -43,8 +43,9 @@ const tokensOfUserMax = 100;
 const unitLength = 500;
 const unitsMax = { ofTenant: 1000, ofCluster: 10_000 };
 /**
- * The second half of the cluster's quota is reserved for owners that use little, so that other owners cannot lock them
- * out: once the cluster uses more than `places` units, an owner may use only `placesOfOwnerMax`.
+ * The second half of the cluster's quota is reserved for owners (see `ownerOf`) with few tokens, so that the others
+ * cannot lock them out. Once the cluster uses more than half of its units, an owner gets a new token only while it
+ * stays within 10 units.
  */
 const reservedQuota = { places: unitsMax.ofCluster / 2, placesOfOwnerMax: 10 };
 
@@ -76,8 +77,9 @@ export class TokenList {
   async #readNow(): Promise<TokenListing> {
     const { registry, clock, logger, readMarks } = this.#parts;
     const { entries } = await registry.list(tokensPath);
-    // Read the accounts after the tokens, so that no token is newer than the accounts. Tolerate a failure, because an
-    // operator must be able to log in and repair the resources.
+    // Read the accounts after the tokens. In the other order, a token that was created just after a password change
+    // would be compared with the old password, and deleted. Tolerate a failure, because an operator must be able to log
+    // in and repair the configuration.
     const findMark = await readMarks().catch((error: unknown) => {
       logger.debug('the tokens were not compared with their accounts', { error });
       return undefined;
@@ -104,7 +106,8 @@ export class TokenList {
       const stored = lazyToken.token;
       if (stored === undefined) continue;
       if (await hasEnded(stored)) endedIds.push(id);
-      // A token that has expired by the time of most nodes, but not yet by the cautious time, is in neither list.
+      // The two checks use different times: `cautiousMs` is the earliest plausible one, and `majorityMs` that of most
+      // nodes. A token that has expired only by the second is no longer valid, but is not deleted yet.
       else if (stored.expiresMs > majorityMs(clock)) living.push({ id, stored, length: value.length });
     }
     this.#parsed = parsed;

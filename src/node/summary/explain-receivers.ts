@@ -34,10 +34,7 @@ export interface Receivers {
  * matches, and the subscriptions that nearly match.
  */
 type NodeView = Explanation & { readonly similar?: readonly SimilarSubscription[] };
-/**
- * A subscription whose pattern matches. `local` means that it takes events of its own node, and `broker` that it takes
- * those of other nodes.
- */
+/** A subscription whose pattern matches. It may take only events of its own node, or only those of other nodes. */
 type Match = NodeView['subscriptions'][number];
 type Verdict = Pick<Receiver, 'gets' | 'reason'>;
 
@@ -141,16 +138,16 @@ function judgeGroup(name: string, id: string, view: NodeView, publisher: NodeVie
 }
 
 /**
- * Judges a group member when the strategy picks a node, as shown by the command `explain`. That node then picks one of
- * its own members.
+ * Judges a group member if the group's strategy determines which node (`winner`) gets the event. That node then picks
+ * one of its own members.
  */
 function judgeChosen({ name, strategy, winner }: ExplainedGroup, id: string, view: NodeView): Verdict {
   const group = `The group ${name} (${strategy})`;
   if (view.node !== winner) return { gets: 'no', reason: `${group} chooses ${winner}.` };
   const members = view.subscriptions.filter((one) => one.group === name);
   const pickedMember = view.groups.find((one) => one.name === name)?.member;
-  // The node's pick is for its own events. If some members accept only local or only remote events, it may differ for
-  // events of other nodes.
+  // The node has reported which member it would pick for an event that it publishes itself. If some members take only
+  // local or only remote events, it may pick another one for an event of another node.
   const isPickCertain = members.every(({ local, broker }) => local && broker);
   const chosen = members.length === 1 ? id : isPickCertain ? pickedMember : undefined;
   if (chosen === undefined) {

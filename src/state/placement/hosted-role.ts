@@ -65,6 +65,7 @@ export class HostedRole implements PlacedRole {
   readonly #phases: RolePhases;
   readonly #store: RoleStore | undefined;
   readonly #mode: RoleMode;
+  /** Determines whether this node sees a majority of the role's nodes. */
   readonly #majorityStanding: RoleStanding;
   /**
    * Contents of the slots that a leaving node has dropped from memory, but leaves in its data directory. When it
@@ -72,9 +73,10 @@ export class HostedRole implements PlacedRole {
    */
   readonly #leftOnDisk = new Map<number, SlotContents>();
   /**
-   * True if this node has changed records as an owner since the role last switched between strict and not strict. If
-   * this node then finds that the other nodes are already strict, its changes are discarded, and the operator must be
-   * warned. It may have lost its slots by then, so the slots cannot hold this flag.
+   * True if this node has changed records as an owner since the role last switched between strict and not strict. A
+   * node that is not strict may find that the other nodes already are. Its changes are then discarded, and this flag
+   * says whether the operator must be warned. It is not kept per slot, because the node may have lost its slots by
+   * then.
    */
   #hasChanges = false;
   /** When the changes of `writeUnconfirmed` were last flushed. */
@@ -156,7 +158,7 @@ export class HostedRole implements PlacedRole {
     return this.#mode.ledger !== undefined;
   }
 
-  /** False if the role needs a second node to confirm changes. */
+  /** False if the role needs a second node to confirm a change, which is to acknowledge it as safely stored. */
   get confirmsAlone(): boolean {
     return this.#definition.strict !== true && this.#machine.context.settings.confirmAlone;
   }
@@ -257,7 +259,7 @@ export class HostedRole implements PlacedRole {
     const { index, ownership } = this.#requireOwned(this.slotOf(key));
     checkKey(key);
     checkValue(key, value);
-    // Report the activity, so that an idle node ticks again and flushes the change.
+    // An idle node stops its regular ticks. Wake it up, so that a tick flushes the change.
     this.#machine.context.effects.woken?.();
     this.#changes.addUnconfirmed(index, { key, value: value === undefined ? undefined : new Uint8Array(value) });
     if (ownership?.handover !== undefined) this.#changes.flush(index);
@@ -291,8 +293,9 @@ export class HostedRole implements PlacedRole {
 
   async erase(): Promise<void> {
     this.#leaving ??= { left: Promise.resolve(), untilMs: this.#deps.clock.now() };
-    // Void the claims, or a later role of this name would wait forever for the listed replicas. After `leave` the
-    // ledger is closed, and the claims stay.
+    // Void the role's claims in the registry. They list the nodes that have each slot's records, and a later role of
+    // this name would wait forever for those. If the role has already ended through `leave`, the ledger is closed, so
+    // this does nothing and the claims stay.
     this.#mode.ledger?.endClaims();
     if (this.#deps.machine.roles.get(this.name) === this.#machine) this.end();
     await this.#deps.erase(async () => this.#store?.erase());
@@ -328,7 +331,8 @@ export class HostedRole implements PlacedRole {
         isCopyOnly: stance?.isCopyOnly === true,
       });
     }
-    // Store which nodes to wait for after a restart.
+    // Store which nodes to wait for after a restart. This call only adds nodes: with the phase `new`, absent ones are
+    // not forgotten, and the format 1 leaves the stored record format as it is. `tick` updates both.
     this.#store?.setMetadata(this.#phases.members('new'), 1);
     this.#machine.context.settings = this.#createSettings();
     this.#machine.context.isMixed = this.#mode.isMixed;
@@ -348,6 +352,8 @@ export class HostedRole implements PlacedRole {
       this.#changes.flushUnconfirmed();
       this.#health.check(this.#machine.context);
       this.#health.checkVersions([...this.#deps.view.mismatched.keys()], [...(this.#mode.ledger?.unreadable ?? [])]);
+      // Store the role's nodes and the record format. The stored format never decreases, so 1 leaves it as it is until
+      // this node has settled.
       this.#store?.setMetadata(this.#phases.members(phase), phase === 'settled' ? this.format : 1);
     }
     if (this.#resolveReady !== undefined && this.#phases.isReady) this.#markReady();
@@ -421,8 +427,9 @@ export class HostedRole implements PlacedRole {
     const { ranking } = this.#machine.context;
     if (this.isStrict) degraded.check();
     const avoided = this.isStrict ? degraded.findAvoided(() => ranking.orderOf(0).map(({ name }) => name)) : [];
-    // In a cluster of five or more, a degraded node stays a listed replica. The role may run on only three of the
-    // nodes, and then none could replace it.
+    // Changes normally stop waiting for a degraded replica. A cluster of five or more nodes must survive two failures,
+    // though, and the role may run on only three of them, so that no node could replace that replica. There, changes
+    // keep waiting for it.
     this.#machine.setDegradedNodes(avoided.length > 0 && degraded.isLargeCluster ? [] : avoided, now);
     return avoided.includes(self);
   }
@@ -431,11 +438,12 @@ export class HostedRole implements PlacedRole {
     if (this.#store === undefined || this.#leaving !== undefined) return;
     const isFailing = this.#store.isFailing(now);
     this.#ownRows.setFailing(isFailing);
-    // A store that only waits for space (`isHeld`) does not count as a failing disk.
+    // A store that only waits for free space does not count as a failing disk.
     this.#health.setDiskFailing(isFailing && !this.#store.isHeld);
     const phase = this.#phases.nextByDisk(this.#ownRows.phase, isFailing, now);
     if (phase === this.#ownRows.phase) return;
     this.#ownRows.setPhase(phase);
+    // While the disk is failing, release all slots immediately, because a handover would wait for the disk forever.
     if (phase === 'leaving') this.#machine.standBy(now);
     else this.#machine.context.isStandingBy = false;
     this.nodesChanged();
@@ -460,7 +468,8 @@ export class HostedRole implements PlacedRole {
       this.#machine.modeChanged(now);
       this.nodesChanged();
     }
-    // The mode is *firm* once the registry has listed replicas. Only then is it stored as strict.
+    // Store the role as strict only once that is final (`isFirm`), which is when the registry has listed replicas for a
+    // slot. Until then, the role can still leave strict mode without the registry.
     if (this.#store !== undefined) this.#store.isStrict = mode.isFirm;
     context.standing = this.#majorityStanding.update(view.nodes, context.mayOwn, now);
     this.#ownRows.setMode(this.isStrict, this.#createStance(context.standing));
@@ -516,6 +525,8 @@ export class HostedRole implements PlacedRole {
         this.#store?.changed(slot, key);
       },
       replaced: (slot, old) => {
+        // The slot has new contents, and the store needs to know which ones it has on disk. If a leaving node has only
+        // emptied the slot in memory, the disk is left as it is.
         const onDisk = this.#leftOnDisk.get(slot.index) ?? old;
         this.#leftOnDisk.delete(slot.index);
         if (this.#leaving !== undefined && slot.contents.isEmpty) this.#leftOnDisk.set(slot.index, onDisk);
@@ -548,7 +559,7 @@ export class HostedRole implements PlacedRole {
   /** Ends the role once a leaving node has handed over all slots and stored everything, or at the deadline. */
   #endIfLeft(): void {
     if (this.#leaving === undefined) return;
-    // `isClosing` means that too few other nodes are left to take the slots, so the records stay here.
+    // If too few other nodes are left to take the slots, the records stay here, and need not be handed over.
     const { slots, isClosing } = this.#machine.context;
     const hasHandedOverAll = slots.every(
       ({ ownership, contents }) => ownership === undefined && (isClosing || contents.isEmpty),

@@ -9,8 +9,8 @@ import { BatchHeader, batchHeaderBytes, batchKinds, type Checksum, getU64, setU6
 export const closingBytes: number = batchHeaderBytes + 8;
 
 /**
- * The state of the log that a closing mark records: its oldest sequence (`first`), the sequence of the next record, the
- * generation (`life`), and the latest leader term and timestamp.
+ * The state of the log that a closing mark records: its oldest sequence (`first`), the sequence of the next record, its
+ * generation, and the latest leader term and timestamp.
  */
 export interface Closing {
   readonly first: number;

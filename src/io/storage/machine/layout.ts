@@ -33,7 +33,7 @@ export const bodyBytesMax = 0x102_0000;
 /** CRC-32 as in zlib, continued from `start`. */
 export type Checksum = (bytes: Uint8Array, start?: number) => number;
 
-/** The header of a segment: the log's id, the first sequence, the generation (`life`) and the creation time. */
+/** The header of a segment: the log's id, the first sequence, the log's generation and the creation time. */
 export interface SegmentHeader {
   readonly id: string;
   readonly first: number;

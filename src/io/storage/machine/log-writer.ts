@@ -28,8 +28,8 @@ export interface WriterEffects {
   /** Reports that the records from this sequence on could not be stored and were dropped. */
   dropped(from: number, code: DiskErrorCode): void;
   /**
-   * Reports that the sync failed for records that were already acknowledged as `writtenCount` or `interval`. They may not
-   * survive a power failure.
+   * Reports that the sync failed for records that were already acknowledged with the durability `written` or
+   * `interval`. They may not survive a power failure.
    */
   durabilityLost(from: number, next: number): void;
 }
@@ -62,8 +62,8 @@ export interface WriterStart {
  * next ones (group commit).
  *
  * After an I/O error, the writer waits for the operations in flight and abandons the segment. It rewrites the unstored
- * batches to a new segment with a higher generation number (`life`), which supersedes them in the old one. That segment
- * is a draft: it has a temporary name until it is synced. If the disk is full or the rewrite fails too, the batches are
+ * batches to a new segment with a higher generation number, which supersedes them in the old one. That segment is a
+ * draft: it has a temporary name until it is synced. If the disk is full or the rewrite fails too, the batches are
  * dropped, and appends are refused until `retry`.
  *
  * Invariants:
@@ -89,8 +89,8 @@ export class LogWriter {
   /** Buffer size for the next batch, adapted to the recent volume. */
   #openBytes = 1024;
   /**
-   * Records that nobody waits for can be *held* (see `hold`), so that many of them share one write. Batches from this
-   * sequence on are not written before `endTurn`, even if the disk is idle. `Infinity` if nothing is held.
+   * The write of records that nobody waits for can be deferred, so that many of them share one write. Batches from this
+   * sequence on are not written until `endTurn` is called, even if the disk is idle. `Infinity` if nothing is deferred.
    */
   #heldFrom = Infinity;
   #segment: WriterSegment | undefined;
@@ -98,7 +98,7 @@ export class LogWriter {
   #segmentEndedEarly: WriterSegment | undefined;
   /** `requestSync` has requested a sync of all records before this sequence. */
   #syncRequestedNext = 0;
-  /** True if the pending sync has already been deferred once for a write in flight. */
+  /** True if the pending sync has already waited once for a write in flight. */
   #isSyncDeferred = false;
   #generation: number;
   /** First sequence of the current generation, or 0 if the generation is already durable. */
@@ -106,9 +106,11 @@ export class LogWriter {
   #term: number;
   #timeMs: number;
   /**
-   * Set when the wall clock has jumped back: the time before the jump, and the segment that was current. The creation
-   * time of the next segment is the upper bound for the age of all earlier records. It must stay at the old time, or
-   * those records could expire early if it is the new time that is wrong.
+   * Set when the wall clock has jumped back: the time before the jump, and the segment that was current.
+   *
+   * Retention takes the creation time of a segment as the time of the newest record before it. The next segment
+   * therefore gets the time before the jump. If it got the new time, and that time is the wrong one, the earlier
+   * records would look older than they are and expire early.
    */
   #beforeClockJump: { readonly timeMs: number; readonly segment: WriterSegment | undefined } | undefined;
   #next: number;
@@ -167,8 +169,7 @@ export class LogWriter {
 
   /** All records before this sequence survive a crash of the process. */
   get writtenNext(): number {
-    // `replaces` marks a draft. A draft has no effect until it is synced and renamed, so only synced records count
-    // until then.
+    // A draft has no effect until it is synced and renamed, so only synced records count until then.
     return this.#segment?.replaces === true ? this.#syncs.syncedNext : this.#writtenNext;
   }
 
@@ -199,20 +200,20 @@ export class LogWriter {
     return this.#waitingBytes >= this.#options.waitingBytesMax;
   }
 
-  /** True from `hold` until `endTurn`. */
+  /** True while writes are deferred. */
   get isHolding(): boolean {
     return this.#heldFrom !== Infinity;
   }
 
-  /**
-   * Whether `hold` may still defer records to the driver's periodic write (the tick). False once enough bytes are
-   * queued to justify a write.
-   */
+  /** Whether further records may be deferred. False once enough bytes are queued to justify a write. */
   get mayHold(): boolean {
     return this.#waitingBytes < heldBytesMax;
   }
 
-  /** Defers writing the next record until `endTurn`, which may come many turns later. */
+  /**
+   * Defers the write of all records from the next one on, until the driver calls `endTurn`. That may be many event loop
+   * turns later.
+   */
   hold(): void {
     this.#heldFrom = Math.min(this.#heldFrom, this.#next);
   }
@@ -233,8 +234,8 @@ export class LogWriter {
    */
   append(record: LogRecord, wallMs: number, out: WriterEffects): number {
     const bytes = recordBytesUpperBound(record);
-    // A held batch can stay open for many turns. Start a new one when the time advances, because a search by time finds
-    // only batches.
+    // While writes are deferred, a batch can stay open for many turns. Start a new one when the time advances, because
+    // a search by time compares only the timestamps of batches, not those of their records.
     if (this.#currentBatch !== undefined && this.#currentBatch.timeMs < wallMs) this.#closeBatch();
     let batch = this.#currentBatch;
     if (batch === undefined || !batch.fits(bytes)) batch = this.#openBatch(bytes, wallMs, out);
@@ -264,7 +265,7 @@ export class LogWriter {
     if (this.#segment !== undefined && this.#segment.first < this.#writtenNext) this.#segmentEndedEarly = this.#segment;
   }
 
-  /** Closes the open batch, and writes everything that was appended or held. */
+  /** Closes the open batch, and writes everything that was appended, including deferred records. */
   endTurn(out: WriterEffects): void {
     this.#heldFrom = Infinity;
     this.#closeBatch();
@@ -309,8 +310,8 @@ export class LogWriter {
     this.#writtenCount += this.#writingCount;
     this.#writingCount = 0;
     this.#writtenNext = this.#queue[this.#writtenCount - 1]?.next ?? this.#writtenNext;
-    // A clock jump ends the segment in which it happened. Once a later segment has been written, its header has the old
-    // time, which can then be forgotten.
+    // After a backward clock jump, end the segment in which it happened. Once a later segment has been written, its
+    // header holds the time before the jump, which need not be remembered any longer.
     if (this.#beforeClockJump !== undefined && this.#beforeClockJump.segment === this.#segment) this.endSegment();
     else this.#beforeClockJump = undefined;
     if (this.#segment !== undefined) this.#syncs.add(this.#segment, this.#writtenNext);
@@ -550,7 +551,7 @@ const refusalMessages: Readonly<Record<DiskErrorCode, string>> = {
   'disk-failed': 'the disk failed; the log tries it again within five seconds',
 };
 
-/** Queued bytes from which records are no longer held for the tick. */
+/** Number of queued bytes from which writes are no longer deferred. */
 const heldBytesMax = 0x2_0000;
 
 /**

@@ -12,8 +12,8 @@ import { hexInto } from './log-id.js';
 import { newTarget, type RecordTarget, writeRecord } from './record-writer.js';
 
 /**
- * The values of a batch header that depend on where and when the batch is written: the generation (`life`), the
- * segment's checksum seed, and the sync position.
+ * The values of a batch header that depend on where and when the batch is written: the log's generation, the segment's
+ * checksum seed, and the sync position.
  */
 export interface SealContext {
   readonly life: number;

@@ -1,7 +1,7 @@
 /**
  * Finds where a log ends after a crash. `openLog` scans each of the last segments (the log's files) with a
- * `SegmentScan`, and `findLogEnd` combines the results. In these, `life` is the highest generation that was found,
- * `term` the latest leader's term, and `timeMs` the time of the newest batch.
+ * `SegmentScan`, and `findLogEnd` combines the results. Both also report the highest generation, the latest leader term
+ * and the time of the newest batch that they found, because the log continues from those.
  */
 import { batchFlags } from './layout.js';
 import type { FileWindow, SegmentWalk } from './segment-walk.js';
@@ -144,9 +144,9 @@ export function findLogEnd(ends: readonly SegmentEnd[], cutsUnsynced: boolean): 
   });
   const synced = Math.max(...ends.map((end) => end.synced));
   const truncatingGap = cutsUnsynced ? gaps.find((gap) => gap.next > synced) : undefined;
-  // A gap may begin before `synced` and reach beyond it. The log is then truncated at `synced`: the earlier part stays
-  // as ordinary corruption. It must be truncated now, or the next open would cut off records that readers have seen by
-  // then.
+  // A gap may begin before `synced` and reach beyond it. The log is then truncated at `synced`, and the synced part of
+  // the gap stays as ordinary corruption. Leaving the whole gap in place is no option: readers would see the records
+  // after it, and the next open could still cut those off.
   const next = truncatingGap === undefined ? (ends[lastWithRecords]?.next ?? 1) : Math.max(truncatingGap.first, synced);
   const restBytes = ends.slice(lastWithRecords).reduce((sum, end) => sum + end.restBytes, 0);
   const last = ends.at(-1);

@@ -14,8 +14,8 @@ interface RemovedRun {
 /**
  * Produces the content of a compacted segment file for `LogCleaner`, which does the I/O. The file replaces consecutive
  * segments of a log, and omits the records that are no longer needed. Batches keep their sequences, their generation
- * (`life`) and, if they were copied from another log, their origin. All records in and before the new file must already
- * be synced.
+ * and, if they were copied from another log, their origin. All records in and before the new file must already be
+ * synced.
  */
 export class SegmentRewriter {
   readonly name: string;

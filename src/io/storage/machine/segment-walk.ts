@@ -19,16 +19,18 @@ export interface FileWindow {
   readonly isEnd: boolean;
 }
 
-/**
- * The starting state of a walk. `seed` initializes the checksums of the segment's batch headers. `life` is the lowest
- * generation to accept; a log's generation grows whenever it is opened, truncated or recovers from a disk error.
- */
+/** The starting state of a walk. */
 export interface WalkStart {
+  /** The value from the segment header with which the checksums of its batch headers start. */
   readonly seed: number;
   /** File offset at which to start. */
   readonly at: number;
   /** The sequence that is expected at that offset. */
   readonly first: number;
+  /**
+   * The lowest generation to accept, or 0 for any. A log's generation grows whenever the log is opened, is truncated or
+   * recovers from a disk error.
+   */
   readonly life: number;
   /** First sequence of the next segment. Records from there on in this file are left over from an abandoned write. */
   readonly limit: number;
@@ -56,8 +58,9 @@ export class SegmentWalk {
   /** Offset of the current batch's body within the window. */
   bodyAt = 0;
   gapFrom = 0;
-  /** Term of the last valid batch. `timeMs` is the latest time of any valid batch. */
+  /** Leader term of the last valid batch. */
   term = 0;
+  /** The latest time of any valid batch. */
   timeMs = 0;
   /** Like `timeMs`, but ignoring batches that were copied from another log. */
   ownMs = 0;
@@ -101,7 +104,8 @@ export class SegmentWalk {
   }
 
   /**
-   * The highest generation seen. Batches with a corrupt body count too, because their records may have been forwarded.
+   * The highest generation seen. Batches with a corrupt body count too: other nodes may have received their records, so
+   * their generation must not be used again.
    */
   get life(): number {
     return this.#highestGeneration;

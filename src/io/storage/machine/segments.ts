@@ -1,7 +1,6 @@
 /**
  * A segment, which is one file of a log, as described by its name and size. `first` is the sequence of its first
- * record. `life` is its generation, a number that grows whenever the log is opened, truncated or recovers from a disk
- * error.
+ * record. Its generation is a number that grows whenever the log is opened, is truncated or recovers from a disk error.
  */
 export interface SegmentFile {
   readonly name: string;

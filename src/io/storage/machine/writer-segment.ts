@@ -2,13 +2,12 @@ import { must } from '../../../base/assert.js';
 import { type Checksum, encodeSegmentHeader, type SegmentHeader } from './layout.js';
 import { type SegmentFile, segmentName } from './segments.js';
 
-/**
- * The state that `LogWriter` keeps for one segment, a file of a log. `first` is the sequence of its first record, and
- * `life` is its generation.
- */
+/** The state that `LogWriter` keeps for one segment, a file of a log. */
 export class WriterSegment {
   readonly name: string;
+  /** Sequence of the first record. */
   readonly first: number;
+  /** The generation of the log in which the file was created. A later one supersedes an earlier one. */
   readonly life: number;
   /** Checksum of the segment header, which seeds the checksums of the batch headers. */
   readonly seed: number;

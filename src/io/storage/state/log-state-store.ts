@@ -50,10 +50,7 @@ export class LogStateStore implements StateStore, TableOwner {
   readonly #finalizer = new FinalizationRegistry<string>((name) => {
     if (this.#weakTables.get(name)?.deref() === undefined) this.#weakTables.delete(name);
   });
-  /**
-   * Limits the growth of small tables once the store has reached `bytesMax`. It is unrelated to the reserve of disk
-   * space.
-   */
+  /** Once the store has reached `bytesMax`, small tables may still grow a little. This decides by how much. */
   readonly #growthLimiter = new StateReserve(this.#tables);
   readonly #memory = new ValueMemory();
   readonly #encoder = new ByteWriter(1024);
@@ -209,16 +206,16 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   /**
-   * Whether a change must be rejected when the disk is nearly full, instead of using the space that is held in reserve.
-   * Deletions are never rejected, or space could not be freed.
+   * Whether a change must be rejected when the disk is nearly full. The last part of the disk is a reserve for changes
+   * that free space: deletions, and the values that `usesReserve` selects.
    */
   #needsSpace(table: string, key: string, value: Uint8Array | undefined): boolean {
     return value !== undefined && !(this.#log.isDiskFull && this.usesReserve?.(table, key) === true);
   }
 
   /**
-   * Appends the encoded changes as one record, and returns its sequence. With `free` the append needs free disk space.
-   * With `growthLimiter` it is also accepted when the disk is nearly full.
+   * Appends the encoded changes as one record, and returns its sequence. With `'free'`, the append is rejected when the
+   * disk is nearly full. With `'reserve'`, it may use the reserve of disk space.
    */
   #append(space: 'free' | 'reserve'): number {
     this.#writtenBytes += this.#encoder.length;
@@ -226,6 +223,7 @@ export class LogStateStore implements StateStore, TableOwner {
     return space === 'free' ? this.#log.append(record, 'tick') : this.#log.appendToReserve(record, 'tick');
   }
 
+  /** Applies a change to memory, and remembers it until the log has stored the record with this sequence. */
   #apply(name: string, key: string, value: Uint8Array | undefined, sequence: number): void {
     this.#set(name, key, value, sequence);
     this.#unstored.add(name, key, sequence);
@@ -273,12 +271,14 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   /**
-   * Stores the corruption record. It is applied with the log's next sequence, so it looks like a change that the log
-   * has dropped, and `#beginChange` writes it before any later change.
+   * Stores which ranges of the log are corrupt, under a key of the internal table. The value is set only in memory,
+   * with the sequence that the log will assign next. It thus looks like a change that the log has dropped, and
+   * `#beginChange` writes it before any later change, even if the first attempt here fails.
    */
   async #recordCorruption(gaps: readonly SequenceRange[]): Promise<void> {
-    // The id is a hash of the log's id and generation, not a counter. The corruption may have destroyed the previous
-    // id, and the id must differ from those in data that is replicated from other nodes.
+    // The id, which users see as `damageId`, must change with each new corruption. A counter would not do: the
+    // corruption may have destroyed its previous value, and it could equal an id of another node in replicated data. So
+    // the id is a hash of the log's random id and its generation, which grows with each opening.
     const id = 1 + hashText(`${this.#log.id} ${this.#log.life}`);
     this.#apply(internalTable, corruptionKey, encodeCorruptionRecord({ id, gaps }), this.#log.next);
     try {

@@ -93,10 +93,15 @@ export class DegradedNodes {
   }
 
   /**
-   * True if another node should hand over its data, but cannot because its link to this node is silent. That is so in
-   * two cases: the node is known to be degraded, or its link has been stuck for `stuckLinkMs` while gossip still
-   * reaches it, so that its `degraded` row cannot arrive. It is false for a node whose process is merely blocked, and
-   * whenever this node is degraded itself.
+   * True if another node is still a member, but so unresponsive that this node should take over its data without
+   * waiting for a handover. Its link to this node must be silent, and one of the following must apply:
+   *
+   * - It has announced that it is degraded, and the healthy nodes can do without it.
+   * - Its link has been silent for `stuckLinkMs`, although gossip still reaches it. Its announcement cannot arrive over
+   *   that link.
+   *
+   * A process that is merely blocked does not answer gossip either, so it does not meet the second condition. The
+   * result is always false while this node is degraded itself.
    */
   isUnresponsive(name: string): boolean {
     const { links, membership } = this.#host.clusterParts;
@@ -129,8 +134,8 @@ export class DegradedNodes {
   }
 
   /**
-   * The disk sync times that the other storage nodes have announced, or 0 for none, against which this node's is
-   * compared.
+   * The disk sync times of the other nodes with a data directory, with which this node's is compared. A node with a
+   * fast disk announces none, and counts as 0.
    */
   #listPeerSyncsMs(): readonly number[] {
     const { clusterParts } = this.#host;
@@ -163,8 +168,8 @@ export class DegradedNodes {
   }
 
   /**
-   * Raises or clears the health warning. Nothing is at risk while the others still wait for this node, as in a cluster
-   * of two, or when all disks are slow.
+   * Raises or clears the health warning that data may have one replica less. That is so only if the others avoid this
+   * node. They do not if they need it, as in a cluster of two or when all disks are slow.
    */
   #updateWarning(): void {
     const { name } = this.#host;

@@ -1,7 +1,8 @@
 /**
- * Shows what data `scalebus lose`, which declares nodes permanently lost, would cost. The keys of a strict (strongly
- * consistent) role, such as one type of objects, are grouped into slots, and the registry lists the in-sync replicas of
- * each slot under `claimsPath/ROLE/slots/N`. Entries older than the role's `ended` key are void.
+ * Shows what data would be lost by `scalebus lose`, which declares nodes permanently lost. A *role* is one kind of
+ * keys, such as the objects of one type, and its keys are grouped into *slots*. For a strict (strongly consistent)
+ * role, the registry has a *claim* for each slot under `claimsPath/ROLE/slots/N`, which lists the nodes that are its
+ * in-sync replicas. Writing the key `claimsPath/ROLE/ended` voids all earlier claims of the role.
  */
 import type { Registry } from '../../registry/api.js';
 import { claimsPath, jsonToClaim } from '../claim-json.js';

@@ -4,20 +4,25 @@ import { perNode } from '../../../host/host-of.js';
 import type { StateStore, StateTable } from '../../../io/storage/state-store.js';
 import { headTableOf, listRoleTables, tableToRole } from './stored-roles.js';
 
-/** A key in the head table of an ended role. Its value is the revision of the resources that ended the role. */
+/** The key that marks a role as ended, in its head table. Its value is the revision that ended the role. */
 const retainedKey = 'spared';
 const deletionsPerStep = 2000;
 const movedBytesPerWrite = 262_144;
 
 /**
- * Makes it possible to undo the deletion or change of a rule or an alarm receiver together with its state. Such a
- * resource keeps its state in placement *roles* (sets of keys), each stored as tables of the state store. The *head
- * table* of a role has its metadata.
+ * Makes it possible to undo the deletion or change of a rule or an alarm receiver together with its state. Both are
+ * *resources* (configuration documents), and each change of the resources has a number, its *revision*. When a revision
+ * discards state, that state is retained for a grace period, in which a rollback can restore it.
  *
- * Discarded records are retained during the grace period in which a rollback can restore them. A `revision` identifies
- * the change of the resources that discarded them. An ended role leaves its tables as a killed node would, with a mark
- * in the head table, so a rollback works like a restart. Records that a changed rule or a new role of the same name
- * replaces are moved to tables whose names begin with `spared/`.
+ * Such a resource keeps its state in placement *roles* (sets of keys), each stored as tables of the state store. The
+ * *head table* of a role has its metadata. State is retained in three ways:
+ *
+ * - When a role ends, its tables stay in place, and its head table is marked with the revision. After a rollback, the
+ *   role loads them as it would after a restart.
+ * - If a new role of the same name starts meanwhile, the marked tables are *archived*: moved to
+ *   `spared/<revision>/<table>`.
+ * - A single record that a changed rule replaces is copied to `spared/<revision>.<slot>/<resource id>`, where the slot
+ *   is the group of keys to which it belongs.
  */
 export class RetainedRecords {
   readonly #state: StateStore;
@@ -48,8 +53,8 @@ export class RetainedRecords {
   }
 
   /**
-   * Prepares the tables before a role starts. It gets the records of an ended role of that name only after a rollback.
-   * Throws what the state store throws.
+   * Prepares the tables before a role starts. If an earlier role of this name has left tables, the new role gets them
+   * only if a rollback has undone its end. Otherwise they are archived. Throws what the state store throws.
    */
   prepare(role: string): void {
     const [resourceId, endedRevision, headTable] = [
@@ -59,16 +64,17 @@ export class RetainedRecords {
     ];
     if (endedRevision === undefined) return;
     if (this.isHidden(role)) return this.#archive(role, endedRevision);
-    // A rollback has restored the role. If it also reverted an earlier revision whose tables were archived, those are
-    // the ones to restore, and the current tables are archived in their place.
+    // A rollback has restored the role, and may have gone back further. For example, revision 5 deletes a rule, 6
+    // creates it again and thereby archives the tables of 5, and 7 deletes it again. A rollback to 4 must restore the
+    // archive of 5, and archive the current tables under 7.
     const isRestored = (revision: number): boolean =>
       revision < endedRevision &&
       this.#owners.isUndone(resourceId, revision) &&
       this.#state.table(archivePrefixOf(revision) + headTable).size > 0;
     const restoredRevision = this.#listRetainedRevisions(resourceId).find(isRestored);
     if (restoredRevision !== undefined) this.#archive(role, endedRevision);
-    // The marked head table is moved away last and moved back first, so the next start completes a move that a crash
-    // has interrupted.
+    // Move the archived tables back. The head table with the mark is archived last and restored first, so after a crash
+    // in between, the next start finds the mark and completes the move.
     const prefix = archivePrefixOf(restoredRevision ?? endedRevision);
     for (const table of [prefix + headTable, ...this.#state.tables()]) {
       const originalName = table.slice(prefix.length);
@@ -104,8 +110,8 @@ export class RetainedRecords {
       if (role !== undefined) {
         while (this.#isExpired(role) && this.#deleteBatch(listRoleTables(this.#state, role))) yield;
       }
-      // Archived tables are named `spared/<revision>/<table>` for a whole role, or `spared/<revision>.<slot>/<resource
-      // id>` for single records.
+      // The table may be the archive of a role or of single records. In the first case its name ends with the original
+      // table name, and in the second with the resource id.
       const [, revision, archivedName] = /^spared\/(\d+)(?:\.\d+)?\/(.+)$/.exec(table) ?? [];
       const archivedRole = tableToRole(archivedName ?? '');
       const id = archivedRole === undefined ? archivedName : roleToResourceId(archivedRole);
@@ -165,7 +171,8 @@ export class RetainedRecords {
     const changes = [];
     for (const table of tables) {
       if (changes.length >= deletionsPerStep) break;
-      // The heads are deleted in one write with their mark, so that whatever a crash leaves is still marked.
+      // A head table comes last and is deleted in a single write, so that whatever a crash leaves of the role is still
+      // marked as ended.
       const changesMax = table.startsWith(headTableOf('')) ? Infinity : deletionsPerStep;
       for (const [key] of this.#state.table(table).entries()) if (changes.push({ table, key }) >= changesMax) break;
     }

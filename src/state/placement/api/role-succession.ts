@@ -57,8 +57,8 @@ export class RoleSuccession {
     // this one.
     if (!ownsRecords && !table.nodes().some((node) => table.rowsOf(node).has(this.#roleKey))) return;
     table.set(this.#requestKey, emptyBytes);
-    // Wait until all peers have the request, so that nodes which stop concurrently do not take each other for
-    // successors.
+    // Wait until all peers have received the request. Two nodes that stop concurrently then see each other's request,
+    // and neither takes the other for its successor.
     await waitFor(clock, roundTripMsMax, (done) => table.whenHeld(table.revision, done));
     const isDecided = (): boolean =>
       table.nodes().some((node) => this.#isStayingMember(node)) ||
