@@ -49,7 +49,7 @@ export interface BrokerClientDeps {
   readonly mount: TopicMount | undefined;
 }
 
-/** Time allowed for sending DISCONNECT before the heap guard destroys a connection. */
+/** Time allowed for sending DISCONNECT before a connection is destroyed to free memory. */
 const disconnectGraceMs = 50;
 
 /**
@@ -101,7 +101,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.level = connect.level;
     this.#filtersMax = 10 * findPacketFiltersMax(context.limits);
     this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax, deps.holding) : undefined;
-    // A client with a scope prefix cannot be a device, so its messages bypass the device gateway.
+    // A client whose account is confined to a topic prefix cannot be a device, so its messages bypass the device
+    // gateway.
     const devices = principal.scope.prefix === undefined ? context.devices : undefined;
     this.#device = devices && new DeviceView(this, principal, devices, context.reports);
     const { packetsPerSecondMax: packets = context.limits.packetsPerSecondMax } = principal.quotas;
@@ -165,7 +166,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
    * `undefined` if its next connection might not take the devices over.
    */
   keepDevicesOnline(): (() => void) | undefined {
-    // A persistent session shows that the client id is stable, and a subscription to commands claims the device again.
+    // The next connection takes the devices over if it has the same client id, which a persistent session implies, or
+    // if it subscribes to the devices' commands, as this one did.
     const isRecognized = this.#sessionEntry?.isStored === true || this.#device?.takesCommands === true;
     return isRecognized ? this.#device?.postponeEnd() : undefined;
   }
@@ -191,7 +193,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (context.gate.denyList.denies(this)) this.revoke(denied);
     if (this.#isClosed) return;
     this.holding.allowClosing((why) => this.#closeForHeap(why));
-    // A client that resumes its session does not subscribe again.
+    // A client that resumes its session does not subscribe again, so the device view learns of the stored subscriptions
+    // here.
     for (const { text, qos } of session.subscriptions.values()) this.#device?.onSubscribe(text, qos);
     this.#expireAt(untilMs);
   }
@@ -314,7 +317,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   /**
-   * Whether a message may be delivered. A device gets neither the gateway's private topics nor its own reports back.
+   * Whether a message may be delivered. Besides needing the permission, a device gets no messages on topics that are
+   * only for the device gateway, such as one on which all devices report. Nor does it get its own messages back where
+   * it could mistake them for commands.
    */
   mayRead(topic: string, publisher?: string): boolean {
     if (this.#deps.mount?.has(topic) === false || this.#device?.isPrivate(topic) === true) return false;
@@ -353,6 +358,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   #closeForHeap(why: string): void {
     const { willPairs, connection, context, connect } = this.#deps;
     const dropsWill = willPairs?.isHeavy === true && connect.will !== undefined && !this.#isClosed;
+    // A heavy will has large user properties. Decoding and publishing many of those would fill the heap even more.
     if (dropsWill) context.reports.add('willsDropped', this.clientId, `its will is heavy, and ${why}`);
     this.#end({ code: codes.quota, why, how: 'end', dropsWill });
     context.clock.setTimer(after(context.clock.now(), disconnectGraceMs), () => connection.destroy());
@@ -364,8 +370,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   revoke({ why, keepsSessions, late }: Revocation): void {
     if (this.#isClosed) return;
     this.#deps.context.counters.revoked += 1;
-    // `late` is set if this node has learned of the change with a delay, so this login may be newer than the change. In
-    // that case the node that owns the stored session decides whether the session ends.
+    // `late` is set if this node has learned of the change with a delay. Unless this node checks the credentials itself
+    // (`isCheckedHere`), the client may then have logged in after the change, and its session may be legitimate. In
+    // that case the session is not ended here; the node that stores it decides.
     const mayBeNew = late?.isCheckedHere === false;
     if (!keepsSessions && !mayBeNew && this.#sessionEntry !== undefined) this.#sessionEntry.session.expiryMs = 0;
     this.#end({ code: codes.notAuthorized, why, how: 'end', dropsWill: true });
@@ -412,6 +419,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return true;
   }
 
+  /** Sends PUBREL for a QoS 2 message that the client has received. */
   release(packetId: number): void {
     this.send(writeAcknowledgement('pubrel', packetId));
   }
@@ -447,6 +455,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       this.#device?.onPuback(packetId, code);
       this.onDrain();
     } else if (this.#acknowledgeToSession(packet)) {
+      // The acknowledgement has freed a place within the client's Receive Maximum. Pending device commands get it
+      // first.
       if (this.#device?.proceed() === true) this.onDrain();
       else this.#requests?.proceed();
     } else if (this.#sessionEntry?.session.hasSent(packetId) === true) {
@@ -519,6 +529,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       }
       session.expiryMs = Math.min(context.limits.sessionExpiryMaxMs, expiryToMs(properties.sessionExpiry));
     }
+    // Only a normal disconnect (reason code 0) cancels the will.
     this.#end({ code: undefined, why: 'it disconnected', how: 'end', dropsWill: code === 0 });
     return 'stop';
   }
@@ -560,7 +571,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     // `dropLostWill` returns true if the client has meanwhile lost the permission for the topic of its will.
     const keepsWill = !dropsWill && !dropLostWill(this.#deps);
     const will = keepsWill ? unpackWill(connect.will, willPairs) : undefined;
-    // The second argument says that the client has disconnected normally.
+    // The second argument is true if the client has sent a normal DISCONNECT, which has no `code` here and cancels the
+    // will.
     this.#device?.end(code, dropsWill && code === undefined, will);
     context.onClient('disconnected', this);
     if (this.#sessionEntry !== undefined) context.leaveSession(this.#sessionEntry, why, keepsWill);

@@ -43,8 +43,9 @@ interface PartsDeps extends BrokerClusterDeps {
 export function startBrokerParts(deps: PartsDeps): BrokerParts {
   const { clock, random, limits, counters, reports, bus, isAlone } = deps;
   const { events, sysEvents } = createEvents(deps, () => ({ cluster, busRoutes, shared: sharedRoutes }));
-  // Sessions are partitioned into slots. A slot stores jobs, such as a will to publish, and sends notices to the nodes
-  // of its clients. `text` is the full filter of a shared subscription.
+  // Sessions are partitioned into slots, which `BrokerCluster` runs. Through these callbacks, a slot runs the jobs that
+  // it has stored, such as publishing a will, and reaches the connections on this node, for example with a notice to
+  // send a packet.
   const cluster: BrokerCluster = new BrokerCluster(deps, {
     chooseMember: (text, message, except) => sharedRoutes.choose(text, message, [except]),
     runJob: (job) => routes.runJob(job),
@@ -84,6 +85,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
       new NoSubscriberCheck({ clock, audience, durablePublisher: deps.durablePublisher, busRoutes, cluster }),
     // Controls how long a client's messages may wait to share a batch with others.
     pace: deps.durablePublisher?.pace,
+    // With replication, a QoS 2 message of a persistent session is acknowledged only after its job has published it.
     awaitsJobs: deps.durablePublisher !== undefined,
     observer: {
       onDelivery: () => undefined,
@@ -91,9 +93,9 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
       onIncoming: () => undefined,
       onDropped: ({ clientId }, { message }, why) => reports.drop(why, clientId, message.topic),
     },
-    // `level` is the client's protocol version. An MQTT 5 client gets a reason code if a handler of its message fails,
-    // and is not made to resend: a permanent failure, such as a dead letter, would block it. Older versions have no
-    // reason codes, so `resends` makes their clients resend for a limited time.
+    // A handler on the bus may fail for a message. An MQTT 5 client then gets an error code. It is not made to resend,
+    // because a message that always fails would block all its later ones. Older versions have no error codes, so
+    // `resends` withholds the acknowledgement for a limited time, which makes the client resend.
     publish: (message, level) =>
       level === 5 ? routes.publish(message) : resends.mapOutcome(message, routes.publish(message)),
     share: (text, message, tried) => void sharedRoutes.route(text, message, tried),
@@ -110,7 +112,8 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     events,
     direct,
   });
-  // Until the cluster is ready, the members of shared subscriptions may be unknown.
+  // `start` begins to accept the messages that programs publish on the bus. It waits for the cluster, because until
+  // then the members of shared subscriptions may be unknown, and would miss those messages.
   void cluster.ready.then(() => busRoutes.start());
   cluster.start();
   return { cluster, busRoutes, sessions, retained, resends };

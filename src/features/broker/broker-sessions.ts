@@ -98,9 +98,9 @@ export class BrokerSessions {
   /**
    * Requests the session from its slot. `account` is the verified user, and no other user can take the session over.
    *
-   * Returns a function to call if the connection closes meanwhile, which removes it from the slot again. Otherwise the
-   * client's next attempt would take over that dead connection and wait for its will, and so would every further
-   * attempt.
+   * Returns a function to call if the connection closes meanwhile, which removes the connection from the slot again. If
+   * it stayed there, the client's next attempt would have to take it over and wait for its will. A client that gives up
+   * during that wait would leave another dead connection behind, and might never get in.
    */
   open(
     client: SessionClient,
@@ -137,8 +137,8 @@ export class BrokerSessions {
     cluster.outbox.post([slot], openCommand, (response) => {
       const proceed = (isPrepared: boolean): void =>
         this.#awaitWill(connection, isPrepared ? response : { kind: 'done', code: codes.unavailable }, onOpened);
-      // `takenOver` means that the id has a connection on another node. An `opened` session whose client has an
-      // authorizer (`asked`) first needs decisions for its stored subscriptions.
+      // `takenOver` is the response to a tentative `open` if the client id already has a connection. If the session is
+      // `opened` and the client has an authorizer, that must first decide on the stored subscriptions.
       if (response.kind === 'done' && response.code === codes.takenOver) {
         void this.#takeOver(connection, request, onOpened);
       } else if (asked === undefined || response.kind !== 'opened') proceed(true);
@@ -160,8 +160,9 @@ export class BrokerSessions {
       await nextTurn(clock);
       await sleep(clock, 1);
     }
-    // Discard the notices for the tentative id. This node may have listed that id when the slot last checked its
-    // connections, and the slot orders a disconnect for each id that it has not recorded.
+    // Discard the notices for the tentative id, because they may include an order to disconnect. From time to time, the
+    // slot fetches this node's connections (`connectionsOf`) and disconnects those that it has not recorded, and it has
+    // just declined to record this one.
     connection.entry = [];
     if (connection.isAbandoned || !this.#mayWait) return this.#onOpened(connection, done(codes.unavailable), onOpened);
     this.#byId.delete(openCommand.connection.id);
@@ -309,8 +310,9 @@ export class BrokerSessions {
   }
 
   /**
-   * Delays CONNACK and the `online` event until QoS 0 messages can reach a resumed session, which has no SUBACK to wait
-   * for.
+   * Delays CONNACK and the `online` event until the other nodes know the filters of a resumed session. Before that,
+   * they would not forward QoS 0 messages to this node. A new subscription delays its SUBACK for this, but a client
+   * that resumes its session does not subscribe again.
    */
   #awaitFilters(connection: Connection, response: SlotResponse, onOpened: OnOpened): void {
     const { id } = connection.openCommand.connection;

@@ -160,7 +160,10 @@ export class Broker implements PacketOwner {
     return this.#parts.cluster.slots;
   }
 
-  /** Called when the cluster gets its first tenant. */
+  /**
+   * Starts to accept the messages that programs publish on the MQTT topics of tenants. Called when the cluster gets its
+   * first tenant.
+   */
   followTenants(): void {
     this.#parts.busRoutes.followTenants();
   }
@@ -179,7 +182,8 @@ export class Broker implements PacketOwner {
   }
 
   get load(): BrokerLoad {
-    // Include the running time, because logins slow down well before they reach the concurrency limit.
+    // Add the time that logins run to the time that they wait. An overloaded broker's logins get slow well before so
+    // many run that any has to wait.
     const loginMs = this.logins.waitMs + this.logins.runMs;
     const isLeaving = this.#stopping !== undefined;
     return { clients: this.#clients.size, wills: this.#willCount, loginMs, isLeaving };
@@ -348,4 +352,5 @@ function beginHandshake(
   return handshake;
 }
 
+/** How long `whenReady` waits if sessions are strict. */
 const strictStartMs = 10_000;

@@ -91,8 +91,8 @@ export class BusRoutes {
   #current: Message | undefined;
   #currentTopic = '';
   /**
-   * Number of local clients that got `#current`, minus the broker's own subscription, which the bus counts as a
-   * receiver too.
+   * What to add to the bus's count of the receivers of `#current`. The bus counts `#interest` as one receiver, however
+   * many local clients get the message through it. So this is the number of those clients minus one.
    */
   #localReceivers = 0;
   /**
@@ -109,8 +109,9 @@ export class BusRoutes {
 
   /** Starts the intake. Its group is `local-first`, so a program on a node with a broker always uses that broker. */
   start(): void {
-    // The bus logs every error of a handler. So a refused event throws only in `awaitedHandler`, the variant that the
-    // bus calls when the publisher waits for the result.
+    // If an event cannot be converted to a message, `#onIntake` resolves with the error. The normal handler does not
+    // throw it, because the bus would log every such error. Only `awaitedHandler` does: the bus calls that variant when
+    // the publisher waits for the result, and so can be told.
     const awaited: SinkOptions = { [awaitedHandler]: (event) => this.#onIntake(event)?.then(throwRefusal) };
     this.#intake = this.#deps.bus.subscribe(this.#intakePatterns, (event) => this.#onIntake(event), {
       ...withoutQueue,
@@ -146,9 +147,12 @@ export class BusRoutes {
 
   /**
    * Publishes a message on the bus, and returns its reason code.
-   * @param id - Set for a message that may be published again. Its outcome waits for the other nodes even at QoS 0, so
-   * that nothing overtakes a will.
-   * @param waitMs - How long to wait for unavailable sinks. Undefined for a will.
+   *
+   * `id` is set for a message that another node may publish a second time: a will, or a QoS 2 message of a persistent
+   * session. The outcome of such a message waits for the other nodes even at QoS 0, so that nothing overtakes a will.
+   *
+   * `waitMs` is how long to wait for unavailable sinks. A message with an `id` but without `waitMs` is treated as a
+   * will.
    */
   publish(message: Message, id: string | undefined, waitMs?: number): Outcome {
     const busTopic = findBusTopic(message.topic);
@@ -183,8 +187,9 @@ export class BusRoutes {
   }
 
   /**
-   * At QoS 0, a message takes this path only if an earlier one of its client still waits for a batch, which it must not
-   * overtake.
+   * Whether a message must go through the `DurablePublisher`. A QoS 0 message is not acknowledged, and normally need
+   * not. But if an earlier message of its client still waits there for a batch (`holds`), it must queue behind that
+   * one, or it would reach the sinks first.
    */
   #needsSinks(sinks: DurablePublisher, { qos, publisher }: Message, busTopic: string): boolean {
     if (qos > 0) return this.#deps.confirm === 'handled' || sinks.isNeeded(busTopic);
@@ -248,7 +253,8 @@ export class BusRoutes {
     let endWait: (() => void) | undefined;
     const cancelSlices = this.#slices.add(
       visitFilters(items, add, () => {
-        // One filter is enough, because the wait covers all filters that were added so far.
+        // `add` has subscribed to all filters, so only the wait of `prepare` is needed. That wait covers every filter
+        // added so far, and passing one filter is enough to trigger it.
         endWait = this.prepare(
           items.slice(0, 1).map(({ filter }) => filter),
           onReady,
@@ -333,6 +339,7 @@ export class BusRoutes {
     // Local delivery has already happened. Save its count before the next message resets it.
     const reached = this.#localReceivers;
     const outcome = await storing;
+    // `kept` means that the sinks have stored the message.
     if (outcome.kind !== 'kept') return outcome.kind === 'retry' ? codes.busy : toRefusal(outcome.error);
     this.#reportUnconfirmed(message, outcome.missing);
     return outcome.reached + reached > 0 ? codes.success : codes.noSubscribers;
@@ -426,7 +433,8 @@ export class BusRoutes {
 
   #readTopic(busTopic: string): string | undefined {
     const topic = findMqttTopic(busTopic);
-    // Escapes in a bus topic can decode to wildcards, or to more levels than a permission with `*` allows.
+    // Reject percent escapes that would change the meaning. `%2F` decodes to a slash, so a program that may publish on
+    // `/mqtt/a/*` could reach `a/b/c`. Other escapes can decode to wildcards, which no MQTT topic may contain.
     if (
       topic === undefined ||
       busTopic.includes('%2F') ||
@@ -476,8 +484,9 @@ const idsMax = 20_000;
 const defaultConfirmation: ConfirmOptions = {};
 const handledConfirmation: ConfirmOptions = { level: 'handled', timeoutMs: 30_000 };
 /**
- * Confirmation of a will. The timeout is longer than the cluster needs to remove an unresponsive node. While that node
- * is a member, it could accept the client's next connection before it gets the will.
+ * Confirmation of a will. The timeout is longer than the cluster needs to remove an unresponsive node. With a shorter
+ * one, the client could reconnect to that node before the will gets there, and subscribers would see the will after the
+ * client's new messages.
  */
 const willConfirmation: ConfirmOptions = { timeoutMs: 20_000 };
 

@@ -53,8 +53,9 @@ export function capabilitiesToProperties({ qosMax, retainAvailable }: Capabiliti
 }
 
 /**
- * Decides what happens to a will, given the client's permissions. A mosquitto bridge by default sets a will that
- * reports its connection state. Such a will never causes a refusal.
+ * Decides whether a client's will is accepted (`keep`), is ignored (`drop`), or makes the broker refuse the connection.
+ * If the client may not publish on the will's topic, the option `forbiddenWill` decides. The exception is the will with
+ * which a mosquitto bridge reports its connection state: the bridge sets it by default, so it is only dropped.
  */
 export function judgeWill(
   topic: string,
@@ -69,9 +70,10 @@ export function judgeWill(
 /**
  * Checks a will again when its connection ends. Returns true, and reports it, if the will must be dropped.
  *
- * Only a client whose permissions are limited to certain devices is checked, because those devices may have lost a
- * label meanwhile. Any other change of permissions disconnects the client, which drops its will anyway. A client of an
- * external authorizer could not be checked, because the cached decision has expired by then.
+ * Only a client whose permissions are limited to certain devices is checked. Those devices can be selected by label,
+ * and removing a label takes the permission away without disconnecting the client. Any other change of permissions
+ * disconnects the client, which drops its will anyway. The will of a client with an external authorizer is not checked
+ * again, because the cached decision on its topic has usually expired by now.
  */
 export function dropLostWill({ connect: { will }, principal, clientId, context }: EndedClient): boolean {
   if (will === undefined || principal.scope.devices === undefined) return false;

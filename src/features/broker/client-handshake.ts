@@ -44,8 +44,9 @@ import { endsInTime } from '../../base/time/waiting.js';
 import { TopicMount } from './topic-mount.js';
 
 /**
- * Closed connections with packets that are not processed yet, by user and client id. Those packets may include a
- * DISCONNECT that the node of the session has not seen, so a takeover would wrongly publish the will.
+ * Closed connections that still have a backlog, by user and client id. A reconnecting client waits for its entry here,
+ * because the backlog may end with a DISCONNECT, which cancels the will. If the new connection took the session over
+ * first, the will would wrongly be published.
  */
 export type ClosedConnections = Map<string, ClientHandshake>;
 
@@ -136,6 +137,7 @@ export class ClientHandshake implements PacketHandlers {
     if (this.#client !== undefined) this.#closed.set(toClosedKey(this.#client), this);
   }
 
+  /** Called for each message of the backlog that is dropped. */
   onDropped(): void {
     if (this.#client !== undefined) this.#context.reports.add('messagesRefused', this.#client.clientId, droppedReason);
   }
@@ -322,7 +324,8 @@ export class ClientHandshake implements PacketHandlers {
     const { level } = connect;
     const tenant = principal.scope.tenant?.name;
     const clientId = toClusterName(tenant, this.#clientId);
-    // A client without any permission gets a separate session, which ends with its connection.
+    // A client that may not use the session of its client id still connects. It gets a session under a generated id,
+    // which ends with the connection, so that it cannot take over or read the real one.
     const hasSession = principal.allows('mqtt-session', clientId);
     const terms = findTerms(connect, hasSession ? limits : { ...limits, sessionExpiryMaxMs: 0 });
     const generatedId = connect.clientId === '' ? this.#clientId : undefined;
@@ -380,7 +383,8 @@ export class ClientHandshake implements PacketHandlers {
       context.counters.connected += 1;
       const connack = writeConnack(level, { sessionPresent: opened.isPresent, code: 0, properties });
       if (connack !== undefined) connection.send(connack);
-      // Before MQTT 5, a client cannot know the size limit, so an oversized packet does not close its connection.
+      // Before MQTT 5, a client cannot know the size limit, so `keepsLarge` keeps its connection open after an
+      // oversized packet.
       connection.admit({ silenceMs: terms.silenceMs, keepsLarge: level < 5 });
       this.#buffering = buffering;
       this.#checkPermissions(client, principal, opened);
@@ -459,7 +463,8 @@ export class ClientHandshake implements PacketHandlers {
     const quotaResult =
       users.usage.findSizeRefusal(payer, connect.will?.payload.length ?? 0) ?? users.connect(payer, this.#clientId);
     if ('why' in quotaResult) {
-      // MQTT 3.1.1 cannot mark a refusal as temporary, and many clients would not retry.
+      // A full heap is temporary. MQTT 3.1.1 has no code for an exceeded quota, and many of its clients would not retry
+      // after such a refusal, so they get `busy` instead.
       this.#refuse(
         connect,
         quotaResult.limit === 'heap' && connect.level < 5 ? codes.busy : codes.quota,
@@ -493,8 +498,9 @@ interface RefusedClient {
 }
 
 /**
- * Strips the user's own tenant from a client id. The user name of a tenant's device begins with the tenant, and many
- * devices use it as their id, so both forms must mean the same client.
+ * Strips the user's own tenant from a client id. A tenant's device has a user name with a tenant prefix, such as
+ * `tenant--acme.boiler-1`. Many devices use their user name as client id too, which must then mean the same client as
+ * `boiler-1`.
  */
 function toOwnClientId({ clientId, user = '' }: ConnectPacket): string {
   const idWithoutTenant = toOwnName(clientId);

@@ -2,9 +2,9 @@
  * The inbound half of a broker client: it takes each PUBLISH from the socket to its acknowledgement.
  *
  * If the broker also serves devices, each message is offered to the _device gateway_ (`device`), which decodes it into
- * a device event. The gateway's result is `decoded`, and a message that is not for the gateway is _plain_. A persistent
- * session is stored in a _slot_, a partition of the sessions that any node may own. The _heap guard_ refuses work of
- * the logins that would fill the node's memory.
+ * a device event. The gateway may first have to look the device up in the _device directory_, which can refuse it. A
+ * message that is not for the gateway is _plain_. A persistent session is stored in a _slot_, a partition of the
+ * sessions that any node may own.
  *
  * A packet handler returns `more` to continue reading, `wait` to pause until `proceed`, or `stop` if the connection has
  * ended.
@@ -93,8 +93,8 @@ export class IncomingMessages {
   /** The last topic that passed validation. Most clients publish on the same topic repeatedly. */
   #validTopic: string | undefined;
   /**
-   * Cancels the acknowledgement timeout. An acknowledgement does not cancel it, so a connection needs at most one timer
-   * per minute.
+   * Cancels the timer of `#checkTimeout`. Sending an acknowledgement leaves that timer running, so a busy connection
+   * sets one timer per minute and not one per message.
    */
   #cancelTimeout: CancelTimer | undefined;
   /** Latency measurement of the message being read, until its acknowledgement takes it over. */
@@ -166,8 +166,8 @@ export class IncomingMessages {
   }
 
   /**
-   * Records a QoS 2 message that awaits PUBREL. An MQTT 3.1.1 client may leave any number open, so the heap guard
-   * limits them. Returns false if the client was disconnected.
+   * Records a QoS 2 message that awaits PUBREL. An MQTT 3.1.1 client may leave any number open, so above `inFlightMax`
+   * it is disconnected if the heap is short. Returns false in that case.
    */
   #openQos2(packetId: number): boolean {
     const { session, context, holding } = this.#deps;
@@ -322,8 +322,9 @@ export class IncomingMessages {
     const { holding, entry, terms } = this.#deps;
     const { usage, payer } = holding;
     if (usage.findSizeRefusal(payer, length) !== undefined) return codes.quota;
-    // A message that may be queued is refused as soon as the queues of the publisher's own login are large. The queues
-    // of other logins block it (`isHeld`) only when their node is out of capacity.
+    // Backpressure for queues of persistent sessions. If the queues of the publisher's own user or tenant are large, a
+    // message that could add to them is refused immediately. The queues of other users stop it only if their node is
+    // out of capacity and has announced that (`isHeld`).
     const isHeavy = qos > 0 && usage.hasHeavyQueues(payer.owner) && entry.mayBeQueued(topic);
     if (isHeavy) usage.refuseByHeap(payer);
     if (isHeavy || (qos > 0 && entry.isHeld(topic, payer.owner))) return terms.level === 5 ? codes.quota : codes.busy;
@@ -341,8 +342,10 @@ export class IncomingMessages {
   }
 
   /**
-   * Whether a refusal must also free the packet id in the slot, which may have recorded this attempt or an earlier one.
-   * No PUBREL follows a refusal. MQTT 3.1.1 has no refusals.
+   * Whether a refusal must also free the packet id in the slot. The slot records the id of a QoS 2 message until
+   * PUBREL, and may have done so for this attempt or an earlier one. An MQTT 5 client sends no PUBREL after a refusal,
+   * so its next message with that id would be dropped as a duplicate. An MQTT 3.1.1 client cannot be refused, and
+   * always sends PUBREL.
    */
   #mayBeOpenInSlot(qos: Qos): boolean {
     return qos === 2 && this.#deps.terms.level === 5 && this.#deps.entry.isStored;
@@ -529,7 +532,10 @@ interface PendingAck {
   readonly packetId: number;
   /** The reason code. Undefined until the outcome is known. */
   code: number | undefined;
-  /** Arrival time. Missing if the code was known immediately, and such an entry is never first in the queue. */
+  /**
+   * Arrival time, for the timeout of the first entry in the queue. It is missing if the code was known immediately.
+   * Such an entry only waits for earlier ones, so it is never first.
+   */
   readonly arrivedAt?: MonotonicMs;
   readonly timing: Timing | undefined;
 }

@@ -150,9 +150,10 @@ export class Interest {
   }
 
   /**
-   * Updates the subscription. An update processes all patterns, so after `updatesPerTurn` of them the subscription uses
-   * the widest patterns until the turn of the event loop ends. `isNewRoot` is true if one of those widest patterns is
-   * new.
+   * Updates the subscription after its patterns have changed. Each update processes all patterns, which is too slow
+   * when thousands of filters change in one turn of the event loop. So after `updatesPerTurn` updates, the subscription
+   * switches to the widest patterns until the turn ends. Those cover any further filter, and need another update only
+   * if one of them is new (`isNewRoot`).
    */
   #onPatternsChanged(isNewRoot: boolean): void {
     if (this.#updates === 0) this.#clock.afterTurn(() => this.#endTurn());

@@ -99,8 +99,8 @@ async function importCodeFields(
 }
 
 /**
- * Starts a broker from a resource. The broker reads ACL and password files by path, so attached files are written to a
- * private temporary directory.
+ * Starts a broker from a resource. A resource can have attached files, which its fields refer to by name. The broker
+ * reads ACL and password files by path, so these are written to a private temporary directory.
  */
 async function openBroker(node: HostNode, values: Options, { fields, texts, files }: ResourceDocument): Promise<Close> {
   let directory: string | undefined;
@@ -116,8 +116,10 @@ async function openBroker(node: HostNode, values: Options, { fields, texts, file
   const removeDirectory = async (): Promise<void> =>
     directory === undefined ? undefined : rm(directory, { recursive: true, force: true });
   /**
-   * Resolves the attached files in the options of the broker or of one listener. `documentVersions` holds two versions of that
-   * part of the document: first with the contents of the files inserted, and then as typed, with their names.
+   * Resolves the attached files in the options of the broker or of one listener.
+   *
+   * `documentVersions` has two elements, each the part of the document that `options` was read from. In the first, the
+   * name of an attached file is replaced by its content. The second is what the operator typed, with the name.
    */
   const withFiles = async (options: Options, documentVersions: readonly unknown[]): Promise<Options> => {
     const result = { ...(await withPath(options, 'aclFile')) };
@@ -128,7 +130,9 @@ async function openBroker(node: HostNode, values: Options, { fields, texts, file
       for (const [index, login] of logins.entries()) {
         // `readAnySpelling` accepts a field name in camelCase or snake_case.
         const [content, fileName] = itemOf('logins', index).map((one) => readAnySpelling(one, 'secret'));
-        // Tokens are signed with the whole file, including its trailing line break.
+        // If the `secret` of a `jwt` login names an attached file, use the exact content of that file. Parsing the
+        // options removes a trailing line break from a secret, but the issuer of the JWTs signs them with the whole
+        // file, so no signature would match. For any other login, only its `file` may need a path.
         logins[index] = files.has(String(fileName)) ? { ...login, secret: content } : await withPath(login, 'file');
       }
       result['logins'] = logins;
@@ -165,7 +169,8 @@ function createListenerKind(
 ): ResourceKind {
   return {
     stage: 'listener',
-    // Check without variables: the node that validates a document may not run it, and need not have them.
+    // Check without environment variables. The node that validates a document may not be one that runs it, and so may
+    // not have the variables that it refers to.
     check: async (document) => void (await toPlan(document)),
     start: async (first) => {
       let plan = await toPlan(first, process.env);

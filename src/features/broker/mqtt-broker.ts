@@ -133,8 +133,8 @@ class BrokerOnNode implements MqttBroker {
       const { openBroker } = await import('./open-broker.js');
       // `stop` may have been called during the import.
       if (this.#stopping !== undefined) return;
-      // The node refuses clients if its acknowledgements would guarantee less than those of the cluster that it has
-      // joined. The broker must then stop.
+      // A node may turn out to be unfit to serve clients, for example if it runs without replication and joins a
+      // cluster that has it. Its acknowledgements would then promise less than clients expect, so the broker must stop.
       onStop(onClientsRefused(node, () => void this.stop().catch(report)));
       this.#open = await openBroker({ node, settings: this.#settings, counters: this.#counters, onStop });
     } catch (error) {

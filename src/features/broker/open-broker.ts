@@ -57,7 +57,8 @@ export interface OpenBroker {
  */
 export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const { node, settings, counters, onStop } = plan;
-  // Throws if this node's acknowledgements would guarantee less than those of the cluster that it has joined.
+  // Throws if this node must not serve clients, for example because it runs without replication in a cluster that has
+  // it.
   checkMayAcknowledge(node);
   const { parts } = node;
   const { clock, random, logger } = parts;
@@ -117,7 +118,8 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   // cached routing decisions.
   onStop(followLabelChanges(parts, broker));
   onStop(parts.access.topics.changed.add(() => broker.forgetReaders()));
-  // Registered late, so that the ports close early in a stop, and clients and load balancers switch to another node.
+  // Cleanup steps run in reverse order, so this closes the ports early in a stop. Clients and load balancers then
+  // switch to another node.
   onStop(closePorts);
   onStop(disconnectIfRefused(node, broker));
   await broker.whenReady();

@@ -1,8 +1,11 @@
 /**
  * Declares how operators manage MQTT clients, retained messages and the deny list. An _operation_ ties together the
  * permission (`right`), HTTP route and CLI command of one action, and its _wire_ is the RPC method that carries it out
- * on a node with a broker. `send` builds the RPC input, `answer` produces the HTTP response, `tenants` confines the
- * call to the caller's tenant, and `audit` names the input fields for the audit log.
+ * on a node with a broker. Its other fields are:
+ * - `send` builds the RPC input, and `answer` produces the HTTP response.
+ * - `tenants` confines the call to the caller's tenant.
+ * - `audit` names the input fields for the audit log.
+ * - `commands` names the CLI commands that use the operation but are defined separately.
  *
  * Operations with the permission `members` are calls between brokers. The handlers are in `broker-service.ts` and
  * `shared-deny-list.ts`.
@@ -296,7 +299,10 @@ export const brokerContract = contractOf(mqtt, operations);
 /** The contract of the deny list's service, which runs on each node with a broker. */
 export const denyContract = contractOf(denyList, operations);
 
-/** Always selects the first broker by name, so that it can refuse a concurrent run. */
+/**
+ * Selects the broker that runs a rebalance. It is always the first by name, so that two concurrent requests reach the
+ * same broker, which refuses the second.
+ */
 async function findRebalancer(
   _input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,

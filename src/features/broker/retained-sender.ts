@@ -49,8 +49,8 @@ export class RetainedSender {
   }
 
   /**
-   * Called when the connection has ended. A persistent session still gets the remaining messages, up to half of its
-   * queue, and a clean session gets none.
+   * Called when the connection has ended. A persistent session does not get retained messages again when it is resumed,
+   * so the remaining ones are still queued for it, up to half of its queue limit. A clean session gets none.
    */
   end(): void {
     this.#budgetAfterEnd = this.#entry.isStored ? Math.floor(this.#context.limits.queueMax / 2) : 0;
@@ -81,8 +81,8 @@ export class RetainedSender {
     const { text, filter, qos, id, mayRead } = subscription;
     const subscriptionIds = id === undefined ? undefined : [id];
     for await (const page of this.#context.readRetained(filter)) {
-      // Iterate over the page only once a message can be sent, because a newer retained message may replace one
-      // meanwhile.
+      // The page is a lazy iterable, which skips a message that has been replaced by the time it is reached. So wait
+      // before taking a message from it and not afterwards, or an outdated value could follow the new one.
       await this.#whenReady();
       for (const message of page) {
         if (this.#budgetAfterEnd === 0 || this.#pendingSubscriptions.get(text) !== subscription) return;

@@ -138,7 +138,8 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   /** Publishes a message of the client. */
   publish(message: Message, packetId: number): Outcome {
     const { cluster, busRoutes, unheard, publish } = this.#deps;
-    // `isCrowded`: some slot buffers messages for sessions on unreachable nodes, and that buffer is full.
+    // While nodes with sessions are unreachable, the slots buffer messages for those sessions. If such a buffer is
+    // full, no message may be acknowledged.
     if (message.qos > 0 && cluster.held.isCrowded) return codes.busy;
     if (message.qos < 2 || !this.isStored) {
       return unheard?.has(message, this) === true
@@ -191,8 +192,8 @@ export class SessionEntry implements ConnectionRef, LastTopic {
         ? { kind: 'receive', clientId, connection, packetId, message: envelope }
         : { kind: 'retain', message: envelope, job: undefined },
     );
-    // MQTT 3.1.1 cannot refuse a message. The limit is temporary, so withhold the acknowledgement and let the client
-    // resend.
+    // `quota` means that too many delayed messages are stored, which is temporary. MQTT 3.1.1 has no reason codes, so
+    // its client gets no acknowledgement instead, and resends.
     const cannotRefuse = this.#openCommand.connection.level < 5;
     return request.then(responseToCode).then((code) => (code === codes.quota && cannotRefuse ? codes.busy : code));
   }
@@ -244,8 +245,8 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   }
 
   /**
-   * Sends the client's last message to its sinks without waiting for a batch, because live subscribers are waiting for
-   * its outcome.
+   * Sends the client's messages to their sinks now, instead of waiting for a batch. Used when delivery to the
+   * subscribers waits for their outcome.
    */
   hurry(): void {
     this.#deps.pace?.hurry(this.session.clientId);
@@ -338,8 +339,9 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   }
 
   /**
-   * Polls the slot until the client's queue is short, and only then stops counting the messages from `give` as pending.
-   * The slot can accept them much faster than it sends them.
+   * Applies backpressure to the callers of `give`, such as the sender of retained messages. The slot accepts messages
+   * much faster than the client reads them, so its queue would overflow. The messages therefore count as pending, which
+   * makes the session not ready, until a poll shows that the queue in the slot is short.
    */
   async #awaitSpace(session: RemoteSession): Promise<void> {
     const { cluster, clock, limits } = this.#deps;

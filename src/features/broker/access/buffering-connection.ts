@@ -1,8 +1,8 @@
 /**
- * The broker handles a packet synchronously, but some packets must wait first. The _throttle_ delays them for the
- * login's rate limit, or until the client's tenant gets its next time slice of the CPU. The _authorizer_ is an external
- * service that must first decide on their topics. This file holds packets back for both, so that `BrokerClient` sees
- * only packets that it can handle immediately.
+ * The broker handles a packet synchronously, but some packets must wait first. The _throttle_ delays them for the rate
+ * limit of the client's user, or until the client's tenant gets its next time slice of the CPU. The _authorizer_ is an
+ * external service that must first decide on their topics. This file holds packets back for both, so that
+ * `BrokerClient` sees only packets that it can handle immediately.
  */
 import { takeoverDeliveriesMax } from '../../../cluster/bus/tenant-turns.js';
 import type { MqttLevel } from '../../../io/mqtt/machine/packets.js';
@@ -19,7 +19,6 @@ export interface BufferingConnectionDeps {
   /** Fetches the authorizer's decisions. Undefined if the client has no authorizer. */
   readonly asked: AuthorizerPermissions | undefined;
   readonly throttle: MessageThrottle | undefined;
-  /** The MQTT protocol version of the connection. */
   readonly level: MqttLevel;
   readonly topicAliasMax: number;
   /** Maximum number of filters that the broker processes in one SUBSCRIBE. */
@@ -147,16 +146,20 @@ export class BufferingConnection implements PacketConnection {
   /** Called when the connection has closed. Calls `onDone` once the buffered packets are passed on or dropped. */
   finish(onDone: () => void): void {
     this.#onDone = onDone;
-    // A closed connection no longer counts towards the listener's connection limit, so nothing would bound such
-    // buffers. Charge their bytes to the heap guard, which limits the memory of each login.
+    // While a connection is open, the listener's connection limit bounds the number of these buffers. A closed one no
+    // longer counts there, so a client that keeps sending and closing could fill the heap with them. From now on, the
+    // buffered bytes therefore count towards the memory limit of the client's user.
     if (this.#buffer.length > 0 && this.#deps.throttle !== undefined) this.#deps.count(this.#bufferedBytes);
     this.#finishIfDone();
   }
 
   /**
-   * Passes on packets that wait only for their tenant's time slice, because the connection is about to end. When a new
-   * connection takes over the client id, their number is limited. A stopping broker needs no limit, because it has no
-   * other tenants left to serve.
+   * Passes on the packets that wait only for their tenant's time slice. The connection is about to end, so they would
+   * be lost otherwise.
+   *
+   * After a `takeover` of the client id by a new connection, only a limited number pass, so that a tenant cannot escape
+   * its time slice by reconnecting. When the broker stops, all of them pass, because it has no other tenants left to
+   * serve.
    */
   skipTurns(cause: 'takeover' | 'stop'): void {
     this.#deps.throttle?.skipTurns(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
@@ -296,6 +299,7 @@ export class BufferingConnection implements PacketConnection {
   #prepare(bytes: Uint8Array, client: BufferedClient): Promise<boolean> | undefined {
     const { asked, level, filtersMax, mount } = this.#deps;
     if (asked === undefined) return undefined;
+    // Parse strictly (`false`), and with the same upper bound on filters as `BrokerClient`.
     const read = readPacket(bytes, level, false, 10 * filtersMax);
     if (typeof read === 'string') return undefined;
     const packet = mount?.mount(read) ?? read;
@@ -304,8 +308,8 @@ export class BufferingConnection implements PacketConnection {
         const parsed = parseFilter(filter);
         return parsed === undefined ? [] : { filter: parsed.filter, group: parsed.group, qos };
       });
-      // Stay synchronous without a request. Otherwise many such packets would run as microtasks and starve the event
-      // loop.
+      // If no filter is valid, there is nothing to authorize, so return no promise. Each promise resumes the delivery
+      // in a microtask, and a flood of such packets would starve the event loop.
       if (requested.length === 0) return undefined;
       return asked.prepareFilters(requested, client.subscriptions()).finally(client.onFiltersAuthorized);
     }

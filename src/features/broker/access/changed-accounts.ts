@@ -39,8 +39,9 @@ export class ChangedAccounts {
   }
 
   /**
-   * Returns the account's permissions, or `undefined` if their hash on this node differs from the reported one. This
-   * node's version may then be outdated, and must not end a session.
+   * Takes an entry from the `list` of another broker, and returns the account's permissions on this node. Returns
+   * `undefined` if their hash differs from the one in the entry. This node's permissions may then be outdated, and no
+   * session must be ended because of them.
    */
   findPermissions([user, permissionsHash]: ChangedAccount): SessionRights | undefined {
     const isSameVersion = this.#access.accounts.has(user) && this.#hashOf(user) === permissionsHash;

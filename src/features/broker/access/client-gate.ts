@@ -39,9 +39,14 @@ export interface ClientGateDeps {
   readonly counters: BrokerCounters;
   /** Limits failed login attempts. If undefined, they are unlimited. */
   readonly guesses?: GuessLimit;
-  /** Whether a user name may be a token, which must not appear in a log. */
+  /**
+   * Whether a user name may be a secret. Some devices send their access token as user name, which must not be logged.
+   */
   readonly mayBeToken?: ((user: string) => boolean) | undefined;
-  /** True if every login finds the secret by user name, so failed attempts need not be counted per client id. */
+  /**
+   * True if every login looks up the expected secret by user name, and none by client id. Failed attempts are then
+   * counted only per user, and not also per client id.
+   */
   readonly findsSecretsByUser?: boolean;
   /** The logins, tried in order. Without logins and `authMethods`, every client is admitted. */
   readonly logins?: readonly Login[];
@@ -76,8 +81,8 @@ type NamesByUser = Readonly<Record<string, readonly string[]>>;
  * Authenticates the clients of one listener, and determines their permissions. The handshake first calls `throttle`,
  * which delays clients that reconnect in a loop, and then `authenticate` or `beginExchange`.
  *
- * These check the deny list, and then run the logins under the limit for failed attempts. A login is asynchronous, so
- * the deny list is checked again afterwards, and a client whose user was revoked meanwhile must retry.
+ * Both of those check the deny list, and then run the logins under the limit for failed attempts. A login is
+ * asynchronous, so the deny list is checked again afterwards, and a client whose user was revoked meanwhile must retry.
  *
  * Permissions come from the login if it specifies them, otherwise from the authorizer, and otherwise from the ACL file
  * (`defaultPermissions`).
@@ -148,8 +153,9 @@ export class ClientGate {
     const revocationCount = this.revocations.count;
     return async (data) => {
       if (this.#isDenied(attempt)) return banned;
-      // The limit recognises a repeated attempt by its password. Here the secret is in the exchange, so omit the
-      // password.
+      // The limit for failed attempts compares passwords to recognise an attempt that merely repeats an earlier one. An
+      // exchange carries the secret in its own data, so different guesses could all have the same password. Omit the
+      // password, so that none of them is taken for a repetition.
       const step = await this.#limitFailures({ ...attempt, password: undefined }, () =>
         callExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log),
       );
@@ -159,8 +165,9 @@ export class ClientGate {
   }
 
   /**
-   * Checks the deny list before the login. The ids of a tenant's clients can only be matched once the tenant is
-   * verified.
+   * Checks the deny list before the login. The list names a tenant's client ids together with the tenant, which is only
+   * a claim until the login has verified it. So for a client that claims a tenant, only the user name and the address
+   * are checked now.
    */
   #isDenied(attempt: ConnectAttempt): boolean {
     const { denyList } = this;
@@ -191,8 +198,9 @@ export class ClientGate {
   }
 
   /**
-   * Like `#complete`, but ignores revocations that the application itself made during the login. Otherwise a hook that
-   * renews the secret at each login would admit nobody.
+   * Like `#complete`, but ignores revocations that the application itself made during the login. For example, a hook
+   * may give the device a new secret at each login. That revokes the device's user, so the very client that the hook
+   * has just admitted would be refused.
    */
   #completeHook(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, revocationCount: number): Verdict {
     if (admission.kind === 'refused') return admission;
@@ -210,21 +218,25 @@ export class ClientGate {
   #complete(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, revocationCount: number): Verdict {
     if (admission.kind === 'refused') return admission;
     const { clientId, remote, user: claimed } = attempt;
+    // A login may replace the user name that the client has sent, and may set a time at which the admission expires.
     const { user = claimed, untilMs } = admission;
     // Check the deny list again: the login may have returned another user, and the list may have changed meanwhile.
     const tenant = 'principal' in admission ? admission.principal.scope.tenant?.name : undefined;
     if (this.denyList.denies({ clientId: toClusterName(tenant, clientId), user, remote })) return banned;
-    // The login has already expired. `majorityMs` is the wall time on which most nodes agree.
+    // The admission has already expired. `majorityMs` is the wall time on which most nodes agree.
     if (untilMs !== undefined && untilMs <= majorityMs(this.#deps.clock)) return badCredentials;
     const names = { clientId, user, remote };
+    // A built-in login may return a complete `Principal`. For any other admission, it is built here.
     const permissions = 'principal' in admission ? undefined : this.#findAuthorizerPermissions(admission, names);
     const principal =
       'principal' in admission
         ? admission.principal
         : this.#toPrincipal({ ...permissions?.permissions, ...admission }, names, revocationCount);
-    // The login was changed during the check. The client's next attempt is checked against the new one.
+    // The user's password or permissions changed while the login ran. `unavailable` makes the client try again, and
+    // that attempt is checked against the new ones.
     if (principal.revoked.cancelled) return { kind: 'refused', reason: 'unavailable' };
-    // Fast path: most logins add nothing, and the spread below is slow when thousands of clients connect together.
+    // Fast path for the common case, in which all three optional fields are undefined. The spread below is slow when
+    // thousands of clients connect together.
     if ((admission.user ?? untilMs ?? permissions) === undefined) return { kind: 'admitted', principal };
     return { kind: 'admitted', principal, ...withoutUndefined({ user: admission.user, untilMs, asked: permissions }) };
   }
@@ -242,6 +254,10 @@ export class ClientGate {
     return new AuthorizerPermissions({ clock, authorizer, client, aclPermissions: defaultPermissions?.(client) });
   }
 
+  /**
+   * Builds the principal from what a login has granted. `grant.pass` is what the login has learned about a device's
+   * secret, such as when it was issued. It is attached to the principal for the device gateway.
+   */
   #toPrincipal(grant: BrokerGrant, names: ClientNames, revocationCount: number): Principal {
     const { packetsPerSecondMax, bytesPerSecondMax, pass } = grant;
     const { user } = names;

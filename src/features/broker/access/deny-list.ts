@@ -142,16 +142,15 @@ export class DenyList {
     return keys;
   }
 
-  /**
-   * Whether a record for which `isRelevant` is true matches the client. A single address is a range with 0 free bits, so
-   * its key ends in `/0`.
-   */
+  /** Whether a record for which `isRelevant` is true matches the client. */
   #matches(client: DeniedClient, isRelevant: (record: DenyRecord | undefined) => boolean): boolean {
     const { clientId, user, remote } = client;
     const has = (key: string): boolean => isRelevant(this.#records.get(key));
     if (has(denyKey({ by: 'client', value: clientId }))) return true;
     if (user !== undefined && has(denyKey({ by: 'user', value: user }))) return true;
     const ip = findRemoteIp(remote);
+    // The key of a range ends in its number of host bits (see `denyKey`). That is 0 for a single address, unlike in
+    // CIDR notation.
     if (has(`address ${ip}/0`)) return true;
     for (const [key, test] of this.#matchers) if (test(client, ip) && has(key)) return true;
     return false;

@@ -26,12 +26,13 @@ const stepsPerSlice = 200;
 const stepsPerClose = 20;
 
 /**
- * Keeps the broker's deliveries in line with device labels. A login may be limited to the devices with certain labels,
- * so a changed label changes which topics its clients may read. This function clears the broker's routing cache on each
- * change, which therefore applies from the next message on.
+ * Keeps the broker's deliveries in line with device labels. An account may be limited to the devices with certain
+ * labels, so a changed label changes which topics its clients may read. This function clears the broker's routing cache
+ * on each change, so that the new labels apply from the next message on.
  *
- * A member of a shared subscription that may no longer read its device would take messages from the others, so it loses
- * that filter. It is also disconnected, because MQTT has no other way to notify it.
+ * That is not enough for a shared subscription, in which each message goes to only one member of a group. A member that
+ * may no longer read a device's topics would still be chosen for its messages, which then reach nobody. So that member
+ * is unsubscribed. It is also disconnected, because MQTT has no other way to notify it.
  */
 export function followLabelChanges(
   { access, clock }: { readonly access: Pick<Access, 'labels'>; readonly clock: Clock },
@@ -96,7 +97,8 @@ class GroupsCheck {
         hasLostFilter = true;
         unsubscribes.push(unsubscribe(subscription.text) ?? Promise.resolve());
       }
-      // Wait in between, because many outstanding requests would fill the node's outbox.
+      // Each unsubscribe is a request to another part of the cluster. Await them in batches, so that a client with many
+      // filters does not fill the broker's queue of outgoing requests.
       if (unsubscribes.length >= stepsPerSlice) await Promise.all(unsubscribes.splice(0));
       if (this.#isSliceUsedUp()) await this.#slices.awaitTurn();
       if (this.#isStopped) return;

@@ -7,7 +7,8 @@ import type { BrokerContext } from '../broker-context.js';
 export interface ThrottleDeps {
   readonly context: Pick<BrokerContext, 'clock' | 'reports' | 'traffic'>;
   /**
-   * The connection's resource account. Its `payer` is the login or tenant whose quotas apply, and `usage` tracks them.
+   * Accounts for the resources of the connection. Its `payer` is the user or tenant whose quotas apply, and its `usage`
+   * tracks how much of them is used.
    */
   readonly holding: Holding;
   readonly clientId: string;
@@ -16,6 +17,7 @@ export interface ThrottleDeps {
 
 /** Minimum wait for a tenant's time slice that is reported as throttling. Shorter waits occur in every burst. */
 const reportedWaitMs = 200;
+/** Shown to operators. "Steps" refers to the tenant's quota for the work of its rules. */
 const tenantThrottledReason =
   'its tenant sends more than its rules, streams and bridges take; its rules may lack steps';
 /** Number of short pauses that are combined into one, because a timer for each would be too expensive. */
@@ -25,27 +27,28 @@ const joinedPauseMs = 100;
 /** Minimum interval between pings that bypass the throttle. It is half of the shortest keep-alive period. */
 const pingBypassIntervalMs = 500;
 /**
- * Maximum wait for the messages of a closed connection. Backpressure cannot slow down clients that publish and close
- * immediately, so they need this limit.
+ * The buffered messages of a closed connection are dropped if they would have to wait longer than this. Waiting slows
+ * down a connected client, but not one that publishes, closes and reconnects, whose messages would pile up without end.
  */
 const closedWaitMsMax = 30_000;
 
 /**
  * Decides when the next packet of an MQTT client may be processed. `BufferingConnection` holds the packet meanwhile.
  * There are two limits:
- * - The quota `messagesPerSecondMax`, which all clients of one login share.
- * - Fair scheduling between tenants. Each tenant may cause a limited number of deliveries in one time slice, also
- *   called its _turn_, and must then wait for the next one.
+ * - The quota `messagesPerSecondMax`, which all clients of one user share.
+ * - Fair scheduling between tenants, by the scheduler that `tenantTurnsOf` returns. In each turn of the event loop, a
+ *   tenant gets a time slice with a limited number of deliveries (one message to one recipient). Once that is used up,
+ *   its clients wait for the next slice.
  *
- * A packet waits before it is processed, because a client could escape a pause afterwards by reconnecting.
+ * The wait comes before the packet is processed. If it came afterwards, a client could escape it by reconnecting.
  */
 export class MessageThrottle {
   readonly #deps: ThrottleDeps;
   /** The current wait. `pass` lets the packet continue, and is set only when waiting for the tenant's time slice. */
   #pause: { readonly untilMs: number; readonly cancel: CancelTimer; readonly pass?: () => void } | undefined;
   /**
-   * Packets pass even though their tenant has used up its time slice, until that slice has this many deliveries. It is
-   * 0 unless `skipTurns` was called.
+   * Packets pass regardless of the normal limit of their tenant's time slice, until the slice has this many deliveries.
+   * It is 0, and has no effect, unless `skipTurns` was called.
    */
   #skippedDeliveriesMax = 0;
   /** Number of short pauses that were skipped since the last real one. */
@@ -56,15 +59,14 @@ export class MessageThrottle {
     this.#deps = deps;
   }
 
-  /** Creates a throttle, or returns `undefined` if the login has neither `messagesPerSecondMax` nor a tenant. */
+  /** Creates a throttle, or returns `undefined` if the client has neither `messagesPerSecondMax` nor a tenant. */
   static find(deps: ThrottleDeps): MessageThrottle | undefined {
-    // If the payer is a tenant, `part` is the individual login within it, which may have its own quota.
+    // If the payer is a tenant, `part` is the individual user within it, who may have a separate quota.
     const { quotas, part } = deps.holding.payer;
     const perSecond = quotas.messagesPerSecondMax ?? part?.quotas.messagesPerSecondMax;
     return perSecond === undefined && deps.tenant === undefined ? undefined : new MessageThrottle(deps);
   }
 
-  /** Whether the current wait is too long for a connection that has closed. */
   get isFarBehind(): boolean {
     return this.#pause !== undefined && this.#pause.untilMs - this.#deps.context.clock.now() > closedWaitMsMax;
   }
@@ -92,12 +94,14 @@ export class MessageThrottle {
   admit(packet: Uint8Array, onDue: () => void): boolean {
     const { holding, tenant } = this.#deps;
     const type = (packet[0] ?? 0) >> 4;
-    // A PUBLISH (type 3) always counts. A tenant's subscriptions and pings count too, because they could also delay
-    // others. Acknowledgements (4 to 7) and DISCONNECT (14) are free.
+    // The numbers are MQTT packet types. A PUBLISH (3) always counts towards the quota. For a tenant, so do the types
+    // above 7, such as SUBSCRIBE and PINGREQ, because a flood of them could delay other tenants. Acknowledgements (4 to
+    // 7) and DISCONNECT (14) are free. Only a PUBLISH is also charged to the time slice.
     const isCounted = type === 3 || (tenant !== undefined && type > 7 && type !== 14);
     const waitMs = isCounted ? holding.usage.spendMessage(holding.payer) : 0;
     if (waitMs === 0) return type !== 3 || this.#takeTurn(onDue);
-    // A timer for each message would cost more than the message, so only every 16th short pause is actually made.
+    // A timer for each message would cost more than the message, so only every 16th short pause is actually made. The
+    // rate still holds, because the skipped pauses add up in `waitMs`.
     this.#skippedPauses = waitMs < joinedPauseMs ? (this.#skippedPauses + 1) % joinedPausesMax : 0;
     if (this.#skippedPauses > 0) return type !== 3 || this.#takeTurn(onDue);
     this.#wait(waitMs, onDue);

@@ -52,7 +52,7 @@ export async function openGates(
     revoke: (user, why) => revocations.revoke(user, why),
   };
   const shared = { clock, logger, counters, revocations, connectsPerMinuteMax, clientIds, sharedGroups };
-  // Each gate, with its ACL file if that file alone decides the permissions.
+  // The path is undefined if the gate has no ACL file, or if an authorizer shares the decisions with that file.
   const gates = new Map<ClientGate, string | undefined>();
   const logins = new Map<ResolvedLogin, Login>();
   const authorizers = new Map<ListenerAccess['authorizer'], Authorizer>();
@@ -61,14 +61,15 @@ export async function openGates(
     const { aclFile, authorizer, authMethods, ignoresNames } = access;
     const kinds = access.logins.flatMap((login) => (typeof login === 'function' ? [] : login.kind));
     for (const login of access.logins) {
-      // A token login is not shared, because its permissions depend on the listener's other logins.
+      // In a token login, a device sends its access token as user name. It is opened again for each listener, because
+      // the permissions that it grants depend on the listener's other logins.
       const isTokenLogin = typeof login !== 'function' && tokenKinds.includes(login.kind);
       if (isTokenLogin || !logins.has(login)) logins.set(login, await openLogin(login, deps, kinds));
     }
     if (authorizer !== undefined && !authorizers.has(authorizer)) {
       authorizers.set(authorizer, await openHttpAuthorizer(authorizer, deps));
     }
-    // Imported lazily, because its regular expressions need a large library.
+    // The ACL code is imported on demand, because it needs a large library for the regular expressions in ACL files.
     if (aclFile !== undefined) {
       acls ??= new (await import('./watched-acls.js')).WatchedAcls({ files, findBroker, gates });
     }
@@ -98,8 +99,10 @@ function findsSecretByUser(login: ResolvedLogin): boolean {
 }
 
 /**
- * Creates the test for user names that must not be logged. A device sends its token as its user name, even with a
- * password or at the wrong listener, so only the names of known users are safe.
+ * Creates `mayBeToken`, the test for user names that must not be logged. It is needed only if some listener has a token
+ * login. A device may then send its access token as user name to any listener, with or without a password, so only the
+ * names of known users are safe to log. A login that has its own list of users, such as a password file, makes them
+ * known through `addUsers`.
  */
 function createTokenTest(
   listeners: BrokerSettings['listeners'],
@@ -125,8 +128,8 @@ function warnOfLoginsWithoutRules(listeners: BrokerSettings['listeners'], logger
 }
 
 /**
- * Names a login that has no topic rules of its own, for the warning. A hook is the application's responsibility, and is
- * never named.
+ * Returns the name of a login for the warning if it has no topic rules of its own, and an empty list otherwise. A login
+ * that is a function is application code, which is responsible for its own rules.
  */
 function describeWithoutRules(login: ResolvedLogin): readonly string[] {
   if (typeof login === 'function') return [];

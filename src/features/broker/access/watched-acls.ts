@@ -59,8 +59,8 @@ export class WatchedAcls {
         { why: 'its rights have changed', keepsSessions: true },
       );
     };
-    // `read` runs on every change. Ending a session deletes its messages, so the second callback does that only once
-    // the file has stopped changing.
+    // `read` runs on every change. The second callback runs only once the file has stopped changing, and only it ends
+    // sessions. That deletes their messages for good, so it must not happen because of a half-written file.
     let stableFile = file;
     await files.watch([path], read, () => {
       const hasLost = findLostFilters(stableFile, file);
@@ -72,8 +72,9 @@ export class WatchedAcls {
   }
 
   /**
-   * Whether any listener allows all filters of a session. A persistent session does not record its listener, and it
-   * holds acknowledged messages, so it is retained as long as it could belong to another one.
+   * Whether any listener allows all filters of a session. A persistent session does not record through which listener
+   * its client has connected, so the changed file may not be the one that applies to it. Ending it by mistake would
+   * lose acknowledged messages, so it stays as long as some listener would accept it.
    */
   #fitsSomeListener(session: Parameters<SessionTest>[0]): boolean {
     return [...this.#deps.gates.values()].some((path) => {

@@ -18,10 +18,11 @@ const helloBytesMax = 16_384;
 /**
  * Creates the step of a broker's listener that comes just before TLS. It delays connections while the TLS layer or the
  * login queue is overloaded, as when a whole fleet reconnects, so that no handshake is wasted on a client that would
- * time out. `pass` hands a connection on to TLS.
+ * time out. The step gets each new connection (`arrival`), and calls `pass` to hand it on to TLS.
  *
- * A handshake does not count against the concurrency limit of logins, because a small device needs seconds for it. The
- * listener closes a connection that waits too long.
+ * The login queue limits how many logins run concurrently. A TLS handshake does not count towards that limit, because a
+ * small device needs seconds for it, and would keep other logins waiting that long. There is no timeout here, because
+ * the listener closes a connection that waits too long.
  */
 export function createAdmissionLayer(
   clock: Clock,
@@ -43,8 +44,9 @@ export function createAdmissionLayer(
       schedule();
       return pass(arrival);
     }
-    // Read while waiting, because a stream reports its end only if it is read. A connection is queued at its first
-    // bytes, so a silent one is never scheduled.
+    // Keep reading while the connection waits, because a stream reports that the client has closed only if it is read.
+    // The connection joins the queue when its first bytes arrive, so a client that never sends anything takes no
+    // handshake away from the others.
     const { stream, remote } = arrival;
     // Buffers the TLS ClientHello, which `begin` pushes back into the stream.
     const hello = new ByteWriter();

@@ -20,13 +20,16 @@ export interface PendingLogin {
 /** Maximum number of logins started in one turn of the event loop, to keep it short. */
 const beginsPerTurn = 64;
 /**
- * Interval at which the oldest overdue login loses its permit. The login that replaces it shows whether it is stuck, or
- * all logins are slow.
+ * While it is unclear whether overdue logins are stuck or all logins are slow, one of them loses its permit at this
+ * interval. The login that starts in its place is a probe: if it finishes in time, the older ones are stuck.
  */
 const probeMs = 250;
 /** After this time without a waiting login, the limit learned in the last overload is reset. */
 const limitResetMs = 10_000;
-/** Messages that wait longer than this indicate a backlog, to which each new client would add. */
+/**
+ * If the messages of connected clients take longer than this to be processed, the broker has a backlog, and each newly
+ * admitted client would make it worse.
+ */
 const messageWaitMsMax = 1500;
 /** Approximate number of late messages that it takes to detect a backlog. */
 const messageSample = 32;
@@ -91,7 +94,10 @@ export class LoginQueue {
     return beganMs === undefined ? 0 : this.#clock.now() - beganMs;
   }
 
-  /** True if enough logins wait to use all permits again, so work that would only add more of them can wait. */
+  /**
+   * True if at least as many logins wait as there are permits. The listeners then delay TLS handshakes, which would
+   * only add more waiting logins.
+   */
   get isCrowded(): boolean {
     return this.#waiting.size >= this.#limit.limit;
   }
@@ -135,7 +141,8 @@ export class LoginQueue {
       this.#lastTimelyStartMs = Math.max(this.#lastTimelyStartMs, beganMs);
     }
     if (isAdmitted) this.#lastDurationMs = now - beganMs;
-    // The limit adapts only while it is what holds logins back, so its measurement pauses otherwise.
+    // Durations say something about the limit only while logins are waiting because of it. So measuring pauses if
+    // nobody waits, or if a message backlog has replaced the limit with `limitMin`.
     if (this.#waiting.size === 0 || now < this.#backlogUntilMs) this.#limit.pause();
     else if (isAdmitted) this.#limit.measure(beganMs, now);
     this.#schedule();
@@ -153,8 +160,8 @@ export class LoginQueue {
   }
 
   /**
-   * Records the outcome of a connected client's message. Connected clients have priority, so only a few logins run
-   * while their messages are late.
+   * Records that a connected client's message has been processed. Connected clients have priority, so only a few logins
+   * run while their messages are late.
    */
   noteOutcome(arrivedAtMs: number): void {
     const now = this.#clock.now();

@@ -119,8 +119,7 @@ export class BrokerCluster {
   /** The slots with a check in flight. The value is true if another check must follow. */
   readonly #checks = new Map<number, boolean>();
   /**
-   * The last route that was broadcast for each slot, so that callers share one broadcast. `stamp` is the route's
-   * version, and `known` resolves when every broker has it.
+   * The last broadcast of each slot's route, so that callers with the same version of the route share one broadcast.
    */
   readonly #broadcasts = new Map<number, { readonly stamp: number; readonly known: Promise<void> }>();
   readonly #ticker: Ticker;
@@ -263,8 +262,8 @@ export class BrokerCluster {
   }
 
   /**
-   * Decodes a stored message. Invalid bytes are reported as an unreadable `what`, for the client that they were meant
-   * for.
+   * Decodes a stored message. If the bytes are invalid, it returns `undefined` and reports that for `clientId`, the
+   * intended recipient. `what` describes the message in that report, such as "a retained message".
    */
   toMessage(bytes: Uint8Array, what: string, clientId = ''): Message | undefined {
     const { clock, reports } = this.#deps;
@@ -343,8 +342,9 @@ export class BrokerCluster {
   }
 
   /**
-   * Whether no client can get a session. Single unavailable slots do not count: they affect all nodes alike, and the
-   * other clients are still served.
+   * Whether no client of this node can get a session. That is so if the broker is not ready yet, if strict replication
+   * has no second broker, or if the check of every slot is still unanswered. A few unavailable slots do not count:
+   * their clients would fail on any other node too, and the other clients are still served.
    */
   #isStalled(): boolean {
     const isSecondReplicaMissing =
@@ -388,7 +388,8 @@ export class BrokerCluster {
     else if (request.kind === 'reports') {
       responses.push({ kind: 'reports', reports: this.#deps.reports.find(request.clientId) });
     } else if ('clientIds' in request) {
-      // A poll of `wills` or `receipts`: `busy` means that the client's will or QoS 2 messages are not published yet.
+      // Another broker polls whether the will (kind "wills") or the QoS 2 messages (kind "receipts") of these clients
+      // are published. `busy` means not yet.
       const { kind, clientIds } = request;
       for (const id of clientIds) responses.push(done(this.#slots.isDone(kind, id) ? codes.success : codes.busy));
     } else {
@@ -411,6 +412,7 @@ export class BrokerCluster {
   #check(slot: number): void {
     this.routes.markUncertain(slot);
     this.outbox.onMoved(slot);
+    // If a check is already in flight, only mark it, so that another one follows when its response arrives.
     const isRunning = this.#checks.has(slot);
     this.#checks.set(slot, isRunning);
     if (isRunning) return;
@@ -420,8 +422,8 @@ export class BrokerCluster {
       if (response.kind !== 'checked') return;
       this.routes.set(response.route);
       for (const connection of response.unknown) this.#handlers.onUnknown(connection);
-      // The route can be trusted only if the owner knows this node as a broker (`isInformed`), and so will send
-      // updates.
+      // A route stays current only if its owner sends this node the updates, which it does once it knows this node as a
+      // broker (`isInformed`).
       if (isOutdated) this.#check(slot);
       else if (response.isInformed) this.routes.markCertain(slot);
       if (this.isReady) this.#ready.resolve();

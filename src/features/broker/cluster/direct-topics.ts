@@ -31,6 +31,7 @@ export class DirectTopics {
 
   /** Returns the only client that gets the message, or `undefined` for an ordinary message. */
   findRecipient({ topic, retain, publisher }: Message): string | undefined {
+    // The regular expression below excludes the explicit form `$p2p/…`, also below a tenant's topic prefix.
     const recipient = findRecipient(topic, this.#deps.p2p);
     if (
       recipient !== undefined &&

@@ -32,8 +32,11 @@ interface Wait {
 
 /**
  * Lets the node of a connection delay a CONNACK or PUBREC until an `Effect` is done, by polling the owner of the
- * client's slot. The owner cannot delay its response instead, because the commands of the effect may be queued behind
- * that request.
+ * client's slot.
+ *
+ * It would be simpler if the owner delayed its response to the client's command. But a node has only one request in
+ * flight for each slot, and the effect may itself need to send commands to that slot, such as to store a retained will.
+ * Those would be queued behind the delayed request, and neither could finish.
  */
 export class EffectWaits {
   readonly #deps: EffectWaitsDeps;
@@ -92,7 +95,8 @@ export class EffectWaits {
     if (clock.now() >= wait.deadlineAt) end(wait, false);
     if (wait.onEnd === undefined) return;
     wait.pauses += 1;
-    // An unfinished effect is not a sign of overload, so no error is passed, and the retry spends no retry budget.
+    // Retries after an error are limited by a budget that protects an overloaded node. An unfinished effect is no sign
+    // of overload, so no error is passed (`undefined`), and the budget is not charged.
     const pauseMs = retryPauseMs(clock, { budget: 'effects', pause: backoff }, undefined, wait.pauses);
     clock.setTimer(after(clock.now(), pauseMs), () => this.#schedule(wait));
   }

@@ -9,9 +9,11 @@ import type { SlotHost } from '../machine/slot/slot-host.js';
 import type { BrokerPeers } from './broker-peers.js';
 
 /**
- * The backpressure that one broker announces. `isCrowded` means that its buffer for the sessions of absent nodes is
- * full, and applies to all messages. Otherwise the hold applies to the messages that match `filters` and come from one
- * of the quota `owners`. Undefined `owners` means every publisher.
+ * The backpressure that one broker announces. It has two independent parts:
+ * - `isCrowded` stops all messages. While nodes with sessions are absent, the broker buffers messages for them, and
+ *   that buffer is full.
+ * - `filters` stops the matching messages, if their publisher is charged to one of the users or tenants in `owners`.
+ *   Without `owners`, it stops those of every publisher.
  */
 type Hold = Omit<HeldRequest, 'kind'>;
 
@@ -37,11 +39,11 @@ const filtersMax = 256;
 /**
  * Cluster-wide backpressure for persistent sessions. Their queues are stored in _slots_, which are partitions of the
  * sessions, each owned by one broker. When a broker is short of heap or storage for these queues, it announces a _hold_
- * with their filters, and all brokers then stop acknowledging matching messages. A _quota owner_ is the user or tenant
- * that is charged for a client.
+ * with the filters of those sessions. All brokers then refuse matching messages at QoS 1 and 2 as they arrive. A _quota
+ * owner_ is the user or tenant that is charged for a client.
  *
- * The slot could refuse a message itself, but other nodes would have stored it by then, and would get it again with
- * each retry.
+ * Refusing a message only at the full slot would be too late. The message also goes to other slots, which would have
+ * queued it by then, and would queue another copy each time the publisher retries.
  */
 export class HeldTopics {
   readonly #deps: HeldTopicsDeps;
@@ -64,15 +66,12 @@ export class HeldTopics {
     return this.#announcedHold === noHold && this.#holds.size === 0 && this.#state === 'light';
   }
 
-  /** True if a slot with missing sessions, on any node, cannot retain more messages for them. */
+  /** True if, on any node, the buffer of messages for the sessions of absent nodes is full. */
   get isCrowded(): boolean {
     return this.#holds.size > 0 && [...this.#holds.values()].some(({ isCrowded }) => isCrowded);
   }
 
-  /**
-   * True if a session that subscribes to this topic is out of capacity on its node, and the clients of this quota owner
-   * must wait for it.
-   */
+  /** Whether some hold stops the messages on `topic` from publishers that are charged to the quota owner `owner`. */
   has(topic: string, owner: string): boolean {
     if (this.#holds.size === 0) return false;
     const recipient = findRecipient(topic, false);
@@ -127,7 +126,10 @@ export class HeldTopics {
     for (const node of [peers.self, ...peers.others.keys()]) void peers.request(node, { kind: 'held', ...hold });
   }
 
-  /** Collects the filters of the persistent sessions whose queues are too large or whose store is full. */
+  /**
+   * Finds the persistent sessions whose queues are too large or whose store is full. Returns the filters that bring
+   * them messages, including direct messages to their client ids, and their quota owners.
+   */
   #findHeavyQueues(): Omit<Hold, 'isCrowded'> {
     const [filters, recipients, owners] = [new Set<string>(), new Set<string>(), new Set<string>()];
     for (const slot of this.#deps.slots()) {
@@ -148,8 +150,10 @@ export class HeldTopics {
   }
 
   /**
-   * Whether publishers of other quota owners must wait too. That is the case only while the queues are full, and only
-   * briefly unless replication or the limits forbid dropping messages.
+   * Whether the hold applies to all publishers, and not only to those of the quota owners whose queues are too large.
+   * That is the case only while the queues are full, when further messages would be dropped. It then lasts only
+   * briefly, so that one subscriber cannot stall a whole fleet, unless replication or the limits forbid dropping
+   * messages.
    */
   #holdsOtherOwners(): boolean {
     const { users, limits, isStrict } = this.#deps;
@@ -163,8 +167,9 @@ function recipientToTopic(clientId: string): string {
 }
 
 /**
- * Truncates the filters until there are few enough. The result matches at least the same topics, except for some that
- * begin with `$`. The root of a tenant is preserved, so that its queues do not block other tenants.
+ * Truncates the filters until there are few enough, for example `a/b/c` to `a/#`. The result matches at least the same
+ * topics, except for some that begin with `$`. A tenant's two-level prefix `$tenant/{name}` is preserved, so that its
+ * queues do not block other tenants.
  */
 function widenFilters(filters: ReadonlySet<string>, levels = 3): ReadonlySet<string> {
   if (filters.size <= filtersMax || levels < 0) return filters;

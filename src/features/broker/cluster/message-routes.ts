@@ -49,7 +49,10 @@ export class MessageRoutes {
     this.#deps = deps;
   }
 
-  /** Routes a client's message. At QoS 0, the outcome is a promise only if the client should slow down. */
+  /**
+   * Routes a client's message. A promise as outcome pauses a client that publishes at QoS 0. So at QoS 0 it is returned
+   * only if too many commands wait to be sent to the slots, and the client should slow down.
+   */
   publish(message: Message): Outcome {
     const outcome = this.#route(message, undefined, undefined);
     return message.qos > 0 || typeof outcome === 'number' || this.#deps.cluster.outbox.isCrowded
@@ -92,7 +95,7 @@ export class MessageRoutes {
     const message = cluster.toMessage(job.message, 'a will or another message that waits to be published');
     if (message === undefined) return undefined;
     const { topic, publisher } = message;
-    // The job passes a message on to a member of a shared subscription.
+    // A `share` job passes a message on to a member of a shared subscription.
     if (job.kind === 'share') {
       return { topic, publisher, outcome: shared.give(job.clientId, job.shared, message, serial) };
     }
@@ -117,7 +120,8 @@ export class MessageRoutes {
         ? this.#deps.busRoutes.publish(message, willId)
         : this.#publishWithRetries(message, job);
     if (typeof onBus === 'number' && onBus >= 0x80) return onBus;
-    // No client resends a job, so its outcome must wait until the slots have the message.
+    // If the bus says `busy`, a client resends its message anyway, so the outcome need not wait for the slots (the last
+    // argument). Nobody resends the message of a job, so its outcome always waits for them.
     return joinOutcomes(onBus, this.#routeToSlots(message, job), job === undefined);
   }
 
@@ -146,9 +150,13 @@ export class MessageRoutes {
   }
 
   /**
-   * Routes a message to shared subscriptions that became known while it was being stored. A slot buffers messages for
-   * the sessions of absent nodes only until those nodes are back, and this node knows their shared subscriptions by the
-   * time that the slot confirms. `served` are the shared subscriptions that already have the message.
+   * Once the slots have stored a message, routes it to the shared subscriptions that became known meanwhile. `served`
+   * are those that already have it.
+   *
+   * This covers the return of an absent node whose sessions have a shared subscription. The slot stops buffering
+   * messages for those sessions when the node is back, but this broker may have looked up the subscriptions just
+   * before, and the message would reach no member. The slot confirms only after all brokers know the restored
+   * subscriptions, so a second lookup finds them.
    */
   async #routeToLateGroups(message: Message, served: readonly SharedGroup[], stored: Promise<number>): Promise<number> {
     const { cluster, shared } = this.#deps;
@@ -173,7 +181,8 @@ export class MessageRoutes {
     const retainSerial = job && { source: `${job.source} retain`, number: job.number };
     const retained = cluster.request(message.topic, { kind: 'retain', message: bytes, job: retainSerial });
     cluster.retainedWrites.add(cluster.slotOf(message.topic), retained);
-    // Storing a retained message does not mean that it has a subscriber, so `success` (0) is raised to `noSubscribers`.
+    // `success` (0) would tell the client that the message had a subscriber, but storing it says nothing about that.
+    // `Math.max` turns that code into `noSubscribers` (0x10), and leaves error codes, which are higher, unchanged.
     return joinOutcomes(
       queued,
       retained.then((response) => Math.max(responseToCode(response), codes.noSubscribers)),
@@ -194,8 +203,8 @@ export class MessageRoutes {
 }
 
 /**
- * How long a job waits for a sink, that is, a stream, rule or bridge that must get its message. It is long because a
- * job that left the sink's queue would be overtaken by later ones.
+ * How long a job waits for a sink, that is, a stream, rule or bridge that must get its message. After a timeout, the
+ * job would try again at the end of the sink's queue, behind messages that were published later. So the wait is long.
  */
 const jobWaitMs = 3_600_000;
 const none: readonly never[] = [];

@@ -31,8 +31,8 @@ export interface MissingNodesDeps {
  */
 export class MissingNodes {
   /**
-   * True if a slot of this node still waits for missing nodes and cannot retain more messages. Clients' messages at QoS
-   * 1 and 2 MUST NOT be acknowledged then.
+   * True if a slot of this node still waits for absent nodes, and cannot buffer more messages for their sessions.
+   * Clients' messages at QoS 1 and 2 MUST NOT be acknowledged then.
    */
   isCrowded = false;
   readonly #deps: MissingNodesDeps;
@@ -68,8 +68,8 @@ export class MissingNodes {
   }
 
   /**
-   * Whether `awayCount` absent nodes could hold all replicas of a slot. For a broker that is alone, one is enough: it
-   * cannot know what that node has accepted without it.
+   * Whether `awayCount` absent nodes could hold all current replicas of a slot. If this broker is alone, one absent
+   * node is enough, because that node may have run alone too, and stored sessions that were never replicated.
    */
   mayMissReplicas(awayCount: number): boolean {
     const { keeping, peers } = this.#deps;
@@ -102,7 +102,11 @@ export class MissingNodes {
 
   /**
    * Returns the nodes that may have more records of a slot that this node has just taken, or `undefined` if there are
-   * none. `waitsUntil` is the wall time until which clients wait for those nodes, or 0 if they do not wait.
+   * none. In the result, `waitsUntil` is the wall time until which clients wait for those nodes, or 0 if they do not
+   * wait.
+   *
+   * `role` is this node's share of the slots in _placement_, the service that assigns slots to nodes and replicates
+   * them.
    */
   findAbsence(role: PlacedRole, slot: number): Absence | undefined {
     // A strict slot gets an owner only with all its records.
@@ -112,14 +116,16 @@ export class MissingNodes {
     // Nodes that had records before this node restarted, and have not returned. They are given up after `gapMsMax`.
     const absentSinceStart = uptimeMs < gapMsMax ? role.missingNodes : [];
     this.onBrokers();
-    // The slot may lack records of a departed node. Placement, which assigns the slots, may know of that departure
-    // before the list of brokers does, so the present brokers are candidates too.
+    // A partial slot may lack records that a departed node had, but it is not known which node. Placement may have
+    // noticed the departure before the list of brokers has, so the brokers that still seem present are candidates too.
     const recent = role.isPartial(slot) ? [...this.#leftAt.keys(), ...this.#joinedAt.keys()] : [];
     const nodes = [...new Set([...absentSinceStart, ...recent])];
     this.#beganEmpty ??= nodes.length === 0 && this.#joinedAt.size === 0 && isEmpty(role);
     // A node that starts without records cannot know whether the seed nodes that it has not met have some.
     if (this.#beganEmpty && uptimeMs < takeoverMs && this.#deps.otherNodes.hasMissingSeeds()) nodes.push(unknownSeeds);
     if (nodes.length === 0) return undefined;
+    // Clients wait only after a start of this node, for at most `restoreWait`. They do not wait after an ordinary
+    // failover.
     const waitMs = absentSinceStart.length === 0 && !nodes.includes(unknownSeeds) ? 0 : limits.restoreWaitMs - uptimeMs;
     return { nodes, waitsUntil: waitMs > 0 ? Math.floor(clock.wallMs() + waitMs) : 0 };
   }

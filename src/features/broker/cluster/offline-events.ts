@@ -5,9 +5,12 @@ import type { BrokerPeers } from './broker-peers.js';
 
 /**
  * Orders a client's `offline` event on the bus before its next `online` event, so that subscribers do not end up seeing
- * a connected client as offline. The two events come from the nodes of the old and the new connection. So the node that
- * stores the client's session, on which this class runs, checks with the old node that its events have arrived. It does
- * so only if the client reconnects immediately, so a plain disconnect costs no request.
+ * a connected client as offline.
+ *
+ * If the client reconnects to another node, the two events come from different nodes, and could overtake each other.
+ * This class runs on the node that stores the client's session, which sees both connections. Before the new one is
+ * admitted, it asks the old node to confirm that the `offline` event has reached the subscribers. It does so only if
+ * the client reconnects immediately, so a plain disconnect costs no request.
  */
 export class OfflineEvents {
   readonly #clock: Clock;

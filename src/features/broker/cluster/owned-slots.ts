@@ -89,8 +89,9 @@ interface OwnedSlot {
   /** Wall time of the slot's next deadline, or 0 if the next tick must compute it. */
   dueMs: number;
   /**
-   * True if every tick must visit the slot. Gaps and members of shared subscriptions depend on other nodes and slots,
-   * so they have no deadline.
+   * True if every tick must visit the slot, because it has a gap or members of shared subscriptions. Those must react
+   * to changes on other nodes, such as a node that returns or a member that connects, for which no deadline can be
+   * computed.
    */
   isPolled: boolean;
 }
@@ -169,7 +170,9 @@ export class OwnedSlots {
       },
       released: (index, reason) => {
         this.#unload(index);
-        // After a partition, the slot's other owner may continue unchanged and announce nothing, so this node must.
+        // `lost` means that another node has the slot without a handover. Normally a new owner announces the move. But
+        // after a partition in which both sides had an owner, the winner may continue unchanged and announce nothing,
+        // so this node must tell the brokers that have been using it.
         if (reason === 'lost') void notices.sendToAll({ kind: 'moved', slot: index });
       },
     });
@@ -197,7 +200,8 @@ export class OwnedSlots {
     if (!this.#deps.revoked.isEmpty) this.#checkRevoked(request);
     const answers = applyCommands(request, node, slots, this.#deps.host);
     const confirm = this.#commitSoon(served, request);
-    // A gap whose buffer is full makes publishers wait. Signal that now, without waiting for the next tick.
+    // A slot with a gap buffers messages for the absent sessions. If that buffer is full, publishers must wait, so
+    // signal that now instead of at the next tick.
     if (served.some(({ slot }) => slot.gaps.isCrowded)) this.#deps.missing.isCrowded = true;
     for (let at = 0; at < answers.length; at += 1) {
       const { command, slot } = must(request.commands[at], 'a command for each answer');
@@ -245,8 +249,8 @@ export class OwnedSlots {
   }
 
   /**
-   * Lists sessions or retained messages with `readSlots`. Ticks skip idle slots, so their time is updated first, in
-   * order to omit expired messages.
+   * Lists sessions or retained messages. Ticks skip idle slots, whose time may therefore be old. It is updated first,
+   * so that expired messages are omitted.
    */
   list(request: ListRequest): PeerReply {
     const slots = this.served();
@@ -254,7 +258,10 @@ export class OwnedSlots {
     return readSlots(slots, request);
   }
 
-  /** True if this node owns the client id, and the client has no pending effect of the given kind. */
+  /**
+   * True if this node owns the client id, and nothing of the given kind is pending for it. "wills" refers to the will
+   * and the offline event of its previous connection, and "receipts" to the publication of its QoS 2 messages.
+   */
   isDone(effect: Effect, clientId: string): boolean {
     const owned = this.#findServable(this.role.slotOf(clientId));
     if (owned?.hasBegun !== true) return false;

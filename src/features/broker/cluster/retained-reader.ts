@@ -52,7 +52,7 @@ export class RetainedReader {
 
   async *#readSystem(filter: string, reader: 'subscriber' | 'operator'): AsyncGenerator<Iterable<Message>, void> {
     yield filterMatching([...this.local.values()], filter);
-    // The states of bridges are cluster-wide, so they are stored in slots.
+    // One part of `$SYS` is not local: the connection states that mosquitto bridges publish there are stored in slots.
     if (!filtersOverlap(filter, bridgeStateFilter)) return;
     for await (const page of this.#readSlots(bridgeStateFilter, reader)) yield filterMatching(page, filter);
   }

@@ -43,8 +43,8 @@ export class RetainedWrites {
   }
 
   /**
-   * Resolves when the other brokers have stored the messages that they have sent to these slots so far. This node's own
-   * messages are always ahead of its reads.
+   * Resolves when the retained messages that the other brokers have sent to these slots so far are stored. This node's
+   * own messages need no wait, because a slot applies them before this node's later read.
    */
   async whenStored(slots: readonly number[]): Promise<void> {
     if (this.#peers.others.size === 0) return;

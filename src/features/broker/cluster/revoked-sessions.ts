@@ -79,7 +79,10 @@ export class RevokedSessions {
     if (findRights !== undefined) this.scheduleCheck(user, findRights);
   }
 
-  /** Schedules a check after `settleMs`, which ends the sessions that the user's permissions then still deny. */
+  /**
+   * Schedules a check that ends the user's sessions if the permissions do not allow them. It runs only after
+   * `settleMs`, so that a permission that is restored in that time costs no session.
+   */
   scheduleCheck(user: string, findRights: FindPermissions): void {
     this.#pendingChecks.delete(user);
     this.#pendingChecks.set(user, { atMs: this.#clock.wallMs() + settleMs, findRights });
@@ -121,7 +124,8 @@ export class RevokedSessions {
     const graceCutoffMs = this.#clock.wallMs() - closeGraceMs;
     for (const client of clients.all.values()) {
       const isConnected = client.record.state === 'connected';
-      // The time is `Infinity` if the client is not revoked, so `MAX_VALUE` admits every actual revocation.
+      // An offline client is revoked regardless of when the revocation arrived. The comparison with `MAX_VALUE` is
+      // false only for `Infinity`, which means that there is no revocation.
       if (this.#revocations.session.findReceivedMs(client) <= (isConnected ? graceCutoffMs : Number.MAX_VALUE)) {
         clients.revoke(client);
       } else if (!isConnected) this.#checkWill(clients, client);
@@ -209,8 +213,8 @@ class RevocationTable {
     all.delete(target);
     all.set(target, {
       heardMs: nowMs,
-      // If this node verifies logins itself (`isCheckedHere`), all that it has admitted so far used the old
-      // credentials.
+      // `isCheckedHere` means that each node checks logins against its own copy of the credentials. This node has
+      // learned of the change only now, so every login that it has admitted so far used the old ones.
       hereMs: Math.max(hereMs, late?.isCheckedHere === true ? nowMs : changedMs),
       elsewhereMs: Math.max(elsewhereMs, changedMs),
     });
@@ -231,7 +235,7 @@ class RevocationTable {
 
   /**
    * Returns when the client's revocation was received, or `Infinity` if there is none. A connection that began after a
-   * revocation has passed the new login, and is not affected.
+   * revocation was checked against the new credentials, and is not affected.
    */
   findReceivedMs({ clientId, record, session }: CheckedClient): number {
     const { account, connection, will } = record;
@@ -253,8 +257,9 @@ class RevocationTable {
 }
 
 /**
- * Grace period in which the node of a connection can close it itself. That node can send the client the reason, and
- * withholds the will from its device gateway.
+ * Time for which a revoked client that is still connected is left to the node of its connection. It is better that this
+ * node closes it, because it can tell the client the reason, and keeps the client's will from reaching the device
+ * gateway.
  */
 const closeGraceMs = 500;
 /** How long a revocation is remembered. */

@@ -104,7 +104,9 @@ export class SharedRoutes {
   async give(clientId: string, shared: string, message: Message, serial: Serial | undefined): Promise<number> {
     const { cluster } = this.#deps;
     const terms = { qos: message.qos, retain: false, subscriptionIds: undefined, shared };
-    // One job may send several commands to a slot, so each shared subscription gets its own source for deduplication.
+    // A slot skips a command whose job serial (`source` and `number`) it has already seen. One job can send commands
+    // for several shared subscriptions to the same slot, so the subscription is appended to the source to keep them
+    // distinct.
     const job = serial && { source: `${serial.source} ${shared}`, number: serial.number };
     return responseToCode(
       await cluster.request(clientId, { kind: 'give', clientId, terms, message: cluster.toBytes(message), job }),

@@ -12,7 +12,7 @@ import { type BrokerPeers, itemBytes, requestBytes, sizeOf } from './broker-peer
 export interface SlotOutboxDeps {
   readonly clock: Clock;
   readonly peers: BrokerPeers;
-  /** Identifies this run of the broker. Slots deduplicate commands by source and number. */
+  /** Identifies this run of the broker. Slots deduplicate commands by this id and their number. */
   readonly source: string;
   readonly findOwner: (slot: number) => string | undefined;
   readonly counters: { slotRetries: number; slotTimeouts: number; messagesRefused: number };
@@ -26,8 +26,9 @@ interface PostedCommand extends NumberedCommand {
   /** Number of slots that have not confirmed the command. */
   slotsLeft: number;
   /**
-   * The array of queues of the last request that included this command, used only for its identity. It prevents listing
-   * the command twice, and is cheaper than a set for a command that is in hundreds of queues.
+   * Marks the command as already collected for a request. A command for many slots is in the queue of each, but must
+   * appear in a request only once. `firstCommands` stores its argument here and compares by identity, which is cheaper
+   * than a set.
    */
   listedIn: object | undefined;
   /** The combined responses so far. */

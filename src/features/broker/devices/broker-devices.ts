@@ -13,14 +13,16 @@ export function createBrokerDevices(
   protocol: DeviceProtocol | undefined,
   logger: Logger,
 ): BrokerDevices {
+  // The name of a combined protocol joins the names of its parts with `+`.
   const hasJson = protocol === undefined || protocol.name.split('+').includes('json');
   // A device of the JSON protocol may subscribe to `{product}/{device}/#`, which includes its commands.
   const findCommandsIn = (filter: string): string | undefined =>
     hasJson && /^[^/]+\/[^/]+\/#$/.test(filter) && protocol?.claimsFilter?.(filter) !== true
       ? `${filter.slice(0, -1)}command/#`
       : undefined;
-  // `reportUnwanted` warns about messages that nobody receives, once per first topic level. They are normal for a plain
-  // broker, so it warns only once. With a protocol, the sender may be a device that uses the wrong topics.
+  // A message that nobody receives may come from a device that uses the wrong topic, so it causes a warning. With a
+  // custom `protocol`, that mistake is likely, and there is one warning for each first topic level. Without one, such
+  // messages are normal MQTT traffic, and there is only a single warning.
   const reportsMax = protocol === undefined ? 1 : 64;
   const reported = new Set<string>();
   const reportUnwanted = (topic: string): void => {
@@ -32,7 +34,8 @@ export function createBrokerDevices(
     const message = `an MQTT message had no subscriber; if it comes from a device, send it to ${form}`;
     logger.warn(message, { topic: topic.slice(0, 200) });
   };
-  // A private topic is shared by all devices, so its messages go only to the gateway. Tenants have their own protocols.
+  // Some protocols use one topic for all devices. Such a topic is private: its messages go only to the gateway, so that
+  // no device sees those of another. The devices of tenants use the protocols in `forTenants`.
   const tenantProtocol = protocol?.forTenants?.find((one) => one.isPrivateTopic !== undefined);
   const isPrivateTopic = (topic: string, tenant: string | undefined): boolean =>
     (tenant === undefined ? protocol : tenantProtocol)?.isPrivateTopic?.(topic) === true;

@@ -122,7 +122,10 @@ export class DeviceView implements DeviceClient {
   #handlers: DeviceClientHandlers | undefined;
   /** The command filters that the gateway has granted, by the subscribed filter without `#root`. */
   #filters: SmallMap<string, CommandFilter> | undefined;
-  /** Topics on which the client publishes as a device, and which its own `product/id/#` filter also matches. */
+  /**
+   * Topics on which the client publishes as a device, and which its own `product/id/#` filter also matches. Its own
+   * messages on them are not sent back to it (`isEcho`).
+   */
   #echoes: Set<string> | undefined;
   #window: CommandWindow | undefined;
   /** True if the client may only request its own secret (provisioning). */
@@ -204,8 +207,8 @@ export class DeviceView implements DeviceClient {
 
   /**
    * Sends a command, and at QoS 1 resolves when the client has acknowledged it. The client must have subscribed to its
-   * commands, with two exceptions: `isPushed` needs no subscription, and a response (`isAnswer`) may match any
-   * subscription of the session.
+   * commands, with two exceptions. A command with `isPushed` needs no subscription, for protocols whose devices never
+   * subscribe. A response to the client's own request (`isAnswer`) may match any subscription of its session.
    */
   async send(command: TransportMessage): Promise<void> {
     const { topic, payload, qos, headers, retain = false, isPushed = false, isAnswer = false } = command;
@@ -349,8 +352,9 @@ export class DeviceView implements DeviceClient {
     const publisher = this.#devices.publisherHeader === true ? toPublisher(this.clientId) : undefined;
     const headers = userProperties === undefined ? noHeaders : toHeaders(userProperties, publisher);
     const live = { topic, payload, qos, headers, id, publisher, child: this.#findOrigin(topic) };
-    // `isCopy` marks an old message that the command `scalebus retained copy` publishes again. The retain flag alone
-    // does not identify it, because devices set that on live messages too, and bridges forward it.
+    // The command `scalebus retained copy` publishes old messages again, which the gateway must not take for live ones.
+    // They are recognized by that command's client id. The retain flag alone would not do, because devices set it on
+    // live messages too, and bridges forward it.
     const isCopy = message.retain && toOwnName(this.clientId).startsWith(copierIdPrefix);
     // If the gateway has not accepted this client, nobody has checked that it may publish for the child.
     const outcomeWithoutGateway = live.child === undefined ? 'retry' : 'not-authorized';
@@ -452,7 +456,8 @@ export class DeviceView implements DeviceClient {
     const filter = this.#filters?.get(`${product}/${id}/#`);
     if (filter === undefined) return;
     filter.mayOnlyWatch = false;
-    // Any client may publish on such a topic, so only a report, a received command or a known device counts as proof.
+    // An ordinary client may use topics of this form too, and must keep getting its own messages. So they are withheld
+    // only if the client has sent a report, has received a command, or publishes for a device that the gateway knows.
     const isDevice =
       kind === 'report' || this.#hasReceivedCommand || this.#handlers?.isDevice?.({ product, id }) === true;
     if (!isDevice) return;

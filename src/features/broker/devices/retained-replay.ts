@@ -60,8 +60,9 @@ async function readByPublisher(
   for (const entry of topics) {
     for await (const page of read(entry.filter)) {
       for (const message of page) {
-        // The broker also retains messages that the gateway has refused, so a client gets only the announcements that
-        // it has published itself.
+        // A retained message may come from a client that had no right to speak for the device: the broker retains it
+        // even if the device gateway refuses it. Replaying it as a message of this client would bypass that check, so
+        // each client gets only what it has published itself.
         const collected = found.get(parent === undefined ? message.publisher : '');
         if (collected !== undefined && entry.match(message.topic) !== undefined) collected.push(message);
       }

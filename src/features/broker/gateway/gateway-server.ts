@@ -150,7 +150,8 @@ export class GatewayServer implements NetworkComponent {
     const { counters, log } = this.#server;
     const { level, user } = connect;
     const clientId = connect.clientId === '' ? this.#generateClientId() : connect.clientId;
-    // A client that has only the secret of a product must not block a device's client id.
+    // Every device of a product has the product's secret. A client with only that secret (`enrol`) could name any
+    // device's client id, so it neither takes that id over nor reserves it.
     const reservesId = pass?.enrol === undefined;
     if (reservesId && !this.#takeOver(clientId, user)) return this.#refuse(port, level, 'client-id-invalid', clientId);
     const terms = findTerms(connect, this.#preset.limits);

@@ -76,8 +76,8 @@ export class MqttChannel implements ConnectionHandlers {
   readonly #framer: PacketFramer;
   readonly #handleFrame = (packet: Uint8Array): FrameAction => this.#onFrame(packet);
   /**
-   * The time budget for socket writes that all channels of the node share. While it is behind, channels defer reading,
-   * so that no new messages add to the pending writes.
+   * The time per turn of the event loop that all channels of the node share for socket writes. When writes are left
+   * over (`isBehind`), channels defer reading, so that no new messages add to them.
    */
   readonly #timeSlice: WriteTimeSlice;
   readonly #writeNow = (): void => this.#write();
@@ -117,8 +117,8 @@ export class MqttChannel implements ConnectionHandlers {
   version: MqttVersion = 4;
 
   /**
-   * `preAuthEntry` is the entry in the limit for unauthenticated connections. It is not part of `deps`, so that `handOver`
-   * can free its memory too.
+   * `preAuthEntry` is passed separately because `deps` lives as long as the channel, whereas the entry should be
+   * garbage-collected after `handOver`.
    */
   constructor(deps: ChannelDeps, packetBytesMax: number, preAuthEntry?: UnauthenticatedConnection) {
     this.#deps = deps;
@@ -186,8 +186,9 @@ export class MqttChannel implements ConnectionHandlers {
   }
 
   /**
-   * Suspends or resumes the silence timeout, and restarts it. The owner suspends it while it delays a packet, because
-   * many clients schedule their next ping only when they get the response.
+   * Suspends or resumes the silence timeout, and restarts it. The owner suspends it while it delays a packet. Many
+   * clients send no ping while they wait for the response, and would be disconnected for a silence that the server has
+   * caused.
    */
   excuseSilence(isExcused: boolean): void {
     this.#isSilenceSuspended = isExcused;

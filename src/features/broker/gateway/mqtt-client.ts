@@ -320,7 +320,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     log.warn(message, { clientId: this.clientId, remote: this.remote, ...fields, ...sizeMax });
   }
 
-  /** Closes the connection from this side. An MQTT 5 client gets `reason`, and the handlers get `end`. */
+  /** Closes the connection from this side. An MQTT 5 client gets `reason`, and the handlers get `endReason`. */
   #disconnect(reason: MqttReason, endReason: DisconnectReason): void {
     if (this.#hasEnded) return;
     const { connection, terms } = this.#deps;

@@ -111,7 +111,8 @@ export class MqttServer {
     const isFull = this.#channels.size + this.#queue.size >= clientsMax;
     // At the limit, an unauthenticated connection of another address may be dropped to make space.
     const hasCapacity = this.#stopping === undefined && (!isFull || this.#preAuthLimit.makeSpace(remote));
-    // A connection may skip the queue if another address fills it.
+    // If `connectingMax` is reached, but another address has far more unauthenticated connections than this one, this
+    // connection begins anyway. Otherwise one host could keep all others waiting.
     const maySkipQueue = this.#connecting >= connectingMax && this.#preAuthLimit.isOutnumbered(remote);
     const drop = (): void => this.#evict(connection);
     const preAuthEntry = hasCapacity ? this.#preAuthLimit.enter({ remote, drop, countBytes }) : undefined;

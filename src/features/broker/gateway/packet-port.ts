@@ -202,7 +202,8 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   #onTimeout(): void {
     if (!this.#isConnecting) return;
     reportConnectTimeout(this.#deps);
-    // MQTT.js retries after an orderly close, but its `connectAsync` fails after a reset.
+    // Handlers exist only after a CONNECT, so the peer is a real client. Close in an orderly way: the client library
+    // MQTT.js then retries, whereas its `connectAsync` fails after a reset.
     if (this.#handlers === undefined) this.#deps.channel.destroy();
     else this.#deps.channel.end();
   }

@@ -17,10 +17,12 @@ let views: (Buffer | undefined)[] = [];
 export function writeJoined(connection: Connection, packets: readonly Uint8Array[], length: number): void {
   const [first] = packets;
   const isLarge = length > sharedBufferBytes / 4;
-  // A client that does not read must not keep many shared blocks in memory.
+  // If the connection already has unsent bytes, this write will wait too. It then gets a buffer of its own, because a
+  // view of `shared` would keep all 64 KiB alive, and a client that never reads could pin many of them.
   const usesSharedBuffer = !isLarge && connection.bufferedBytes < 1;
-  // A single packet is written without copying, unless it is so small that the shared buffer is cheaper, or the write
-  // will wait and the packet could keep a larger buffer alive.
+  // If there is only one packet, it is usually written without copying. There are two exceptions. A tiny one is cheaper
+  // to copy into `shared` (see `inHeapBytesMax`). And a small one that has to wait is copied, because it may be a view
+  // that keeps a much larger buffer alive.
   if (first?.length === length && (isLarge || (usesSharedBuffer && length > inHeapBytesMax))) {
     return connection.write(first);
   }

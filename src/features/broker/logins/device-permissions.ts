@@ -67,8 +67,8 @@ export class DevicePermissions {
   }
 
   /**
-   * Returns the permissions of a device. They cover the topics below its name, the topics that the protocol maps to it
-   * or its children, and those that `shared` allows, which are topics that all devices use.
+   * Returns the permissions of a device. They cover the topics below its name, and the topics that the protocol maps to
+   * it or its children. If the protocol also has topics that all devices use, `shared` grants those.
    */
   of(device: string, pass: LoginPass | undefined, shared?: Required<BrokerRights>): DeviceGrant {
     // Topics use the name of the device without its tenant.
@@ -82,8 +82,8 @@ export class DevicePermissions {
         ? (topic: string): string | undefined => (isBelow(topic) ? undefined : owners.findChild(localName, topic))
         : undefined;
     return {
-      // With a protocol, the gateway knows the command topics, so `readsCommands` lets it send them without a further
-      // check.
+      // A protocol may send commands on a topic that `mayRead` does not cover, such as one that several devices share.
+      // `readsCommands` lets the gateway's commands through anyway.
       pass: owners === undefined ? pass : { ...pass, readsCommands: true, findChild },
       mayPublish: (topic) => {
         if (topic === lastAllowedTopic || isBelow(topic) || shared?.mayPublish(topic) === true) return true;
@@ -91,7 +91,8 @@ export class DevicePermissions {
           lastAllowedTopic = topic;
           return true;
         }
-        // The gateway checks the topics of children itself, and logs its refusals.
+        // The result is false either way. A child's topic is not logged as refused, because the message still goes to
+        // the gateway, which decides on it and logs its own refusals.
         return findChild?.(topic) === undefined && this.#refuseTopic(device, 'publish on', topic, owners);
       },
       maySubscribe: (filter, group) =>

@@ -7,7 +7,7 @@ import { toOwnName } from '../../../base/tenant-names.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
 import { type Admitted, attachPass } from '../access/admitted.js';
 
-/** The topics on which an enrolling client publishes its request (`ask`) and receives its secret (`answer`). */
+/** The topics on which a client requests its secret, and receives it. */
 export interface EnrolTopics {
   readonly ask: string;
   readonly answer: string;

@@ -55,21 +55,24 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: r
 }
 
 /**
- * The login `accounts`, which checks the key or password of a cluster account. A tenant has a `phase` only while it is
- * blocked, as when it is suspended.
+ * The login `accounts`, which checks the key or password of a cluster account. It refuses an account that must change
+ * its password, or whose tenant is blocked, for example suspended. Only a blocked tenant has a `phase`.
  */
 function byAccount(access: Access, passwords: Passwords): Login {
   return ({ user = '', password = emptyBytes }) => {
     const key = access.keyOf(user);
     const stored = access.passwordOf?.(user);
     if (key === undefined && stored === undefined) return nextLogin;
-    // The principal is fetched first, so that a change during the password check revokes it.
+    // The principal is fetched first, so that a change of the account during the password check revokes it.
+    // `translates-tenants` states that the broker adds a tenant's prefix to names itself, so accounts of tenants are
+    // accepted.
     const principal = access.principalOf(user, 'translates-tenants');
     const admission =
       access.mustChangePassword?.(user) === true || principal.scope.tenant?.phase !== undefined
         ? ({ kind: 'refused', reason: 'not-authorized' } as const)
         : ({ kind: 'admitted', principal } as const);
-    // A key that was given as a string is stored as its hash.
+    // The client sends the account's key as its password. If the key was configured as a string, `key` is its SHA-256,
+    // and otherwise the key itself, so both comparisons are tried.
     if (key !== undefined && (isSameSecret(sha256(password), key) || isSameSecret(password, key))) return admission;
     if (stored === undefined) return badCredentials;
     return passwords

@@ -29,8 +29,8 @@ const provisionTopics = { ask: '/provision/request', answer: '/provision/respons
  */
 export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly string[]): Login {
   const [isThingsBoard, givesOwnTopics] = [kinds.includes('thingsboard'), kinds.includes('device-tokens')];
-  // All ThingsBoard devices use the same topics, so they may read only the topics on which the broker forwards nothing
-  // between clients.
+  // All ThingsBoard devices use the same topics. A device may therefore read only private topics, on which the broker
+  // forwards nothing between clients, or it would see the messages of other devices.
   const isPrivate = (topic: string): boolean => isThingsBoard && protocol?.isPrivateTopic?.(topic) === true;
   const thingsBoardPermissions = {
     mayPublish: isThingsBoardTopic,
@@ -83,16 +83,19 @@ function checkTokens(node: HostNode, permissions: TenantDeviceDeps['rights']): L
       const verdict = isBadCredentials(admission) ? await checkTenantToken(node, user, permissions) : admission;
       return isBadCredentials(verdict) ? nextLogin : verdict;
     };
-    // If the client has a certificate, its user name may be meant for the next login method rather than be a token. So
-    // its failures are counted separately, and above the limit it goes on to the next method instead of being refused.
+    // A client with a valid certificate may send an ordinary user name, which is meant for a later login method and
+    // looks like a wrong token here. So its failures are counted under its certificate's name, and above the limit it
+    // goes on to the next method instead of being refused.
     const names = certificate?.authorized === true ? certificate.names : undefined;
     const account = names === undefined ? '' : `certificate ${names[0] ?? ''}`;
     // The broker limits wrong passwords, but does not know that this user name is a secret, so the limit is applied
-    // here. `way` is the protocol. `isRight` says whether the token was correct, or returns `undefined` for a result
-    // that says nothing about it. `held` gives the result while the limit is exceeded.
+    // here.
     return guessesOf(node).guard({ way: 'mqtt', remote, account, client: clientId, secret }, check, {
+      // Returns true for a correct token, false for a wrong guess, and `undefined` if the result says nothing about the
+      // token. A user name from the client's own certificate is not a guess.
       isRight: ({ kind }) =>
         kind === 'admitted' || (kind === 'next' && names?.includes(user) !== true ? false : undefined),
+      // The result while there are too many wrong guesses.
       held: () => (names === undefined ? { kind: 'refused', reason: 'unavailable' } : nextLogin),
     });
   };

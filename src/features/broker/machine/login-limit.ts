@@ -57,7 +57,8 @@ export class LoginLimit {
     const elapsedMs = nowMs - period.sinceMs;
     if (period.count < this.#limit && elapsedMs < this.#targetMs) return;
     const meanMs = period.totalMs / period.count;
-    // A delay that remains at the lowest limit is not caused by logins, so it becomes the new base.
+    // Normally the base only falls, to the lowest mean so far. But if logins are still slow when the limit is already
+    // at its minimum, queueing cannot be the cause. The base may then rise to the mean, up to `baseMsMax`.
     this.#baseMs = Math.min(meanMs, beganMs >= this.#atMinSinceMs ? baseMsMax : this.#baseMs);
     // The limit is fully used, so limit / duration is the rate. Counting would be less exact, because logins that begin
     // together also end together.

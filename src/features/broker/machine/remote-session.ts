@@ -82,7 +82,10 @@ export class RemoteSession implements ClientSession {
     this.#link = undefined;
   }
 
-  /** Delivers a message at QoS 0, and ignores others. The slot receives those from the publisher's node. */
+  /**
+   * Delivers a message at QoS 0. Messages at QoS 1 and 2 are ignored here, because the publisher's node also sends them
+   * to the slot, from which they arrive through `onSend`.
+   */
   deliver(delivery: Delivery, _now: MonotonicMs): void {
     const link = this.#link;
     if (delivery.qos > 0 || link === undefined) return;
@@ -162,14 +165,16 @@ export class RemoteSession implements ClientSession {
     delivery.packetId = terms.qos === 0 ? 0 : packetId;
     const { topic, publisher } = message;
     const isAllowed = this.#effects.mayRead(topic, publisher);
-    // The client does not acknowledge a queued message at QoS 0, so this node does. Its duplicate is not sent.
+    // The slot keeps a queued QoS 0 message until it is acknowledged. A client never does that, so this node does. If
+    // the slot resends one (`dup`), it is only acknowledged, because QoS 0 means at most once.
     if (isAllowed && ((terms.qos === 0 && dup) || link.publish(delivery, dup))) {
       if (terms.qos === 0) this.#effects.acknowledge(packet, packetId, codes.success);
       else this.#expectedAcks.set(packetId, { place, packet });
       return;
     }
     if (isAllowed) this.#effects.onDropped('too-large', topic);
-    // If the topic is readable without the publisher, the message was only the echo of a device's own. That is no loss.
+    // With a publisher, `mayRead` also withholds a device's own messages from it. If that was the only reason, the
+    // message is not reported as dropped.
     else if (!this.#effects.mayRead(topic)) this.#effects.onDropped('not-allowed', topic);
     this.#effects.acknowledge(packet, packetId, codes.unspecified);
   }

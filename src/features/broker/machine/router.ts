@@ -14,8 +14,8 @@ interface Client {
   /** True once the session has ended, while its filters may still be in the tree. */
   isRetired: boolean;
   /**
-   * Number of the last search that found this client. `place` is its index in that result. A `Map` of thousands of
-   * clients would cost more than the search.
+   * The last search that found this client, and the client's index in the result of that search. With these two fields,
+   * a search recognizes a client that matches a second time without building a `Map` of thousands of clients.
    */
   lastSearch: number;
   place: number;

@@ -196,8 +196,8 @@ export class Session {
   /** Sends a message to the client, or else queues or drops it. */
   deliver(delivery: Delivery, now: MonotonicMs): void {
     const link = this.#link;
-    // A slot delivers a QoS 0 message (with `stored`) only in order to queue it, so it is treated like QoS 1. The node
-    // of the connection acknowledges it for the client.
+    // A QoS 0 message is normally sent now or dropped. The exception is one that the slot has `stored` in order to
+    // queue it, which is treated like QoS 1. The node of the connection acknowledges it in place of the client.
     if (delivery.qos === 0 && delivery.stored === undefined) {
       if (delivery.message.retain && this.#held?.hold(delivery) === true) return;
       if (link === undefined) this.#observer.onDropped(this, delivery, 'not-connected');
@@ -472,8 +472,9 @@ export class Session {
     }
     this.#queue.push(delivery);
     this.#chargeQueued(delivery, 1);
-    // Nothing is held behind a stored message, because live QoS 0 messages bypass a stored session, or behind a shared
-    // one, which may go to another member.
+    // Later retained QoS 0 messages of this topic must wait behind this one. That does not apply to a stored session,
+    // whose live QoS 0 messages never pass through here, or to a message of a shared subscription, which may still go
+    // to another member.
     if (delivery.message.retain && delivery.stored === undefined && delivery.shared === undefined) {
       this.#held ??= new HeldChanges((replaced) => this.#observer.onDropped(this, replaced, 'not-reading'));
       this.#held.onQueued(delivery);
@@ -482,9 +483,11 @@ export class Session {
   }
 
   /**
-   * Returns why the quota or the heap has no space to queue this delivery, if that is so. A message that a client has
-   * published for a stored session is checked against a higher, last-resort limit, because backpressure on its
-   * publisher normally acts first. An empty `publisher` means that the message does not come from a client.
+   * Returns why the quota or the heap has no space to queue this delivery, or `undefined` if there is space.
+   *
+   * When queues grow, the broker normally slows down the publishing clients before anything must be dropped. So a
+   * client's message for a stored session is checked only against a higher, last-resort limit. Other messages get the
+   * normal limit, including those that do not come from a client (an empty `publisher`).
    */
   #findRefusal({ stored, qos, message: { publisher, keptBytes } }: Delivery): UsageRefusal | undefined {
     const holding = this.#holding;

@@ -110,13 +110,14 @@ function deliver(publication: Publication, slot: BrokerSlot, { session, subscrip
   if (subscriptions.length === 0) return codes.noSubscribers;
   const terms = findTerms(session, subscriptions, message);
   const { queues } = slot.clients;
-  // A session without capacity withholds the acknowledgement, so that the publisher resends. This precedes the
-  // duplicate check, because the first response may have been `busy` too. A job is exempt, because no publisher waits
-  // for it.
+  // A session without capacity responds with `busy`, so that the publisher gets no acknowledgement and resends. This
+  // must precede the duplicate check: if the first attempt got `busy` and that response was lost, its duplicate would
+  // otherwise be reported as a success. A job is exempt, because no publisher would resend it.
   if (job === undefined && queues.mustWithhold(session.clientId, message, terms, serial)) return codes.busy;
   if (isDuplicate(slot, serial, job) || isDeliveredLocally(slot, session, terms)) return codes.success;
   queues.deliver(session, message, stored, terms);
-  // Keeps an older retained message, which a new subscription may still be fetching, from following this one.
+  // A new subscription of this client may still be fetching the previous retained message of the topic. Record the
+  // replacement, so that the old value is not queued after this one.
   if (message.retain) slot.newSubscribers.onReplaced(session.clientId, message.topic);
   changed?.add(slot);
   return codes.success;

@@ -81,6 +81,7 @@ export class BrokerSlot {
     yield* this.gaps.load(records, messages);
     yield* this.clients.load(records, messages);
     yield* this.gaps.start({ messages, isFull: isSliceUsedUp }, absence);
+    // Delayed messages are stored as retained messages under a special key prefix.
     const retained = records.of(keyPrefixes.retained);
     yield* this.retained.load(
       retained.filter(([key]) => !key.startsWith(delayedKeyPrefix)),
@@ -168,7 +169,8 @@ export class BrokerSlot {
       return codes.success;
     }
     const session = clients.sessionOf(client);
-    // A PUBREL. `uses` counts releases, so that a reused packet identifier gives its message a new id.
+    // A PUBREL. The client may now reuse the packet identifier. `uses` counts how often each identifier was released,
+    // so that the next message with it gets a different message id, and is not taken for a duplicate.
     if (command.kind === 'release') {
       clients.uses.onRelease(client.clientId, command.packetId);
       return session.closeIncoming(command.packetId) ? codes.success : codes.packetIdUnknown;
@@ -250,8 +252,8 @@ export class BrokerSlot {
     const { clientId, terms, job } = command;
     const message = bytesToMessage(command.message, 0);
     if (message === undefined) return codes.unspecified;
-    // Only a waiting publisher can be refused. Nobody waits for the response to a job, or to a retained message for a
-    // new subscription.
+    // A full session responds with `busy`, so that the publisher resends later. That works only if a publisher waits
+    // for the response, which is not so for a job, or for a retained message for a new subscription.
     if (job === undefined && !terms.retain && this.clients.queues.mustWithhold(clientId, message, terms, serial)) {
       return codes.busy;
     }
@@ -295,6 +297,7 @@ export class BrokerSlot {
   #kick({ clientId, endsSession }: Extract<SlotCommand, { kind: 'kick' }>, isDuplicate: boolean): SlotResponse {
     const client = this.clients.all.get(clientId);
     if (isDuplicate) return done(codes.success);
+    // Here `noSubscribers` means that there is no such client.
     if (client === undefined || !hasSession(client.record)) return done(codes.noSubscribers);
     this.clients.disconnect(client, 'kicked');
     if (endsSession) this.clients.end(client);

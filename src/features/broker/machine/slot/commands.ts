@@ -31,13 +31,18 @@ export interface OpenCommand {
 }
 
 /**
- * Suffix of the connection id that makes an `open` tentative: the slot responds with `takenOver` if the client has a
- * connection on another node. The mark is part of the id because earlier releases cannot read a new field. Their slots
- * take that connection over immediately.
+ * Suffix of the connection id that makes an `open` tentative: if the client id already has a connection, the slot
+ * responds with `takenOver` instead of ending that connection.
+ *
+ * The mark is part of the id because brokers of earlier releases could not decode a new field. They ignore the suffix,
+ * and end the existing connection immediately.
  */
 export const tentativeSuffix = '_';
 
-/** A command of a connected client. `receive` and `release` are its PUBLISH at QoS 2 and its PUBREL. */
+/**
+ * A command of a connected client. `receive` and `release` are its PUBLISH at QoS 2 and its PUBREL. `text` is the
+ * filter as the client wrote it, including any `$share/{group}/`.
+ */
 export type ClientCommand = ConnectionRef &
   (
     | { readonly kind: 'close'; readonly expiryMs: number; readonly keepsWill: boolean }
@@ -109,7 +114,7 @@ export interface SharedMember {
   readonly subscription: PlainSubscription;
 }
 
-/** Describes the messages that a slot needs to receive. */
+/** The _route_ of a slot: it tells the brokers which published messages they must send to that slot. */
 export interface SlotRoute {
   readonly slot: number;
   /** Version of the route. A later route has a higher stamp. */
@@ -150,8 +155,8 @@ export type SlotResponse =
   | {
       readonly kind: 'opened';
       /**
-       * The session's counters of released QoS 2 packet identifiers, from which messages get ids. Only with strict
-       * replication.
+       * How often the session has used each QoS 2 packet identifier. The node of the connection derives message ids for
+       * deduplication from that. Only set with strict replication, in which a slot never has two owners.
        */
       readonly uses?: PacketUses | undefined;
       /** The Session Present flag of CONNACK. */
@@ -217,7 +222,10 @@ export interface NumberedCommand {
   readonly command: Command;
 }
 
-/** Commands for slots of one owner, in the order of their numbers. */
+/**
+ * Commands for slots of one owner, in the order of their numbers. `source` identifies the sending broker, so that a
+ * slot can recognize a resent command by source and number.
+ */
 export interface CommandsRequest {
   readonly kind: 'commands';
   readonly source: string;
@@ -237,7 +245,10 @@ export interface NoticesRequest extends Serial {
  */
 export interface HeldRequest {
   readonly kind: 'held';
-  /** True if all messages are affected, because a slot with missing sessions cannot buffer any more. */
+  /**
+   * True if all messages are affected. While nodes with sessions are absent, a slot buffers messages for those
+   * sessions, and that buffer is full.
+   */
   readonly isCrowded: boolean;
   /** The filters of the sessions whose queues fill the heap. */
   readonly filters: readonly string[];
@@ -254,14 +265,16 @@ export type ListRequest =
   | { readonly kind: 'messages'; readonly filter: string; readonly after: string };
 
 /**
- * A request from one broker to another.
- * - `describe` requests the sessions of connections on the receiver.
+ * A request from one broker to another. Besides the types above:
+ * - `reports` returns what the receiver has dropped or refused for a client.
+ * - `describe` returns the given clients with their subscriptions and queue sizes. For a clean session, only the node
+ *   of the connection knows those.
  * - `wills` returns `codes.busy` for each client id whose previous connection's will or `offline` event is not
  *   published yet.
- * - `retained` returns `codes.busy` if the receiver's retained messages for these slots are not stored yet.
+ * - `retained` returns `codes.busy` if retained messages that the receiver has sent to these slots are not stored yet.
  * - `receipts` returns `codes.busy` for each client id whose stored QoS 2 messages have not reached all the streams,
  *   rules and bridges that must store them.
- * - `offline` returns once the `offline` events that the receiver has published so far have arrived.
+ * - `offline` returns once the `offline` events that the receiver has published so far have reached their subscribers.
  */
 export type PeerRequest =
   | CommandsRequest

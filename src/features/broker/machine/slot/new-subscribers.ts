@@ -32,8 +32,8 @@ export class NewSubscribers {
 }
 
 /**
- * Number of recent topics that are tracked per session. That suffices, because the node of the connection omits topics
- * whose new message it has seen on the bus.
+ * Number of recent topics that are tracked per session. Only the most recent matter: once the newer message has reached
+ * the node of the connection, that node no longer sends the older one to the slot.
  */
 const topicsMax = 1000;
 /** How long a session is tracked after it has subscribed. */

@@ -1,8 +1,10 @@
 /**
- * Gives each QoS 2 message of a persistent session an id that survives a reconnect to another node, so that a resent
- * device message is recognized. A packet identifier is not enough, because the client reuses it after each PUBREL. So
- * the id also includes how often that identifier was released. The counters are stored in the session's _slot_, its
- * partition of the cluster's sessions, and the node of the connection keeps its own in step.
+ * Gives each QoS 2 message of a persistent session an id that survives a reconnect to another node, so that the device
+ * gateway recognizes a resent message. A packet identifier is not enough, because the client reuses it after each
+ * PUBREL, which _releases_ it. So the id also includes how often that identifier was released.
+ *
+ * These counters are stored in the session's _slot_, its partition of the cluster's sessions. The node of the
+ * connection gets a copy when the session opens, and then counts each release too.
  */
 import type { Sliced } from '../../../../base/time/slices.js';
 import { encode } from './layout.js';
@@ -11,8 +13,8 @@ import type { SlotJournal } from './slot-journal.js';
 import type { SlotRecords } from './slot-records.js';
 
 /**
- * Number of release counters. Identifiers that differ by a multiple of this share a counter. If two of them are in
- * flight, a resend of the later one can get a different id.
+ * Number of release counters per session. Identifiers that differ by a multiple of this, such as 1 and 65, share a
+ * counter. If both are in flight, the release of one changes the id of the other, whose resend is then not recognized.
  */
 const groupCount = 64;
 
@@ -51,8 +53,8 @@ export class SlotPacketUses {
   }
 
   /**
-   * Returns the counters for a connection of a stored session. Returns `undefined` unless replication is strict.
-   * Without that, a broker of an earlier release may take part, which would not count the releases.
+   * Returns the counters for a connection of a persistent session, or `undefined` unless replication is strict. Only
+   * strict replication guarantees that no broker runs an earlier release, which would not update the counters.
    */
   open(clientId: string, connection: string): PacketUses | undefined {
     if (this.#journal.host.isStrict?.() !== true) return undefined;

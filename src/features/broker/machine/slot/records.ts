@@ -331,21 +331,25 @@ export function mergeRecords(
   onDropped?: () => void,
 ): Uint8Array | undefined {
   const values = sides.map(({ value }) => value).toSorted((left, right) => rank(key, right) - rank(key, left));
-  // A retained message does not depend on earlier ones. So the later one wins, as it would on a single broker, even if
-  // its side began without the slot's earlier records.
+  // The later retained message wins, as it would on a single broker. That is right even if its side of the partition
+  // never saw the earlier one, because a retained message replaces the previous value completely.
   if (key.startsWith(keyPrefixes.retained) && !haveSamePayload(values)) onDropped?.();
   return (key.startsWith(keyPrefixes.client) ? findLostClient(values) : undefined) ?? values[0];
 }
 
 /**
- * Handles the case that one side of a partition has published the will of a client's earlier connection, while the
- * client has connected again on the other side. That will may have followed the client's announcement that it is
- * online. So the later connection is marked as lost too, which makes the client reconnect and announce itself again.
+ * Handles a client whose will was published on one side of a partition, while it has connected again on the other side.
+ *
+ * A typical client publishes "online" after connecting, and has "offline" as its will. The will may be the later
+ * message, so subscribers would see a connected client as offline. The winning connection is therefore marked as lost
+ * too, which makes the client reconnect and publish "online" again.
+ *
  * `values` begins with the winning record. Returns `undefined` if the case does not apply.
  */
 function findLostClient(values: readonly Uint8Array[]): Uint8Array | undefined {
   const [winner, ...others] = values.map((value) => decode(recordLayouts.client, value));
   if (winner?.state !== 'connected' || winner.will === undefined) return undefined;
+  // A lost connection without a will is taken as one whose will was published, because publishing removes it.
   const lost = others.find((other) => other?.state === 'lost' && other.will === undefined);
   // Marking the connection as lost starts the expiry of its stored session. Skip that if the session would then end
   // sooner than the one on the other side, which still exists.
@@ -371,7 +375,8 @@ function rank(key: string, value: Uint8Array): number {
 
 /** Ranks the versions of a record, by the first character of its key. The highest rank wins a merge. */
 const findRank: Readonly<Record<string, (value: Uint8Array) => number | undefined>> = {
-  // The later connection wins. For the same connection, an ended state wins over `connected`.
+  // The later connection wins. For the same connection, an ended state wins over `connected`. The factor 4 leaves room
+  // for the index of the state.
   [keyPrefixes.client]: (value) => {
     const record = decode(recordLayouts.client, value);
     return record && record.connection.at * 4 + ['connected', 'lost', 'away'].indexOf(record.state);

@@ -10,7 +10,8 @@ import type { SlotUsage } from './slot-host.js';
  */
 export function findRetainer(payer: Payer | undefined, user: string | undefined): string | undefined {
   if (payer === undefined) return undefined;
-  // The quota may be that of a tenant, or of the login within it (`part`). The empty string stands for no user name.
+  // If the payer is a tenant without this quota, the user within it (`part`) may still have one. The empty string
+  // stands for a client without a user name.
   return payer.quotas.retainedBytesMax === undefined ? findRetainer(payer.part, user) : (user ?? '');
 }
 
@@ -22,8 +23,8 @@ export interface Charge {
 }
 
 /**
- * Returns the charge for a message, or `undefined` if nobody is charged. A tenant is charged for all its topics,
- * because its rules and HTTP requests also retain messages.
+ * Returns the charge for a message, or `undefined` if nobody is charged. The tenant is derived from the topic and not
+ * from the user, because a tenant's rules and HTTP requests also retain messages, and have no MQTT user.
  */
 export function findCharge(message: Message | undefined): Charge | undefined {
   if (message === undefined) return undefined;
@@ -34,9 +35,9 @@ export function findCharge(message: Message | undefined): Charge | undefined {
 
 /**
  * Enforces the quota `retainedBytesMax` for the retained or delayed messages of one _slot_, a partition of the broker's
- * stored data. It charges each message to its _payer_: its user, or its tenant together with the login within that
- * tenant (`Payer.part`). This is done in the slot, because only it sees every way in which a message ends. The charges
- * are recomputed when the slot is loaded.
+ * stored data. It charges each message to its _payer_: its user, or its tenant together with the user within that
+ * tenant (`Payer.part`). This is done in the slot, because only the slot sees every way in which a message ends. The
+ * charges are recomputed when the slot is loaded.
  */
 export class RetainedCharges {
   readonly #users: SlotUsage | undefined;
@@ -58,7 +59,7 @@ export class RetainedCharges {
       growth <= 0 || this.#users?.usage.findRefusal(quotaPayer, 'retained', growth) === undefined;
     const loginGrowth = growthOf(replaced?.account.name === nameOf(charge));
     if (tenant === undefined) return hasCapacity(payer, loginGrowth);
-    // The earlier message on this topic was also charged to the tenant, whichever login retained it.
+    // The earlier message on this topic was also charged to the tenant, whichever user retained it.
     const { part, ...tenantPayer } = payer;
     return hasCapacity(tenantPayer, growthOf(true)) && (part === undefined || hasCapacity(part, loginGrowth));
   }

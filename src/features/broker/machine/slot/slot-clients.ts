@@ -96,9 +96,12 @@ export class SlotClients {
   }
 
   /**
-   * Disconnects a client whose current connection has not waited for the pending will of an earlier one. That will
-   * could follow the client's own announcement that it is online, so it must connect and announce itself again. Only a
-   * merge after a partition causes this. A slot that has merely moved disconnects nobody.
+   * Disconnects a client if the will of its earlier connection is still pending, and its current connection did not
+   * wait for it.
+   *
+   * A client typically publishes "online" after connecting, and has "offline" as its will. If the will comes last, the
+   * client looks offline, so it must reconnect and publish "online" again. A new connection normally waits for pending
+   * wills, so this happens only when the two sides of a partition are merged.
    */
   #checkWill(job: Job): void {
     if (job.kind !== 'publish' || job.willId === undefined) return;
@@ -147,7 +150,8 @@ export class SlotClients {
   close(client: SlotClient, changes: Partial<ClientRecord> = {}): void {
     client.session?.detach();
     this.#update(client, { state: 'away', leftAt: this.#journal.now, ...changes });
-    // The will of a revoked login is dropped here, because a failed node could not do it.
+    // If the client's access was revoked, its will must not be published. The node of the connection normally drops it,
+    // but that node may have failed, so it is checked here too.
     if (this.#journal.host.isWillRevoked?.(client.clientId, client.record) === true) this.dropWill(client);
     this.subscriptions.onConnection(client);
     this.#expire(client);
@@ -191,7 +195,7 @@ export class SlotClients {
   check(node: string, connections: readonly ConnectionRef[], isDuplicate: boolean): readonly string[] {
     const listed = new Set(connections.map(({ connection }) => connection));
     for (const client of this.#byNode.get(node) ?? []) {
-      // The list in a duplicate command is older than the records, so it disconnects nobody.
+      // A resent `check` has an old list, which may lack connections that were opened since, so it disconnects nobody.
       if (isDuplicate || listed.has(client.record.connection.id)) this.queues.attach(client);
       else this.disconnect(client, 'lost');
     }
@@ -276,9 +280,12 @@ export class SlotClients {
   }
 
   /**
-   * Refuses a tentative `open`, the first one that a node sends for a CONNECT, if the client is connected to a live
-   * broker. The client may have abandoned this attempt long ago, and the recorded connection may be its next one. The
-   * node repeats the command if its client is still waiting.
+   * Refuses a tentative `open`, the first one that a node sends for a CONNECT, if the client id is connected to a live
+   * broker.
+   *
+   * A busy node may process a CONNECT so late that the client has given up and connected elsewhere. Taking over would
+   * then end its good connection for a dead one. After this refusal, the node checks that its client is still waiting,
+   * and repeats the command as a final one.
    */
   #checkTentativeOpen({ clientId, connection: { id } }: OpenCommand): number | undefined {
     const record = this.all.get(clientId)?.record;
@@ -426,7 +433,7 @@ class SessionPayer implements Payer {
     return this.#users.payerOf(this.#account, this.#tenant).quotas;
   }
 
-  /** The login within a tenant, which may have its own quotas. */
+  /** If the payer is a tenant, the user within it, who may have separate quotas. */
   get part(): Payer | undefined {
     return this.#users.payerOf(this.#account, this.#tenant).part;
   }

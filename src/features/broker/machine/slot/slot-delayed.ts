@@ -19,9 +19,12 @@ const envelopePrefix = '$SYS/delayed#/';
 export const delayedKeyPrefix: string = keyPrefixes.retained + envelopePrefix;
 
 /**
- * Wraps a delayed message in a retained message, the envelope, which a broker of an earlier release can accept and
- * store. Envelope topics sort by `dueAt`, a wall time, and then by `id`. The ids of one source MUST increase in length
- * or in value. `account` is the verified user, whose revocation drops the message.
+ * Wraps a delayed message in a retained message, the envelope. Brokers of earlier releases know no delayed messages,
+ * but can accept and store an envelope.
+ *
+ * The envelope's topic contains the wall time `dueAt` and then `id`, both padded, so that topics sort in the order of
+ * publication. For that, each id from one broker MUST be longer or greater than the previous one. `account` is the
+ * verified user, whose revocation drops the message.
  */
 export function toEnvelope(message: Uint8Array, dueAt: number, id: string, account?: string): MessageFields {
   const topic = `${envelopePrefix}${String(Math.ceil(dueAt)).padStart(timeDigits, '0')}/${id.padStart(32, '-')}`;
@@ -91,11 +94,12 @@ export class SlotDelayed {
   }
 
   /**
-   * Stores the envelope of a command that may be a duplicate. Returns a reason code.
+   * Stores the envelope of a command that may be a resent duplicate. Returns a reason code.
    *
-   * If a duplicate's message is not stored here, it was either published or refused. The slot therefore records the
-   * last refusal of each sender (`source`), and accepts a message again if it may have been refused: a duplicate is
-   * better than a loss.
+   * If a duplicate's message is already due, the first attempt may have been stored, published and removed, and storing
+   * it again would publish it twice. But the first attempt may also have been refused. To tell these apart, the slot
+   * records the number of the last refused command of each sender (`source`). A duplicate up to that number is tried
+   * again, because publishing twice is better than losing the message.
    */
   addOnce(envelope: Envelope, { source, number }: Serial, isDuplicate: boolean): number {
     const journal = this.#journal;
@@ -213,7 +217,7 @@ const chargeBytesMin = 1024;
 const timeDigits = 15;
 const tickMessagesMax = 500;
 /**
- * The heap guard, which limits the memory of each login, treats all delayed messages as one login, because most do not
- * record their user.
+ * The node limits the heap memory of each user. Most delayed messages do not record their user, so all of them are
+ * charged to this pseudo user.
  */
 const delayedPayer = { owner: 'publishers of delayed messages', quotas: noQuotas };

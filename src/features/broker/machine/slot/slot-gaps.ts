@@ -95,8 +95,9 @@ export class SlotGaps {
   }
 
   /**
-   * True if clients without a known session must wait. They are admitted if the only missing nodes are seed nodes that
-   * this node has never met, because it could be the first of a new cluster.
+   * True if a client that wants to resume an unknown session must wait, because an absent node may have that session.
+   * It need not wait if the only absent nodes are seed nodes that this node has never met, because this node could then
+   * be the first of a new cluster.
    */
   get holdsClients(): boolean {
     return this.state === 'waiting' && this.nodes.some((node) => node !== unknownSeeds);
@@ -177,7 +178,8 @@ export class SlotGaps {
     const { now, host } = this.#journal;
     const records = Array.from(this.#gaps.values(), ({ record }) => record);
     const ageMs = Math.min(...records.map(({ since }) => now - since));
-    // The gap's age is included, because the list of brokers may still contain the missing nodes when a gap opens.
+    // `allPresentMs` is how long all awaited nodes have been back. It is capped at the age of the gap, because a node
+    // that has just failed may still be in the list of brokers, and would seem to have been present for long.
     const awaited = [...new Set(this.nodes)].filter((node) => !host.isLost(node));
     const presentMs = awaited.map((node) => host.findPresentMs(node));
     const allPresentMs = Math.min(ageMs, ...presentMs);
@@ -379,7 +381,8 @@ interface ReturnedSession {
   /** The session's subscriptions that received their messages during the gap. */
   readonly served: readonly Subscription[];
   /**
-   * The ids of the messages in the session's queue. The previous owner may have stored a message without confirming it.
+   * The ids of the messages in the session's queue, so that none is queued twice. The previous owner may have queued a
+   * message without confirming it, and the publisher's retry then went into the buffer.
    */
   readonly queued: ReadonlySet<string | undefined>;
 }
@@ -393,8 +396,8 @@ function bufferedKey(gap: Gap, messageId: string): string {
 }
 
 /**
- * Placeholder for the nodes behind the seeds, whose names a node with an empty data directory does not know. It is not
- * a valid node name.
+ * Stands for the nodes at the configured seed addresses. A node with an empty data directory does not know their names
+ * until it has met them. It is not a valid node name.
  */
 export const unknownSeeds = '(seeds that have not answered)';
 /** Maximum age of a gap. After it, the missing nodes count as permanently gone. */

@@ -73,19 +73,24 @@ export interface SlotHost {
   writtenBytes: number;
   /** Returns a cluster-wide unique id for a job, which is stored work such as publishing a will. */
   nameJob(slot: number): Serial;
-  /** True if a slot never has two owners, which implies that all brokers have replication. */
+  /** True if replication is strict: a slot never has two owners, even in a network partition. */
   readonly isStrict?: () => boolean;
   /** True if the state store of a replica of the slot is full. */
   readonly isStoreFull?: (slot: number) => boolean;
   /** Whether the login of a connection has been revoked since it left its will. */
   readonly isWillRevoked?: (clientId: string, record: ClientRecord) => boolean;
   /**
-   * `doubtMs`, `dueNowMs` and `majorityMs` guard against a wrong clock. If they are undefined, the slot trusts its own
-   * time. `doubtMs` returns the uncertainty to subtract from the time before data from `sinceMs` is deleted for its
-   * age.
+   * This function and the next two protect against a wall clock that is ahead, which would delete or publish data too
+   * early. If they are undefined, the slot trusts its own time.
+   *
+   * Returns by how much the clock may have run ahead since `sinceMs`. Data from that time is deleted for its age only
+   * if it is still old enough after subtracting that.
    */
   readonly doubtMs?: (sinceMs: number) => number;
-  /** The time against which delayed messages are due. It is behind the local clock only if that is far ahead. */
+  /**
+   * The time that decides whether a delayed message is due. It is the local time, unless the local clock is far ahead
+   * of the other nodes.
+   */
   readonly dueNowMs?: () => number;
   /** The time on most machines of the cluster, against which messages expire. */
   readonly majorityMs?: () => number;
@@ -99,7 +104,7 @@ export interface SlotHost {
   mayMissAllReplicas(awayCount: number): boolean;
   /** The known shared subscriptions for a topic. */
   findGroups(topic: string): readonly string[];
-  /** Whether the shared subscription `shared` has a member other than the client id `except`. */
+  /** Whether the shared subscription with the full filter `shared` has a member other than the given client id. */
   hasMember(shared: string, except: string): boolean;
   hasConnectedMember(shared: string, except: string): boolean;
   chooseMember(shared: string, message: Message, except: string): SharedMember | undefined;

@@ -32,7 +32,10 @@ import { findPublisher } from './stored-message.js';
 export interface SlotEffects {
   /** The changed records by key. `undefined` deletes a record. */
   readonly changes: Map<string, Uint8Array | undefined>;
-  /** Notices to send. The next connection of the client id `holdsBack` waits until the notice has arrived. */
+  /**
+   * Notices to send. If `holdsBack` is set, it is a client id whose next connection must wait until the notice has
+   * arrived.
+   */
   readonly notices: { readonly node: string; readonly notice: Notice; readonly holdsBack?: string | undefined }[];
   readonly jobs: JobRecord[];
 }
@@ -102,8 +105,8 @@ export class SlotJournal {
     yield* this.read(records, 'stamp', recordLayouts.stamp, (stamp) => void (this.#stamp = stamp));
     this.#storedStamp = this.#stamp;
     yield* this.read(records, 'progress', recordLayouts.progress, ({ number, at }, source) => {
-      // Refresh the time, because the whole cluster may have been down for long. Its jobs now run again, and must be
-      // recognised as duplicates.
+      // Make an old record younger, so that the next sweep does not remove it. After the whole cluster was down for
+      // hours, unfinished jobs run again, and the record is needed to recognise their commands as duplicates.
       this.#progress.set(source, { number, at: Math.max(at, this.now - progressRetentionMs / 2) });
     });
     yield* this.readInOrder(records, 'job', recordLayouts.job, (job) => this.#scheduleJob(job));
@@ -206,8 +209,8 @@ export class SlotJournal {
   }
 
   /**
-   * True if a message has certainly expired. Its expiry comes from another node's clock and its start is unknown, so
-   * the full uncertainty applies, which `-Infinity` requests.
+   * True if a message has certainly expired. Its expiry was computed by another node's clock at an unknown time, so
+   * `-Infinity` is passed as that time, which allows for the largest uncertainty.
    */
   hasExpired({ expiresAt }: { readonly expiresAt?: number | undefined }): boolean {
     return expiresAt !== undefined && this.isOver(-Infinity, expiresAt);
@@ -301,9 +304,11 @@ function belongsInLastWrite({ key, value }: SlotChange): boolean {
 }
 
 /**
- * Returns the name of the pseudo source under which `awaitWills` stores a wait, with the start time of the connection
- * as its number. A progress record is used because earlier releases know and remove those, and because a merge keeps
- * the higher number, which is that of the later connection.
+ * `awaitWills` stores a wait as a progress record, with this name as its source and the start time of the waiting
+ * connection as its number.
+ *
+ * That reuses an existing kind of record for two reasons. Brokers of earlier releases can read and expire it. And when
+ * the two sides of a partition are merged, the higher number wins, which is that of the later connection.
  */
 function toWaitSource(willId: string): string {
   return `${willId} awaited`;

@@ -170,8 +170,11 @@ export class SlotRetained {
   }
 
   /**
-   * True if the message must be refused because the node's state store is full. The refusal is recorded, because a
-   * resent command is never applied, and so must be refused again even if the store has capacity by then.
+   * True if the message must be refused because the node's state store is full.
+   *
+   * If the response is lost, the sender resends the command, and a duplicate is never applied. Reporting success for it
+   * would lose the message, so the refusal is recorded, and repeated for the duplicate even if the store has space by
+   * then.
    */
   #mustWithhold(serial: Serial, isDuplicate: boolean, value: Uint8Array, oldValue: Uint8Array | undefined): boolean {
     const journal = this.#journal;
@@ -182,7 +185,8 @@ export class SlotRetained {
   }
 
   /**
-   * Checks the node's limits. A node that has taken over slots may exceed them, but its messages can still be replaced.
+   * Checks the node's limits on retained messages. A node may already be above them, after taking over slots of
+   * another. So a message that replaces one and is no larger is always accepted.
    */
   #hasSpace(value: Uint8Array, oldValue: Uint8Array | undefined): boolean {
     const { counters, limits } = this.#journal.host;
@@ -227,7 +231,10 @@ export function filterToPrefix(filter: string): string {
   return keyPrefixes.retained + filter.replace(/(?:\+|\/?#).*/s, '');
 }
 
-/** The heap guard treats all retained messages as one owner, because most do not record their user. */
+/**
+ * The node limits the heap memory of each user. Most retained messages do not record their user, so all of them are
+ * charged to this pseudo user.
+ */
 const retainedPayer = { owner: 'publishers of retained messages', quotas: noQuotas };
 /** Maximum number of messages that one sweep removes. */
 const sweepMessagesMax = 5000;
