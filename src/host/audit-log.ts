@@ -55,8 +55,8 @@ export class AuditLog {
       truncate(change.result),
     ];
     const owner = this.#node.parts.access.findTenantOf(account ?? change.user);
-    // The devices of a tenant that is being removed keep trying to log in, and their entries must not delay the
-    // removal.
+    // The removal of a tenant finishes only when none of its data is left, which includes audit entries. Its devices
+    // keep trying to log in meanwhile, so the entries about those attempts are not assigned to the tenant.
     const tenant = owner?.phase === 'removing' ? undefined : owner?.name;
     for (const part of subjects) this.#add({ user, from, action, subject: part, result }, kind, tenant);
   }
@@ -109,7 +109,10 @@ export class AuditLog {
   }
 }
 
-/** Converts an entry to the tenant's view. The revision is removed, because it counts the commits of all tenants. */
+/**
+ * Converts an entry to the tenant's view, in which names have no tenant prefix. The subject of a configuration change
+ * begins with its revision number. That is removed, because it would reveal how many changes other tenants make.
+ */
 function toTenantEntry(tenant: string, entry: AuditEntry): AuditEntry {
   const subject = stripTenantPrefixes(tenant, entry.subject.replace(/^revision \d+: /, ''));
   return {

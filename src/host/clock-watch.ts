@@ -26,8 +26,8 @@ const machinesMax = 4;
 /** Poll interval while the clock seems correct. */
 const pollIntervalMs = 600_000;
 /**
- * Poll interval while the clock is suspect or a response is missing. Also the timeout of a time request, and the
- * smallest change of the uncertainty that is written to disk.
+ * One value with three uses: the poll interval while the clock is suspect or a response is missing, the timeout of a
+ * time request, and the smallest change of the clock's uncertainty that is worth writing to disk.
  */
 const retryMs = 5000;
 const remedy = 'check the time on all machines, and run NTP on them';
@@ -48,15 +48,18 @@ export class ClockWatch {
   readonly #pollTimer: Alarm;
   #cluster: { readonly links: Links; readonly machine: string } | undefined;
   /**
-   * The wall time as last written to disk, and its uncertainty (`doubtMs`): how far it was ahead of the time that the
-   * check trusted.
+   * What was last written to disk: the system time, and by how much it was ahead of the time that `ClockCheck` trusted
+   * (its uncertainty).
    */
   #stored: { readonly wallMs: number; readonly doubtMs: number } | undefined;
   /** Kind of the clock error at the last `#report`, so that only changes are logged. */
   #reportedKind: ClockError['kind'] | undefined;
   #isStopped = false;
 
-  /** The node's storage MUST be open, and none of its logs may be open yet. */
+  /**
+   * The node's storage MUST be open, because the time of the last run is read from it. None of its record logs, such as
+   * those of streams, may be open yet.
+   */
   constructor(host: FeatureHost, parts: WatchParts) {
     const { clock, isTimeFake = () => false } = parts;
     this.#host = host;
@@ -66,8 +69,10 @@ export class ClockWatch {
     this.#pollTimer = new Alarm(this.#backgroundClock, () => this.#poll());
     this.#check = new ClockCheck(machine, isTimeFake, () => this.#pollTimer.set(clock.now()));
     const stored = bytesToTimes(host.storage?.state.table(clockTable).get('times'));
-    // The state of the last run: the system time, the time that the node trusted, the time that it was about to trust,
-    // and for how long that time had already been stable.
+    // Restore the state of the last run, which `#persist` stored as four numbers. After the system clock jumps,
+    // `ClockCheck` keeps trusting the old time until the new one has been stable for a probation period. The numbers
+    // are the system time, the trusted time, the time that was on probation, and how much of the probation had passed.
+    // If the last one is missing, nothing valid was stored.
     const [wallMs = 0, believedMs = 0, nextMs = 0, servedMs] = stored;
     if (servedMs !== undefined) this.#check.restore({ wallMs, believedMs, nextMs, servedMs });
     clockChecks.set(clock, this.#check);
@@ -160,15 +165,16 @@ export class ClockWatch {
   }
 
   /**
-   * Returns the clock error if it needs an operator. A machine that was off for a weekend, or was alone and suspended
-   * overnight, does not.
+   * Returns why the clock is not trusted, but only if an operator has to act. A clock that is behind is always
+   * reported. A clock that is ahead is not reported if there is a harmless explanation.
    */
   #findClockError(): ClockError | undefined {
-    // `fault` says why the clock is not trusted. It has `jumped` while the node ran, moved during its `downtime`, been
-    // `outvoted` by most machines, or is `disputed` by half of them. `farJumpMs` is 90 days, and `lagMsMax` one day.
     const { fault } = this.#check;
     if (fault === undefined || fault.aheadMs < 0) return fault;
+    // The time advanced while the node was off, by up to 90 days. The machine was probably just switched off.
     if (fault.kind === 'downtime' && fault.aheadMs <= farJumpMs) return undefined;
+    // The time jumped by up to a day while the node ran, and there is no other machine to compare with. The machine was
+    // probably suspended.
     return fault.kind === 'jumped' && fault.aheadMs <= lagMsMax && this.#chooseLinks().length === 0 ? undefined : fault;
   }
 
@@ -201,8 +207,11 @@ function describeClockError({ kind, aheadMs }: ClockError): string {
 }
 
 /**
- * Describes the consequences of a wrong clock. `wallMs` is the time that the node uses, which replaces the system time
- * (`readMachineMs`) if that is off by more than a day. `majorityMs` is the time of most machines.
+ * Describes the consequences of a wrong clock. Three times are involved:
+ * - `readMachineMs` is the raw system time.
+ * - `wallMs` is the time that the node uses for timestamps. It equals the system time, unless that is wrong by more
+ *   than a day (`lagMsMax`) and the node has replaced it.
+ * - `majorityMs` is the time on which most machines agree.
  */
 function describeEffects({ kind, aheadMs }: ClockError, clock: Clock): string {
   const wallMs = clock.wallMs();

@@ -26,7 +26,8 @@ export interface SecretHolder {
 /** The cluster-wide decision on which data key a node uses. */
 export interface KeyChoice {
   /**
-   * Returns the id of the key for new values. Returns `undefined`, and warns, while some member could not decrypt them.
+   * Returns the id of the key with which to encrypt new values. Returns `undefined`, and logs a warning, while some
+   * member of the cluster could not decrypt such values.
    */
   keyToWrite(): string | undefined;
   /** Called when a value encrypted with this key is seen. From then on, nothing may be stored as plain text. */
@@ -43,7 +44,10 @@ export class DataKeys {
   readonly ids: readonly string[];
   /** The features that must encrypt their secrets again when the key changes. */
   readonly holders: Set<SecretHolder> = new Set();
-  /** Functions that each erase superseded values from one of this node's logs. */
+  /**
+   * Functions that each erase overwritten values from one of this node's append-only logs, where a secret could
+   * otherwise remain as plain text or under an earlier key.
+   */
   readonly erasers: Set<() => Promise<void>> = new Set();
   /** Notified by a `SecretHolder` when it receives a value that is not encrypted with the first key. */
   readonly oldValueListeners: Listeners<void> = new Listeners();

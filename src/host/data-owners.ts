@@ -1,8 +1,12 @@
 /**
- * Protects stored data against a mistaken change of the resource that owns it, such as the document of a stream or a
- * history. When a commit (one change of the resources) deletes a resource or lowers its retention, the discarded data
- * stays on disk for a grace period, so that a rollback can restore it. Stores query `DataOwners` before they delete. An
- * `id` names a resource, such as `stream/orders`. See docs/decisions/0142-grace-period.md.
+ * Protects stored data against a mistaken change of its configuration. A *resource* is a configuration document, such
+ * as that of a stream or a history, and owns the data that is stored for it. Its `id` has the form `stream/orders`. A
+ * *commit* is one change of the resources, and is numbered by its *revision*.
+ *
+ * When a commit deletes a resource or lowers its retention limits (such as a maximum age or size), the discarded data
+ * stays on disk for a grace period, so that a rollback can restore it. The code that stores the data of streams,
+ * histories and the like therefore queries `DataOwners` before it deletes anything. See
+ * docs/decisions/0142-grace-period.md.
  */
 import type { Clock } from '../base/clock.js';
 import { cautiousMs } from '../base/time/cautious-time.js';
@@ -21,8 +25,10 @@ export interface GracePeriod {
   readonly revision: number;
   readonly untilMs: number;
   /**
-   * The retention limits before the commit. If undefined, the commit *purges* the resource: its data is deleted
-   * immediately, including the data that earlier grace periods retained.
+   * The retention limits before the commit, which still apply during the grace period.
+   *
+   * Undefined if the commit is a *purge*, an explicit request to delete the resource's data immediately. A purge
+   * retains nothing, and also deletes the data that earlier grace periods retained.
    */
   readonly limits?: RetentionLimits;
 }
@@ -40,7 +46,7 @@ export interface OwnerSource {
   /** False for the resources of a tenant that is being removed. */
   exists(id: string): boolean;
   gracesOf(id: string): readonly GracePeriod[];
-  /** Returns the last rollback that changed the resource. `to` is the revision that it restored. */
+  /** Returns the last rollback that changed the resource. It was committed as `revision`, and went back to `to`. */
   findRollback(id: string): { readonly revision: number; readonly atMs: number; readonly to: number } | undefined;
   /** Returns the periods in which the resource did not exist, oldest first. */
   listAbsences(id: string): readonly Absence[];
@@ -51,16 +57,17 @@ export interface OwnerSource {
 }
 
 /**
- * Indirection between the stores and `OwnerSource`, because stores open before the resources are loaded, and also on
- * nodes without resources.
+ * Tells the code that stores data whether it may delete the data of a resource. The information comes from `source`,
+ * which is set only once the resources are loaded. This class also gives safe results without it, because stored data
+ * is opened before that, and some nodes have no resources at all.
  */
 export class DataOwners {
   source: OwnerSource | undefined;
   readonly isDiskLow: () => boolean;
   readonly #clock: Clock;
   /**
-   * While the resources are not loaded, any of them is assumed to be in a grace period until this time. It is
-   * `-Infinity` if the node had stored no resources.
+   * Until `source` is set, the grace periods are unknown, so all data is retained, but only until this monotonic time.
+   * It is `-Infinity` if the node had stored no resources, because there is then nothing to protect.
    */
   readonly #unknownUntilMs: number;
 
@@ -83,21 +90,25 @@ export class DataOwners {
     return this.exists(id);
   }
 
-  /** Returns the unexpired grace periods of a resource, including purged ones. */
+  /** Returns the unexpired grace periods of a resource, including the purges. */
   listGraces(id: string): readonly GracePeriod[] {
     return this.source?.gracesOf(id).filter(({ untilMs }) => untilMs > cautiousMs(this.#clock)) ?? [];
   }
 
   /**
-   * Returns the widest retention limits among the grace periods of these resources. A store MUST retain the data that
-   * they allow. An empty object means that everything must be retained, and `undefined` that no grace period applies.
-   * `medium` is where the data is stored: a low disk cancels the grace periods only for data on that disk.
+   * Returns the retention limits that still apply to these resources because of grace periods. For each limit, such as
+   * the maximum age, it is the most generous value. The caller MUST retain the data within these limits.
+   *
+   * Returns `undefined` if no grace period applies, and an empty object (no limit at all) if everything must be
+   * retained. `medium` is where the data is stored: low disk space cancels the grace periods only for data on that
+   * disk.
    */
   findEarlierLimits(ids: readonly string[], medium: 'disk' | 'database' = 'disk'): RetentionLimits | undefined {
     if (ids.length === 0 || (medium === 'disk' && this.isDiskLow())) return undefined;
     if (this.source === undefined) return this.#clock.now() < this.#unknownUntilMs ? {} : undefined;
     const earlierLimits = ids
       .flatMap((id) => this.listGraces(id))
+      // Skip the purges, which retain nothing.
       .flatMap(({ limits }) => (limits === undefined ? [] : [limits]));
     if (earlierLimits[0] === undefined) return undefined;
     const widest = (name: string): number =>
@@ -105,7 +116,10 @@ export class DataOwners {
     return Object.fromEntries(Object.keys(earlierLimits[0]).map((name) => [name, widest(name)]));
   }
 
-  /** Returns the revisions whose discarded data this node still retains, oldest first. */
+  /**
+   * Returns the revisions whose discarded data this node still retains, oldest first. Nothing is retained for a purge,
+   * or while disk space is low.
+   */
   listRetainedRevisions(id: string): readonly number[] {
     return this.listGraces(id).flatMap(({ limits, revision }) =>
       limits === undefined || this.isDiskLow() ? [] : revision,

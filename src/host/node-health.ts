@@ -66,6 +66,7 @@ export type HealthFinding = Concern | (Notice & { readonly kind: 'notice'; reado
 /** A finding with the name of its check. */
 export type CheckedFinding = HealthFinding & { readonly check: HealthCheck };
 
+/** A raised warning with the name of the health check that it fails. */
 type ActiveWarning = RaisedConcern & { readonly check: HealthCheck };
 
 const warningsMax = 200;
@@ -129,7 +130,8 @@ export class NodeHealth {
   examine(): readonly RaisedConcern[] {
     const nowMs = this.#clock.wallMs();
     const found = this.#runChecks()
-      // A status report has separate fields for notices and failed resources.
+      // Omit notices, and the findings about resources (configuration documents) that failed to run, because `scalebus
+      // status` reports both separately.
       .flatMap((finding) => (finding.kind === 'notice' || finding.check === 'resource' ? [] : finding))
       .toSorted((left, right) => Number(left.tenant !== undefined) - Number(right.tenant !== undefined))
       .slice(0, warningsMax)
@@ -178,8 +180,8 @@ export class NodeHealth {
 }
 
 /**
- * Runs a check and turns an exception into a finding, so that it does not hide the other checks. A check can call
- * application code, such as `trouble` of a resource.
+ * Runs a check and turns an exception into a finding, so that it does not hide the other checks. A check can throw
+ * because it may call application code, such as the `trouble` callback of a custom resource.
  */
 function runCheck(find: () => readonly HealthFinding[], check: HealthCheck): readonly HealthFinding[] {
   try {

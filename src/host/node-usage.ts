@@ -13,9 +13,12 @@ const closedText = 'a connection was closed, because the heap stays near its lim
 const lossRemedy = 'raise the limit that the log names, or let the subscribers fetch their messages';
 
 /**
- * Returns the node's `Usage`, which tracks what each logged-in client (its `owner`) consumes, and refuses work above a
- * quota or when the heap is nearly full. This file connects it to the log, the metrics and the health warnings. The
- * warning about the heap stays raised for as long as the pressure lasts.
+ * Returns the node's `Usage`, which tracks what each login consumes, and refuses work above a quota or when the heap is
+ * nearly full. An `owner` identifies such a login. This file connects the three events of `Usage` to the log, the
+ * metrics and the health warnings:
+ * - `onRefusal`: a request was refused.
+ * - `onLoss`: MQTT messages that were already acknowledged were dropped at a limit.
+ * - `onClosed`: a connection was closed to free heap.
  */
 export const usageOf = perNode('usage', (host): Usage => {
   const { clock, logger, metrics, readHeap, readMemory, watchHeap } = host.environment;
@@ -25,8 +28,8 @@ export const usageOf = perNode('usage', (host): Usage => {
     hasWarning = true;
     const clear = healthOf(host).raise({ check: 'memory', kind: 'stopped', subject: 'heap', message: why, remedy });
     const check = (): void => {
-      // The pressure lasts while the heap is too full for this client, or its queues or the device records are too
-      // large.
+      // Keep the warning raised, and check again, while the heap is too full to accept this owner's work, or the
+      // owner's queues or the device records take too much of it.
       hasWarning = usage.isShortOfHeap(owner) || usage.hasHeavyQueues(owner) || usage.hasHeavyRecords();
       if (hasWarning && !host.stopRequested.cancelled) clock.setTimer(after(clock.now(), recheckMs), check);
       else clear();

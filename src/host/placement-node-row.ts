@@ -1,7 +1,8 @@
 /**
- * Says whether a node takes part in *placement*, which spreads partitioned state over the nodes. Each node writes the
- * row `node` of the replicated table `placement`, including a minimal node (`scalebus/core`). Its two bytes are this
- * version, and 1 if the node takes part. The other rows are in `state/placement/placement-rows.ts`.
+ * Encodes whether a node takes part in *placement*, which spreads partitioned state over the nodes. Every node, even a
+ * minimal one (`scalebus/core`), announces this in the row `node` of a table that is replicated to all nodes. The row
+ * has two bytes: `rowVersion`, and then 1 if the node takes part or 0 if not. The other rows of the table are in
+ * `state/placement/placement-rows.ts`.
  */
 
 const rowVersion = 1;

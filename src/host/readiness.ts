@@ -10,9 +10,10 @@ import type { Startup } from './startup.js';
 export type Readiness = { readonly isReady: true } | { readonly isReady: false; readonly reason: string };
 
 /**
- * A running node becomes unready after it has been unable to serve for this long. Elections and the handover of a
- * stopping node take less time. They affect all nodes simultaneously, so reporting them would leave a load balancer
- * without any backend. The checks of `addReadinessCheck` apply this delay themselves.
+ * A running node becomes unready after it has been unable to serve for this long. An election, or the handover of a
+ * stopping node, is a shorter interruption that affects all nodes simultaneously. If that made them unready, a load
+ * balancer would have no backend left. This file does not apply the delay: each check that is passed to
+ * `addReadinessCheck` does.
  */
 export const outageMs = 7000;
 
@@ -26,9 +27,11 @@ interface Check {
 const checks = new WeakMap<StartupKey, Set<Check>>();
 
 /**
- * Keeps a starting node unready while `isOpening` returns true, until the returned function is called. This is for
- * components that cannot be startup parts, because device listeners wait for all parts: the listeners themselves, and a
- * voter of the registry, which devices need not wait for.
+ * Keeps a starting node unready while `isOpening` returns true, until the returned function is called.
+ *
+ * This is for components that readiness must wait for, but that cannot be startup parts, because the device listeners
+ * open only after all parts. A listener as a part would wait for itself. A Raft voter of the registry as a part would
+ * delay devices that do not need it.
  */
 export function noteOpening(startup: StartupKey, name: string, isOpening = (): boolean => true): Unlisten {
   return addCheck(startup, { kind: 'opening', find: () => (isOpening() ? name : undefined) });

@@ -19,7 +19,7 @@ export type RemoveItem = () => unknown;
 export interface TenantSearch {
   /** The tenants whose items are searched for. */
   readonly tenants: ReadonlySet<string>;
-  /** True if the search includes this owner's items, so that a `TenantPart` can skip work. */
+  /** True if the search includes this tenant's items, so that a `TenantPart` can skip the others. */
   includes(tenant: string | undefined): boolean;
   /** Reports an item that no other node reports, such as local data. Its `bytes` count toward the tenant's storage. */
   own(what: string, tenant: string | undefined, remove: RemoveItem, bytes?: number): void;

@@ -16,14 +16,18 @@ import { repeatLimitMap } from './steps/repeat-limit.js';
 const sharedTimeoutMs = 2000;
 
 /**
- * Finds the data that rules store for tenants, so that it can be cleaned up. The returned function reports each item to
- * `search`: rule state with its alarms, message queues, mutes (periods in which alarms run no actions), and the times
- * of the last notifications. `search.shared` takes a description, the tenant and a function that deletes the item.
+ * Creates the search for the data that rules store for tenants, which is used to clean up when a tenant is removed. It
+ * finds the state of rules with their alarms, the queues of unsent messages, mutes (periods in which alarms run no
+ * actions), and the times of the last notifications.
+ *
+ * The search deletes nothing itself. It reports each item with `search.shared(description, tenant, deleteItem)`, the
+ * method for items that several nodes may report. The function must be exported as `extend`, because the node loads a
+ * feature's contribution to another feature by that name.
  */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
-    // State and queues are in placement, the cluster's replicated store, under a *role* named `prefix/rule`. The name
-    // of a tenant's rule contains the tenant.
+    // Rule state and queues are in placement, the cluster's replicated store. It groups its keys into *roles*, here
+    // named `PREFIX/RULE`, such as `rule/tenant--acme.hot`. The tenant is read from the name of the rule.
     for (const [description, prefixes] of Object.entries<readonly string[]>(rolePrefixes)) {
       await searchRoles(host, search, description, (role) => {
         const prefix = prefixes.find((candidate) => role.startsWith(`${candidate}/`));
@@ -31,6 +35,8 @@ export function extend(host: FeatureHost): TenantPart {
       });
     }
     await searchMutes(host, search);
+    // The times of the last notifications are in a shared map. Skip it on a node without shared data, because reading
+    // it would start that feature.
     if (!hasSharedData(host)) return;
     const notificationTimes = host.api(shared).map(repeatLimitMap);
     for (const key of (
@@ -42,8 +48,9 @@ export function extend(host: FeatureHost): TenantPart {
 }
 
 /**
- * Finds the mutes of tenants. A node loads its mutes when it starts its first stateful rule. Until then, they are only
- * in its data directory.
+ * Finds the mutes of tenants. A node loads its mutes, and offers them as a service, when it starts its first stateful
+ * rule. If it has done so, they are deleted through that service. Otherwise they are deleted directly from the data
+ * directory.
  */
 async function searchMutes({ rpc, name, storage }: FeatureHost, search: TenantSearch): Promise<void> {
   if (rpc.instances(mutesContract).some(({ node }) => node === name)) {

@@ -36,8 +36,9 @@ export const operations: Readonly<Record<Name, Operation>> = {
     const entry = collection.nextOldest();
     return entry === undefined ? { answer: '' } : { answer: entry.value, writes: [collection.delete(entry.key)] };
   },
-  // A counter is the sum of its entries. Each owner adds only to the entry of its own `loadId`, which is unique for
-  // each time that a node loads the collection. The sides of a network partition therefore never change the same entry.
+  // A counter is the sum of its entries. The owner adds only to the entry whose key is `loadId`, an id that is new each
+  // time a node loads the collection. During a network partition each side has its own owner, and so its own entry, and
+  // the additions of both sides count afterwards.
   add: (collection, { value }, nowMs) => {
     const { loadId, entries } = collection;
     const amount = Number(value);

@@ -6,9 +6,12 @@ import { type Cursor, type EntryChange, isExpired, type Page } from './shared-wi
 /** Maximum size of a change log, in bytes as estimated by `sizeOf`. The other size limits use the same estimate. */
 const logSizeMax = 4_000_000;
 
-/** An entry as its owner holds it. */
+/** An entry of a collection, as the node that owns the collection holds it in memory. */
 interface Entry extends EntryChange {
-  /** Sequence number of the change that added the key. */
+  /**
+   * Sequence number of the change that added the key. An update keeps it, so it gives the insertion order, in which
+   * snapshots are paged.
+   */
   readonly position: number;
 }
 
@@ -134,8 +137,9 @@ export class Collection {
   }
 
   /**
-   * Returns the next page that a follower is missing. `snapshotAt` is the position that it has reached in a snapshot,
-   * or 0 if it is not reading one. The first call starts the change log.
+   * Returns the next page that a follower is missing. The first call starts the change log. In the follower's cursor,
+   * `sequence` is the last change that it has seen. `snapshotAt` is the `position` of the last entry that it has
+   * received of an unfinished snapshot, or 0 if it is not reading a snapshot.
    */
   page({ loadId, sequence, snapshotAt }: Cursor): Page {
     this.#log ??= new ChangeLog(this.#sequence);
@@ -217,7 +221,7 @@ class Expiries {
 
   /** Yields the keys that have expired. The caller must delete each key that it takes. */
   *expiredKeys(nowMs: number): Iterable<string> {
-    // The limit keeps a call short after a jump of the clock.
+    // Each step visits one second. The limit keeps a call short after the clock has jumped far ahead.
     for (let steps = 0; this.#firstSecond * 1000 <= nowMs && steps < 100_000; steps += 1) {
       yield* this.#keysBySecond.get(this.#firstSecond) ?? [];
       this.#firstSecond = this.isEmpty ? Infinity : this.#firstSecond + 1;

@@ -25,9 +25,11 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
     };
     // A node that took over data from a leaving node has it on disk, even if its own program never uses it.
     const isStored = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);
-    // With replication (`copies`), a write needs replicas on other nodes, even if only one node uses shared data, so
-    // every node starts the feature. A node with neither stored data nor replication only offers to start it when a
-    // leaving node needs another one to take over its data.
+    // With replication (the option `copies`), every node starts the feature, because a write needs replicas on other
+    // nodes even if only one node uses shared data.
+    //
+    // A node with neither stored data nor replication does not start it now. It only registers `join` with
+    // `RoleSuccession`, which calls it when a stopping node needs another node to take over its shared data.
     if (isStored || replicationFactorOf(host) !== undefined) join();
     else new RoleSuccession(host.clusterParts.placementTable, roleName).offer(join);
   },

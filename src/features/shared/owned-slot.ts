@@ -37,7 +37,11 @@ interface Watchers {
  */
 export class OwnedSlot {
   readonly #deps: OwnerDeps;
+  /**
+   * Returns true if entries may be missing, because the slot's previous owner and its replica were both unreachable.
+   */
   readonly #isPartial: () => boolean;
+  /** Returns an error if the store has no space for more data. */
   readonly #findCapacityError: () => Error | undefined;
   readonly #collections = new Map<string, Collection>();
   readonly #watched = new Map<Collection, Watchers>();
@@ -47,7 +51,6 @@ export class OwnedSlot {
   constructor(role: PlacedRole, slot: number, deps: OwnerDeps) {
     this.#deps = deps;
     this.#isPartial = () => role.isPartial(slot);
-    // Returns an error if the store has no space for more data.
     this.#findCapacityError = () => role.findRoomFault?.(slot);
     const records: { readonly key: string; readonly record: SharedRecord }[] = [];
     for (const [key, bytes] of role.records(slot)) {
@@ -70,7 +73,8 @@ export class OwnedSlot {
   }
 
   /**
-   * Executes a call to the collection `id`. The result has the response (`answer`) and the records to store (`others`).
+   * Executes a call to the collection `id`. The caller is placement, the replicated store that holds the slots. It
+   * stores the records in the result's `others`, and sends `answer` to the calling node.
    */
   handle(id: string, request: Required<SharedRequest>): CallResult | Promise<CallResult> {
     const { operation } = request;
@@ -125,6 +129,7 @@ export class OwnedSlot {
   async #follow(collection: Collection, cursor: Cursor): Promise<CallResult> {
     const { followers } = this.#touchWatchers(collection);
     const page = collection.page(cursor);
+    // Respond immediately if there are changes, or if the follower is reading a snapshot (`snapshotAt` above 0).
     if (page.beginsSnapshot || page.changes.length > 0 || cursor.snapshotAt > 0) return { answer: pageToBytes(page) };
     await followers.wait(this.#deps.clock, pollMs);
     return { answer: pageToBytes(collection.page(cursor)) };

@@ -75,8 +75,9 @@ export class SharedClient {
   }
 
   async clear(id: string): Promise<void> {
-    // Each call deletes up to `deletesMax` entries, and returns how many remain. `remaining` shrinks by at least that much
-    // with each call, so concurrent writers cannot make the loop endless.
+    // Each call deletes up to `deletesMax` entries, and returns how many remain. Other nodes may add entries meanwhile,
+    // so that number may never reach 0. `remaining` therefore drops by at least `deletesMax` per call, which ends the
+    // loop.
     for (let remaining = Infinity; remaining > 0;) {
       remaining = Math.min(remaining - deletesMax, Number(await this.call(id, { operation: 'clear' })));
     }
@@ -94,7 +95,7 @@ export class SharedClient {
     abort?.start(() => cancel.cancel());
     try {
       while (!cancel.cancelled) {
-        // This call is never cancelled, because its item would be lost.
+        // Do not pass `cancel` to this call. The owner may already have removed the item, which would then be lost.
         const item = await this.call(id, { operation: 'take' });
         const durationMs = Math.min(pollMs, Math.ceil(endAt - this.clock.now()));
         if (item !== '' || durationMs <= 0) return item;

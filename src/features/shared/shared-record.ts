@@ -33,10 +33,14 @@ export function findRecord(bytes: Uint8Array): SharedRecord | undefined {
 }
 
 /**
- * Resolves a conflict after a network partition. `sides` has the record of one key from each side. A side is *partial*
- * if it began without the records of the previous owner. Of the complete sides, the record written last wins. Returns
- * `undefined` if no side is complete. The order of `sides` is not used, because it shows only whose owner started last.
- * Calls `onDiscarded` if a different value is discarded.
+ * Resolves a conflict after a network partition, in which each side had its own owner of a collection. `sides` has each
+ * side's record of one key. Calls `onDiscarded` if a different value than the winner's is discarded.
+ *
+ * The record that was written last wins. The order of `sides` is ignored, because it shows which owner started last,
+ * and not which wrote last.
+ *
+ * A side is *partial* if its owner started without the existing records. Its record cannot win, because it was written
+ * without knowing the earlier value. If all sides are partial, the result is `undefined`.
  */
 export function mergeRecords(sides: readonly RecordSide[], onDiscarded?: () => void): Uint8Array | undefined {
   const complete = sides.filter(({ isPartial }) => isPartial !== true);

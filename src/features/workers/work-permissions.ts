@@ -11,7 +11,10 @@ import { parsePattern } from '../../base/topic.js';
 import type { PermissionHolder } from '../../host/operations/operation-request.js';
 import type { Take } from './options.js';
 
-/** For each kind of work: its permission (`right`), its required fields and its optional fields. */
+/**
+ * For each kind of work: the permission that it requires, and the required and optional fields of the request. The
+ * first required field, such as `job`, identifies the kind.
+ */
 const workKinds = [
   { right: 'work', needed: ['job'], others: ['options', 'limit', 'waitMs'] },
   { right: 'consume', needed: ['stream', 'consumer'], others: ['options', 'limit', 'waitMs'] },
@@ -25,7 +28,10 @@ export interface WorkName {
   readonly name: string;
 }
 
-/** The contents of a task id. With them, any console can check the permission and find the node. */
+/**
+ * The contents of a task id. A worker may report an outcome to any node, which needs only the id to check the
+ * permission and to find the node that handed out the task.
+ */
 export interface WorkId extends WorkName {
   readonly node: string;
   /** Distinguishes the starts of the node. */
@@ -34,7 +40,7 @@ export interface WorkId extends WorkName {
   readonly worker: number;
 }
 
-/** Builds the id of a task. Task 0 identifies the worker itself. */
+/** Builds the id of a task. Tasks are numbered from 1. The id with the number 0 identifies the worker itself. */
 export function writeWorkId({ node, epoch, worker, right, name }: WorkId, task: number): string {
   return [node, epoch, worker, task, right, name].join('/');
 }
@@ -89,8 +95,9 @@ export function requireWork(take: Take, caller: PermissionHolder): void {
 }
 
 /**
- * Converts a normalized pattern to a sample topic, in which `%` stands for an arbitrary segment. A permission matches
- * the sample only if it has wildcards wherever the pattern has them, so one check covers the whole pattern.
+ * Converts a normalized pattern to a sample topic, in which the placeholder `%` replaces each wildcard: `/orders/*`
+ * becomes `/orders/%`. A permission for `/orders/1` does not match that sample. Only a permission that has a wildcard
+ * in the same place does, so one check of the sample covers the whole pattern.
  */
 export function toSampleTopic(pattern: string): string {
   return pattern.replaceAll('**', '%/%').replaceAll('*', '%');

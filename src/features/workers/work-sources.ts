@@ -35,7 +35,7 @@ import { type Outcome, waitingTasksMax, type WorkerSession } from './worker-sess
 
 /**
  * Delay before a returned one-way call is resent to another worker. Workers often die together, and a one-way call to a
- * dead one would be lost, so their nodes get this time to unregister them.
+ * dead worker would be lost. The delay lets the nodes notice the other dead workers and unregister them first.
  */
 const resendDelayMs = 250;
 /**
@@ -70,8 +70,8 @@ type Attach = (session: WorkerSession) => WorkSource;
 
 /** Loads the feature that a source needs. Rejects with `not-found` or `unavailable`. */
 export async function prepareSource(parts: SourceParts): Promise<Attach> {
-  // The permission identifies the kind of source: `work` a job, `consume` a consumer, `provide` a service and `joinGroup` a
-  // group.
+  // The required permission identifies the kind of source: `work` a job, `consume` a stream consumer, `provide` a
+  // service, and `join` a group.
   const { right } = parts.id;
   if (right === 'work') return prepareJob(parts);
   if (right === 'consume') return prepareConsumer(parts);
@@ -120,7 +120,8 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
     const { attempt, topic, sequence, partition, key, timeMs, headers, value } = event;
     const task = { attempt, topic, sequence, ...withoutUndefined({ partition, key }), timeMs, headers, value };
     const fields = { stream, consumer, sequence, attempt };
-    // The lease replaces the consumer's own time limit `ackWait`, so keep extending that until the task has an outcome.
+    // The consumer redelivers an event that is not acknowledged within its `ackWait`. For a worker, the lease is the
+    // time limit instead, so `hold` keeps extending `ackWait` until `release` is called.
     const release = ConsumedEvent.hold(event, clock, renewMs, Infinity);
     let resolveStored: ((isStored: boolean) => void) | undefined;
     const outcome = await session.offer({ task, stored: new Promise((resolve) => void (resolveStored = resolve)) });
@@ -131,8 +132,9 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
       });
     }
     try {
-      // `release(false)` hands an unseen event back to the consumer. `release(true)` returns `undefined`, and the event
-      // is then acknowledged or scheduled for a retry.
+      // If the worker never saw the event, `release(false)` hands it back to the consumer without counting an attempt,
+      // and returns a promise. Otherwise `release(true)` only stops extending `ackWait` and returns `undefined`, so the
+      // event is then acknowledged (`done`) or scheduled for a retry (`later`).
       await (release(outcome.kind !== 'returned') ?? (outcome.kind === 'done' ? event.done() : event.later()));
       resolveStored?.(true);
     } catch (error) {
@@ -150,8 +152,8 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
 }
 
 /**
- * Reads the next event only while the worker has capacity, so that other members of the consumer get the rest. `runPeriodically`
- * calls a function periodically.
+ * Passes the events of a stream consumer to `handle`. It reads the next event only while the worker has capacity, so
+ * that other programs that share the consumer get the rest.
  */
 function consume(
   events: AsyncIterator<Delivery>,
@@ -180,8 +182,9 @@ function consume(
     isReading = false;
   };
   void read();
-  // Each partition prefetches one event. Pause the iterator while the worker is busy, so that this event does not wait
-  // behind a long task.
+  // The iterator of a partitioned stream (`MergedIterator`) prefetches one event per partition. While the worker is
+  // busy, those events would wait behind its long task, although another program could handle them, so pause the
+  // iterator.
   const cancelTimer = runPeriodically(() => {
     if (!isReading && events instanceof MergedIterator) events.pause();
   });
@@ -259,13 +262,15 @@ function joinGroup(parts: SourceParts, session: WorkerSession): WorkSource {
       });
       throw error;
     }
+    // An open session returns an event only if its queue is full, and the event is then dropped. Otherwise the worker
+    // has left, so another member gets the event.
     const isHandled = await (session.isOpen ? Promise.reject(error) : forwardEvent(parts, event)).catch(reportDrop);
     if (isHandled !== true) throw error;
   };
   const options: SubscribeOptions & SinkOptions = {
     group: { name: id.name, strategy: take.strategy ?? 'random' },
-    // Events queue in the session, which still sends them during a graceful stop. The subscription's queue would drop
-    // them.
+    // High enough that events never wait in the subscription's own queue, which drops them when the subscription stops.
+    // They wait in the session instead, which still sends them during a graceful stop.
     concurrencyMax: session.concurrency + waitingTasksMax + 1,
     // Internal options of the bus: the handler logs its own failures, and each delivery is wrapped, so that a failed
     // event can be forwarded unmodified.

@@ -29,7 +29,13 @@ export interface Offer {
   readonly stored?: Promise<boolean>;
 }
 
-/** How a task ended. With `lost`, the worker may have begun the task. With `createReturnedOutcome`, it certainly has not. */
+/**
+ * How a task ended.
+ * - `done`, `failed`: the worker reported a result or an error. A task that cannot be encoded also fails.
+ * - `lost`: the lease expired or the session was aborted. The worker may have begun the task.
+ * - `returned`: the task was never sent, so the worker has certainly not begun it.
+ * - `cancelled`: the source no longer needs the outcome.
+ */
 export type Outcome =
   | { readonly kind: 'done'; readonly result: unknown }
   | { readonly kind: 'failed' | 'lost' | 'returned' | 'cancelled'; readonly error: ClusterError };
@@ -99,8 +105,9 @@ export class WorkerSession {
   /** Tasks that were offered and not sent yet, oldest first. */
   readonly #waiting = new Set<OpenTask>();
   /**
-   * Tasks that the worker holds, by id. A cancelled task stays until the worker settles it. Otherwise a frozen worker
-   * whose callers time out would never lose a lease.
+   * Tasks that the worker holds, by id. A cancelled task keeps its lease until the worker settles it. Otherwise, if the
+   * callers of a frozen worker always timed out first, no lease would ever expire, and the worker would keep getting
+   * tasks.
    */
   readonly #leased = new Map<string, OpenTask>();
   /** Leased tasks that their source has cancelled. */
@@ -224,7 +231,8 @@ export class WorkerSession {
       const task: OpenTask = { ...offer, id, end };
       this.#waiting.add(task);
       unlisten = offer.signal && onAbort(offer.signal, (error) => this.#cancel(task, error));
-      // The timer can only be moved to an earlier time, so later tasks do not extend the long poll.
+      // End a long poll `collectMs` after its first task. `set` never postpones the timer, so later tasks do not extend
+      // it.
       if (this.#request.waitMs !== undefined) this.#longPollTimer.set(this.#parts.clock.now() + collectMs);
       if (this.#offerCount === this.#request.limit) this.drain();
       this.#wake?.();
@@ -240,8 +248,8 @@ export class WorkerSession {
       return this.isOpen ? this.#parts.admit(task.value) : undefined;
     } catch (cause) {
       this.#failure = ClusterError.from(cause, 'internal');
-      // Drain instead of closing: the admitted tasks must still be sent, or a worker with large tasks would never get
-      // one.
+      // Drain instead of closing, so that the tasks that did fit into the quota are still sent. Closing would return
+      // them too, and a worker whose tasks quickly fill its quota would never get any.
       this.drain();
       return undefined;
     }

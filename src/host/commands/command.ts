@@ -66,11 +66,11 @@ export interface CommandCallOptions {
 /** The facilities of a command while it is connected to a node. */
 export interface GuestCommandRuntime extends NodeCommandRuntime {
   readonly guest: GuestNode;
-  /** Calls a method. If no node has the service, fails with the error that the service declares for that (`absent`). */
+  /** Calls a method. If no node has the service, fails with the error that the service declares for this case. */
   readonly call: <W extends Wire>(wire: W, input: WireInput<W>, options?: CommandCallOptions) => Promise<WireOutput<W>>;
   /** Calls a stream method, without a deadline. */
   readonly follow: <W extends Wire>(wire: W, input: WireInput<W>) => AsyncIterable<WireOutput<W>>;
-  /** Fails with the service's `absent` error if no node has the service. */
+  /** Checks that some node has the service, and otherwise fails like `call`. */
   readonly require: (service: BuiltInService) => Promise<unknown>;
   /** The nodes that have a service, sorted. */
   readonly nodesOf: (service: BuiltInService) => Promise<readonly string[]>;

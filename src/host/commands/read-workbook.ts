@@ -14,7 +14,10 @@ export interface WorkbookOptions {
   readonly sheet?: string | undefined;
 }
 
-/** The text of a cell or, for an integer with a zero-padding format, its plain and its displayed form. */
+/**
+ * The text of a cell. An integer whose format pads it with zeros has two forms, such as the `digits` `42`, which are
+ * `shown` as `00042`.
+ */
 type SheetCell = string | { readonly digits: string; readonly shown: string };
 
 /** The cells of a sheet. Dates have no time zone. */
@@ -24,8 +27,9 @@ export type SheetRows = readonly (readonly SheetCell[])[];
 export interface ChosenSheet {
   readonly rows: SheetRows;
   /**
-   * The numeric cells that have a decimal point, as strings. They use a point in every locale, so an import must not
-   * infer from them how the numbers in text cells are written.
+   * The strings, such as `1.5`, that were produced from numeric cells and contain a decimal point. An import guesses
+   * from the data whether a file writes decimals with a point or a comma. It must ignore these strings for that,
+   * because they have a point in every locale.
    */
   readonly exact: ReadonlySet<string>;
   /** A note for the user that names the sheet, if it was chosen among several. */
@@ -126,9 +130,11 @@ function readPaddingFormats(styles: Uint8Array = new Uint8Array()): readonly (re
   );
   return listTags('cellXfs', 'xf').map((tag) => {
     const code = codes.get(findAttribute(tag, 'numFmtId')) ?? '';
-    // The sections after the first apply to negative numbers, zero and text.
+    // A format has sections separated by `;`. Only the first is needed, because the others apply to negative numbers,
+    // zero and text. The lookbehind skips a `;` that ends an XML entity.
     const first = code.replaceAll(/&(?:quot|#34);/g, '"').replace(/(?<!&#?\w+);.*/s, '');
     const parts: readonly string[] = first.match(formatPart) ?? [];
+    // The format pads with zeros if it consists only of known tokens, and has at least two `0` placeholders.
     return parts.join('') === first && parts.filter((part) => part === '0').length > 1 ? parts : undefined;
   });
 }
@@ -143,6 +149,8 @@ function fixCells(xml: Uint8Array, formats: readonly (readonly string[] | undefi
     const type = findAttribute(attributes, 't') ?? 'n';
     const value = findElement(content, 'v');
     const toText = (text: string): string => {
+      // Both marks are control characters, which XML does not allow, so they are written in the escape syntax of
+      // workbooks.
       const escaped = text.replaceAll(badCellMark, '_x0015_').replaceAll(paddedMark, '_x0016_');
       return `<${tag} r="${findAttribute(attributes, 'r')}" t="str"><v>${escaped}</v></${tag}>`;
     };
@@ -172,6 +180,7 @@ function addAddresses(xml: string): string {
     /(<(?:\w+:)?(row|c))(?=[\s/>])([^>]*)/g,
     (tag, start: string, name: string, attributes: string) => {
       const [address, letters, digits] = /\sr\s*=\s*["']([A-Z]*)(\d+)/.exec(attributes) ?? [];
+      // Without an address, a `row` element starts the next row, and a cell stays in the current row.
       row = Number(digits ?? row + Number(name === 'row'));
       column = name === 'row' ? '' : (letters ?? toNextColumn(column));
       return address === undefined && name === 'c' ? `${start} r="${column}${row}"${attributes}` : tag;
@@ -196,8 +205,9 @@ function findCellError(type: string, value: string | undefined, content: string)
 }
 
 /**
- * Rewrites an ISO 8601 date cell. The library would read a local time in this machine's zone, and would drop an
- * explicit zone. Local times are therefore marked as UTC like all other dates, and the rest become strings.
+ * Rewrites an ISO 8601 date cell, which the library gets wrong in two ways. It would read a time without a zone in this
+ * machine's zone, but returns all other dates as UTC, so `Z` is appended. It would drop an explicit zone, so any other
+ * date cell becomes a string cell.
  */
 function fixZone(cell: string): string {
   return localTime.test(cell) ? cell.replace(localTime, '$1Z<') : cell.replace(dateType, ' t="str"');
@@ -225,8 +235,8 @@ function findElement(xml: string, name: string): string | undefined {
 
 function cellToText(cell: unknown): string {
   if (typeof cell === 'object' && cell !== null && isDate(cell)) {
-    // A date is stored as a fraction of days, which the library rounds down, so a whole second can be one millisecond
-    // short.
+    // A date is stored as a fraction of days, which the library rounds down, so 12:00:00 can become 11:59:59.999. Add
+    // that millisecond back. `slice` removes the trailing `Z`, because the dates of a sheet have no time zone.
     return timeToText(cell.valueOf() + Number((cell.valueOf() + 1) % 1000 === 0)).slice(0, -1);
   }
   if (typeof cell === 'string' || typeof cell === 'boolean') return String(cell);

@@ -30,7 +30,7 @@ export function createCommonHandlers(
     metricLines: async (share) => (await import('../../io/metrics/metrics-page.js')).readMetricLines(node.parts, share),
     examine: async () => (await import('./examine-node.js')).examineNode(node, await readCondition()),
     drain: (request, { signal }) => drain(node, request, signal),
-    // `weakPoints` are single points of failure, `concerns` are warnings, and `notices` announce future failures.
+    // The health of the node: its single points of failure, its current warnings, and notices of future failures.
     weakPoints: () => healthOf(node).weakPoints(),
     concerns: () => healthOf(node).examine(),
     notices: () => healthOf(node).notices(),

@@ -36,8 +36,8 @@ export async function findDrainObstacles(
       // `needed` lists the nodes that the queried node depends on, each with the reason why it must not stop.
       for (const { node, reason } of condition.needed ?? []) if (node === drainedNode) unsettled.push(reason);
       if (name !== drainedNode && condition.isNextToStop) rivals.push(name);
-      // A *voter* replicates the registry by Raft. A voter returns the addresses of all of them in `voters`.
-      // `unreached` has those that it cannot connect to.
+      // The *voters* are the nodes that replicate the registry, the cluster's configuration store, by Raft. Each voter
+      // returns the addresses of all voters, and of those that it cannot connect to.
       voterLists.set(name, condition.voters);
       for (const address of condition.unreached ?? []) unreached.add(address);
     } catch (error) {
@@ -57,10 +57,14 @@ export async function findDrainObstacles(
 }
 
 /**
- * Whether the registry would lose its majority without the drained voter, whose list of voters is `drainedVoterList`. `lists` has
- * the list of each node that has responded, and `unreachableCount` counts the voters among them that other voters cannot
- * reach. Nodes with a different list do not count, since a removed voter may not know of its removal. With fewer than
- * three voters, or with a majority that is already lost, waiting would not help.
+ * Whether the registry would lose its majority if the drained node stopped.
+ *
+ * `drainedVoterList` has the voters as the drained node knows them, and `lists` has the voters as each responding node
+ * knows them. A responding node counts as a voter only if it has the same list, because a removed voter may not know of
+ * its removal. A node that returns no list is counted too. `unreachableCount` of the responding voters cannot be
+ * reached by other voters, and so cannot vote.
+ *
+ * Returns false with fewer than three voters, or if the majority is already lost, because waiting would not help.
  */
 function isVoteNeeded(
   drainedVoterList: readonly string[],

@@ -74,9 +74,10 @@ async function moveClients(node: HostNode, untilMs: number): Promise<void> {
 }
 
 /**
- * Waits until this node may stop. It announces that it is next, and then queries the others again, so that of two
- * concurrent drains at least one sees the other. The node with the higher name yields. `announce` publishes or
- * withdraws the announcement.
+ * Waits until this node may stop. When nothing is in the way, it announces that it stops next, and then queries the
+ * other nodes again. If two nodes announce at the same time, at least one of them sees the other in that second query,
+ * and the one with the higher name withdraws and waits. `announce(true)` publishes the announcement, and
+ * `announce(false)` withdraws it.
  */
 async function awaitTurn(
   node: HostNode,
@@ -89,12 +90,12 @@ async function awaitTurn(
   let hasAnnounced = false;
   while (node.state === 'running') {
     const instances = node.rpc.instances(operationsContract.name);
-    // `unsettled` describes problems of the cluster, such as missing replicas. `rivals` are the other nodes that have
-    // announced a drain.
     const { unsettled, rivals } = await findDrainObstacles(node.rpc, node.name, node.members(), instances);
     signal?.throwIfAborted();
     const reasons = obstaclesToText({ unsettled, rivals });
     if (hasAnnounced && reasons === '') return;
+    // Announce only if the cluster is healthy, and this node has the lowest name among the nodes that are being
+    // drained.
     hasAnnounced = unsettled.length === 0 && rivals.every((name) => name > node.name);
     announce(hasAnnounced);
     // Nothing is in the way, so confirm that immediately with a second query, now that the announcement is visible.

@@ -15,9 +15,12 @@ export interface CheckedCondition extends NodeCondition {
 }
 
 /**
- * Fetches the condition of a node, and corrects it for release 0.2.0. That release expects a replica in the summary of
- * a partitioned stream, which never names one. So the leader of the first partition always reports a missing replica,
- * and the other leaders never do. This function checks their partitions instead.
+ * Fetches the condition of a node, and corrects it for release 0.2.0.
+ *
+ * That release checks the replicas of a partitioned stream in the stream's summary, which never lists any. The leader
+ * of the first partition therefore always reports a missing replica, and the leaders of the other partitions never do.
+ * For such a node, this function removes the false report, and checks the partitions that the node leads. Later
+ * releases set `checksPartitions`, and need no correction.
  */
 export async function fetchCondition(
   caller: OperationsCaller,

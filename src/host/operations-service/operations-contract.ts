@@ -75,7 +75,7 @@ export interface LossReport {
   readonly isLost: boolean;
   /** Descriptions of the data that is lost if the node never returns. */
   readonly givesUp: readonly string[];
-  /** Members that did not respond. They may have more data that waits for the node. */
+  /** Members that did not respond. They may know of more data that depends on the node. */
   readonly unasked: readonly string[];
 }
 
@@ -126,15 +126,17 @@ export const operationsContract = defineService('scalebus.operations', {
     drain: call<DrainRequest>(),
     // Reports what would be lost with an absent node, and optionally declares it lost.
     lose: call<LossRequest, LossReport>({ idempotent: true }),
-    /** Takes the name of an absent node, and returns the data on this node that waits for it. */
+    /**
+     * Takes the name of an absent node, and describes the data on this node that is unavailable until that node
+     * returns.
+     */
     waitsFor: call<string, readonly string[]>({ idempotent: true }),
-    // Returns the single points of failure. `concerns` returns the warnings, and `notices` the failures that are
-    // imminent.
+    // The health of the node: its single points of failure, its current warnings, and notices of imminent failures.
     weakPoints: call<void, readonly WeakPoint[]>({ idempotent: true }),
     concerns: warningsWire.method,
     notices: noticesWire.method,
-    // Pauses writes until `resumeWrites`, and lists the files to read. The string in the backup methods is the backup's
-    // id.
+    // A backup calls the next four methods, and identifies itself by an id, which is their string input. `beginBackup`
+    // pauses writes until `resumeWrites`, and lists the files to read.
     beginBackup: call<string, readonly BackupFile[]>(),
     resumeWrites: call<string>(),
     readBackup: call<BackupRead, Uint8Array>({ idempotent: true }),

@@ -9,7 +9,9 @@ export interface StreamReplicas {
   readonly partitions?: readonly StreamReplicas[];
 }
 
-/** Describes each replicated stream or partition that only its leader has in full. */
+/**
+ * Describes each stream or partition that this node leads, and that should be replicated but has no in-sync follower.
+ */
 export function findUnreplicated(leader: string, streams: readonly StreamReplicas[]): readonly string[] {
   return streams
     .flatMap((stream) => stream.partitions ?? stream)

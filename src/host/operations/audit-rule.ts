@@ -3,8 +3,10 @@ import { readField } from '../../base/errors.js';
 import { toJson } from '../../base/plain-json.js';
 
 /**
- * An input field that identifies what is changed, or `at` for the node to which a command is addressed. A boolean field
- * is given as `[field, word for true, word for false]`.
+ * One part of the subject of an audit entry, which says what was changed. It is one of:
+ * - The name of an input field, whose value is recorded.
+ * - The special name `at`, which records the node to which the command is addressed.
+ * - `[field, word for true, word for false]` for a boolean input field, which records one of the two words.
  */
 export type SubjectField<Name extends string = string> = Name | readonly [Name, string, string];
 
@@ -28,13 +30,13 @@ export interface AuditRule {
    */
   readonly isPolled?: true;
   /**
-   * The result is a commit of resources, such as that of `apply`. Its revision and list of changes describe the change
-   * better than the input does.
+   * The operation, such as `apply`, changes the cluster's configuration documents (resources), and returns that change
+   * as a *commit*. The subject is then the commit's revision and list of changes, instead of the input.
    */
   readonly isCommit?: true;
   /**
-   * The method takes a name, or a list of names, instead of an object. For other methods a string input is a mistake
-   * and may contain a password, so it is not recorded.
+   * The whole input is a name, or a list of names, instead of an object, and is recorded as the subject. Without this
+   * flag, a string input is a caller's mistake that may contain a password, so it is not recorded.
    */
   readonly isBare?: true;
 }
@@ -53,8 +55,8 @@ export const subjectPartMax = 2000;
 const realCommits = new WeakMap<object, object>();
 
 /**
- * Returns `tenantView`, a tenant's view of a commit, and associates it with `fullCommit`. The audit log is for the operator, so it
- * records `fullCommit` instead.
+ * Returns `tenantView`, the form of a commit that is shown to a tenant, and remembers the `fullCommit` behind it. The
+ * audit log is for the operator, so `findSubject` records `fullCommit` when it gets `tenantView` as a result.
  */
 export function withRealCommit<Shown extends object>(tenantView: Shown, fullCommit: object): Shown {
   realCommits.set(tenantView, fullCommit);
@@ -70,7 +72,8 @@ export function findSubject(rule: AuditRule, input: unknown, result: unknown, at
   const values = isInputSubject ? [input] : subject.map((field) => (field === 'at' ? at : readSubject(input, field)));
   const text = joinStrings(values.flat());
   if (text !== '' || isCommit !== true) return text;
-  // Rejected documents may be unreadable or contain passwords, so only their file names are recorded.
+  // The commit was rejected, so there is no result. Its documents may be unreadable or contain passwords, so only their
+  // file names are recorded.
   const files = joinStrings([input].flat().map((source) => readField(source, 'file')));
   return files.slice(0, subjectPartMax) || 'resources';
 }

@@ -49,14 +49,7 @@ export interface RequestNode {
   members(): readonly { readonly name: string; readonly status: string; readonly address: string }[];
 }
 
-/**
- * An HTTP request whose sender has passed the permission check of the operation.
- *
- * A `wire` is the typed descriptor of one method of a built-in RPC service. `holdItems` returns a tracker that counts
- * the unread items of a streamed response against the caller's memory budget. The tracker must be closed, and is
- * undefined if the node does not measure its heap. A *browser's call* arrives over the console's WebSocket instead of
- * as an HTTP request of its own, and has no `usage`.
- */
+/** A request to the console whose sender has passed the permission check of the operation. */
 export interface OperationRequest {
   readonly node: RequestNode;
   readonly clock: Clock;
@@ -65,24 +58,29 @@ export interface OperationRequest {
   readonly caller: PermissionHolder;
   /** Returns the options for a call that is cancelled when the client disconnects, or after the `timeout` parameter. */
   readonly options: () => InvokeOptions;
-  /** Charges the memory of a stream's buffered items to the caller. */
+  /**
+   * Returns a tracker that counts the unread items of a streamed response against the caller's memory budget. The
+   * tracker must be closed. Returns `undefined` if the node does not measure its heap.
+   */
   readonly holdItems: (retained?: RetainedItems) => HeldItems | undefined;
   /**
-   * Tracks the memory that the caller holds in the cluster, so that it cannot fill the heap. Undefined for a browser's
-   * call, which holds none.
+   * Tracks the memory that the caller holds in the cluster, so that it cannot fill the heap. Undefined for a call that
+   * a browser makes over the console's WebSocket, because such a call holds none.
    */
   readonly usage?: Usage;
   /** The headers `traceparent` and `tracestate` of the request. */
   readonly trace?: Readonly<Record<string, string>> | undefined;
-  /** Calls a method with `options`, propagating `trace`. */
+  /**
+   * Calls the method of a built-in RPC service that `wire` describes. It applies `options()`, and passes `trace` on.
+   */
   readonly invoke: <W extends Wire>(wire: W, input: WireInput<W>, defaults?: InvokeOptions) => Promise<WireOutput<W>>;
   /** The body as a value, for an operation with `takesAnyBody`. */
   readonly body: () => unknown;
 }
 
 /**
- * A method call that the console relays for a CLI command that uses a login, after its caller has passed the permission
- * check of the operation.
+ * A request from a CLI command that uses a user's login instead of the cluster key. Such a command cannot call a node
+ * directly, so the console checks its permission, and then calls the operation's RPC method on its behalf.
  */
 export interface RelayRequest<Input, Output> extends OperationRequest {
   /** Calls the method on the node that the command chose. */

@@ -1,8 +1,13 @@
 /**
  * Declares operations. An operation is one request that people and tools can make to a feature, such as showing a
- * bridge. A single declaration yields its HTTP endpoint (`http`), its command (`cli`), its permission check (`right`)
- * and its audit entry. Usually both the endpoint and the command call one method of a built-in RPC service, which
- * `wire` describes and which "the method" refers to below.
+ * bridge. A single declaration yields its HTTP endpoint in the web console, its CLI command, its permission check and
+ * its audit entry.
+ *
+ * Usually both the endpoint and the command call one method of a built-in RPC service. `wire` is the typed descriptor
+ * of that method, and "the method" below always means it.
+ *
+ * A command reaches the cluster either directly, with the cluster key, or with a user's login through the console. In
+ * the second case the console checks the permission, and *relays* the call to the method.
  */
 import type { AdminArea } from '../../cluster/access/api.js';
 import type { MethodKind } from '../../cluster/rpc/api.js';
@@ -17,7 +22,7 @@ import type { Requester, OperationRequest, RelayRequest, PermissionHolder } from
 import type { Wire, WireInput, WireOutput } from './wire.js';
 import { notForTenants, type TenantRule } from './tenant-call.js';
 
-/** An HTTP method and a path. A part in braces is an input. */
+/** An HTTP verb and a path. A segment in braces, such as `{name}`, is an input of the operation. */
 export type Address = `${'GET' | 'POST'} /api/${string}`;
 
 /** An item in the `operations.ts` of a feature. */
@@ -99,17 +104,19 @@ export interface Operation extends OperationInfo {
   /** Handles the HTTP request, and returns the response. */
   answer(input: object, request: OperationRequest): unknown;
   /**
-   * Calls the method on behalf of a command with a login. `undefined` if such a command may call it directly once the
-   * permission check has passed.
+   * Calls the method on behalf of a command that uses a login. If undefined, the console relays the call unchanged once
+   * the permission check has passed.
    */
   relay?(input: unknown, request: RelayRequest<unknown, unknown>): unknown;
 }
 
+/** A name that the audit log can show: an input of the operation or of its method, or `at` for the addressed node. */
 type FieldName<S extends Shape, W> = (keyof S | (W extends Wire ? keyof WireInput<W> : never) | 'at') & string;
 type InputOf<W> = W extends Wire ? WireInput<W> : never;
 type RowOf<Output> = Output extends readonly (infer Row)[] ? Row : Output;
 type OutputOf<W> = W extends Wire ? WireOutput<W> : never;
 
+/** The argument of `defineOperation`. `S` is the shape of the inputs, and `W` the type of `wire`. */
 interface Declaration<Http, S extends Shape, W, Result, Cli> extends OperationInfo {
   readonly http?: Http;
   readonly input?: Group<S>;
@@ -192,7 +199,10 @@ export function defineOperation(
   declaration: Declaration<Address | undefined, Shape, AnyWire, unknown, PlainCommand>,
 ): object {
   const { http, input, right, wire, audit, recorded, cli } = declaration;
+  // An operation is audited if it lists inputs for the audit log or is a POST, unless it opts out.
   const isChange = audit !== false && (audit !== undefined || http?.startsWith('POST') === true);
+  // The defaults, which the declaration can override: pass the input on unchanged, and respond with the method's
+  // result.
   const send: Operation['send'] = (parsedInput) => (input === undefined ? undefined : parsedInput);
   const operation: Operation = {
     kind: 'operation',
@@ -222,7 +232,9 @@ export function defineOperation(
 }
 
 /**
- * Returns the `namedRight` of an operation if the caller must rely on it, because it does not have the area permission.
+ * Returns the operation's permission for a single name, such as `append` for one stream, if it has to be checked
+ * instead of the area permission. That is the case if the caller does not have the area permission, but has the other
+ * one for some name.
  */
 export function findNamedPermission(
   { right, namedRight }: Operation,

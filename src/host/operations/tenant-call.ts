@@ -22,9 +22,11 @@ export interface TenantCall<Input, Output> {
 }
 
 /**
- * How an operation isolates tenants. `by-view` is for an operation without an RPC method of its own, which needs no
- * translation. Its handler uses only the caller's own data, the bus and the methods of other operations. It reaches the
- * last two through a view of the node that already translates them for the tenant.
+ * How an operation isolates tenants. An operation with an RPC method of its own gives a `TenantCall`.
+ *
+ * Any other operation gives `by-view`. For a tenant's request, its handler gets a view of the node in which the bus and
+ * the methods of other operations already translate all names. The handler must use only that view and the caller's own
+ * data, and then needs no translation of its own.
  */
 export type TenantRule<Input, Output> = 'by-view' | TenantCall<Input, Output>;
 

@@ -16,8 +16,8 @@ const contract = defineService('scalebus.data-keys', {
 });
 
 /**
- * Table of the state store. Its entries `usedKey` and `erased` hold the ids of the key last used and of the key whose
- * conversion was last completed.
+ * Table of the node's state store. Its entry `used` holds the id of the key that was last used, and `erased` the id of
+ * the key to which a conversion was last completed.
  */
 export const secretsTable = 'secrets';
 /**
@@ -54,12 +54,18 @@ export interface BlockingMembers {
 
 /**
  * Chooses the key with which this node encrypts new secrets, so that every member can decrypt them. A *data key*
- * encrypts the secrets in resources and devices at rest. Each node gets its keys from its own options, so members can
- * differ while a key is introduced or rotated. Only the ids of keys are exchanged.
+ * encrypts the stored secrets of resources and devices. Each node gets its keys from its own options, so members can
+ * differ while a key is introduced or rotated. Only the ids of keys are exchanged, and a "key" below is always such an
+ * id.
  *
- * A node announces three values as service tags: the ids of its keys (`keys`), the key that it has last used (`usedKey`),
- * and a marker once it has *converted* (re-encrypted) the secrets for which it is responsible, its *share*
- * (`converted`). `SecretConverter` uses these to decide when to convert and erase old values.
+ * A *conversion* re-encrypts the existing secrets with the current key. Each node converts its *share*, the secrets for
+ * which it is responsible.
+ *
+ * A node makes three announcements, each as the tag of one instance of the service `contract`:
+ * - `keys`: the ids of its keys, the current one first.
+ * - `used`: the key with which it has last encrypted or decrypted a value.
+ * - `converted`: a marker, once it has converted its share. `SecretConverter` waits for the markers of all members
+ *   before it erases old values.
  */
 export class KeyAgreement implements KeyChoice {
   readonly #host: FeatureHost;
@@ -75,8 +81,8 @@ export class KeyAgreement implements KeyChoice {
   /** True if `#usedKey` has been written to disk. */
   #isUsedStored: boolean;
   /**
-   * The key of the last completed conversion. That conversion may have found no secrets, so this key is not announced
-   * and does not bind other members.
+   * The key of the last completed conversion. Unlike `#usedKey`, it is not announced: the conversion may have found no
+   * secrets, and other members would then be made to use a key with which nothing is encrypted.
    */
   #completedKey: string | undefined;
   #converted: { readonly mark: string; readonly registration: ServiceRegistration } | undefined;
@@ -93,8 +99,7 @@ export class KeyAgreement implements KeyChoice {
     // Gossip the key id only if gossip is encrypted. Otherwise an eavesdropper could test guesses of the key against
     // its id.
     if (host.clusterParts.membership.keyRing === undefined) return;
-    // Gossip carries a small digest per member, whose `hash` here is the key id. `own` supplies this node's digest, and
-    // `heard` receives that of another member.
+    // Gossip can carry a small digest for each member. Here its `hash` is the id of the current key, as a number.
     const digest = { revision: 0, hash: Number.parseInt(ids[0] ?? '', 16) };
     host.clusterParts.membership.attachDigest(contract.name, {
       own: () => digest,
@@ -103,9 +108,14 @@ export class KeyAgreement implements KeyChoice {
   }
 
   /**
-   * Returns the newest key that all members have. If there is none, falls back to a key that some member has already
-   * used, so that a member without a key cannot bring plain text back. If this node does not have that key, encrypting
-   * with it fails. Returns `undefined`, and logs a warning, if there is no key to use.
+   * Returns the key for new secrets, which is the first of these that exists:
+   * 1. The newest key that all members have.
+   * 2. The key that this node, or else another member, has already used. Once secrets are encrypted, a new member
+   *    without a key must not make the cluster store plain text again. If this node does not have that key, encrypting
+   *    with it fails.
+   * 3. The key of this node's last completed conversion.
+   *
+   * Otherwise it logs a warning and returns `undefined`, and secrets are stored as plain text.
    */
   keyToWrite(): string | undefined {
     const members = this.#keysOfMembers();
@@ -147,8 +157,8 @@ export class KeyAgreement implements KeyChoice {
   }
 
   /**
-   * Announces that this node has converted its share of the secrets, or withdraws that if `mark` is `undefined`. `mark`
-   * changes with each conversion, and is empty if nothing had to be rewritten.
+   * Announces that this node has converted its share of the secrets, or withdraws that if `marker` is `undefined`. The
+   * marker changes with each conversion, and is empty if nothing had to be rewritten.
    */
   setConverted(marker: string | undefined): void {
     if (marker === this.#converted?.mark) return;
@@ -163,8 +173,8 @@ export class KeyAgreement implements KeyChoice {
   }
 
   /**
-   * Returns the key of the last completed conversion, unless a member that has had a link does not have it. Such a
-   * member may need to decrypt the value.
+   * Returns the key of the last completed conversion, unless a member that has had a link to this node does not have
+   * that key. Such a member may store a replica of the new secret, and could not decrypt it.
    */
   #findCompletedKey(members: ReadonlyMap<string, MemberKeys['ids']>): string | undefined {
     const key = this.#ids.find((id) => id === this.#completedKey);
@@ -190,6 +200,7 @@ export class KeyAgreement implements KeyChoice {
         announced.get(name)?.split(',') ?? this.#findLastKnownKeys(name, epoch) ?? (isLinked ? [] : previous?.ids);
       this.#members.set(name, { epoch, ids, wasLinked: isLinked || previous?.wasLinked === true, atMs });
     }
+    // `announced` has an entry for every current member, even one that has announced nothing.
     const relevant = [...this.#members].filter(
       ([name, member]) => announced.has(name) || (member.wasLinked && atMs - member.atMs < departedGraceMs),
     );

@@ -18,7 +18,10 @@ export interface ConverterParts {
   readonly key: string;
 }
 
-/** The reason why the conversion is incomplete, and the operator's remedy. */
+/**
+ * The reason why the conversion is incomplete, and the operator's remedy. The message follows the subject "secrets of
+ * node X" in a health warning, so "they" in a message means those secrets.
+ */
 type Obstacle = readonly [message: string, remedy: string];
 
 const roundMs = 2000;
@@ -100,8 +103,9 @@ export class SecretConverter {
   }
 
   /**
-   * Raises the warning when a holder finds a value that does not use the current key. With an external registry, all
-   * nodes can be new, and then no other member signals that plain text exists.
+   * Raises the warning when a holder finds a value that does not use the current key. A node that starts with an empty
+   * disk assumes that all secrets are encrypted. That can be wrong even if all nodes are new, because a registry
+   * outside the cluster may hold older secrets, and this call is then the only sign of them.
    */
   #onOldValue(): void {
     if (!this.#isKnownEncrypted) return;
@@ -122,17 +126,15 @@ export class SecretConverter {
     this.#isRunning = false;
   }
 
-  /**
-   * Performs the steps of one round. Returns the first obstacle, or `undefined` if all are complete. In its messages,
-   * "they" are the secrets of this node, which are the subject of the warning.
-   */
+  /** Performs the steps of one round. Returns the first obstacle, or `undefined` if all are complete. */
   async #advance(): Promise<Obstacle | undefined> {
     const { agreement, key } = this.#parts;
     const wasConverted = this.#wasConverted;
     this.#wasConverted = false;
     agreement.store();
     const others = agreement.findBlockingMembers();
-    // A member that has had another key for two rounds may have stored secrets without this node's key.
+    // A member that still has another key, or none, in a second round is not merely starting. It may have stored
+    // secrets that are not encrypted with this node's key.
     if (others.different.length > 0 && this.#lastRoundNeededOperator) this.#isKnownEncrypted = false;
     const disagreement = findDisagreement(key, others);
     if (disagreement !== undefined) {
@@ -149,7 +151,8 @@ export class SecretConverter {
     if (unconvertedMembers.length > 0) return this.#explainUnconverted(unconvertedMembers);
     this.#wasConverted = true;
     const newConversions = [...markers].filter(([name, mark]) => mark !== '' && mark !== this.#erasedAfter.get(name));
-    // Without a data directory, another node's conversion leaves no old values on this node.
+    // A new conversion means that old values existed, and this node's disk may still hold replicas of them. A node
+    // without storage has none.
     if (newConversions.length > 0 && this.#host.storage !== undefined) this.#isKnownEncrypted = false;
     if (this.#erasedKey === key && newConversions.length === 0) return undefined;
     if (!hasAgreedLongEnough || !wasConverted) return notErased;
@@ -159,8 +162,8 @@ export class SecretConverter {
   }
 
   /**
-   * Describes the work in progress. After a completed conversion, a restart or a move of devices only causes the
-   * secrets to be checked again.
+   * Describes the work in progress. If a conversion to this key has completed before, the holders only check their
+   * secrets again, for example after a restart or when devices have moved between nodes.
    */
   #describeWork(): string {
     const { key } = this.#parts;
@@ -205,7 +208,7 @@ export class SecretConverter {
   async #erase(): Promise<void> {
     const { keys, key } = this.#parts;
     const state = this.#host.storage?.state;
-    // Clear the stored key first, so that the erasure is repeated after a crash.
+    // Clear the record of the last erasure first, so that this erasure is repeated if the node crashes during it.
     state?.table(secretsTable).put('erased', textToBytes(''));
     for (const erase of keys.erasers) await erase();
     await state?.rewrite?.();
@@ -224,6 +227,7 @@ export class SecretConverter {
     const { metrics } = this.#host.parts;
     secretMetrics.encrypted.in(metrics, { key: this.#parts.key }).set(obstacle === undefined ? 1 : 0);
     const needsOperator = obstacle !== undefined && obstacle[1] !== waitRemedy;
+    // While all secrets are known to be encrypted, warn only if two consecutive rounds have needed an operator.
     const isQuiet = this.#isKnownEncrypted && !(needsOperator && this.#lastRoundNeededOperator);
     this.#lastRoundNeededOperator = needsOperator;
     if (obstacle === undefined) this.#isKnownEncrypted = this.#parts.keys.ids.length === 1;

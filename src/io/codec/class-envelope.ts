@@ -1,8 +1,10 @@
 /**
  * Lets instances of the classes that a program has passed to `registerClass` travel between nodes, although codecs
- * carry only plain data. Such an instance is sent in an envelope: `new Set(['scalebus.class', [name, data]])`. It is a
- * set because every release can read, store and forward one, JSON cannot forge one, and no fast path handles one, so
- * other values pay nothing for the check.
+ * carry only plain data. Such an instance is sent in an envelope: `new Set(['scalebus.class', [name, data]])`.
+ *
+ * The envelope is a `Set` for three reasons. Nodes of every release can already decode, store and forward a set. JSON
+ * has no sets, so JSON from a client cannot forge an envelope. And sets never take the fast paths of the codec, so
+ * those need no check for envelopes.
  */
 import { isPlainObject } from '../../base/data.js';
 import type { Logger } from '../../base/logger.js';

@@ -59,8 +59,9 @@ export function countConversions(): number {
 }
 
 /**
- * Like `toEncodable`, for the MessagePack that nodes exchange and streams store. It also wraps registered classes and
- * enforces `fieldsMax`. `check` is called for fields that may exceed that limit, and MUST call `checkWidth`.
+ * Like `toEncodable`, for the MessagePack that nodes exchange and streams store. It also puts registered classes into
+ * envelopes, and enforces `fieldsMax`. `check` is called for each field that may exceed that limit. A caller that
+ * passes its own function MUST call `checkWidth` from it.
  */
 export function toPackable(value: unknown, check: CheckFieldLimits = checkWidth): unknown {
   try {
@@ -82,8 +83,9 @@ export function isNameTooLong(name: string): boolean {
 }
 
 /**
- * Throws `invalid-value` if a field exceeds `fieldsMax`, by the size of its name or by `count`, its ordinal in the
- * object. The traversal of a value calls this only for long names and high ordinals.
+ * Throws `invalid-value` if the name of a field has more than `fieldsMax` bytes, or if its object has more than
+ * `fieldsMax` fields. `count` is the number of fields up to and including this one. For speed, the traversal of a value
+ * calls this only if the name is long or that number is high.
  */
 export function checkWidth(name: string, count: number): void {
   const isLong = isNameTooLong(name);

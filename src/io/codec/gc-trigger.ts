@@ -28,8 +28,9 @@ export const gcTrigger: Pick<GcTrigger, 'count'> = new GcTrigger();
 
 const shortBytesMax = 1024;
 /**
- * Off-heap bytes per filler. A young space of 16 MiB is then full after 12 MiB of arrays. At 20 MiB, the full
- * collections return.
+ * Off-heap bytes after which one filler is allocated. At this rate, fillers fill a young space of 16 MiB, and so
+ * trigger its collection, after every 12 MiB of byte arrays. That is early enough: with 20 MiB between these
+ * collections, V8 still runs the full ones.
  */
 const bytesPerFiller = 196_608;
 /**

@@ -1,11 +1,11 @@
 /**
  * Writes JSON without blocking the event loop. The cost of a value is first estimated in *steps*, where one step is
- * about the time to write one number. A value that fits one chunk is written synchronously. A longer array, object,
- * string or byte array is split into chunks, with a yield after each, and runs in the node's codec queue, which lets
- * other events run between the chunks.
+ * about the time to write one number. A value that fits the budget of one *chunk* is written synchronously. A longer
+ * array, object, string or byte array is split into chunks by a generator that yields after each (`Sliced`). The node's
+ * codec queue runs such generators, and lets other events run between the chunks.
  *
- * The output equals that of `toJson`, which writes bytes as base64, maps and sets as arrays, and bigints as strings.
- * The functions that are named after `JSON.stringify` follow that instead.
+ * There are two output styles. Most functions write like this project's `toJson`: bytes as base64, maps and sets as
+ * arrays, and bigints as strings. `stringifyInSlices` and `isLongToStringify` follow plain `JSON.stringify`.
  */
 import { bytesToBase64 } from '../../base/base64.js';
 import type { Clock } from '../../base/clock.js';
@@ -25,7 +25,10 @@ const responseSteps = 4 * stepsPerChunk;
  * for each byte of a typed array that `JSON.stringify` writes as a field with its index.
  */
 const [nestedSteps, charactersPerStep, bytesPerStep, stepsPerIndexedByte] = [2, 16, 3, 4];
-/** Nesting limit, deeper than any valid data. Anything below it is passed to `toJson`, which detects cycles. */
+/**
+ * Nesting limit, deeper than any valid data. A value that is nested more deeply is written in one piece, which detects
+ * cycles.
+ */
 const depthMax = 100;
 
 /**
@@ -37,8 +40,9 @@ export function writeJson(clock: Clock, value: unknown): string | Promise<string
 }
 
 /**
- * Like `writeJson`, with a higher threshold for a response. A handler may return an object that it keeps changing, so
- * only a very long one is written asynchronously.
+ * Like `writeJson`, but writes values of up to four chunks synchronously. A handler may return an object that it keeps
+ * changing, and such changes would show up in JSON that is written over several turns. So that is done only for a very
+ * long response.
  */
 export function writeResponseJson(clock: Clock, value: unknown): string | Promise<string> {
   return findShortJson(value, responseSteps) ?? findCodecQueue(clock).run(toJsonInSlices(value));
@@ -309,8 +313,8 @@ function* eachField(object: object): Iterable<readonly [string, unknown]> {
 }
 
 /**
- * Whether a value can be written in chunks. Any other value may have no JSON at all, in which case its field is
- * omitted.
+ * Whether a value can be written in chunks. Any other value is written together with its field name, because it may
+ * have no JSON at all, as a function does, and the whole field must then be omitted.
  */
 function canSplit(value: unknown, style: Style): boolean {
   if (typeof value !== 'object' || value === null) return typeof value === 'string';

@@ -1,11 +1,11 @@
 /**
- * A process-wide cache of the MessagePack bytes of heavy (very large) values, so that a value that was just decoded can
- * be forwarded or stored without being encoded again, which would block the event loop. A *known* value is one that is
- * in the cache.
+ * A process-wide cache of the MessagePack bytes of *heavy* (very large) values, so that a value that was just decoded
+ * can be forwarded or stored without being encoded again, which would block the event loop. A *known* value is one that
+ * is in the cache.
  *
- * Objects are weak keys in two generations, and the older generation is dropped when the newer one is full. A program
- * may mutate an object, so each entry has a snapshot that `packKnown` compares before it reuses the bytes. Of strings,
- * only the newest is cached.
+ * Objects are the keys of two weak maps, `newer` and `older`. When the newer one is full, it replaces the older one. A
+ * program may mutate an object, so each entry has a snapshot of the object, which `packKnown` compares before it reuses
+ * the bytes. Only one string is cached, the most recent.
  */
 import { dataDepthMax, isData } from '../../base/data.js';
 import { toLiveBytes } from '../../base/heap-bytes.js';
@@ -22,8 +22,9 @@ const generationBytes = 33_554_432;
 /** Maximum number of other values in a message that contains a known value. */
 const messagePartsMax = 256;
 /**
- * Number of consecutive misses after which the cache is cleared. A search takes longer than encoding a small value, so
- * a known value that a program holds forever must not slow down all later encoding.
+ * Number of consecutive searches without a hit after which the cache is cleared. While any known value is alive, every
+ * encoded message is searched for it, which takes longer than encoding a small value. Without this limit, one known
+ * value that a program holds forever would slow down all later encoding.
  */
 const missesMax = 2_000_000;
 
@@ -42,12 +43,13 @@ interface SearchResult {
 let [newer, older] = [new WeakMap<object, CacheEntry>(), new WeakMap<object, CacheEntry>()];
 let newerBytes = 0;
 /**
- * The entry of the newest heavy string. A string cannot be a weak key, so the entry is keyed by its bytes, and lasts
- * only while they are alive.
+ * The most recent heavy string. A string cannot be held weakly, so its bytes are held weakly instead, and are the key
+ * of a weak map that holds the string. The string is therefore released when its bytes are collected.
  */
 let newestString: { readonly bytes: WeakRef<Uint8Array>; readonly byBytes: WeakMap<Uint8Array, string> } | undefined;
 /** Number of known values that have not been garbage collected. While it is 0, encoders skip the search. */
 let liveCount = 0;
+/** Searches without a hit that remain until the cache is cleared. At 0, `packKnown` does not search. */
 let missesLeft = 0;
 const collected = new FinalizationRegistry<undefined>(() => void (liveCount -= 1));
 
@@ -62,12 +64,14 @@ export function isHeavyString(value: unknown): value is string {
 }
 
 /**
- * Caches the bytes of a heavy value that was just decoded or encoded, so that `packKnown` need not encode it again.
- * Bytes that depend on key lists sent earlier on one connection are not cached.
+ * Caches the bytes of a heavy value that was just decoded or encoded, so that `packKnown` need not encode it again. It
+ * skips bytes that cannot be decoded on their own, because they refer to field names sent earlier on one connection.
  *
- * `bytes` MUST NOT change until this generator has finished. If they may change afterwards, the caller sets `isBufferReused`,
- * and they are copied. If user code may have access to the value, `earlierSnapshot` MUST be its snapshot from before it was
- * encoded.
+ * `bytes` MUST NOT change until this generator has finished. If they may change afterwards, the caller sets
+ * `isBufferReused`, and they are copied.
+ *
+ * If user code has access to the value, it may have changed the value since it was encoded. The caller MUST then pass
+ * `earlierSnapshot`, taken before the encoding, so that the change is detected.
  */
 export function* rememberBytes(
   value: unknown,
@@ -76,7 +80,8 @@ export function* rememberBytes(
   earlierSnapshot?: ValueSnapshot,
 ): Sliced<void> {
   if (!isSelfContained(bytes)) return;
-  // Do not yield after this: the weakly held bytes of a string are only sure to survive the current turn.
+  // A string returns on the next line without yielding. Its bytes are held only weakly, so they are certain to survive
+  // only the current turn of the event loop, in which the caller must use them.
   if (isHeavyString(value)) rememberString(value, isBufferReused ? new Uint8Array(bytes) : bytes);
   if (typeof value !== 'object' || value === null || !isHeavy(value)) return;
   yield;
@@ -177,7 +182,7 @@ class Search {
       if (wasWide(value)) return false;
       for (const key in value) {
         const field = Object.getOwnPropertyDescriptor(value, key);
-        // Do not call a getter: the encoder must be the one to get its first result.
+        // Do not call a getter. It may return a different value each time, and the encoder must get its first result.
         if (field === undefined || field.get !== undefined) return false;
         if (key === '__proto__' || key.length > 1024 || !this.#visit(field.value, depth + 1)) return false;
       }

@@ -48,8 +48,10 @@ export class LayoutDecoder {
 
   /** Like `Codec.decode`, for the bytes from `start` to `end`. */
   decode(bytes: Uint8Array, start: number, end: number): unknown {
-    // The first byte names the encoding, and `plainByte` is plain MessagePack. The readers retain their last input, so
-    // a buffer above `retainedBytesMax` bypasses `RawReader`, and is released from `LeafReader` below.
+    // The first byte names the encoding, and `plainByte` is plain MessagePack.
+    //
+    // Both readers keep a reference to their last input, which must not keep a large buffer alive. A buffer above
+    // `retainedBytesMax` is therefore not given to `RawReader`, and `LeafReader` is reset after reading it.
     const isRaw = bytes[start] === plainByte && looksLikeBuffer(bytes, start, end) && bytes.length <= retainedBytesMax;
     const raw = isRaw ? this.#raw.read(bytes, start, end) : undefined;
     if (raw !== undefined) return raw;
@@ -82,7 +84,11 @@ export class LayoutDecoder {
   }
 }
 
-/** Generates the `LayoutReader` for the layout of one value that the codec has accepted. */
+/**
+ * Generates the source of a `LayoutReader` from one sample value that the codec has accepted. For each leaf, the
+ * generated code first compares the fixed bytes before it (container headers and keys) with those of the sample, and
+ * then reads the leaf. It returns `undefined` at the first difference.
+ */
 class LayoutCompiler {
   readonly #reader = new LeafReader();
   readonly #lines: string[] = [];
@@ -134,7 +140,8 @@ class LayoutCompiler {
   }
 
   /**
-   * Generates a line that compares the bytes since the last leaf, four at a time. Returns the number of those bytes.
+   * Generates a line that compares the fixed bytes between the last leaf and `end` with those of the sample. It
+   * compares four at a time, so the last comparison may overlap the previous one. Returns the number of those bytes.
    */
   #emitComparison(end: number): number {
     const { view } = this.#reader;

@@ -1,8 +1,10 @@
 /**
  * Decodes long values from other nodes without blocking the event loop, and without reordering the values of an RSocket
- * stream. A long value is decoded in slices of a few milliseconds, and later values wait behind it. This applies only
- * to a *self-contained* value, which needs no definitions sent earlier: its first byte is `plainByte` or `inlineByte`.
- * An *edge* is a node or cluster in another place, and its *hub* is the cluster to which it sends.
+ * stream. A long value is decoded in slices of a few milliseconds, and later values wait behind it.
+ *
+ * This applies only to a *self-contained* value, which does not refer to key lists that were sent earlier on the
+ * connection. The first byte of a value names its encoding, and the self-contained ones are `plainByte` and
+ * `inlineByte`.
  */
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
@@ -39,17 +41,20 @@ export interface QueueDecoder extends Pick<Codec, 'decode'> {
   decodeInSlices(bytes: Uint8Array): Sliced<unknown>;
 }
 
-/** Whether a value from another node is long and self-contained, as values from edges are. */
+/** Whether a value from another node is long and self-contained, and so can be decoded in slices. */
 export function isLongValue({ bytes, dataStart, dataEnd }: PayloadView): boolean {
   if (dataEnd - dataStart < longValueBytes) return false;
-  // A value that is just a byte array (`looksRaw`) only needs a copy, so it never counts as long.
+  // A value that is just a byte array is only copied, which is fast, so it never counts as long.
   return bytes[dataStart] === inlineByte || (bytes[dataStart] === plainByte && !looksRaw(bytes, dataStart, dataEnd));
 }
 
 /**
- * Like `isLongValue`, for the input of a call or request. Later requests can overtake one that is decoded in slices,
- * and the cluster's own programs may rely on their order. So only an input from outside the cluster counts as long: one
- * in the `inlineByte` form, in which a hub forwards values, or one whose headers name an edge (`via`) or a user.
+ * Like `isLongValue`, for the input of a call or request. While one input is decoded in slices, later calls can
+ * overtake it. Programs inside the cluster may rely on the order of their calls, so their inputs are always decoded
+ * synchronously.
+ *
+ * Only an input from outside the cluster counts as long. It is recognized by the `inlineByte` encoding, in which values
+ * from an edge (a node at a remote site) are forwarded, or by a header that names an edge (`via`) or a user.
  */
 export function isLongInput(payload: PayloadView, headers: Readonly<Record<string, string>> | undefined): boolean {
   if (!isLongValue(payload)) return false;
@@ -70,8 +75,9 @@ export function toQueueDecoder(codec: LaneCodec): QueueDecoder {
 }
 
 /**
- * The `ValueQueue` of a stream from another node, used from its first long value on. Long values are decoded in slices,
- * and their bytes are cached by `rememberBytes`. The queue never rejects a value.
+ * The `ValueQueue` of a stream from another node, used from its first long value on. Long values are decoded in slices.
+ * Their bytes are cached, so that forwarding such a value does not encode it again. The queue has no size limit of its
+ * own.
  */
 export class LongValueQueue implements ValueQueue {
   readonly #tasks: OrderedTaskQueue;

@@ -55,14 +55,16 @@ export function createViewingCodec(): Codec {
 export const shapesCapability = 'shapes-1';
 
 /**
- * The built-in codec: MessagePack, implemented with msgpackr. Values that are not data are converted or rejected first,
- * and received bytes are validated before they are decoded.
+ * The built-in codec: MessagePack, implemented with msgpackr. It carries *data*: primitives, plain objects, arrays,
+ * dates, maps, sets and byte arrays. Other values are converted or rejected first, and received bytes are validated
+ * before they are decoded.
  *
  * The first byte of a value selects the form of the rest:
- * - objects as maps, which is the common case;
- * - objects as *records* (msgpackr's numbered lists of keys) that are defined inline, when the value contains a `Map`;
- * - records that the *lane* has defined, where a lane is the stream of events from one node to another;
- * - a *shape* that the lane has defined, which fixes the keys and the types of a whole value.
+ * - `plainByte`: objects are MessagePack maps. This is the common case.
+ * - `inlineByte`: objects are *records* (msgpackr's numbered lists of keys) that the value itself defines. This is for
+ *   a value that contains a `Map`, which could otherwise not be told from an object.
+ * - Objects are records that were defined earlier on the *lane*, the stream of events from one node to another.
+ * - The value has a *shape* that was defined earlier on the lane, which fixes all its keys and types.
  *
  * This class handles the first two forms itself, and creates the encoders and decoders for lanes.
  */
@@ -89,8 +91,9 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
     // A very large value that was recently decoded or encoded may still have its bytes in a cache.
     const cached = packKnown(value);
     if (cached !== undefined) return cached;
-    // `toPackable` validates the value and converts its class instances. It counts each `Map` that it meets, so an
-    // unchanged count means that the value has none, and saves a second traversal.
+    // `toPackable` validates the value and converts its class instances. It also increments a global counter for each
+    // `Map` that it meets. If the counter is unchanged, the value has no `Map`, and `this.pack` need not search it for
+    // one.
     const mapCount = countCheckedMaps();
     const data = toPackable(value);
     return countCheckedMaps() === mapCount ? pack(this.#plain, data, plainByte) : this.pack(data);
@@ -141,7 +144,7 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
     // Report the off-heap bytes that decoding will allocate, so that they are collected early.
     gcTrigger.count(this.#scanner.arrayBytes);
     const value = unpack(packr, this.#scanner.hasBuffer ? toBufferRange(range) : range);
-    // An envelope wraps an instance of a registered class.
+    // Restore the instances of registered classes, which are sent in a wrapper (an envelope).
     return this.#scanner.hasEnvelope ? unwrapInstances(value, this.onUnknownClass) : value;
   }
 }

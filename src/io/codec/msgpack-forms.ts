@@ -121,14 +121,14 @@ function packBorrowed(packr: Packr, value: unknown, mode = 0): BorrowedBytes {
 type BorrowedBytes = Uint8Array & { readonly start?: number; readonly end?: number };
 
 /**
- * Views a range as a Buffer. msgpackr writes a Buffer as `bin` and a plain `Uint8Array` as an extension, but decodes a
- * `bin` to the class of its input.
+ * Views a range as a Buffer, so that the Buffers in a value are decoded as Buffers. msgpackr writes a Buffer as the
+ * MessagePack type `bin`, but decodes a `bin` to the class of its input, which may be a plain `Uint8Array`.
  */
 export function toBufferRange({ bytes, start, end }: ByteRange): ByteRange {
   return { bytes: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), start, end };
 }
 
-/** Decodes bytes that the scanner accepted. Throws `invalid-value`. */
+/** Decodes bytes that `MsgpackScanner` has validated. Throws `invalid-value`. */
 export function unpack(packr: Packr, range: ByteRange): unknown {
   try {
     return packr.unpack(range.bytes, range);

@@ -52,14 +52,17 @@ import { wasWide } from './wide-objects.js';
  *
  * It uses the first of these encodings that fits:
  * - a compiled shape, if the receivers can read shapes;
- * - known records (msgpackr's numbered key lists) with strings, numbers and arrays in them, written by `RecordWriter`;
- * - msgpackr itself, which also learns new records.
+ * - records that are already defined, written by `RecordWriter`;
+ * - msgpackr itself, which also defines new records.
  *
- * Cached values, heavy strings and very wide objects are written in a self-contained form instead.
+ * Three kinds of value are written in a self-contained form instead: large values whose bytes are cached, very long
+ * strings, and *wide* objects, which have thousands of fields.
  *
- * The definitions of shapes and records form one append-only sequence for all lanes. After each value, `needed` is the
- * number of definitions that a lane must have sent before it. A getter of a value may reenter the encoder, so a shared
- * buffer is taken out of its field while it is in use.
+ * The definitions of shapes and records form one append-only sequence for all lanes. After each value,
+ * `definitionsNeeded` is the number of definitions that a lane must have sent before it.
+ *
+ * A getter of the value may call this encoder again. A reusable buffer is therefore removed from its field while it is
+ * in use, so that the nested call allocates its own.
  */
 export class SharedEncoder implements LaneEncoder {
   readonly #definitions: Uint8Array[] = [];
@@ -124,6 +127,7 @@ export class SharedEncoder implements LaneEncoder {
     this.#block = undefined;
     const start = block.length;
     const bytes = this.#tryFastPaths(value, block) ? block.buffer.subarray(start, block.length) : this.#pack(value);
+    // Reuse the block only while half of it is free, and it has not grown large.
     if (block.length <= blockBytes / 2 && block.buffer.length <= retainedBytesMax) this.#block = block;
     return bytes;
   }
@@ -132,7 +136,6 @@ export class SharedEncoder implements LaneEncoder {
     const cached = this.#packKnown(value);
     if (cached !== undefined) return writePacked(cached, writer);
     if (this.#tryFastPaths(value, writer)) return;
-    // A *raw* value is just a byte array.
     if (!isRaw(value)) return this.#packInto(value, writer);
     writeRaw(value, writer);
     this.needed = 0;
@@ -144,7 +147,8 @@ export class SharedEncoder implements LaneEncoder {
     const writer = this.#reusableBuffer ?? new ByteWriter(blockBytes);
     this.#reusableBuffer = undefined;
     writer.reset();
-    // Do not use `writeRaw`: its decoder shares memory among values, but the byte arrays of calls must have their own.
+    // Unlike `encodeInto`, do not use `writeRaw`. This method encodes the values of calls, whose byte arrays must each
+    // have their own memory, but the receiver places the arrays from `writeRaw` in shared blocks.
     if (!this.#tryFastPaths(value, writer)) this.#packInto(value, writer);
     if (writer.length <= lentBytesMax && writer.buffer.length <= retainedBytesMax) this.#reusableBuffer = writer;
     return writer.view();
@@ -207,6 +211,7 @@ export class SharedEncoder implements LaneEncoder {
     return toPackable(value, this.#checkWide);
   }
 
+  /** `toPackable` calls this only for an object with very many fields, or a very long field name. */
   readonly #checkWide: CheckFieldLimits = (name, count) => {
     checkWidth(name, count);
     this.#isWide = true;
@@ -374,6 +379,7 @@ export class SharedDecoder implements LaneDecoder {
     const form = bytes[start];
     const mode = form === sharedByte ? this.#mode : form === plainByte ? plainMode : inlineMode;
     const weight = this.#scanner.estimateHeap({ bytes, start: start + 1, end }, mode, this.#heapBytesLeft);
+    // A string is the error message for malformed bytes.
     if (typeof weight === 'string') throw malformed(this.#codec.name, weight);
     this.#heapBytesLeft -= weight;
     if (this.#heapBytesLeft < 0) throw tooManyParts(this.#heapBytesMax);

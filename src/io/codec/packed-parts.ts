@@ -9,9 +9,11 @@ import { type PackedPart, packInSlices } from './sliced-writer.js';
 const partsByMessage = new WeakMap<object, PackedPart>();
 
 /**
- * Records that `value`, which is `message` or a part of it, has already been encoded to `bytes` by `packInSlices`. The
- * rest of the message MUST be small, and plain data. `takePackedPart` MUST run before user code gets the message,
- * because that may modify and forward it.
+ * Records that `value`, which is `message` or a part of it, has already been encoded to `bytes` by `packInSlices`.
+ * Returns `message`. The rest of the message MUST be small, and plain data.
+ *
+ * `takePackedPart` MUST remove the record before user code gets the message. That code may modify the value and forward
+ * the message, which would then be sent with the old bytes.
  */
 export function withPackedPart<Message>(message: Message, value: unknown, bytes: Uint8Array | undefined): Message {
   if (bytes !== undefined && typeof message === 'object' && message !== null) {

@@ -117,6 +117,10 @@ class BlockAllocator {
   }
 }
 
+/**
+ * MessagePack type bytes. After `bin8` and `ext8` come the variants with a length field of two and of four bytes, so
+ * the size of that field is `1 << (token - bin8)` or `1 << (token - ext8)`.
+ */
 const bin8 = 0xc4;
 const ext8 = 0xc7;
 const ext32 = 0xc9;

@@ -206,8 +206,8 @@ export class RecordWriter {
     if (predicted !== undefined && !prediction.isMixed) {
       const result = this.#writeRecord(fields, predicted, depth);
       if (result !== 'other') return result === 'whole';
-      // From now on, compare the keys at this position before writing. Otherwise mispredictions would rewrite nested
-      // objects many times.
+      // The prediction was wrong, which may show only after nested objects have been written. From now on, compare the
+      // keys at this position first, so that those objects are not written repeatedly.
       prediction.isMixed = true;
     }
     const record =
@@ -217,8 +217,10 @@ export class RecordWriter {
   }
 
   /**
-   * Writes an object as the given record. Returns `whole` on success, `other` if the object has different keys (nothing
-   * is written), and `no` if the value needs the general path.
+   * Writes an object as the given record. Returns:
+   * - `whole` if it was written.
+   * - `other` if it has different keys. Nothing is written, and the caller can try another record.
+   * - `no` if something in it needs the general path.
    */
   #writeRecord(
     value: Fields,
@@ -261,7 +263,7 @@ export class RecordWriter {
   }
 }
 
-/** A defined record. `token` is the byte that refers to it, and `places` has a prediction for the value of each key. */
+/** A defined record. `token` is the byte that refers to it. `places` has one entry for each key. */
 interface KnownRecord {
   readonly token: number;
   readonly keys: readonly string[];

@@ -81,7 +81,8 @@ export class ShapeCache {
       this.#last = shape;
       return true;
     }
-    // Objects that are used as maps have a new shape each time, so the gate limits the search.
+    // Computing a shape is expensive, and never succeeds for objects that are used as maps, whose keys keep changing.
+    // After many failures in a row, the gate therefore allows it only occasionally.
     const found = this.#canGenerateCode && this.#gate.isWorthTrying() ? this.#learn(value) : undefined;
     if (found === undefined || !this.#writeAs(found, value, writer)) return false;
     this.#last = found;
@@ -148,7 +149,7 @@ export class ShapeCache {
     try {
       return generateWriter(shape, number);
     } catch {
-      // A policy that was set later forbids generated code: no more shapes are learnt.
+      // Code generation has been forbidden since the codec was created, so stop learning shapes.
       this.#canGenerateCode = false;
       return undefined;
     }

@@ -156,8 +156,8 @@ export class TailReader {
 /**
  * Generates the reader of a validated shape. Throws where code generation is forbidden.
  *
- * In the generated code, `b` is the bytes, `d` their view, and `s` and `e` the start and end. For string number i, `ni`
- * is its length column and `qi` its end offset in the run.
+ * In the generated code, `b` is the bytes, `d` their view, and `s` and `e` the start and end. The first string has the
+ * length `n0` (from its column) and ends at offset `q0` of the run, the second has `n1` and `q1`, and so on.
  */
 export function generateReader(shape: ObjectShape): ShapeReader {
   const { leaves, fixedBytes } = layoutOf(shape);
@@ -191,7 +191,7 @@ const noBytes = new Uint8Array(0);
 const { latin1Slice, utf8Slice } = Buffer.prototype;
 
 /**
- * The progress of `literalOf`: `leaf` is the index of the next leaf in `offsets`, and `text` that of the next string.
+ * The progress of `literalOf` through a shape: the indexes of the next leaf and of the next string. Both start at 0.
  */
 interface Cursor {
   readonly offsets: readonly number[];
@@ -200,8 +200,9 @@ interface Cursor {
 }
 
 /**
- * Generates an object literal. JavaScript evaluates its properties in order, which the tail requires. The key
- * `__proto__` was rejected earlier.
+ * Generates the expression that reads one node of a shape. An object becomes a literal, whose properties JavaScript
+ * evaluates in order, so the tail is read in the order in which it was written. A key `__proto__` would set the
+ * prototype, but `readShape` has rejected it.
  */
 function literalOf(node: ShapeNode, cursor: Cursor): string {
   if (typeof node === 'object') {

@@ -45,8 +45,8 @@ const decodedSizes = new WeakMap<object, number>();
 const recordedBytesMin = 65_536;
 
 /**
- * Returns the approximate size of a large array or object that a `SlicedReader` has decoded, as MessagePack without
- * records. Encoding it again to measure it would take long.
+ * Returns the approximate encoded size of a large array or object that a `SlicedReader` has decoded, so that callers
+ * need not encode it again to measure it. It is the size in plain MessagePack, where each object carries its keys.
  */
 export function findDecodedSize(value: unknown): number | undefined {
   return typeof value === 'object' && value !== null ? decodedSizes.get(value) : undefined;
@@ -215,8 +215,8 @@ export class SlicedReader {
   }
 
   /**
-   * Reads an array of numbers. It needs its own loop, because code that fills both kinds of array makes V8 convert this
-   * one (see `createNumberList`).
+   * Reads an array of numbers, which V8 can store unboxed. It needs its own loop: if the same line of code also filled
+   * arrays of other values, V8 would convert this array to the general kind, and box each number.
    */
   *#numbers(count: number): Sliced<number[]> {
     const numbers = createNumberList(count);
@@ -229,8 +229,8 @@ export class SlicedReader {
 
   *#object(count: number, depth: number): Sliced<unknown> {
     const from = this.#plainAt;
-    // With a heap limit, refuse an object with too many fields. No node writes one, and every traversal of it would
-    // list all its keys in one blocking step.
+    // A reader with a heap limit also refuses an object with more fields than any node's encoder writes. Every later
+    // traversal of such an object would block the event loop while it lists the keys.
     if (count > fieldsMax && this.#deps.heapBytesMax !== Infinity) {
       throw malformedError(`an object has ${count} fields`);
     }
@@ -306,6 +306,7 @@ export class SlicedReader {
       if (this.#isSliceFull()) yield;
     }
     this.#inlineRecords.set(id, keys);
+    // Plain MessagePack would have no definition, so its bytes count against the savings.
     this.#savedBytes -= this.#at - start + 2;
     return yield* this.#record(keys, depth);
   }

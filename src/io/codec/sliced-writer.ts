@@ -40,9 +40,12 @@ const [firstRecordId, recordsMax] = [0x60, 32];
 const fractionView = new DataView(new ArrayBuffer(8));
 
 /**
- * Encodes a value in slices, which msgpackr cannot do. The value MUST come from a decoder, so that it is known to be
- * sendable, and MUST NOT change meanwhile. The result has the same form as `part`, or else uses inline records. Returns
- * `undefined` if the value does not fit that form, or if the size of a collection has changed.
+ * Encodes a value in slices, which msgpackr cannot do. The value is not validated, so it MUST be known to be encodable,
+ * for example because it came from a decoder. It MUST NOT change meanwhile.
+ *
+ * `part` is something inside the value that is already encoded. Its bytes are copied, so the result has the same form
+ * as they have. Without a `part`, the result uses inline records. Returns `undefined` if the value does not fit that
+ * form, or if the size of a collection has changed.
  */
 export function packInSlices(value: unknown, part?: PackedPart): Sliced<PackedValue | undefined> {
   return new SlicedWriter({ form: part?.bytes[0] ?? inlineByte, part }).pack(value);

@@ -17,8 +17,9 @@ type Fields = Readonly<Record<string, unknown>>;
  */
 export class ValueSnapshot {
   /**
-   * One entry per part, stored off-heap: the number itself, or NaN to refer to the next item of `#nonNumbers`. The size of
-   * a collection precedes its parts.
+   * One entry per part, stored off-heap: the number itself, or NaN to refer to the next item of `#nonNumbers`. The
+   * count of a collection's parts precedes them. For example, `{ a: 5 }` gives `[1, NaN, 2, NaN, 5]`: one value, the
+   * object itself, its two parts, the key `a`, and 5.
    */
   #numbers = new Float64Array(4096);
   #count = 0;
@@ -33,8 +34,8 @@ export class ValueSnapshot {
   #otherAt = 0;
 
   /**
-   * Takes a snapshot, and yields after every few milliseconds of work (a slice). A value that contains a class instance
-   * never matches, nor does one in which a part changes after it was visited.
+   * Takes a snapshot, and yields after every few milliseconds of work (a slice). The snapshot never matches if the
+   * value contains a class instance, or if a part that it has already visited changes while it is being taken.
    */
   static *take(value: object): Sliced<ValueSnapshot> {
     const snapshot = new ValueSnapshot();
@@ -168,8 +169,8 @@ export class ValueSnapshot {
   }
 
   /**
-   * Uses `forEach`, because `for…of` allocates two objects per entry, and collecting them would lengthen this blocking
-   * step.
+   * Compares the entries of a map. `matches` cannot yield, so it must be fast. This uses `forEach`, because `for…of`
+   * allocates two objects per entry.
    */
   #matchesEntries(map: ReadonlyMap<unknown, unknown>): boolean {
     let isSame = true;

@@ -21,9 +21,9 @@ export interface RouteRequest extends Address, Omit<https.RequestOptions, keyof 
 type TunnelOptions = ConnectionOptions & Address & { readonly tunnelSignal?: AbortSignal | undefined };
 
 /**
- * Headers that the proxy interprets, which callers must not set. With a wrong length, the author of a rule could
- * smuggle a second request inside the first, or capture the next request on this connection. Either would bypass the
- * list of servers that the author may use.
+ * Headers that the proxy interprets, which are removed from a caller's request. Users can configure the headers of some
+ * requests, such as webhooks, and are restricted to a list of servers. With a wrong length, such a user could smuggle a
+ * second request to another server inside the first, or capture the next request on this connection.
  */
 const proxyHeader =
   /^(?:proxy-.*|host|connection|keep-alive|upgrade|te|trailer|expect|max-forwards|transfer-encoding|content-length)$/i;

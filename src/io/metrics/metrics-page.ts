@@ -43,7 +43,6 @@ export async function readMetricLines(
 ): Promise<readonly FamilyLines[]> {
   if (!(metrics instanceof ProcessMetrics)) return [];
   const label = process === undefined ? '' : `process="${process}"`;
-  // `visit` iterates over items, and yields to the event loop regularly.
   const visit = shareTurns(clock);
   // Run the functions that copy the counters of modules to the metrics. There can be too many for one turn.
   await visit(updatesOf(metrics), (update) => update());

@@ -38,8 +38,8 @@ export interface PacketConnection {
   /** Resumes reading after `onConnect`, or after `onPacket` has returned `wait`. */
   proceed(): void;
   /**
-   * Suspends the idle timeout while the owner delays a packet. Many clients schedule their next ping only when they get
-   * the response.
+   * Suspends the idle timeout while the owner delays its response to a packet. Many clients schedule their next ping
+   * only when they get the response, so they would be disconnected for a silence that the owner has caused.
    */
   suspendIdleTimeout(isSuspended: boolean): void;
   /**
@@ -48,8 +48,8 @@ export interface PacketConnection {
    */
   send(packet: Uint8Array): void;
   /**
-   * Discards the backlog, except for a DISCONNECT, which decides whether the will is published. Unless the client has
-   * hung up, the owner MUST close the connection next.
+   * Discards the backlog. A DISCONNECT in it is still delivered, because it decides whether the will is published.
+   * Unless the client has already closed the connection, the owner MUST close it next.
    */
   dropBacklog(): void;
   /** Sends all buffered packets, then closes the connection. */

@@ -34,8 +34,8 @@ function isReal(set: object): boolean {
 }
 
 /**
- * Returns the real timers, capturing them again if the captured ones are fake. `node:test` also mocks the `timers`
- * module, possibly before this file was loaded.
+ * Returns the real timers. `node:test` also mocks the `timers` module, so the functions that were captured when this
+ * file was loaded may be fake. In that case they are captured again, because the test may have restored them since.
  */
 function findRealTimers(): typeof realTimers {
   if (!isReal(realTimers.setTimeout) || !isReal(realTimers.setImmediate)) realTimers = { ...timers };
@@ -43,8 +43,10 @@ function findRealTimers(): typeof realTimers {
 }
 
 /**
- * Offset that is added to a fake `performance.now`, which starts at 0 and does not advance by itself. It belongs to one
- * installed fake `setTimeout`, and is in whole milliseconds, so that delays stay exact.
+ * A test's fake `performance.now` starts at 0 and does not advance by itself, but the clock must never go back.
+ * `aheadMs` is therefore added to it. It starts as the difference to the real time, and grows when a real timer fires
+ * before its fake one. It is in whole milliseconds, so that delays stay exact. The offset is computed again when
+ * another fake `setTimeout` is installed.
  */
 let fakeOffset: { readonly setTimeout: unknown; aheadMs: number } | undefined;
 
@@ -161,8 +163,9 @@ export class NodeClock implements Clock {
   };
 
   /**
-   * Drains the queue twice. The bus writes its batched events during the first pass, and the connection can then still
-   * send them in this turn. Callbacks queued after that wait for the next turn, so that they cannot starve I/O.
+   * Drains the queue twice, because a callback often queues a second one. For example, the bus writes its batched
+   * events to a connection in the first pass, and the connection sends them in the second. Callbacks queued after that
+   * wait for the next turn, so that they cannot starve I/O.
    */
   readonly #endTurn = (): void => {
     try {
@@ -237,6 +240,7 @@ class Timer {
    */
   #startBoth(delayMs: number): NodeJS.Timeout {
     const setFake = setTimeout;
+    // The global function may turn out to be real, if it was the captured one that was fake.
     if (setFake === findRealTimers().setTimeout) return setFake(this.#expire, delayMs);
     let isWaiting = true;
     const fake = setFake(() => {

@@ -114,8 +114,8 @@ export class RepeatLimitLogger implements Logger {
     }
     const { handlerStack, ...fields } = entry.fields;
     state.last = { ...entry, fields };
-    // Always print an entry with `handlerStack`, the stack of an error in a program's handler. `StackLimit` has already
-    // rate-limited those, so it may be a different bug with the same message.
+    // Always print an entry with `handlerStack`, the stack of an error in a program's handler. A stack is attached only
+    // to a limited number of entries, and it may show a different bug with the same message.
     if (isNew(state, state.last) || handlerStack !== undefined) this.#print(entry);
     else state.repeats += 1;
   }

@@ -26,8 +26,8 @@ const smallLimitBytes = 768 * 2 ** 20;
  */
 const semiSpaceBytes = 12 * 2 ** 20;
 /**
- * Largest heap that is shrunk. At this size, the GC pauses the process for up to 360 ms. In a larger heap, the pause
- * could be so long that the node's time-limited leases in the cluster expire.
+ * Largest heap that is shrunk. At this size, the GC that shrinks it pauses the process for up to 360 ms. In a larger
+ * heap, the pause could be so long that the node fails to renew its leases in the cluster.
  */
 const shrinkableHeapBytesMax = 320 * 2 ** 20;
 /**

@@ -24,14 +24,15 @@ export interface DatabaseParameters {
 }
 
 /**
- * Parses the query of a database URL. The fields of the `tls` option override it. If that option is given, the
- * certificate is verified by default.
+ * Parses the query of a database URL. `option` has the TLS settings that the user has configured beside the URL. They
+ * override those of the query. If it is given at all, TLS is required, and the certificate is verified by default.
  */
 export function readDatabaseParameters(query: URLSearchParams, option?: ClientTls): DatabaseParameters {
   const values = new Map([...query].map(([name, value]) => [normalizeName(name), value]));
   const find = (names: readonly string[]): string | undefined => names.map((name) => values.get(name)).find(Boolean);
   const ca = find(tlsNames.ca);
   const files = withoutUndefined({
+    // The value `system` selects the default CAs instead of a file.
     ca: ca === 'system' ? undefined : ca,
     cert: find(tlsNames.cert),
     key: find(tlsNames.key),
@@ -83,9 +84,9 @@ const tlsNames = {
   key: ['sslkey'],
   passphrase: ['sslpassword'],
   crl: ['sslcrl'],
-  // Boolean parameters that turn on TLS with a verified certificate. Those of the next list turn it on like
-  // `sslmode=require`.
+  // Boolean parameters that turn on TLS with a verified certificate.
   checked: ['ssl', 'tls', 'verifyservercertificate'],
+  // Boolean parameters that turn on TLS like `sslmode=require`, which verifies the certificate only if a CA is given.
   unchecked: ['usessl', 'requiressl'],
 };
 const knownNames = new Set([
@@ -116,6 +117,7 @@ function readMode(values: ReadonlyMap<string, string>, ca: string | undefined, h
   if (values.get('ssl') === 'no-verify') return 'encrypt';
   if (tlsNames.checked.some((name) => isOn(values, name))) return 'full';
   if (tlsNames.unchecked.some((name) => isOn(values, name))) return parseTlsMode('require', ca);
+  // The parameter is present, but it is false.
   if (['ssl', 'tls', 'usessl'].some((name) => values.has(name))) return 'off';
   return hasFiles || ca !== undefined ? 'full' : 'prefer';
 }

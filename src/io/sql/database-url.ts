@@ -46,8 +46,9 @@ export function readDatabaseUrl(options: DatabaseUrlOptions): DatabaseAddress {
 }
 
 /**
- * Parses the URL of a pool. Unless it is a JDBC URL, it may use anything that the driver supports, such as a Unix
- * socket.
+ * Parses the URL of a connection pool. A JDBC URL is parsed like any other. A plain URL may use anything that the
+ * driver (`pg` or `mysql2`) supports, such as a Unix socket, so the parameters that this project does not handle are
+ * passed on in `driverUrl`.
  */
 export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseAddress {
   if (/^\s*jdbc:/i.test(text)) return readDatabaseUrl({ url: text, ...(tls && { tls }) });
@@ -56,6 +57,7 @@ export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseA
   const parameters = readDatabaseParameters(query, tls);
   if (findDatabaseKind(text) === 'postgresql') {
     const strict = (tls === undefined ? findStrictPgParameters(query) : undefined) ?? parameters;
+    // `sslnegotiation` is not reported as ignored, because it is passed on to the driver.
     return { ...readForDriver(url, strict), unused: strict.unused.filter((name) => name !== 'sslnegotiation') };
   }
   // mysql2 interprets `ssl` as JSON options, or as the name of a CA bundle.
@@ -84,14 +86,16 @@ function readForDriver(url: URL, parameters: DatabaseParameters, retainedName?: 
 }
 
 /**
- * Returns the parameters as `pg` interprets them, where it is stricter than libpq: unless `uselibpqcompat` is true,
- * even `prefer` requires TLS and verifies the certificate.
+ * The driver `pg` interprets `sslmode` more strictly than libpq, PostgreSQL's own client library: even `prefer`
+ * requires TLS and verifies the certificate, unless `uselibpqcompat` is true. A URL that was written for `pg` must not
+ * become less safe here, so this returns the parameters as `pg` would read them. Returns `undefined` if the two agree.
  */
 function findStrictPgParameters(query: URLSearchParams): DatabaseParameters | undefined {
   const mode = query.get('sslmode');
   const isLibpq = query.get('uselibpqcompat') === 'true';
   if (mode === null || /^(?:disable|no-verify)/i.test(mode)) return undefined;
   if (isLibpq && (mode === 'require' || mode === 'verify-ca')) return undefined;
+  // Passing TLS options, even empty ones, makes TLS required.
   return readDatabaseParameters(query, isLibpq && mode === 'prefer' ? { verify: false } : {});
 }
 

@@ -84,8 +84,8 @@ export function waitForLogin(connection: CallbackConnection): Promise<Connection
 async function killTagged(client: Connection, id: number, tag: string): Promise<void> {
   const sql = 'SELECT id AS id FROM information_schema.processlist WHERE info LIKE ?';
   const [rows] = await client.query<RowDataPacket[]>({ sql, rowsAsArray: false }, [`${tag}%`]);
-  // If the ids differ, a proxy is in between. Kill nothing then: ProxySQL would take the server's id for that of
-  // another of its clients.
+  // Kill only if the server lists the tagged statement under the id that this client knows. If the ids differ, a proxy
+  // is in between. ProxySQL handles `KILL` itself, and would kill whichever of its own clients has that id.
   if (rows.some((row) => Number(row['id']) === id)) await client.query(`KILL ${id}`);
   await client.end();
 }

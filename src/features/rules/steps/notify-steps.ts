@@ -1,10 +1,13 @@
 /**
- * Connects the `notify` steps of a rule with its queue of unsent messages. A message waits there after a failed
- * attempt, or for its repeat limit (`every`), and the rule may be edited meanwhile. The message therefore stores
- * *marks*, fingerprints of its step, by which the running version finds the step that must send it.
+ * Connects the `notify` steps of a rule with the rule's queue of unsent messages. A message waits in that queue after a
+ * failed attempt, or while the *repeat limit* suppresses it (the step's option `every`, which allows one message per
+ * key and period).
  *
- * A *receiver* is a resource that delivers messages to a mailbox, a webhook or a chat. *Joining* combines several
- * queued messages into one.
+ * The rule may be edited while a message waits. The message therefore stores *marks*, fingerprints of the step that
+ * wrote it, by which the running version of the rule finds the step that must send it.
+ *
+ * A *receiver* is a separately configured destination, such as a mailbox, a webhook or a chat. *Joining* combines
+ * several queued messages into one.
  */
 import { type ClusterError, readField } from '../../../base/errors.js';
 import { hashText } from '../../../base/hash.js';
@@ -22,7 +25,8 @@ export interface Sender {
   readonly path: string;
   readonly name: string | undefined;
   /**
-   * `target` and `text` are hashes of the step's recipients and of its message template, as written in the rule file.
+   * `target` is a hash of the step's recipients, and `text` a hash of its message template, both as written in the rule
+   * file. The marks are built from them.
    */
   readonly target: string;
   readonly text: string;
@@ -72,15 +76,19 @@ export class NotifySteps {
     this.messages = messages;
   }
 
-  /** Returns the instance for a step, or `undefined` unless the step belongs to a running rule. */
+  /**
+   * Returns the `NotifySteps` that a running rule puts into the context of each step, or `undefined` outside such a
+   * rule.
+   */
   static of(context: RuleContext): NotifySteps | undefined {
     const steps = readField(context, 'notifySteps');
     return steps instanceof NotifySteps ? steps : undefined;
   }
 
   /**
-   * Returns the fingerprints by which a later version of the rule can recognize this step, most reliable first. The
-   * path alone could send a message to the wrong people.
+   * Returns the marks by which a later version of the rule can recognize the step at `path`, most reliable first. Marks
+   * that another step shares are omitted. The path alone is not a mark: after a step has been inserted, the same path
+   * names another step, which would send the message to the wrong people.
    */
   marksOf(path: string): readonly string[] {
     const sender = this.senders.get(path);
@@ -105,7 +113,7 @@ export class NotifySteps {
   }
 }
 
-/** Combines two hashes, to make a collision between addresses, events or steps unlikely. */
+/** Hashes a string. Two 32-bit hashes with different seeds are combined, to make collisions unlikely. */
 export function toHash(text: string): string {
   return `${hashText(text, 1) >>> 0}.${hashText(text, 2) >>> 0}`;
 }

@@ -16,13 +16,16 @@ import { readStepTls } from './step-tls.js';
 import { UsedSecrets } from './used-secrets.js';
 
 /**
- * The `notify` step of a rule: sends a message to people, by mail, by webhook or through a *receiver*, a resource that
- * has its own destination. It passes on the message, or nothing if the *repeat limit* suppressed it, which allows one
- * message per `key` in each period `every`.
+ * The `notify` step of a rule: sends a notification to people, by mail, by webhook or through a *receiver*, a
+ * separately configured destination. The step then passes its input (`RuleMessage`) on to the next step, with the text
+ * of the notification as its value.
  *
- * A suppressed message about an alarm is sent later. If many alarms share the key, their messages are *joined* into
- * one. If an attempt fails, the step fails, but the message is queued for retries, unless `retry` allows only one
- * attempt.
+ * With the option `every`, a *repeat limit* allows one notification per `key` in each period. A suppressed input is not
+ * passed on. If it is about an alarm, its notification is sent later. If several alarms share the key, their
+ * notifications are *joined* into one.
+ *
+ * If an attempt to send fails, the step fails. The notification then waits for further attempts in the rule's queue of
+ * unsent messages, unless the rule's `retry` allows only one attempt.
  */
 export const notify: RuleStep<NotifySettings> = {
   read: (field: FileField): NotifySettings => {
@@ -30,7 +33,8 @@ export const notify: RuleStep<NotifySettings> = {
     const [mail, receiver] = [fields.optional('mail'), fields.get('receiver')];
     const conflictingFields = mail === undefined ? ['subject'] : ['webhook', 'body', 'headers'];
     if (receiver === undefined) {
-      // `refuse` reports an error for each listed field that is present. The strings say what was expected and found.
+      // A step has exactly one destination, so reject the fields of the other kinds. The two strings become the
+      // "expected" and "found" parts of the error message.
       fields.refuse(conflictingFields, 'mail with subject, or webhook with body and headers', 'beside the other');
     } else {
       const destinationFields = ['mail', 'subject', 'webhook', 'body', 'headers', 'timeoutMs', 'tls'];
@@ -61,8 +65,8 @@ interface Target {
     onlyAddresses?: readonly string[],
   ) => Promise<unknown>;
   /**
-   * Returns a string that differs for different recipients. `text` is passed only if the message may be joined with
-   * others.
+   * Returns a string that identifies the recipients, so that notifications for different people are never joined.
+   * `text` is passed only if the notification may be joined with others.
    */
   readonly addressOf: (message: RuleMessage, text: string | undefined) => string;
   /** Maximum length up to which messages are joined. */
@@ -73,8 +77,11 @@ interface Target {
 interface NotifySettings extends Target {
   readonly text: RuleValue<string>;
   /**
-   * Derived from the source in the rule file: `target` and `text` are hashes, and `sending` is the source of the fields
-   * that each attempt evaluates.
+   * What the step looks like in the rule file.
+   * - `target`: a hash of the fields that name the recipients.
+   * - `text`: a hash of the template of the text.
+   * - `sending`: the unevaluated fields that each attempt evaluates again. A variable of the rule that is not mentioned
+   *   in them need not be stored with a queued notification.
    */
   readonly source: Readonly<Record<'target' | 'text' | 'sending', string>>;
   readonly everyMs: number | undefined;
@@ -144,9 +151,11 @@ class NotifyStep implements RuleNode {
   }
 
   /**
-   * Makes one attempt, and reports its outcome to the rule's queue. An expression that is too slow for one turn of the
-   * event loop makes `send` throw synchronously, and the step is restarted later. That is not a failed attempt, so this
-   * method is not `async`, and does not catch it.
+   * Makes one attempt, and reports its outcome to the rule's queue.
+   *
+   * This method must not be `async`. If an expression of the step is too slow for one turn of the event loop, `send`
+   * throws synchronously, and the rule restarts the step later. That exception must reach the rule without being
+   * reported as a failed attempt.
    */
   #attempt(stepMessage: StepMessage): Promise<void> {
     const { event, text } = stepMessage;
@@ -154,8 +163,9 @@ class NotifyStep implements RuleNode {
       () => this.#messages?.sent(stepMessage, this.#settings.isReceiver === true),
       async (thrown: unknown) => {
         const error = ClusterError.from(thrown, 'unavailable');
-        // A permanent error ends the attempts, unless a mail server has rejected some addresses only temporarily
-        // (`readDeferred`). The queue retries just those, whereas the rule's `retry` would resend the mail to all.
+        // A permanent error (`isFinal`) normally ends the attempts. The exception is a mail that was accepted for some
+        // addresses and temporarily rejected for others (`readDeferred`). The queue retries only the rejected
+        // addresses, whereas the rule's `retry` would send the mail to everybody again.
         const isLast =
           (isFinal(error) && readDeferred(error) === undefined) || readField(this.#context, 'attempts') === 1;
         // If the rule's `retry` is about to make another attempt, the queue must not retry as well.
@@ -213,7 +223,8 @@ function readWebhook(fields: NotifyMap): Target {
   const addressOf: Target['addressOf'] = (message, text) => {
     const url = toOutline(target.url(message));
     if (text === undefined) return url;
-    // The body can also select the recipient, such as a Telegram chat, so it is included, with the text masked.
+    // The body can also select the recipient, such as a Telegram chat, so it is part of the address. The text is
+    // replaced with a placeholder, so that two notifications that differ only in their text have the same address.
     return url + toJson(bodyOf(message, text)).replaceAll(toJson(text).slice(1, -1), secretMark);
   };
   return { send, addressOf, bytesMax: chatBytesMax };

@@ -38,8 +38,10 @@ export const bridge: RuleStep<Target> = {
 };
 
 /**
- * Creates a step that builds an event with `outputOf` and passes it to `send`. `mustStore` is true if the message has
- * an `OutputTracker`, which waits until the target has stored the event.
+ * Creates a step that builds an event with `outputOf` and passes it to `send`.
+ *
+ * A rule that must not lose its outputs, for example with replication, attaches an `OutputTracker` to the message. The
+ * tracker repeats the send until the stream or bridge has stored the event. `mustStore` is true for such a message.
  */
 function createSender(
   target: StepTarget,

@@ -14,8 +14,8 @@ export const repeatLimitMap = 'scalebus.rule-notices.1';
  */
 const keysMax = 100_000;
 /**
- * Delay before checking again while a message of the key is in flight. That message may fail, and then starts no
- * period.
+ * Delay before checking again while another message with the same key is being sent. If that message fails, it does not
+ * start a period, and the waiting message may be sent instead.
  */
 const inFlightRetryMs = 5000;
 

@@ -13,8 +13,9 @@ import { ignoreOutput, publishOutput, withStepId } from './step-parts.js';
 export const to: RuleStep<RuleValue<string>> = {
   read: (field: FileField) => {
     const topic = textOf(field.node);
-    // `reach` is set only for a new rule of a tenant. Such a rule must not forge the events with which nodes announce
-    // what has happened to devices and clients.
+    // A tenant must not forge the events with which nodes announce what has happened to devices and clients. Only a
+    // rule that a tenant is submitting has `reach` (the servers that it may contact), so the operator's rules and rules
+    // that are already stored are not checked.
     if (field.scope.secrets.reach !== undefined && isNodeStatusTopic(topic.startsWith('/') ? topic : `/${topic}`)) {
       field.refuse('another topic, because only nodes say what has happened to a device or a client', topic);
     }

@@ -46,10 +46,11 @@ export interface TotalVersion {
 }
 
 /**
- * Delays before the directory is read again.
- * - `doubt`: after a change may have been missed.
- * - `settled`: a second read after that, when the directory has finished moving its data between nodes.
- * - `trust`: the period otherwise, because a change can also be lost without any sign.
+ * Delays before the next full read of the directory.
+ * - `doubt`: after a sign that a change was missed, such as a node that has left.
+ * - `settled`: for a second read after that, because the directory may still have been moving its data between nodes
+ *   during the first.
+ * - `trust`: without such a sign, because a change can also be lost unnoticed.
  */
 const rereadDelaysMs = { doubt: 2000, settled: 30_000, trust: 3_600_000 };
 /**
@@ -58,8 +59,8 @@ const rereadDelaysMs = { doubt: 2000, settled: 30_000, trust: 3_600_000 };
  */
 const quietFailuresMax = 5;
 /**
- * Maximum number of keys with an active alarm that one tick includes even if they have no device. Later ticks clear the
- * remaining alarms.
+ * A key that has lost all its devices still needs a total, so that its active alarm can clear. A tick adds at most this
+ * many keys with an active alarm. Later ticks handle the rest.
  */
 const alarmKeysMax = 10_000;
 
@@ -167,12 +168,14 @@ export class LiveTotal {
   #onEvent({ topic, value, headers, source }: BusEvent): void {
     const { name } = this.#version.rule;
     const topicDevice = findTopicDevice(name, topic);
-    // A total that is published as a report must not count itself.
+    // A rule can publish its total as a device report that matches its own topics. Skip such a report, which has the
+    // rule's name in its id header, or the total would include itself.
     if (topicDevice === undefined || headers[idHeader]?.startsWith(`${name}/`) === true) return;
     // The name is copied, because a substring would keep the whole topic alive in the cache.
     const [device, timeMs] = [copyText(topicDevice), findReportMs(value, this.#deps.clock.wallMs())];
     try {
-      // `order` holds the device's own timestamp, by which the table recognizes a report that arrives late.
+      // `order` is the position of the report among those of its device. With it, the table ignores a report that
+      // arrives after a newer one.
       const order = findOrder({ topic, value, headers }, this.#deps.clock.wallMs());
       if (topic.endsWith(reportEnd)) return this.#table.addReport(device, value, timeMs, order);
       // Any other subscribed topic announces the removal of the device.
@@ -198,8 +201,10 @@ export class LiveTotal {
 
   /**
    * Schedules a full read because changes may have been missed, through lost events (`loss`) or a change of membership
-   * (`members`). Lost events suggest that this node is overloaded, and a read costs one call per device, so `loss`
-   * leaves a longer pause after the previous read.
+   * (`members`). If a read is running, the next one is scheduled when it ends.
+   *
+   * Lost events suggest that this node is overloaded, and a read costs one call per device. After `loss`, the read
+   * therefore waits until 30 s have passed since the previous one, instead of 2 s.
    */
   #markStale(cause: 'loss' | 'members'): void {
     this.#mayBeStale = true;
@@ -275,8 +280,9 @@ export class LiveTotal {
   }
 
   /**
-   * Schedules the next tick at a multiple of `everyMs`, so that two owners of a key emit the same timestamp. `lastMs`
-   * is the time of the previous tick, or 0. It is not repeated if its timer fired early.
+   * Schedules the next tick at a multiple of `everyMs` on the wall clock, so that the timestamps stay the same when a
+   * key moves to another node. `lastMs` is the time of the previous tick, or 0 if there was none. If the timer of that
+   * tick fired early, the next multiple is still `lastMs`, and is skipped so that the tick does not run twice.
    */
   #scheduleTick(lastMs: number): void {
     const { clock } = this.#deps;

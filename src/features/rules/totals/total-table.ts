@@ -9,10 +9,13 @@ import { isOlderValue, type ReportOrder } from '../../devices/api/machine/report
 import { keyToMessage, type RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey, type TotalPlan } from '../machine/rule-plan.js';
 
-/** The fields of a rule's compiled `total` that determine which values a table holds. */
+/**
+ * The fields of a rule's compiled `total` that determine which values a table holds: the topic patterns of the reports
+ * (`from`), the label by which devices are grouped, and the paths of the values in a report.
+ */
 export type TotalInput = Pick<TotalPlan, 'from' | 'label' | 'paths'>;
 
-/** The results of one key. */
+/** The total of one group of devices, such as one site: the named sums, counts, minimums, maximums and averages. */
 export interface Total {
   readonly properties: Readonly<Record<string, number>>;
   /** The results including recently expired values. It contains only those that differ from `properties`. */
@@ -26,14 +29,21 @@ export type Totals = ReadonlyMap<string, Total>;
 interface DeviceRow {
   /** Key of the total to which the device contributes. Undefined if the device has no usable value for the label. */
   key: string | undefined;
-  /** True once the directory has reported the device or its removal. */
+  /**
+   * True once the device directory, the cluster's list of devices, has announced the device or its removal. False for a
+   * device that is known only from its reports.
+   */
   isListed: boolean;
   /** Time of the last removal of the device, or `-Infinity`. Reports up to this time are ignored. */
   removedMs: number;
-  /** Two entries per path: the time of the value, and then the value, or NaN if there is none. */
+  /**
+   * The latest value of each path with its time, flattened to save memory: `[time0, value0, time1, value1, ...]`. A
+   * missing value is NaN.
+   */
   readonly numbers: number[];
   /**
-   * For each path, the device's own timestamp of the report that last set it. It identifies reports that arrive late.
+   * For each path, the position of the report that last set it among the reports of the device. A report that arrives
+   * after a newer one is recognized by it, and ignored.
    */
   readonly orders: (ReportOrder | undefined)[];
 }
@@ -41,8 +51,9 @@ interface DeviceRow {
 /** Units of work between two yields to the event loop. They amount to a few milliseconds. */
 const stepsPerSlice = 20_000;
 /**
- * Minimum time for which a key still gets totals after losing its last device. It is longer than a failover, so that
- * some node emits the total of 0.
+ * Minimum time for which a key still gets totals after losing its last device. Its sum must be emitted as 0 at least
+ * once. This time is longer than a failover, so that this also happens if the node that emits the key's totals fails
+ * just then.
  */
 const emptyKeyMs = 60_000;
 /** Maximum length of a key, the same as for any other key of a rule. */
@@ -117,6 +128,7 @@ export class TotalTable {
   setLabels(device: string, labels: Readonly<Record<string, string>>): void {
     const { label } = this.#input;
     const row = this.#getOrCreate(device);
+    // A total without a label has one group for all devices, whose key is `singleKey`.
     const value = label === undefined ? singleKey : (findLabel(labels, label) ?? '');
     const key = label !== undefined && this.#qualifiesKeys ? toClusterName(findTenant(device), value) : value;
     row.key = value === '' || key.length > keyLengthMax ? undefined : key;
@@ -152,13 +164,13 @@ export class TotalTable {
   }
 
   /**
-   * Computes the totals at `nowMs`. The `requiredKeys` keys get a total even if they have no device, and so does a key that
-   * recently lost its last one.
+   * Computes the totals at `nowMs`. A key without devices gets a total only if it is in `requiredKeys`, or has recently
+   * lost its last device.
    */
   *sum({ results, maxAgeMs, everyMs }: TotalPlan, nowMs: number, requiredKeys: Iterable<string> = []): Sliced<Totals> {
     const isSliceFull = countSteps(stepsPerSlice);
-    // The *cells* of a key accumulate four numbers per path: count, sum, minimum and maximum. `fresh` omits expired
-    // values, and `all` includes them.
+    // The accumulators (*cells*) of each key, with four numbers per path: `[count0, sum0, min0, max0, count1, ...]`.
+    // `fresh` omits expired values, and `all` includes them.
     const cells = new Map<string, { readonly fresh: number[]; readonly all: number[] }>();
     const createCells = (): number[] => this.#roots.flatMap(() => [0, 0, Infinity, -Infinity]);
     const getOrCreateCells = (key: string) => {
@@ -167,6 +179,7 @@ export class TotalTable {
       return keyCells;
     };
     for (const { key, numbers, removedMs } of this.#rows.values()) {
+      // A removed device counts again only if it has sent a value since. The times are at the even indexes.
       const isRemoved = removedMs > -Infinity && numbers.every((timeMs, at) => at % 2 === 1 || timeMs <= removedMs);
       if (key !== undefined && !isRemoved) {
         const { fresh, all } = cells.get(key) ?? getOrCreateCells(key);
@@ -230,8 +243,8 @@ function spansTenants(patterns: readonly string[]): boolean {
 }
 
 /**
- * Adds a device's values, unless older than `oldestMs`, to `cells`, which holds the count, sum, minimum and maximum of
- * each path.
+ * Adds a device's values to `cells`, except those older than `oldestMs`. The device has two entries per path (time,
+ * value) and `cells` has four (count, sum, minimum, maximum), so the cells of the path at index `at` start at `2 * at`.
  */
 function addValues(cells: number[], numbers: readonly number[], oldestMs: number): void {
   for (let at = 0; at < numbers.length; at += 2) {
@@ -245,8 +258,9 @@ function addValues(cells: number[], numbers: readonly number[], oldestMs: number
 }
 
 /**
- * Builds a total with its `withExpired`. `all` holds the cells that include expired values. Counts are omitted from
- * `withExpired`, because a count of the fresh values is always exact.
+ * Builds a total from its fresh results (`properties`) and the cells that include expired values (`all`). Counts are
+ * omitted from `withExpired`: a sum is too low while a device is silent, but a count of the fresh values is still
+ * correct.
  */
 function toTotal(results: TotalPlan['results'], properties: Total['properties'], all: readonly number[]): Total {
   const nonCounts = results.filter(({ name, kind }) => kind !== 'count' && Object.hasOwn(properties, name));

@@ -1,7 +1,7 @@
 import { emptyBytes } from '../../../base/bytes.js';
 import { LargePacket } from './large-packet.js';
 
-/** Returned by the packet callback: deliver `addedBytes` packets, `wait` until `resume` is called, or `stop` permanently. */
+/** Returned by the packet callback: deliver `more` packets, `wait` until `resume` is called, or `stop` permanently. */
 export type FrameAction = 'more' | 'wait' | 'stop';
 
 /**

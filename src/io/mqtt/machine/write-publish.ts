@@ -52,14 +52,19 @@ export function writePublish(level: MqttLevel, message: Message, fields: Publish
  */
 const sharedBytesMin = 2048;
 /**
- * Layout of `Message.templates`: 0 to 3 are the templates, 4 to 7 their shared tails, and 8 is a copy of the payload.
+ * Indexes in the cache `Message.templates`. Entries 0 to 3 are the four templates (see `toTemplateIndex`). Entries 4 to
+ * 7 are their tails, which follow the packet identifier and are the same for all subscribers. Entry 8 is a copy of the
+ * payload.
  */
 const [firstTailIndex, payloadIndex] = [4, 8];
 
 /**
- * Writes a large PUBLISH as two parts: a prefix for this subscriber, and a tail that all subscribers share. Returns
- * `undefined` if `writePublish` is at least as cheap. `original` is the message that all subscribers share, and holds the
- * cache. `message` is either the same object or, for a client of a tenant, a variant of it as that client sees it.
+ * Writes a large PUBLISH as two parts, so that its payload is not copied for each subscriber: a prefix for this
+ * subscriber, and a tail that all subscribers share. Returns `undefined` if `writePublish` is at least as cheap.
+ *
+ * `original` is the message as it was published, and holds the cache. `message` is what this subscriber gets. It is the
+ * same object, except for a client of a tenant (a customer who shares the cluster), which gets its own view of the
+ * message with the same payload.
  */
 export function splitPublish(
   level: MqttLevel,
@@ -81,6 +86,7 @@ export function splitPublish(
     });
     return [prefix, (templates[payloadIndex] ??= new Uint8Array(payload))];
   }
+  // A plain QoS 0 packet needs no change per subscriber, so `writePublish` shares the whole template.
   if (head === 0x30) return undefined;
   const index = toTemplateIndex(level, qos);
   const template = (templates[index] ??= buildTemplate(level, message, qos));
@@ -99,7 +105,8 @@ function toTemplateIndex(level: MqttLevel, qos: Qos): number {
 
 function buildTemplate(level: MqttLevel, message: Message, qos: Qos): Uint8Array {
   const parts = { head: qos === 0 ? 0x30 : 0x32, packetId: 1, own: undefined, topic: message.topic, hasPayload: true };
-  // Copy the template out of the short-lived block, because the message may stay queued for a long time.
+  // `build` allocates from a shared block of memory. Copy the template out of it, or a message that stays queued would
+  // keep the whole block alive.
   return build(level, message, parts).slice();
 }
 

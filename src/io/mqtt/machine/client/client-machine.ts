@@ -75,7 +75,7 @@ const connectionLevelCodes: ReadonlySet<number> = new Set([
  *
  * States:
  * - `connecting`: CONNECT has been written, and only CONNACK is accepted.
- * - `onConnack`: the driver may publish and subscribe, and pings are sent.
+ * - `open`: the driver may publish and subscribe, and pings are sent.
  * - `ended`: entered on failure or `disconnect`. It is final, and input is ignored.
  *
  * A packet identifier is not reused while it is in `#inFlight` or `#subscribing`. The response timeout runs only while
@@ -95,7 +95,7 @@ export class ClientMachine<Token> {
    * until its last SUBACK.
    */
   readonly #subscribing = new Map<number, PendingSubscribe>();
-  /** The protocol level, and the limits that the server announced in its CONNACK properties (`terms`). */
+  /** The protocol level, and the properties of the server's CONNACK, which announce its limits. */
   readonly #server: { readonly level: MqttLevel; terms: Properties };
   #state: 'connecting' | 'open' | 'ended' = 'connecting';
   #keepAliveMs: number;

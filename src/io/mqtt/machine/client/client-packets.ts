@@ -104,8 +104,8 @@ const fields = new ByteWriter();
 const writtenProperties = new WeakMap<Properties, Uint8Array>();
 
 /**
- * Appends a PUBLISH to `output`. A `packetId` of 0 means QoS 0. `server.terms` has the limits from the server's
- * CONNACK. Returns false, and appends nothing, if the packet is larger than the server allows.
+ * Appends a PUBLISH to `output`. A `packetId` of 0 means QoS 0. Returns false, and appends nothing, if the packet is
+ * larger than the server has allowed in its CONNACK.
  */
 export function addPublish(
   output: ByteWriter,
