@@ -18,6 +18,7 @@ interface PendingSubscribe {
   readonly packet: SubscribePacket;
   /** The SUBACK code of each processed filter: its granted QoS, or the reason code of its refusal. */
   readonly granted: number[];
+  /** The granted filters, whose retained messages are sent after the SUBACK. `isNew` is false for a repeated one. */
   readonly added: { readonly subscription: Subscription; readonly wanted: SubscribeFilter; readonly isNew: boolean }[];
 }
 
@@ -28,8 +29,9 @@ const chunkRefusalsMax = 10_000;
 /** Filters per chunk while the reason codes of an UNSUBSCRIBE are looked up. */
 const chunkLookupsMax = 5000;
 /**
- * Above this many unpublished `subscribed` events, a long SUBSCRIBE publishes some of them before its SUBACK, for
- * filters that are already in effect. A disconnect publishes all remaining events in one step, so this bounds its work.
+ * Limit for the `subscribed` events that a long SUBSCRIBE holds back until its SUBACK. If the client disconnects, all
+ * of them are published in one step, which must not block the event loop. Above the limit, events are therefore
+ * published early, for filters that are already in effect.
  */
 const unannouncedMax = 2000;
 
@@ -57,9 +59,12 @@ function findRefusalReason(code: number): string {
  * Handles SUBSCRIBE and UNSUBSCRIBE for one client of the broker, and starts the delivery of retained messages. A
  * request with many filters is processed in chunks, so that it does not block the event loop.
  *
- * The response waits until the change is in effect in the cluster. A new subscription is then _announced_ with a
- * `subscribed` event on the bus. A handler returns `more` to continue reading, `wait` to pause until the response, or
- * `stop` if the client was disconnected.
+ * This class validates filters and sends the responses. The subscriptions themselves are changed through `entry`, the
+ * broker's `SessionEntry` for the client's session. The response waits until that change is in effect in the cluster. A
+ * new subscription is then _announced_ with a `subscribed` event on the bus.
+ *
+ * `subscribe` and `unsubscribe` tell the connection how to go on: `more` to read the next packet, `wait` to pause
+ * reading until `client.proceed()` is called, or `stop` if the client was disconnected.
  */
 export class SubscriptionRequests {
   /** True while a request has no response yet, so the next packet must wait. */
@@ -118,9 +123,10 @@ export class SubscriptionRequests {
     const waits: Promise<unknown>[] = [];
     const filtersMax = findPacketFiltersMax(context.limits);
     const from = granted.length;
+    // Filters beyond `filtersMax` are only refused, so their chunks can be much larger.
     const end = from < filtersMax ? Math.min(from + chunkFiltersMax, filtersMax) : from + chunkRefusalsMax;
-    // New filters of a persistent session. They count towards the quota only once the node that stores the session has
-    // them.
+    // The filters of a persistent session (`isStored`) count towards the quota only after the node that stores the
+    // session has received them. Count the new ones here, so that a single chunk cannot exceed the quota.
     let uncounted = 0;
     for (const requested of filters.slice(from, end)) {
       const subscription =
@@ -130,10 +136,12 @@ export class SubscriptionRequests {
       if (subscription === 'protocol-error') {
         return client.violate(codes.protocolError, 'No Local is not allowed for a shared subscription');
       }
+      // The filter is refused, and the number is the reason code for the SUBACK.
       if (typeof subscription === 'number') {
         context.reports.add('filtersRefused', session.clientId, findRefusalReason(subscription), requested.filter);
         granted.push(subscription);
-        // Remove a member that has lost its permission, or it would take messages from the rest of its group.
+        // The client repeats a shared subscription for which it has lost the permission. Remove the old subscription,
+        // or the client would still be chosen for messages that the other members of the group should get.
         const isMember = session.subscriptions.get(requested.filter)?.group !== undefined;
         if (isMember && subscription === codes.notAuthorized) waits.push(...this.#removeFilters([requested.filter]));
         continue;
@@ -268,7 +276,7 @@ export class SubscriptionRequests {
    * never.
    */
   #sendRetained(subscription: Subscription, handling: 0 | 1 | 2, isNew: boolean): void {
-    // A shared subscription gets no retained messages (4.8.2).
+    // A shared subscription gets no retained messages (MQTT 5, section 4.8.2).
     if (subscription.group !== undefined || handling === 2 || (handling === 1 && !isNew)) return;
     this.#retained ??= new RetainedSender(this.#deps.context, this.#deps.entry, () => (this.#retained = undefined));
     this.#retained.add(subscription);

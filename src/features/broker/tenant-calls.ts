@@ -8,8 +8,9 @@ import { readName, type TenantCall, unchanged } from '../../host/operations/tena
 import type { ShownClient, ShownRetained } from './admin-rows.js';
 
 /**
- * A client id or a topic filter. An empty client id lists all clients. Later pages are requested with `[text, after]`,
- * where `after` is the last client id or topic of the previous page.
+ * The input of a paged list: a client id for the list of sessions, where an empty one selects all, or a topic filter
+ * for the list of retained messages. Later pages are requested with `[text, after]`, where `text` is that same id or
+ * filter, and `after` is the last client id or topic of the previous page.
  */
 export type ListQuery = string | readonly [text: string, after: string];
 

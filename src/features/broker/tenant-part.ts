@@ -11,11 +11,12 @@ import { brokerContract } from './operations.js';
 import { runningBrokersOf } from './running-brokers.js';
 
 /**
- * Finds the MQTT data of tenants on this node, so that a tenant's storage can be measured and its data deleted with it:
- * sessions with their wills and queues, and retained and delayed messages.
+ * Returns the broker's contribution to the search for the data of tenants, by which a tenant's storage is measured and
+ * its data is deleted with it. The broker has sessions with their wills and queues, and retained and delayed messages.
+ * The feature loader requires the export name `extend`.
  *
- * Each item is reported to `search` with a function that removes it: through `own` if only this node reports it, and
- * through `shared` if several nodes may.
+ * Each item is reported with its tenant and a function that removes it. `search.own` is for an item that only this node
+ * reports, and `search.shared` for one that several nodes may report.
  */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
@@ -25,8 +26,8 @@ export function extend(host: FeatureHost): TenantPart {
 }
 
 /**
- * Searches the slots that this node owns. A slot is one hash partition of the broker's records. The first character of
- * a record's key is its kind, and the rest is its client id or topic.
+ * Searches the records of a running broker. They are partitioned by hash into slots, and each node searches only the
+ * slots that it owns. The first character of a record's key is its kind, and the rest is its client id or topic.
  */
 async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantSearch): Promise<void> {
   // `shareTurns` returns a loop function that yields to the event loop now and then.

@@ -6,16 +6,20 @@ import { toTenantPayer } from '../../cluster/access/tenant.js';
 
 /** Where the quotas of a broker's users come from. */
 export interface QuotaSources {
-  /** Provides the quotas of accounts, which replace the defaults (`usual`). */
+  /** Provides the quotas of accounts and tenants. */
   readonly access?: Pick<FixedAccess, 'rightsOf'> & Partial<Pick<Access, 'findTenant'>>;
+  /** The quotas of a user whose account specifies none. */
   readonly usual?: Quotas | undefined;
   /** If false, user names are unverified, so all clients share one quota. */
   readonly verifiesUsers: boolean;
 }
 
 /**
- * Decides whose quotas an MQTT client uses, and enforces the limit on connections. The `Payer` is the user or tenant
- * that is charged, and payers with the same `owner` share their counts. A `Holding` is what one connection has charged.
+ * Decides whose quotas an MQTT client uses, and enforces the limit on connections.
+ *
+ * A `Payer` has the quotas that apply to a client, and the `owner` under whose name its usage is counted: a user or a
+ * tenant. All clients with the same owner share one count. A `Holding` tracks what one connection has added to that
+ * count, so that all of it can be released when the connection ends.
  *
  * Quotas are found by user name, because a persistent session stores nothing else about its login.
  */
@@ -31,8 +35,11 @@ export class UserQuotas implements SlotUsage {
   }
 
   /**
-   * Returns who is charged for a client, with the current quotas. A tenant is charged even before it has started on
-   * this node, because slots may be loaded earlier.
+   * Returns who is charged for a client, with the current quotas. For a client of a tenant, that is the tenant and also
+   * the client's user, if it has one.
+   *
+   * The broker can load the stored sessions of a tenant before this node knows the tenant. They are still counted under
+   * the tenant's name, only without its quotas.
    */
   payerOf(user: string | undefined, tenant: string | undefined): Payer {
     const { access, usual = noQuotas, verifiesUsers } = this.#sources;
@@ -44,8 +51,10 @@ export class UserQuotas implements SlotUsage {
   }
 
   /**
-   * Counts a connection until `end` is called, which must happen once. A connection that takes over its client id is
-   * exempt from the quota, because the old one may be dead.
+   * Counts a connection until `end` is called, which must happen once. Returns a refusal if the quota is exhausted.
+   *
+   * A client that reconnects with the same client id is not refused, because its old connection may be dead and still
+   * be counted. This allows only one extra connection for each client id.
    */
   connect(payer: Payer, clientId: string): { readonly holding: Holding; end(): void } | UsageRefusal {
     const key = payer.quotas.connectionsMax === undefined ? undefined : `${payer.owner}\0${clientId}`;

@@ -13,19 +13,21 @@ import { eventToMessage, hasTooManyBytes, valueToPayload } from './api/event-mes
 import type { ClientReports } from './client-reports.js';
 
 /**
- * Options for a bus subscription whose events may have to wait in `WaitingEvents`. Without a concurrency limit, the bus
- * never queues events itself. In its queue, one slow event would block all topics, and events could be dropped.
+ * Options for a bus subscription whose events may have to wait in `WaitingEvents`. With a concurrency limit, the bus
+ * would queue further events while a handler is pending, so one slow event would block all topics, and a full queue
+ * would drop events. Without a limit, the bus never queues.
  */
 export const withoutQueue: SubscribeOptions = { concurrencyMax: Infinity };
 
 /**
- * Limit of the buffered payloads that are already encoded. At this size, further events from edges (remote nodes or
- * clusters that send to this one) are refused. At twice this size, `OrderedTaskQueue` stops yielding and runs all its
- * tasks synchronously.
+ * Limit for the bytes of the waiting events that are already encoded. Above it, further such events from edges are
+ * refused. Other events cannot be refused, so at twice this size `OrderedTaskQueue` stops yielding and runs tasks
+ * synchronously.
  */
 const readyBytesMax = 33_554_432;
 /** Approximate memory of a waiting event, without its payload. */
 const eventBytes = 1024;
+/** Number of already encoded events that are converted between two yields to the event loop. */
 const messagesPerSlice = 1024;
 
 export interface WaitingEventsDeps {
@@ -33,7 +35,7 @@ export interface WaitingEventsDeps {
   readonly reports: Pick<ClientReports, 'add'>;
 }
 
-/** A waiting event. Both bus subscriptions of a broker may receive it, and then share this entry. */
+/** A waiting event. A broker has two bus subscriptions. If both receive the same event, they share this object. */
 interface WaitingEvent {
   readonly event: BusEvent;
   /** The MQTT topic. */
@@ -64,11 +66,14 @@ type MessageHandler = (message: Message) => void;
 
 /**
  * Converts bus events with large values to MQTT messages without blocking the event loop, by serializing their JSON in
- * time slices. This applies only to events from _edges_, which are nodes or clusters elsewhere that send to this one.
- * `BusRoutes` calls `add` for each event for which `mustWait` is true.
+ * time slices. Only values from _edges_ are serialized in this way. An edge is a node or cluster elsewhere that sends
+ * events to this cluster. `BusRoutes` calls `add` for each event for which `mustWait` is true.
  *
  * To preserve the order, a later event with the same publisher or topic as a waiting event waits too. All other events
  * bypass this queue, as do the messages of this broker's own clients.
+ *
+ * Each waiting event is a task of `#tasks`. A task is a generator (`Sliced`), and each `yield` in it lets the event
+ * loop run.
  */
 export class WaitingEvents {
   readonly #deps: WaitingEventsDeps;
@@ -78,10 +83,12 @@ export class WaitingEvents {
   readonly #lastOfPublisher = new Map<string, WaitingEvent>();
   /** Refused events, so that the second subscription gets the same refusal and it is counted once. */
   readonly #refusals = new WeakMap<BusEvent, ConversionResult>();
+  /** Estimated memory of the waiting events of each kind. */
   readonly #bytes = { long: 0, ready: 0 };
   /**
-   * Number of encoded events that may be converted before the next yield. Each new event adds one, so a slice also
-   * covers the events that have arrived since the last one, and a fast publisher cannot outrun the queue.
+   * Number of already encoded events that may still be converted before the next yield. It is reset to
+   * `messagesPerSlice` after a yield, and each new event adds one. With a fixed number per slice, a fast publisher
+   * could add events more quickly than they are converted.
    */
   #messagesLeft = 0;
   #isStopped = false;
@@ -189,8 +196,9 @@ export class WaitingEvents {
   }
 
   /**
-   * Serializes a large value. The caller yields before this and it yields at its end, because both the size check and
-   * the following copy of the payload take long.
+   * Serializes a large value. The size check at the start takes long, and so does the copying of the payload that
+   * follows this method. Each gets a slice of its own: the caller yields before the call, and this method yields before
+   * it returns.
    */
   *#serialize(event: BusEvent): Sliced<Uint8Array | ClusterError> {
     if (hasTooManyBytes(event.value, readHeapLimit())) return this.#refuse(event, 'too-large', tooManyBytesMessage);

@@ -1,6 +1,6 @@
 /**
- * The types of `node.devices`, the API of the device directory, which knows each device's entry, state and latest
- * values.
+ * The types of `node.devices`, the API of the device directory. For each device, the directory has its _entry_ (what an
+ * operator has registered, such as labels, settings and secrets), its online state and its latest values.
  *
  * The last types, from `ChildCheck` on, are the internal interface between a gateway and the device host. The gateway
  * decodes the messages of the devices that are connected to a node. The device host is the directory's side on that
@@ -354,8 +354,10 @@ export interface DeviceLogEntry {
 }
 
 /**
- * When a child device is admitted only if its entry names the parent that carries it. `parent`: always. `entry`: only
- * if the entry has secrets or a parent.
+ * The check that the directory makes before it admits a child, which is a device whose messages are sent by another
+ * device, its parent.
+ * - `parent`: the child's entry must name that parent.
+ * - `entry`: the same, but only if the entry has secrets or names some parent.
  */
 export type ChildCheck = 'parent' | 'entry';
 
@@ -373,11 +375,11 @@ export interface DevicePort {
    * precedence.
    */
   readonly onlineForMs?: number | undefined;
-  /** The topic of the message that brought the device online. A profile derives the command topic from it. */
+  /** The topic of the message that brought the device online. Some protocols derive the topic for commands from it. */
   readonly topic?: string | undefined;
   /**
-   * True if the client has not subscribed to commands. If the device connects to another node at about the same time,
-   * that other connection wins.
+   * True if this connection has not subscribed to commands. If the device connects to another node at about the same
+   * time, the connection at that other node is then preferred.
    */
   readonly givesWay?: boolean | undefined;
   /** Passes on a reply that a client has sent to another node. */
@@ -429,8 +431,8 @@ export interface AttachedDevice {
   /** Stores the properties of a report as the latest values. */
   keep(report: ValidatedReport): void;
   /**
-   * Like `keep`, for a report that may still be refused. Its values are visible meanwhile. The returned function MUST
-   * be called with the outcome.
+   * Stores the properties of a report that may still be refused. Its values are visible meanwhile. The returned
+   * function MUST be called with the outcome.
    */
   offer(report: ValidatedReport): (isAccepted: boolean) => void;
   /**

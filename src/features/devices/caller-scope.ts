@@ -21,7 +21,7 @@ export function inScope<Input>(input: Input, { deviceScope }: Requester): Scoped
   return { ...input, scope: deviceScope };
 }
 
-/** Forwards a client's call to the method, with the caller's scope added. Operations use it as their `relay`. */
+/** Forwards the RPC call of an outside client to the method that serves it, with the caller's scope added. */
 export function callInScope<Input, Output>(input: Input, request: RelayRequest<Input, Output>): Promise<Output> {
   return request.call(inScope(input, request.caller));
 }
@@ -53,8 +53,8 @@ export function toFilter<Input extends { readonly label?: readonly string[] }>(
 }
 
 /**
- * Sends a command on behalf of the caller. The call's timeout exceeds the device's, because the device's timeout error
- * is more informative.
+ * Sends a command to a device on behalf of the caller. The RPC call gets 5 s more than the command itself, so that a
+ * silent device yields the command's own timeout error, which says more than a timeout of the call.
  */
 export function sendCommandAsCaller<W extends Wire>(
   { node, caller }: OperationRequest,
@@ -66,7 +66,11 @@ export function sendCommandAsCaller<W extends Wire>(
   return markUnsent(callWire(node.rpc, wire, input, { timeoutMs, headers: { 'scalebus-user': caller.name } }));
 }
 
-/** Follows a stream method, and fails when the caller loses the permission or its scope changes. */
+/**
+ * Subscribes to a streaming method on behalf of the caller. The stream can run for long, so the permission is checked
+ * again for each item. It fails if the caller has lost the permission, or if its scope is no longer the one with which
+ * the stream began.
+ */
 export function followInScope<W extends Wire>(
   { node, clock, caller }: OperationRequest,
   permission: 'view' | 'manage',

@@ -46,7 +46,8 @@ function createApi(host: FeatureHost): Devices {
     put: async (device, entry) => {
       const directory = await load();
       const put = (): ReturnType<Devices['put']> => directory.put(device, entry);
-      // A `put` with secrets is counted while it runs, so that the revocation that it causes can be told from others.
+      // A new secret revokes the device's logins. Record that this program's own `put` is running, so that a login hook
+      // that renews a secret does not get its own client refused by that revocation.
       return entry?.secrets === undefined ? put() : whileCounted(secretPutsOf(host), toName(device), put);
     },
     remove: (device, options) => removeDevice(host, device, options),

@@ -17,20 +17,25 @@ export { findOwnRow } from '../tenant-calls.js';
 export { findCapturedName, findStateName, stateTopic } from '../directory/device-name.js';
 export { findGoodValues } from '../directory/good-values.js';
 
-/** Like `node.devices.get`, but rejects with `unavailable` while the device's entry may be on unreachable nodes. */
+/**
+ * Like `node.devices.get`, but never presents a registered device as one without labels and settings. If the device's
+ * directory entry may exist only on unreachable nodes, it rejects with `unavailable`. In the result, `isWantedUnknown`
+ * is true if the desired values have not been loaded yet.
+ */
 export async function readCompleteInfo(
   node: HostNode,
   name: string,
 ): Promise<DeviceInfo & { isWantedUnknown: boolean }> {
-  // `mayLackEntry` is true if the node that owns the record has started without its earlier records. That matters only
-  // while nodes are lost. `isWantedUnknown` is true if that node has not loaded the desired values yet.
+  // `mayLackEntry` means that no entry was found, but the node that now owns the device's record has started without
+  // the earlier records. If some nodes are unreachable, they may still have the entry.
   const info = await (await loadDevices(node)).getWithDoubts(name);
   if (!info.mayLackEntry || node.cluster.partition.lostCount === 0) return info;
   throw new ClusterError('unavailable', 'the entry of the device may be on nodes that are out of reach');
 }
 
 /**
- * Yields pages of the devices that match selectors such as `site=north`. Starts the directory only if no node runs it.
+ * Yields the devices that match the selectors in `scope`, such as `site=north`, in pages of `limit` devices. Starts the
+ * device directory if no node runs it.
  */
 export async function* eachSelected(
   node: HostNode,

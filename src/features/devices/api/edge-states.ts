@@ -63,12 +63,14 @@ export async function sendStatesToHub(
 export function receiveEdgeStates(
   node: HostNode,
 ): (states: AsyncIterable<unknown>, edge: Principal) => AsyncIterable<true | ValuesRequest> {
-  // An edge may reconnect before its old stream has ended. The old stream must then not end its devices.
+  // An edge may reconnect before its old stream has ended. The end of the old stream must then leave the devices alone,
+  // because the new stream reports on them. This map shows whether a newer stream exists.
   const latestStreamByEdge = new Map<string, unknown>();
   return async function* (states, edge) {
     const { name } = edge;
     let devices: EdgeDevices | undefined;
-    // Charges what this stream uses to the quotas of the edge's account.
+    // Tracks the devices and memory that this stream uses, and counts them towards the quotas of the edge's account
+    // until it is closed.
     const holding = usageOf(node).open(edge);
     const hasMemoryFor = createHeapCheck(holding);
     latestStreamByEdge.set(name, states);
@@ -84,6 +86,7 @@ export function receiveEdgeStates(
           // `answer` is the permission to handle requests on a topic.
           mayCommand: (topic) => edge.allows('answer', topic),
         });
+        // Enters the item in the directory. The result, if any, requests latest values from the edge.
         const request = await devices.take(state);
         if (request !== undefined) yield request;
       }
@@ -122,9 +125,9 @@ function mayReportState(edge: Principal, device: DeviceRef): boolean {
 const edgeDeviceBytes = 1024;
 
 /**
- * Returns a check that charges each device of an edge once to the edge's memory account (`holding`). It returns false
- * for a new device while the heap guard refuses the edge because memory is short. The guard reports that refusal
- * itself.
+ * Returns a function that decides whether the hub has memory for a device of an edge. The first call for a device adds
+ * its estimated memory to the usage of the edge's account. While the node is short of heap, it returns false for new
+ * devices and reports the refusal. Devices that are already counted always pass.
  */
 function createHeapCheck(holding: Holding): (device: DeviceRef) => boolean {
   const { usage, payer } = holding;
@@ -137,6 +140,7 @@ function createHeapCheck(holding: Holding): (device: DeviceRef) => boolean {
       return false;
     }
     chargedDevices.add(name);
+    // Add only the bytes. The number of devices is counted elsewhere, so the amount is 0.
     holding.add('devices', 0, edgeDeviceBytes);
     // The directory record stays after the edge has disconnected, so it is charged separately.
     holding.chargeLeftover(name, heapCosts.record);

@@ -77,7 +77,7 @@ export function createGateway(node: HostNode, options: NodeGatewayOptions): Node
   return new GatewayOnNode(node, read(nodeGatewayFields, options, { of: 'createGateway' }));
 }
 
-/** A gateway whose lifecycle is tied to its node. Until it has started, `listen` serves as its address. */
+/** A gateway that stops when its node stops. Until it has started, `address` returns the requested listen address. */
 export class GatewayOnNode implements NodeGateway {
   readonly #node: HostNode;
   readonly #options: NodeGatewayOptions;
@@ -138,8 +138,9 @@ export class GatewayOnNode implements NodeGateway {
       }
       // The gateway may have been stopped while its modules were loading.
       if (this.#stopping !== undefined) return;
-      // A node must not serve devices if its acknowledgements would guarantee less than those of the cluster that it
-      // has joined. Check that now, and stop if it becomes true later.
+      // A node without the option `copies` may have joined a cluster that has it. It would then acknowledge reports
+      // that nothing stores, although the cluster promises not to lose them, so it must not serve devices. Check that
+      // now, and stop the gateway if it happens later.
       checkMayAcknowledge(this.#node);
       this.#removeRefusalListener = onClientsRefused(this.#node, () => {
         this.stop().catch((error: unknown) => this.#node.parts.logger.error('a gateway failed to stop', { error }));
@@ -172,8 +173,9 @@ interface OpenGateway {
 
 /**
  * Creates a gateway without starting it. Its modules are imported lazily, so that only nodes with a gateway load them.
- * `payerOf` returns the quota account of a user. Only a broker passes it, because a broker counts connections and
- * messages itself.
+ *
+ * A broker passes `payerOf`, which returns whose quotas a user's resources count against. The broker counts connections
+ * and messages itself, and the gateway must charge the same accounts.
  */
 export async function openGateway(
   node: HostNode,
@@ -194,8 +196,9 @@ export async function openGateway(
     const { device, secret, verify } = deviceLogin;
     const account = `${device.product}/${device.id}`;
     const bytes = secret === undefined || verify !== undefined ? undefined : textToBytes(secret);
-    // A login with a secret or a signature is subject to the limit on wrong guesses. `isRight` says whether the secret
-    // was correct (`undefined` if unknown), and `held` is the verdict for a throttled attempt.
+    // A login with a secret or a signature goes through the node's protection against password guessing. `isRight`
+    // tells it whether the secret was correct (`undefined` if unknown), and `held` gives the verdict for an attempt
+    // that it throttles.
     const verdict = await ((secret ?? verify) === undefined
       ? devices.login(deviceLogin)
       : guessesOf(node).guard({ way: 'devices', remote, account, secret: bytes }, () => devices.login(deviceLogin), {
@@ -232,6 +235,7 @@ export async function openGateway(
     },
     gatewayOptions,
   );
+  // Tell all nodes for which products this protocol takes the time of a report from the message itself.
   offerTimedProducts(node, options.protocol?.timedProducts);
   let metrics: CounterMetrics | undefined;
   return {

@@ -18,7 +18,8 @@ export interface HistoryNote {
   readonly name: string;
   readonly value: object;
   /**
-   * Deduplication id, which is the same for each retry. A note with an id waits for the history without a time limit.
+   * Deduplication id, which is the same for each retry. With an id, `add` waits without a time limit until the note is
+   * stored.
    */
   readonly id?: string | undefined;
 }
@@ -47,6 +48,7 @@ const headers = { [traceTopicHeader]: '' };
  */
 export class HistoryNotes {
   readonly #deps: NotesDeps;
+  /** Whether a product has a history. Undefined unless the `history` feature runs on this node. */
   #hasHistory: ((product: string) => boolean) | undefined;
 
   constructor(deps: NotesDeps) {

@@ -17,8 +17,8 @@ export interface ThrottledLogin {
 }
 
 /**
- * Runs a login check under the node's limit on wrong secrets. A result that is neither an admission nor a refusal of
- * the credentials counts as neither success nor failure.
+ * Runs `check`, unless the client is throttled because of earlier wrong secrets. A result that neither admits the
+ * client nor refuses its credentials, such as `unavailable`, does not count as a guess.
  */
 export function guardLogin<Result>(
   guesses: GuessLimit,
@@ -26,11 +26,13 @@ export function guardLogin<Result>(
   attempt: ConnectAttempt & Pick<LoginAttempt, 'hidesAccount' | 'isClientName'>,
   check: () => Result | Promise<Result>,
 ): Promise<Result | ThrottledLogin> {
-  // `isClientName` makes failures also count per client id. That is the default, because a login may look up the secret
-  // by client id and accept any user name.
+  // Wrong secrets are counted per user name and per remote address. With `isClientName` they are also counted per
+  // client id. That is the default, because a login may look up the secret by client id and accept any user name, so an
+  // attacker could avoid the limit by changing the user name. `hidesAccount` keeps a user name that may be a token out
+  // of the log.
   const { remote, user = '', clientId, password, hidesAccount, isClientName = true } = attempt;
-  // A transport without client ids fills that field with the user name or the remote address, which are already
-  // counted.
+  // A transport without client ids uses the user name or the remote address as the client id. Omit it then, because
+  // those two are already counted.
   const client = clientId === remote || (way === 'devices' && clientId === user) ? undefined : clientId;
   const login = { way, remote, account: user, hidesAccount, client, isClientName, secret: password };
   return guesses.guard<Result | ThrottledLogin>(login, check, {

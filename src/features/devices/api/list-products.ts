@@ -25,8 +25,10 @@ export async function listProducts(work: GuestCommandRuntime): Promise<readonly 
  */
 function resourceToProduct({ id, text }: ResourceInfo): ProductModel {
   const [document] = parseYaml(text);
+  // The files are not available, so each `!file` reference resolves to its own name.
   const values = document?.values((file) => file);
-  // `value` has the parsed YAML values, and `typed` the same fields as the user wrote them.
+  // The parser of products needs the document in two forms: `value` as YAML interprets it (`007` is 7), and `typed`
+  // with each scalar as the user typed it (`'007'`). Reduce both to the field `properties`.
   const [value, typed] = [values?.value, values?.typed].map((all) => ({
     kind: 'product',
     properties: readField(all, 'properties'),

@@ -2,17 +2,20 @@ import { perNode } from '../../../host/host-of.js';
 import type { DeviceMessage, DeviceRef } from './device.js';
 
 /**
- * Hooks through which firmware rollouts influence the device code, which cannot import them. With `keep`, a rollout
- * stores a device's progress message before that is acknowledged. With `isUpdating`, it delays the writes of desired
- * values to a device. Each hook is unset while no rollout needs it.
+ * Hooks through which firmware rollouts influence the device code, which cannot import them. Each hook is unset while
+ * no rollout needs it.
  */
 export interface MessageHold {
   /**
+   * Lets a rollout store a device's message about the progress of its update before that message is acknowledged.
    * Called for each report and event at QoS 1 or 2. Returns `undefined` if the acknowledgement need not wait. Resolves
    * with false if the device must resend the message. Never rejects.
    */
   keep?: ((device: DeviceRef, message: DeviceMessage) => Promise<boolean> | undefined) | undefined;
-  /** Checks whether a write would now disrupt a firmware update of the device. Never rejects. */
+  /**
+   * Checks whether the device is updating its firmware. Its desired values are then written later, so that the write
+   * does not disrupt the update. Never rejects.
+   */
   isUpdating?: ((name: string) => Promise<boolean>) | undefined;
 }
 

@@ -38,8 +38,10 @@ export function offerTopics(node: HostNode, protocol: DeviceProtocol | undefined
   if (listAnnounced === undefined) return offer.end;
   const declared = new TopicOwners(owners);
   // Some protocols let devices announce further topics at run time. Accept only those that no protocol uses already.
-  // Otherwise a device could claim the topics of other devices, and hide them from the accounts that may access those.
-  // `deviceLevels` has the third topic levels of the built-in JSON protocol.
+  // Otherwise a device could claim the topics of other devices, whose accounts would then lose access to them.
+  //
+  // The built-in JSON protocol uses `{product}/{device}/{level}`, and `deviceLevels` lists the values of that third
+  // level.
   const isUnclaimed = ({ topic }: TopicOwner): boolean =>
     declared.findDevice(topic) === undefined && !deviceLevels.has(topic.split('/', 3)[2] ?? '');
   let offered: readonly TopicOwner[] | undefined;
@@ -71,13 +73,19 @@ interface Offer {
 /** The topics of each broker of a node. */
 type NodeTopics = readonly (readonly TopicOwner[])[];
 
-/** The id of an instance is the hash of its topics, so nodes with the same protocols need not query each other. */
+/**
+ * The service through which a node advertises the topics of its brokers. The id of the node's service instance is the
+ * hash of those topics. A node fetches only unknown hashes, so nodes with the same protocols never query each other.
+ */
 const contract = defineService('scalebus.device-topics', {
   version: '1.0.0',
   methods: { read: call<undefined, NodeTopics>({ idempotent: true }) },
 });
 
-/** Fallback while the topics of some node cannot be fetched: any topic may belong to any device. */
+/**
+ * Fallback while the topics of some node cannot be fetched. It declares that any topic may belong to any device, so
+ * that the permission checks err on the side of refusing.
+ */
 const fallbackTopics = [new TopicOwners([{ topic: '#', device: '*' }])];
 const retryMs = 2000;
 /**
@@ -102,6 +110,7 @@ class TopicFollower {
   readonly #topicsByHash = new Map<string, readonly TopicOwners[]>();
   /** Hashes whose topics could not be fetched from their node. */
   readonly #failedHashes = new Set<string>();
+  /** This node's service instance, or `undefined` while it has no topics to advertise. */
   #registration: { readonly id: string; stop(): void } | undefined;
   #stopRetries: Unlisten | undefined;
 
@@ -178,6 +187,7 @@ class TopicFollower {
     return Promise.all(reads);
   }
 
+  /** Passes the cached topics to the permission checks of this node. */
   #apply(): void {
     const hasUnfetchedTopics = [...this.#failedHashes].some((id) => !this.#topicsByHash.has(id));
     this.#node.parts.access.topics.set([

@@ -4,21 +4,24 @@ import type { Authenticate } from './device.js';
 import { deviceRevocationsOf, isHook } from './directory.js';
 
 /**
- * Wraps `authenticate`, so that a client must retry if the logins of its device were revoked during the check, because
- * the device got a new secret, was disabled or was removed. This closes a race: a gateway applies revocations to a
- * client only after its admission.
+ * Wraps `authenticate` to close a race with revocations. A revocation happens when a device gets a new secret, is
+ * disabled or is removed, and it disconnects the clients that are logged in as that device. It would miss a client
+ * whose login is still being checked, which could then be admitted with the old secret. Such a client is refused with
+ * `unavailable`, so that it retries.
  */
 export function refuseRevoked(node: HostNode, authenticate: Authenticate): Authenticate {
   const revocations = deviceRevocationsOf(node);
   const isCustomHook = isHook(node, authenticate);
   return async (attempt) => {
-    // The counter grows with each revocation, so later ones can be told from earlier ones.
+    // Revocations are numbered. Only those above the current number happen during this check.
     const countAtStart = revocations.count;
     const admission = await authenticate(attempt);
     const user = readField(admission, 'user') ?? attempt.user;
     if (typeof user !== 'string' || readField(admission, 'kind') !== 'admitted') return admission;
-    // A custom hook may itself store a new secret for the device. `afterHook` skips the revocation that this causes.
+    // A custom hook may itself store a new secret for the device at each login, which would refuse every client.
+    // `afterHook` returns a number that skips such revocations.
     const since = isCustomHook ? revocations.afterHook(user, countAtStart) : countAtStart;
+    // When the client's secret was issued. The expiry of an older secret does not apply to this client.
     const secretSinceMs = admission.kind === 'admitted' ? admission.pass?.secretSinceMs : undefined;
     return revocations.find(user, since, secretSinceMs) === undefined
       ? admission

@@ -5,15 +5,18 @@
  */
 export type DeviceServiceRequest =
   /**
-   * `wanted` fetches the desired state, and `firmware` the pending update. `attributes` fetches the settings, the
-   * latest values, and both of these if they can be read.
+   * `wanted` fetches the device's desired values, and `firmware` its pending update. `attributes` fetches its settings
+   * and latest values, and also the desired values and the pending update if they can be read.
    */
   | { readonly kind: 'wanted' | 'firmware' }
   | { readonly kind: 'attributes' }
   | { readonly kind: 'file'; readonly ticket: string; readonly offset: number; readonly length: number }
   /** Issues a device its own secret, for a client that has logged in with the secret of its product. */
   | { readonly kind: 'provision'; readonly secretName: 'password' | 'accessToken' }
-  /** Issues a token to any client. `key` identifies the product, and the device of the request is ignored. */
+  /**
+   * Issues an access token to a client that need not be logged in. `key` identifies the product, `secret` is that
+   * product's secret, and `id` names the new device, which gets a random id without it.
+   */
   | {
       readonly kind: 'provision-by-key';
       readonly key: string;
@@ -41,7 +44,7 @@ export interface DeviceServiceResponse {
   /** The newly issued secret, keyed by its name. */
   readonly issued?: Readonly<Record<string, string>>;
   /**
-   * Set if the request has failed. If its transport message expects a response, the device gets a status code instead.
+   * Set if the request has failed. On a transport with responses, such as HTTP, the device gets a status code instead.
    */
   readonly error?: { readonly code: string; readonly message: string };
 }

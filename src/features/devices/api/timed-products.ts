@@ -28,8 +28,8 @@ export function offerTimedProducts(node: HostNode, products: readonly string[] =
 }
 
 /**
- * Lists the products of a tenant or of the operator whose timestamps come from a profile on any node. `*` stands for
- * all products.
+ * Lists the products whose timestamps come from a profile on any node. `*` stands for all products. A tenant gets an
+ * empty list unless its setting `deviceProtocols` allows its devices to use profiles.
  */
 export function listTimedByProfiles(node: HostNode, tenant: string | undefined): readonly string[] {
   if (tenant !== undefined && node.parts.access.findTenant(tenant)?.deviceProtocols !== true) return [];

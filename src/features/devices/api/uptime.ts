@@ -25,9 +25,10 @@ export interface Uptime {
   /** Starts to persist the uptime on disk. Called when this node has timers that wait for devices. */
   persist(): void;
   /**
-   * Returns by how much to extend a timeout of `waitMs` that expired `overdueMs` ago. With `needsLogin`, the device has
-   * to log in first, so time in which logins were queueing does not count either. Call it again at the new deadline,
-   * because the outage may not be over.
+   * Returns by how much to extend a timeout of `waitMs` that expired `overdueMs` ago. For example, a timeout that
+   * included an outage of the cluster gives the device that time again. With `needsLogin`, the device must log in
+   * before it can report, so the timeout is also extended by the time in which logins were queueing. Call this again at
+   * the new deadline, because the outage may not be over.
    */
   findDelayMs(waitMs: number, overdueMs: number, needsLogin: boolean): number;
   /** True during an outage, and afterwards until devices have had time to reconnect. */
@@ -55,8 +56,9 @@ const saveIntervalMs = 10_000;
 /** A process that has missed its ticks for this long was suspended, and was not listening for devices. */
 const stallMs = 10_000;
 /**
- * How long the absence of all gateways counts as an outage. They may have been removed permanently, so afterwards any
- * ready node counts as listening: devices also report through edges, bridges and programs.
+ * How long it counts as an outage that no node has a gateway. After this time the gateways may have been removed for
+ * good, and timeouts must not be extended forever. Any ready node then counts as listening, because devices can also
+ * report through other clusters, bridges and programs.
  */
 const gatewayAwaitedMs = 3_600_000;
 /** A gateway that restarts within this time causes no warning. */
@@ -85,6 +87,7 @@ class NodeUptime implements Uptime {
   /** Number of requests for the spans of peers that are in flight. */
   #pendingFetchCount = 0;
   #gatewayCount = 0;
+  /** When some node of the cluster last had a gateway. */
   #gatewaySeenAt = -Infinity;
   /** True if some node counted as listening for devices at the last update. */
   #isUp = false;
@@ -132,12 +135,15 @@ class NodeUptime implements Uptime {
     const endAt = this.#uptimeSpans.findEndMs(dueAt - waitMs, dueAt, this.#updatedAt, needsLogin);
     const isGatewayMissing = !this.#isUp && this.#registration !== undefined && now - this.#gatewaySeenAt > restartMs;
     if (isGatewayMissing && endAt > now) this.#errorLog.warn(noGatewayMessage, '', {});
-    // During an outage or a pending request, check again soon: a peer may still report that it was listening.
+    // During an outage or while spans are being fetched, a peer may still report that it was listening, which would
+    // shorten the delay. Cap the delay then, so that the caller asks again soon.
     const recheckMs = this.#isUp && this.#pendingFetchCount === 0 ? Infinity : reconnectGraceMs;
     return Math.ceil(Math.min(endAt, now + recheckMs) - dueAt);
   }
 
   awaitsDevices(): boolean {
+    // The last span began when the last outage ended. Devices get `reconnectGraceMs` from then, plus the time in which
+    // logins were queueing (the last argument).
     const lastSpanStartAt = this.#uptimeSpans.spans.at(-1)?.[0] ?? 0;
     const graceEndAt = this.#uptimeSpans.findEndMs(
       lastSpanStartAt,

@@ -35,7 +35,7 @@ export interface ImportFlags {
 type Result = DevicePutTrial['result'];
 type Counts = Record<Result | 'bad', number>;
 type Put<PutResult> = (row: { device: string; entry: DeviceEntry }) => Promise<PutResult>;
-/** The outcome of one row: the directory's response (`answer`), or an error. */
+/** The outcome of one row: the response of the device directory, or an error. */
 type RowOutcome<PutResult> = { readonly line: number; readonly device?: string } & (
   | { readonly answer: PutResult }
   | { readonly error: ClusterError }
@@ -102,8 +102,9 @@ export async function dryRunImport(
     counts.bad += 1;
     work.print({ line, device, result: 'refused', why }, escapeControls(`refuse  ${path}:${line}: ${why}`));
   };
-  // Counts added devices per tenant, to compare them with `room`, the number that the tenant's quota still allows. A
-  // tenant's own account omits the tenant from device names, so its key is `undefined`.
+  // A dry run stores nothing, so every response has the same `room`: the number of devices that the tenant's quota
+  // still allows. Count the added devices of each tenant here, to find the row at which a real import would exceed it.
+  // If the caller is itself a tenant, device names have no tenant prefix, and the key is `undefined`.
   const addedByTenant = new Map<string | undefined, number>();
   for await (const row of putRows(work, path, flags, dryRunPut)) {
     const tenant = findTenant(row.device ?? '');

@@ -19,7 +19,7 @@ import { isRounded, restTitle, unprotectCell } from './device-cells.js';
 import { type Column, findColumns } from './device-columns.js';
 import { checkOneNumber, SettingFormats, withSettings } from './setting-cells.js';
 
-/** A parsed row of a device file, or its error (`fault`). `line` is the line on which the row begins. */
+/** A parsed row of a device file, or the reason why it is invalid. `line` is the line on which the row begins. */
 export type DeviceRow = { readonly line: number } & (
   | { readonly device: string; readonly entry: DeviceEntry }
   | { readonly fault: string }
@@ -44,8 +44,8 @@ export interface DeviceFileOptions {
   /** Allows a device to appear again with other values. Applies only to JSON lines. */
   readonly takesRepeats?: boolean;
   /**
-   * The values of a workbook's numeric cells. They always use a decimal point, so they say nothing about the format of
-   * the numbers in its text cells.
+   * Set if the CSV was converted from a workbook: the values of its numeric cells. They always use a decimal point, so
+   * they must not be used to guess how the user writes numbers in text cells.
    */
   readonly exact?: ReadonlySet<string>;
 }
@@ -57,16 +57,13 @@ interface Header {
   readonly columns: readonly Column[];
 }
 
-/** The meaning of the columns for a product that declares settings. */
+/** The columns as they are read for one product: those that match a setting of the product are settings. */
 interface TypedColumns {
   readonly columns: readonly Column[];
   readonly settings: ProductModel['settings'];
 }
 
-/**
- * Everything that is needed to read the rows. `product` applies to rows that name none, and `typed` has the columns by
- * product name.
- */
+/** Everything that is needed to read the rows. `product` is the default for rows that name none. */
 interface Table extends Header {
   readonly product: string | undefined;
   readonly typed: ReadonlyMap<string, TypedColumns>;
@@ -194,7 +191,10 @@ function learnFormats(body: string, table: Table): void {
   }
 }
 
-/** Yields the records with their line numbers. A record without `cells` stands for an unclosed quote. */
+/**
+ * Yields the CSV records with their line numbers. `skipped` describes a row that is not a device, such as one of units
+ * or totals. A record without `cells` stands for an unclosed quote.
+ */
 function* readRecords(
   body: string,
   header: Header,
@@ -220,7 +220,10 @@ function* readRecords(
   }
 }
 
-/** Detects a row of units or totals, and returns its description. `count` is the number of device rows above it. */
+/**
+ * Detects a row of units directly below the header, or a row of totals below some devices. Returns its description for
+ * a note to the user.
+ */
 function findSkipped(header: Header, cells: readonly string[], count: number): string | undefined {
   const id = cellOf(header, cells, 'id');
   const filled = cells.filter((cell) => cell !== '');
@@ -238,8 +241,8 @@ function cellOf({ columns }: Header, cells: readonly string[], requestedField: C
 }
 
 /**
- * Parses the next chunk of lines. A chunk that ends inside quotes is extended, up to the end of the file. This avoids
- * Node.js streams, because the console runs it in a browser.
+ * Parses the next chunk of lines. A chunk that ends inside quotes is extended, up to the end of the file. The parser's
+ * stream API is not used, because the web console also runs this file in a browser.
  */
 function readChunk(
   body: string,
@@ -296,7 +299,8 @@ function findHeaderIn(
   index: number,
   { delimiter: requestedDelimiter, product }: DeviceFileOptions,
 ): Header | undefined {
-  // After the first line, `:` and `/` are not delimiters: `sn:123` is an id, not a header.
+  // Any punctuation in the line may be the delimiter. After the first line, `:` and `/` are excluded, or a data row
+  // such as `sn:123` would look like a header with the id column `sn`.
   const delimiterCandidates = index === 0 ? /[^\p{L}\p{N}"_. ()*#-]/gu : /[^\p{L}\p{N}"_. ()*#:/-]/gu;
   const delimiters =
     requestedDelimiter === undefined

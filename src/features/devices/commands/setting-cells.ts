@@ -21,7 +21,8 @@ export function withSettings(columns: readonly Column[], product: ProductModel |
   const models = Object.entries(product?.settings ?? {});
   return columns.map((column) => {
     const { field, key, title } = column;
-    // A column that was only guessed to be a label or a secret, such as `bypass`, can still be a setting.
+    // A column whose title has no prefix such as `label.` was only guessed to be a label or a secret, and can still be
+    // a setting. For example, `bypass` is taken for a secret because it contains `pass`.
     const isGuessed = key === title && (field === 'label' || (field === 'secret' && key !== 'password'));
     if (field !== 'setting' && !isGuessed) return column;
     if (models.some(([name]) => name === key)) return { ...column, field: 'setting' };
@@ -29,8 +30,9 @@ export function withSettings(columns: readonly Column[], product: ProductModel |
     const found =
       word === '' ? undefined : models.find(([name, model]) => listAcceptedTitles(name, model).includes(word));
     if (found !== undefined) return { ...column, field: 'setting', key: found[0] };
-    // A column with a different unit would give a wrong value as that setting, and would be silently lost as a label.
-    // It becomes an undeclared setting instead, which the product refuses.
+    // Suppose that the column is `Limit (°F)` and the setting `limit` is in °C. Reading it as that setting would give a
+    // wrong value, and reading it as a label would hide the mistake. It becomes an undeclared setting instead, which
+    // the product refuses with an error.
     const titleWithoutUnit = normalizeTitle(key.normalize('NFKC').replace(/[([].*/s, ''));
     const hasOtherUnit =
       titleWithoutUnit !== '' &&
@@ -106,6 +108,7 @@ export class SettingFormats {
   }
 }
 
+/** A cell value or a warning, with the line of the file that it belongs to. */
 interface Finding {
   readonly line: number;
   readonly text: string;

@@ -1,7 +1,9 @@
 /**
- * Declares the CLI commands and HTTP routes for importing and exporting devices. A `Wire` is an RPC method of the
- * device directory. In an operation, `right` is the required permission, `answer` serves the HTTP request, `relay`
- * serves a client's RPC call, and `differs` documents how the route differs from its command.
+ * Declares the CLI commands and HTTP routes for importing and exporting devices.
+ *
+ * A `Wire` describes an RPC method of the device directory. `defineOperation` declares an HTTP route with the
+ * permission that it needs, and optionally exposes such a method to outside clients. `defineCommand` declares a CLI
+ * command, which calls the methods itself.
  */
 
 import { call, type MethodDefinition } from '../../../cluster/rpc/contract.js';
@@ -50,14 +52,17 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
       right: ['manage', 'devices'],
       summary: 'show what put would do with a device, and change nothing',
       input: fields({ device: required('product/id'), entry: optional('as for put', uncheckedFields<DeviceEntry>()) }),
+      // Outside clients may also call this RPC method. A tenant's device names are translated to cluster-wide ones.
       wire: tryPut,
       tenants: { input: toClusterEntry, output: unchanged },
       http: 'POST /api/devices/try-put',
       // Audited, because the response reveals whether a secret is correct.
       audit: ['device'],
       recorded: { isFrequent: true },
+      // The same handler serves the HTTP request and the RPC call of an outside client.
       answer: tryInScope,
       relay: tryInScope,
+      // For the manual: the CLI command that corresponds to this route, and how the route differs from it.
       commands: ['device import'],
       differs: 'one device in each request, as with `--dry-run`',
     }),
@@ -100,6 +105,7 @@ function createExport({ list }: TransferWires) {
         search: optional('a part of the name or of the display name'),
         ...page,
       }),
+      // The handler only calls `list`, which already confines a tenant to its own devices.
       tenants: 'by-view',
       http: 'GET /api/devices/export',
       hasStrictQuery: true,

@@ -101,8 +101,8 @@ export class DesiredCache {
   }
 
   /**
-   * Returns the goal of a device, or `undefined` if it has no desired values. The record's `wish` has the device's own
-   * desired values. Runs for each write of a record.
+   * Returns the goal of a device, or `undefined` if it has no desired values. The labels and the device's own desired
+   * values come from its directory record. This runs for each write of a record, so the goals are cached.
    */
   findGoal(name: string, { entry, wish }: DeviceRecord): Goal | undefined {
     const targets = this.#activeTargets.size === 0 ? [] : this.#listTargets(name, entry?.labels ?? {});
@@ -115,8 +115,8 @@ export class DesiredCache {
     if (cached !== undefined && cached.product === product) return cached.goal;
     const labels = targets.filter(isLabelSelector);
     const appliedTargets = targets.filter((target, index) => index < labelsMax || !isLabelSelector(target));
-    // Charge the directory's CPU budget for decoding the rows. They can be far larger than the record, from which the
-    // caller estimated the cost of this device.
+    // The directory limits its work per turn of the event loop, in units of the work on one typical device. The caller
+    // has paid only for the device's record. The rows that are decoded below can be far larger, so pay for them here.
     this.#throttle.spend(
       appliedTargets.reduce((sum, target) => sum + (this.#rows.get(target)?.length ?? 0), 0) / bytesPerDevice,
     );
@@ -137,15 +137,18 @@ export class DesiredCache {
     const ofLabels = Object.keys(labels)
       .toSorted()
       .map((label) => toClusterName(tenant, `${label}=${labels[label]}`))
-      // The label of a device outside any tenant could be named so that it looks like the target of a tenant. `selects`
-      // rules that out.
+      // A device without a tenant could have a label whose name begins with a tenant's prefix, and would then get that
+      // tenant's desired values. `selects` rules that out.
       .filter((target) => this.#activeTargets.has(target) && isLabelSelector(target) && selects(target, name, labels));
     const ofProduct = `${name.slice(0, name.indexOf('/'))}/*`;
     return this.#activeTargets.has(ofProduct) ? [...ofLabels, ofProduct] : ofLabels;
   }
 }
 
-/** Merges the layers into a goal. For each property, the first layer that has it wins. */
+/**
+ * Merges the layers into a goal. For each property, the first layer that has it wins. Invalid values are omitted, as is
+ * a layer that exceeds the size limits, together with all later ones. The goal records the first such error.
+ */
 function joinLayers(
   layers: readonly Layer[],
   product: Product | undefined,

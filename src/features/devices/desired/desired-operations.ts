@@ -38,9 +38,12 @@ const options = {
 };
 
 /**
- * The commands, HTTP routes and RPC methods that set (`want`), remove (`unwant`) and list (`wanted`) desired values,
- * which the cluster writes to devices until they report them. A target is a device, a product or a label. The scope in
- * an input limits the call to the devices of the caller's account.
+ * The CLI commands, HTTP routes and RPC methods that set, remove and list desired values, which the cluster writes to
+ * devices until they report them. A target is a device, a product or a label.
+ *
+ * Each operation is served by an RPC method (`wire`). The caller's account may be limited to some devices, so its
+ * selectors are added to the input as `scope`: by `send` for an HTTP request, and by `relay` for the RPC call of an
+ * outside client.
  */
 export const desiredOperations = [
   defineOperation({
@@ -53,8 +56,8 @@ export const desiredOperations = [
     }),
     wire: setWire,
     send: inScope<SetInput>,
-    // `relay` serves a client's RPC call, and `tenants` translates between a tenant's names and the cluster's.
     relay: callInScope,
+    // For a caller that is a tenant, add the tenant's prefix to the names in the input, and remove it from the result.
     tenants: { input: toClusterTarget, output: toTenantValues },
     http: 'POST /api/devices/want',
     audit: ['target'],

@@ -33,6 +33,10 @@ const noValues: ReadonlyMap<string, unknown> = new Map();
  * write to the device if one is needed. When desired values or products change, or a slot is loaded, a *walk* scans the
  * slot and revises its records.
  *
+ * The changes of desired values are numbered from 1, so that a walk can skip the tenants that have not changed. For
+ * example, a walk from change 7 revises only the records of tenants whose last change is 7 or later. A walk from 0
+ * revises all records.
+ *
  * A device that needs a write waits in `#due`, and is in `#writing` during the attempt. Invariants:
  * - At most one attempt runs for each device, and at most one walk for each slot.
  * - A device that is in sync or offline has no timer and is in neither collection.
@@ -46,10 +50,7 @@ export class DesiredReconciler implements RecordReviewer {
   readonly #writer: DesiredWriter;
   readonly #due = new DueNames(reconcilerLimits);
   readonly #writing = new Set<string>();
-  /**
-   * Slots that wait for a walk, each with the number of the first change of desired values that the slot has not seen.
-   * The walk reviews only the records of tenants with that change or a later one. With 0, it reviews all records.
-   */
+  /** Slots that wait for a walk, each with the number of the change from which to walk. */
   readonly #pendingWalks = new Map<number, number>();
   /** Number of the last change to each tenant's desired values. `undefined` stands for devices outside any tenant. */
   readonly #lastChanges = new Map<string | undefined, number>();
@@ -57,7 +58,7 @@ export class DesiredReconciler implements RecordReviewer {
   #changeCount = 0;
   /**
    * Slots whose stored sync states may be outdated, each with the number of the first change for which no walk has
-   * started.
+   * started. A slot can wait for a walk without being stale, if the walk only has to refill `#due`.
    */
   readonly #staleSlots = new Map<number, number>();
   /** Value of `products.changes` at the last `walkAll`. */
@@ -66,6 +67,7 @@ export class DesiredReconciler implements RecordReviewer {
   readonly #walking = new Map<number, boolean>();
   /** Slots to walk when `#deferredAlarm` fires: they have devices that did not fit into `#due`, or their walk failed. */
   readonly #deferredSlots = new Set<number>();
+  /** Timer for `#startDueWork`. It is set to a monotonic time, so `set(0)` means as soon as possible. */
   readonly #alarm: Alarm;
   readonly #deferredAlarm: Alarm;
   #isStopped = false;
@@ -132,8 +134,8 @@ export class DesiredReconciler implements RecordReviewer {
   }
 
   /**
-   * Reviews the records of the tenants whose desired values have changed. Other records are not read, so that one
-   * tenant cannot keep the nodes busy with them.
+   * Schedules a walk over the records of the tenants whose desired values have changed. It skips the records of other
+   * tenants, so that frequent changes by a small tenant do not make the nodes decode all records each time.
    */
   walkTenants(tenants: ReadonlySet<string | undefined>): void {
     this.#changeCount += 1;
@@ -158,8 +160,9 @@ export class DesiredReconciler implements RecordReviewer {
   }
 
   /**
-   * Computes the goal, sync state and next write of a device. With `isQuery`, a device without a record also gets the
-   * values of its product, because its first request can arrive before the update about its connection.
+   * Computes the goal, sync state and next write of a device. A device that the directory does not know normally has no
+   * goal. With `isQuery` it gets the values of its product, because a new device can request its desired values before
+   * the news of its connection has reached its record.
    */
   #review(name: string, record: DeviceRecord, isQuery = false): Reviewed {
     const goal = isQuery || isKnown(record) ? this.#cache.findGoal(name, record) : undefined;
@@ -256,7 +259,9 @@ export class DesiredReconciler implements RecordReviewer {
   }
 
   /**
-   * Removes as many names as fit into one event loop turn, and stores their changed sync states with a single write.
+   * Takes as many names off the list as fit into the CPU budget of one event loop turn, revises their records, and
+   * stores the changed ones with a single write. A typical record costs 1, and `weigh` is the surcharge for a large
+   * one.
    */
   async #reviewSome(names: string[]): Promise<void> {
     const records = this.#records;
@@ -276,7 +281,7 @@ export class DesiredReconciler implements RecordReviewer {
   }
 }
 
-/** True if the device has a directory entry or a `claim`, which says where it is or was connected. */
+/** True if the device is registered in the directory, or has connected at some time. */
 function isKnown({ entry, claim }: DeviceRecord): boolean {
   return entry !== undefined || claim !== undefined;
 }

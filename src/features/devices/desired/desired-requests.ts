@@ -2,7 +2,10 @@ import type { FeatureHost } from '../../../host/feature.js';
 import type { DeviceServices } from '../api/device-services.js';
 import { loadDevices } from '../api/directory.js';
 
-/** Serves the requests of devices for their desired values. */
+/**
+ * Returns the handler for a device's request for its desired values, which are the values that the device should have.
+ * The feature loader imports this file lazily, and requires the export name `extend`.
+ */
 export function extend(host: FeatureHost): Pick<DeviceServices, 'wanted'> {
   return { wanted: async (device) => (await loadDevices(host)).readDesiredForDevice(device) };
 }

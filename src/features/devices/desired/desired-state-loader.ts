@@ -4,8 +4,9 @@ import type { WantedValues, WantOptions } from '../api.js';
 import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
 
 /**
- * Name of the placement role, a replicated key-value store, that has the desired values of products and labels. It does
- * not exist in a cluster that has never used desired state.
+ * The name under which the cluster replicates the table with the desired values of products and labels. (Placement, the
+ * layer that replicates it, calls such a data set a role.) It does not exist in a cluster that has never used desired
+ * state.
  */
 export const desiredRole = 'wanted-state';
 

@@ -24,13 +24,17 @@ export type DesiredRows = readonly (readonly [target: string, spec: Uint8Array])
 
 type KnownChange = DesiredChange & { readonly known: DesiredSpec };
 
-/** The calls to the owner of the table, each with its input and its result. */
+/** The calls to the node that owns the table. Each is a pair of types: `[input, result]`. */
 interface TableCalls {
   /**
-   * Changes one target. `known` is the caller's cached value, in case the owner started without the previous records.
+   * Changes one target, and returns its resulting desired values. The caller sends its cached row as `known`. An owner
+   * that has started without the previous rows applies the change to that row, so that the other values of the target
+   * are not lost.
    */
   readonly change: [KnownChange, { readonly wish: DesiredSpec; readonly isChanged: boolean }];
-  /** Reads all rows. They are omitted if the table still has the given digest. */
+  /**
+   * Reads all rows. The input is the digest from the caller's last read, and the rows are omitted if it still matches.
+   */
   readonly read: [
     number | undefined,
     { readonly digest: number; readonly isPartial: boolean; readonly rows?: DesiredRows },
@@ -39,7 +43,10 @@ interface TableCalls {
   readonly restore: [DesiredRows, undefined];
 }
 
-/** The response of a call (`answer`), and the rows that it changes (`others`). */
+/**
+ * What a handler returns, in the form that placement expects: the response, and in `others` the rows to write or
+ * delete.
+ */
 interface Handled<Kind extends keyof TableCalls> extends Pick<CallResult, 'others'> {
   readonly answer: TableCalls[Kind][1];
 }
@@ -56,14 +63,16 @@ const tombstoneBytesMax = 40;
 
 /**
  * Replicated table of the desired values of products and labels, which the cluster writes to the matching devices until
- * they report them. Each row belongs to a target, such as `boiler/*` or `site=north`. Placement stores the rows as a
- * role with a single slot, so one node, the owner, handles all calls. Only nodes that support desired state join that
- * role.
+ * they report them. Each row belongs to a target, such as `boiler/*` or `site=north`.
+ *
+ * The rows are stored by placement, the layer that splits a named data set (a role) into slots, gives each slot an
+ * owner node and replicates it. This role has a single slot, number 0, so one node handles all calls. Only nodes that
+ * support desired state join the role.
  *
  * Every node caches the whole table (`DesiredCache`), and the owner notifies all nodes after a change. Conflicts are
  * resolved for each target by last write wins on `changedMs`. Removing values leaves a tombstone for a while, so that
- * the merge after a partition does not bring them back. If the owner started without the previous records
- * (`isPartial`), the nodes restore them from their caches.
+ * the merge after a partition does not bring them back. If the owner started without the previous rows (`isPartial`),
+ * the nodes restore them from their caches.
  */
 export class DesiredTable {
   readonly #context: DirectoryContext;
@@ -116,9 +125,9 @@ export class DesiredTable {
   }
 
   /**
-   * Handles a call synchronously, and returns its writes instead of awaiting them. Awaiting could deadlock: when
-   * several nodes join concurrently, the first write can need a new term of ownership, and that waits for the running
-   * handlers.
+   * Handles a call synchronously, and returns the row changes for placement to write. Writing and awaiting them here
+   * could deadlock: when several nodes join concurrently, placement may have to renew the ownership of the slot before
+   * it can write, and that renewal waits for all running handlers.
    */
   #handle({ key, body }: OwnedCall): CallResult {
     const { wire } = this.#deps;
@@ -137,7 +146,6 @@ export class DesiredTable {
 
   #change(target: string, { known: cachedSpec, ...change }: KnownChange): Handled<'change'> {
     const stored = this.#decode(this.#role.read(target));
-    // 0 is the only slot of the role.
     const current = this.#role.isPartial(0) && cachedSpec.changedMs > stored.changedMs ? cachedSpec : stored;
     const spec = applyDesiredChange(current, change, this.#context.clock.wallMs());
     if (spec === stored) return { answer: { wish: spec, isChanged: false } };
@@ -178,11 +186,15 @@ export class DesiredTable {
     this.#isNotified = false;
   }
 
-  /** Throws `overloaded` or `disk-full`. A row that does not grow is always accepted. */
+  /**
+   * Checks that the table has room for a row of `bytes` for this target, and otherwise throws `overloaded` or
+   * `disk-full`. A row that does not grow is always accepted.
+   */
   #checkCapacity(target: string, bytes: number): void {
     const tenant = findTenant(target);
     const current = this.#role.read(target);
     if (current !== undefined && bytes <= current.length) return;
+    // The usage after the change: targets and bytes of this row's tenant, and the bytes of all tenants together.
     const used = { targets: 1, bytes: target.length + bytes, ofTenants: bytes };
     for (const [other, value] of this.#role.records(0)) {
       const owner = findTenant(other);
@@ -199,7 +211,7 @@ export class DesiredTable {
     if (tenant !== undefined && used.ofTenants > tenantsBytesMax) {
       throw new ClusterError('overloaded', 'the cluster cannot store more desired values of tenants');
     }
-    // The error, if the node has no storage space for more.
+    // Placement cannot roll a change back, so check beforehand that no replica's store is full.
     const error = this.#role.findRoomFault?.(0);
     if (error !== undefined) throw error;
   }

@@ -27,9 +27,11 @@ const commandCost = 1;
 
 /**
  * Makes one attempt to send a device its desired values as a `write` command. `DesiredReconciler` decides when, and
- * calls this on the node that owns the device's record. The attempt and its result are stored in the record's `sync`,
- * so that another owner continues with the same backoff. The record's `claim` says to which node the device is
- * connected, and has a `session` only while it is.
+ * calls this on the node that owns the device's directory record. The device itself may be connected to another node.
+ * The record says to which, and has a `session` number only while the device is connected.
+ *
+ * The attempt and its result are stored in the record's `sync`, so that the backoff continues if another node takes the
+ * record over.
  */
 export class DesiredWriter {
   readonly #context: DirectoryContext;
@@ -64,7 +66,8 @@ export class DesiredWriter {
       return;
     }
     const syncAtStart = beginWrite(sync, claim.session, clock.wallMs(), random);
-    // Store the attempt first: an owner that has lost the slot fails here, and so never sends outdated values.
+    // Store the attempt before sending. If another node has taken the record over meanwhile, this write fails, so this
+    // node never sends outdated values.
     await records.write([{ name, before, after: { ...before, sync: syncAtStart } }]);
     count('wanted-written');
     const outcome = await this.#sendAll(name, claim, write.values);
@@ -84,8 +87,9 @@ export class DesiredWriter {
   }
 
   /**
-   * Before a retry, fetches the reported values that the device's node has not forwarded to the record yet. They can be
-   * buffered for longer than the backoff, and a device that has reported in time would get the write again.
+   * Before a retry, fetches the reported values that the device's node has not forwarded to the record yet. That node
+   * can buffer them for longer than the backoff, so without this step a device that has already reported the desired
+   * values would get them again.
    */
   async #fetchValues(name: string): Promise<void> {
     const { records } = this.#owner;
@@ -135,7 +139,8 @@ export class DesiredWriter {
       wait: 'replied',
       timeoutMs: replyTimeoutMs,
     });
-    // Record the command in the device's history only if it may have been sent.
+    // Record the command in the device's history only if it may have been sent. `canBeQueued` is true for the failures
+    // in which it certainly was not, such as `offline`.
     if (!canBeQueued(outcome) && !isInvalid(outcome)) recordInHistory?.(outcome);
     return outcome;
   }

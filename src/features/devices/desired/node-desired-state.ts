@@ -30,7 +30,10 @@ import {
 import { DesiredTable } from './desired-table.js';
 import { deviceMetrics } from '../device-metrics.js';
 
-/** Entry point of the lazily loaded desired-state code (`desiredStateExtension`). */
+/**
+ * Returns the factory with which the device directory starts desired state. The feature loader imports this file on
+ * first use, and requires the export name `extend`.
+ */
 export function extend(host: FeatureHost): (parts: DesiredStateParts) => RunningDesiredState {
   return (parts) => new NodeDesiredState(host, parts);
 }
@@ -39,8 +42,9 @@ const restoreBatchSize = 64;
 
 /**
  * Desired state on one node: the values that the cluster writes to devices until they report them. The values for one
- * device are stored in its directory record, as `wish`, and those for products and labels in a replicated table
- * (`DesiredTable`).
+ * device are stored in its record in the device directory, and those for products and labels in a replicated table
+ * (`DesiredTable`). Each record, and the table as a whole, is owned by one node. `owner.call` and `#table.call` run a
+ * request on that node.
  *
  * This class applies changes to both, keeps its cache of the table up to date, and runs the `DesiredReconciler`, which
  * sends the writes to the devices whose records this node owns.
@@ -133,9 +137,11 @@ class NodeDesiredState implements RunningDesiredState {
   ): Promise<{ readonly wish: DesiredSpec; readonly isChanged: boolean }> {
     const { owner, deps } = this.#parts;
     if (kind === 'device') return owner.call(name, 'want', change);
+    // Send the cached row along, in case the table's owner has started without the previous rows.
     const result = await this.#table.call(name, 'change', { ...change, known: this.#cache.find(name) });
-    // Refresh all nodes now, because the caller may count the pending devices next. The owner of the table later
-    // notifies any node that does not respond.
+    // Make all nodes reread the table before returning. The caller may count the pending devices next, and a node with
+    // an outdated cache would count its devices as in sync. The owner of the table later notifies any node that does
+    // not respond.
     await deps.holders.refreshDesiredValues();
     return result;
   }
@@ -145,7 +151,6 @@ class NodeDesiredState implements RunningDesiredState {
    * days offline, along with its desired values.
    */
   async #register(name: string): Promise<void> {
-    // A record has a `claim` once its device has connected.
     const { entry, claim } = (await this.#parts.owner.call(name, 'get', {})).record;
     if (entry === undefined && claim !== undefined) await this.#parts.put(name);
   }
@@ -190,8 +195,9 @@ class NodeDesiredState implements RunningDesiredState {
     const tenants = this.#cache.replace(new Map([...rows, ...lost]));
     this.#digest = digest;
     const { records } = this.#parts.owner;
-    // The reconciler is connected to the records only after the first read. Before it, devices would have seemed to
-    // have no desired values.
+    // As `records.reviewer`, the reconciler updates the sync state of each record that is written. It is installed only
+    // after the first read, because with an empty cache all devices would seem to have no desired values. The first
+    // read therefore rechecks all records, and later ones only those of the tenants with changes.
     if (records.reviewer === undefined) this.#reconciler.walkAll();
     else this.#reconciler.walkTenants(tenants);
     records.reviewer = this.#reconciler;

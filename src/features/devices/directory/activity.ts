@@ -8,9 +8,14 @@ import type { DeviceLogEntry } from '../api.js';
 import { isOlderValue, type ReportOrder } from '../api/machine/report-order.js';
 
 /**
- * The latest value of a property. The code reads the tuple by index: 0 name, 1 time, 2 value, 3 `isPartial`, 4 order, 5
- * replaced value. A partial value has only the fields that have changed since an earlier value. The order is the
- * position of its report among the device's reports, which decides which value is newer.
+ * The latest value of a property. The code reads the tuple by index:
+ *
+ * - `[0]` the name of the property
+ * - `[1]` the time of the value
+ * - `[2]` the value
+ * - `[3]` true if the value is partial: an object with only the fields that have changed since an earlier value
+ * - `[4]` the position of its report among the device's reports, which decides which of two values is newer
+ * - `[5]` for a value that is `null`, the value that it has replaced
  */
 export type LastValue = [
   name: string,
@@ -18,7 +23,7 @@ export type LastValue = [
   value: unknown,
   isPartial?: boolean,
   order?: ReportOrder,
-  /** Present only if the value is `null`, which an alarm cannot evaluate: the most recent number or short string. */
+  /** An alarm cannot evaluate `null`, so the most recent number or short string before it is retained here. */
   replaced?: LastValue,
 ];
 
@@ -35,6 +40,7 @@ export function toLastValue(
 
 /** Returns the number of the newest connection through which any of the values arrived, or 0 if none is known. */
 export function findLastConnection({ values }: Activity): number {
+  // The first item of an order is the number of the connection.
   return values.reduce((last, { 4: order }) => Math.max(last, order?.[0] ?? 0), 0);
 }
 
@@ -83,7 +89,7 @@ export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop)
   const byName = new Map(older.values.map((value) => [value[0], value]));
   for (const value of newer.values) byName.set(value[0], joinValues(byName.get(value[0]), value, onDrop));
   let sizeLeft = valuesSizeMax;
-  // Keep the newest values that fit within the limits.
+  // Sort by time, and keep the newest values that fit within the limits.
   const values = [...byName.values()]
     .toSorted((one, other) => other[1] - one[1])
     .filter(([name, , value], index) => index < propertiesMax && (sizeLeft -= name.length + sizeOf(value, 0)) >= 0);
@@ -92,8 +98,9 @@ export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop)
 }
 
 /**
- * Applies only the part of `merged` that needs about no more space than `stored`: new values of known properties,
- * unless they are longer. Calls `onDrop` if other values are dropped.
+ * Updates `stored` from `merged` without letting it grow noticeably. A value is taken only if `stored` already has its
+ * property, and if it is short or no larger than the stored value. New log lines are ignored. Calls `onDrop` if any
+ * value is not taken.
  */
 export function withoutGrowth(stored: Activity, merged: Activity, onDrop: () => void): Activity {
   const storedByName = new Map(stored.values.map((value) => [value[0], value]));
@@ -129,6 +136,7 @@ export function sizeOfValue(name: string, value: unknown): number {
  */
 export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?: OnDrop): LastValue {
   if (last === undefined) return next;
+  // Compare by the order of the reports (`[4]`), or else by time (`[1]`).
   const [earlier, later] = isOlderValue(next[1], last[1], next[4], last[4]) ? [next, last] : [last, next];
   const [name, timeMs, changes, isPartial, order] = later;
   if (changes === null && order !== undefined) {
@@ -137,11 +145,13 @@ export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?
   }
   if (isPartial !== true) return later;
   const merged = mergeByPath(earlier[2], changes);
-  // A device that keeps adding new field names must not block further updates of the property.
+  // If a device keeps adding new field names, the merged object outgrows the limit. Keep only the newest fields then,
+  // because refusing the value would freeze the property for good.
   if (!isSmall(name, merged)) {
     onDrop?.(`${name.slice(0, 64)} has lost its earlier fields, because a latest value has at most 4 KiB`);
     return toLastValue(name, changes, false, { timeMs, order });
   }
+  // The result is still partial if the earlier value was partial too.
   return toLastValue(name, merged, earlier[3] === true, { timeMs, order });
 }
 
@@ -150,6 +160,7 @@ export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?
  * not count towards the size limits.
  */
 function findReplaced(earlier: LastValue, { 5: replacedOfLater }: LastValue): LastValue | undefined {
+  // If the earlier value is `null` too, use the value that it has replaced.
   const replacedOfEarlier = earlier[2] === null ? earlier[5] : earlier;
   const newest =
     replacedOfEarlier === undefined || replacedOfLater === undefined

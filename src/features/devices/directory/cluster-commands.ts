@@ -75,9 +75,9 @@ export function planCommand(name: string, input: unknown, options: SignedOptions
 /**
  * Sends commands from callers on this node to any device of the cluster, and queues them for offline devices.
  *
- * A command for a device that is connected here (`held`) goes to it directly. Otherwise the device's record is read
- * from the node that owns it, and its `claim` says where the device is connected. The record also has the queued
- * commands (`kept`) and their outcomes (`ended`).
+ * A command for a device that is connected to this node goes to it directly, unless it may be queued. Otherwise the
+ * device's directory record is read from the node that owns it. The record says where the device is connected, and has
+ * the queued commands and their outcomes.
  */
 export class ClusterCommands {
   readonly #context: DirectoryContext;
@@ -133,8 +133,9 @@ export class ClusterCommands {
   }
 
   /**
-   * Fast path for a device that is connected to this node. Resolves with `undefined` if the device has gone. It also
-   * does so if the device talks through a server, such as another broker, that may now be connected to another node.
+   * Fast path for a device that is connected to this node. Resolves with `undefined` if the caller should look the
+   * device up in its record instead. That is the case if the device has gone, or if it is behind a server, such as
+   * another broker, that this node can no longer reach. Another node may be connected to that server by now.
    */
   async #sendLocally(
     held: HeldDevice,
@@ -142,8 +143,8 @@ export class ClusterCommands {
     signal: AbortSignal | undefined,
   ): Promise<DeviceCommandOutcome | undefined> {
     const outcome = await this.#sender.sendTo(this.#context.self.name, held.name, order, signal);
-    // Such a device has no connection of its own, so it has `onlineForMs`, and a topic from which its command topic is
-    // derived.
+    // A device behind a server is recognized by two things: it stays online for a period after each message, because it
+    // has no connection of its own, and its commands are addressed by a topic.
     const isBehindServer = held.onlineForMs !== undefined && held.port.topic !== undefined;
     return outcome !== undefined && isBehindServer && isUnreachable(outcome) ? undefined : outcome;
   }
@@ -185,6 +186,7 @@ export class ClusterCommands {
         reportRetry(this.#context, read.reason);
       } else if (read.value.record.kept?.some((command) => command.id === id) !== true) {
         return (
+          // The command has left the queue. `ended` has the outcomes of the most recent queued commands.
           new Map(read.value.record.ended).get(id) ??
           failure('unknown-answer', `the record of device ${name} has no command ${id}`)
         );

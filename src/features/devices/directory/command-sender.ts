@@ -22,8 +22,11 @@ export class CommandSender {
   }
 
   /**
-   * @param claim - The part of the device's record that says where it is connected. It has a `session` only while a
-   * node holds the device, and `isOld` if that node runs an earlier release, which takes commands only from the bus.
+   * Sends a command to a device. It tries the holder that the record names, then any node that can reach the device
+   * through a server, and then the holder that the nodes themselves report.
+   *
+   * @param claim - The part of the device's record that says where it is connected. It has a `session` only while the
+   * device is connected.
    */
   async send(
     name: string,
@@ -32,6 +35,7 @@ export class CommandSender {
     signal?: AbortSignal,
   ): Promise<DeviceCommandOutcome> {
     const holder = claim?.session === undefined ? undefined : claim.node;
+    // A node of an earlier release takes commands only as requests on the bus.
     if (holder !== undefined && claim?.isOld === true) return this.#request(name, order, signal);
     const holderOutcome = holder === undefined ? undefined : await this.sendTo(holder, name, order, signal);
     if (holderOutcome !== undefined && !isUnreachable(holderOutcome)) return holderOutcome;
@@ -41,8 +45,9 @@ export class CommandSender {
     const currentHolder = await this.#holders.find(name);
     const retryOutcome =
       currentHolder === undefined ? undefined : await this.sendTo(currentHolder, name, order, signal);
-    // Without a claim, fall back to a request on the bus. The device may be at a node of an earlier release, which has
-    // no claims for the devices that connected before the first upgraded node joined.
+    // If the record says nothing about a connection, fall back to a request on the bus. A node of an earlier release
+    // does not write records itself, and newer nodes record only the connections that they have seen it announce. A
+    // device that connected there before the first newer node joined is therefore in no record.
     return (
       retryOutcome ??
       holderOutcome ??
@@ -72,7 +77,7 @@ export class CommandSender {
     order: OutgoingCommand,
     signal: AbortSignal | undefined,
   ): Promise<DeviceCommandOutcome | undefined> {
-    // Only the claim of such a device has a `topic`.
+    // The record has a `topic` only for such a device.
     if (claim?.topic === undefined) return undefined;
     const { topic, clientId, via } = claim;
     const route = withoutUndefined({ topic, clientId, via });

@@ -20,8 +20,8 @@ const slotsPerTick = 8;
 /** A tick sends no further slot once it has sent this many devices. */
 const namesPerTick = 250;
 /**
- * A round combines several ticks. All their slots are sent at its start, so that they share network writes and disk
- * syncs.
+ * The rate is defined per tick, but while there is a backup, the slots of four ticks are sent together at the start of
+ * each round, so that they share network writes and disk syncs.
  */
 const roundMs = 1000;
 
@@ -47,7 +47,7 @@ export class DeferredSlots {
   add(slot: number, name: string): void {
     if (this.#slots.get(slot)?.names.add(name) !== undefined) return;
     this.#slots.set(slot, { since: this.#clock.now(), names: new Set([name]) });
-    // `atGrid` fires at the next multiple of the interval, so that timers coincide.
+    // `atGrid` fires at the next multiple of the interval, so that the periodic timers of a node wake it only once.
     this.#cancel ??= atGrid(this.#clock, tickMs, this.#tick);
   }
 

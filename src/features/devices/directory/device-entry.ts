@@ -23,8 +23,9 @@ const fields: ReadonlySet<string> = new Set(['parent', 'displayName', 'labels', 
 const entryBytesMax = 16_384;
 const typicalSecretsBytes = 256;
 /**
- * Maximum number of fields in one change: enough to clear a full entry and fill it again. A list item counts as a third
- * of a field, because it can be that much shorter.
+ * Maximum number of nested fields in one change, which bounds the work of validating it. It is enough to clear a full
+ * entry and fill it again. A list item counts as a third of a field, because it has no name, so an entry can hold about
+ * three times as many.
  */
 const changedFieldsMax = 6000;
 
@@ -82,14 +83,14 @@ export function changeEntry(current: DeviceEntry | undefined, change: DeviceEntr
     parent: parent === '' ? undefined : parent,
     labels: changeFields(current?.labels, change.labels),
     settings: changeFields(current?.settings, change.settings),
-    // A secret can have notes, such as data of a rotation, stored next to it. They are removed when that secret
-    // changes.
+    // The map of secrets also has metadata about a secret, such as its previous value during a rotation. That is
+    // removed when the secret changes.
     secrets: changeFields(secrets, withRemovedNotes(secrets, change.secrets)),
     disabled: (change.disabled ?? current?.disabled) === true ? true : undefined,
   });
   const text = JSON.stringify(entry);
-  // Encrypted secrets do not count towards the limit, because they are longer than what was given. A device at the
-  // limit can still be disabled.
+  // Encrypted secrets do not count towards the limit. Encryption makes them longer, so an entry that was just within
+  // the limit could otherwise never be changed again, not even to disable the device.
   const plain = Object.entries(entry.secrets ?? {}).filter(([name]) => !name.startsWith(sealedMark));
   const counted = entry.secrets === undefined ? text : JSON.stringify({ ...entry, secrets: Object.fromEntries(plain) });
   if (utf8Length(counted) > entryBytesMax) {
@@ -99,8 +100,9 @@ export function changeEntry(current: DeviceEntry | undefined, change: DeviceEntr
 }
 
 /**
- * The size of an entry for the heap guard, which refuses growth while memory is short. Disabling a device or giving it
- * secrets of typical length does not change the size, so the guard never refuses that.
+ * Returns the size by which the node decides whether a change makes an entry grow, which it refuses while memory is
+ * short. The size ignores `disabled` and counts secrets with at least their typical length, so that disabling a device
+ * or replacing its secret is never refused.
  */
 export function weighEntry(entry: DeviceEntry | undefined, wire: DirectoryWire): number {
   const { parent, labels, settings, secrets } = entry ?? {};

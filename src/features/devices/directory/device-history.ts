@@ -1,7 +1,11 @@
 /**
- * Implements `devices.history`. The past reports of a device can be in three places: a stream that records its topic,
- * the recorded history that the feature `history` keeps, or a database that a bridge writes. Unless the caller chooses
- * one, they are read from the stream and the recorded history.
+ * Implements `devices.history`. The past reports of a device can be in three places:
+ *
+ * - A stream whose definition matches the topic of the device's reports.
+ * - The store of the feature `history`, called the recorded history here.
+ * - A database that a bridge writes.
+ *
+ * Unless the caller chooses a stream or a bridge, the first two are combined.
  */
 import { findDurationMs } from '../../../config/units.js';
 import { textToTime } from '../../../base/date-text.js';
@@ -44,8 +48,9 @@ export async function readHistory(
   const fromMs = toTime('from', from ?? toMs - 3_600_000, nowMs);
   if (fromMs > toMs) throw optionError('from', 'give a time before the option to', from);
   const everyMs = every === undefined ? undefined : toDurationMs('every', every);
-  // A device behind an edge, a remote node or cluster, has the edge's prefix in its id here. Its reports have that
-  // prefix at the start of their topic instead.
+  // An edge is a remote node or cluster that forwards to this one under a topic prefix, such as `/hall1`. Its device
+  // `boiler/b1` is called `boiler/hall1/b1` here, but reports on `/hall1/device/boiler/b1/…`. So move the prefix from
+  // the id to the topic.
   const prefix = edge === undefined ? '' : (sources.prefixOf(edge) ?? '');
   const device = nameToRef(name);
   const topic = prefix + reportTopic({ ...device, id: device.id.slice(prefix.length) });
@@ -89,10 +94,11 @@ async function chooseReader(
   if (!recording.some((info) => findTenant(info.name) === tenant && retainsHistory(info))) {
     return (await findRecorded()) ?? readStream(streams, chooseStream(recording, topic, tenant), topic);
   }
-  // Read both the stream and the recorded history, because either can reach further back than the other.
+  // The stream may have deleted its oldest records, so the recorded history fills in the time before them.
   const name = chooseStream(recording, topic, tenant);
   const ofStream = readStream(streams, name, topic);
-  // Each partition deletes its records independently.
+  // Each partition deletes its records independently, so the stream is complete only from the latest of their start
+  // times.
   const logs = recording.find((one) => one.name === name)?.partitions ?? [{ name }];
   return async function* (device, range) {
     const uncoveredUntilMs = Math.max(
@@ -118,8 +124,8 @@ async function findUncoveredUntilMs(streams: Streams, name: string): Promise<num
 }
 
 /**
- * Omits the points whose time also occurs in `readOthers`, because a late report is in both sources. `readOthers` is
- * called only if there is a point to compare.
+ * Omits the points whose time also occurs in `readOthers`. A report that arrived late has an old timestamp but a recent
+ * position in the stream, so both sources would return it. `readOthers` is called only if there is a point to compare.
  */
 async function* withoutTimes(
   points: AsyncIterable<DevicePoint>,
@@ -179,7 +185,10 @@ function retainsHistory({ definition: { retention } }: StreamInfo): boolean {
   return retention?.eventsPerTopic !== 1 && retention?.untilAcknowledged !== true;
 }
 
-/** True for the inbox stream of a history, which loses its records once they are compacted. */
+/**
+ * True for a stream that the feature `history` uses as its own input buffer. It cannot be read as a history, because
+ * its records are deleted once they are compacted.
+ */
 function isHistoryStream(name: string): boolean {
   return /^history\..+\.inbox$/.test(toOwnName(name));
 }

@@ -1,7 +1,7 @@
 /**
  * Converts the directory's record of a device to what callers and watchers see, and checks devices against the filters
- * of `list`, `count` and `watch`. A record has the device's `entry` with its labels and settings, its `claim` with its
- * state and node, and `sync` with its progress towards the desired values.
+ * of `list`, `count` and `watch`. A record has the device's `entry` with its labels and settings, its connection state,
+ * and in `sync` its progress towards the desired values.
  */
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { findTenant, toOwnName } from '../../../base/tenant-names.js';
@@ -18,7 +18,7 @@ import { type Labels, selects } from '../../../cluster/access/scope.js';
  */
 export interface StateEvent extends DeviceStatus, Pick<DeviceInfo, 'labels' | 'parent'> {
   readonly version: number;
-  /** The epoch of the node to which the device is connected. */
+  /** Identifies the current run of the node to which the device is connected. Missing if it is not connected. */
   readonly epoch?: number;
   readonly wanted?: Pick<DeviceWanted, 'version' | 'state'>;
 }
@@ -29,15 +29,16 @@ export interface StateEvent extends DeviceStatus, Pick<DeviceInfo, 'labels' | 'p
  */
 export interface ScopedFilter extends DeviceFilter {
   readonly scope?: readonly string[] | undefined;
-  /** Carries the real `devices` of a filter that has `wanted`. See `toSentFilter`. */
+  /** Set only by `toSentFilter`. It then has the list of device names that the filter's own `devices` would have. */
   readonly withWanted?: Pick<DeviceFilter, 'devices'>;
 }
 
 export type ScopedQuery = DeviceQuery & ScopedFilter;
 
 /**
- * Prepares a filter for sending to other nodes. An earlier release ignores `wanted` and would select all its devices,
- * so `devices` is emptied and the real list moves to `withWanted`.
+ * Prepares a filter for sending to other nodes. A node of an earlier release does not know the condition `wanted`, on
+ * the desired state. It would ignore it and return devices that do not match. So such a filter is sent with `devices:
+ * []`, which makes that node select nothing, and newer nodes read the real list from `withWanted`.
  */
 export function toSentFilter<Filter extends ScopedFilter>(filter: Filter): Filter {
   if (filter.wanted === undefined) return filter;
@@ -113,8 +114,9 @@ export function matches(query: ScopedQuery, info: Omit<StateEvent, 'version'>): 
 }
 
 /**
- * Looks up a label for a filter. Spreadsheet titles become labels, so without an exact match the last added name that
- * differs only in case is used. Permission checks accept only the exact name.
+ * Looks up a label for a filter. Labels often come from spreadsheet titles such as `Site`, which a filter for `site`
+ * should find. So without an exact match, the last label whose name differs only in case is used. Permission checks do
+ * not use this function, and accept only the exact name.
  */
 export function findLabel(labels: Labels, name: string): string | undefined {
   if (Object.hasOwn(labels, name)) return labels[name];

@@ -40,9 +40,9 @@ export type Register = (name: string, parent?: string) => Promise<boolean>;
 type Refusal = readonly [verdict: DeviceVerdict, why: string];
 
 /**
- * Decides which devices may connect, for the gateways of this node. It reads the device's directory entry from the node
- * that owns its record, and applies the policy of its product for unknown devices and unreachable records. It does not
- * depend on the registry.
+ * Decides which devices may connect, for the gateways of this node. It reads the device's directory entry, which has
+ * its parent and secrets, from the node that owns its record. The device's product says what happens if there is no
+ * entry (`ifUnknown`), or if the record cannot be reached (`ifUnreachable`).
  */
 export class DeviceLogins {
   /** Closes the connections that used an old secret, when that secret expires after a rotation. */
@@ -82,7 +82,8 @@ export class DeviceLogins {
     const { record, isPartial } = await this.#owners.call(name, 'get', {});
     if (record.entry !== undefined) {
       const entry = applicant.verify === undefined ? record.entry : this.#decryptEntry(name, record.entry);
-      // Always refuse here, even if the product accepts devices whose record is unreachable.
+      // The secret cannot be checked. Refuse even if the product has `ifUnreachable: accept`, because the device is
+      // known to have secrets.
       if (entry === undefined) return ['unavailable', 'this node cannot decrypt its secrets'];
       const refusalOrProof = this.#checkEntry(entry, applicant, ifUnknown !== 'refuse');
       // Only a `Proof` has `sinceMs`.
@@ -90,7 +91,8 @@ export class DeviceLogins {
         ? this.#accept(name, applicant, refusalOrProof)
         : refusalOrProof;
     }
-    // The owner has started without its earlier records, so the missing entry proves nothing.
+    // `isPartial` means that the record's owner has started without its earlier records. Unless the entry has been
+    // changed or removed since (`entryRevision`), it may exist elsewhere, so treat the record as unreachable.
     if (isPartial && record.entryRevision === undefined) return this.#decideWithoutRecord(applicant);
     const parent = mayRegister ? this.#findRegisteringParent(applicant) : undefined;
     if (parent !== undefined) {
@@ -112,14 +114,18 @@ export class DeviceLogins {
   }
 
   /**
-   * Completes a login with a valid secret. The first login with an issued secret marks it as used, after which the
-   * product's secret can no longer provision the device. That fails if another client has just replaced the secret.
+   * Completes a login with a valid secret.
+   *
+   * A new device can log in with the shared secret of its product, and is then issued a secret of its own. The first
+   * login with that one marks it as used (`proof.use`), so that nobody can request another one for this device. Marking
+   * fails, and the login is refused, if another client has just been issued a replacement.
    */
   async #accept(device: string, { onProof }: LoginApplicant, proof: Proof): Promise<Refusal | undefined> {
     const refusal = proof.use && (await this.#markSecretUsed(device, proof.use));
     if (refusal !== undefined) return ['bad-credentials', refusal];
-    // The overlap is the time in which an old secret stays valid after a rotation. Track its end here too, because this
-    // node may have started after the rotation.
+    // After a rotation, the old secret stays valid for a period, the overlap. A connection with it must be closed when
+    // that ends. The rotation notifies all nodes of that time, but this node may have started later, so set the timer
+    // here too.
     if (proof.overlap !== undefined) this.overlaps.add({ device, ...proof.overlap });
     onProof?.(proof);
     return undefined;
@@ -141,6 +147,7 @@ export class DeviceLogins {
     const { dataKeys, onPlainSecret, logger } = this.#context;
     try {
       const entry = openEntry(dataKeys, name, stored);
+      // Warn of an unencrypted secret, unless that warning has been given or does not apply.
       if (dataKeys.wouldWarn && hasPlainSecret(stored)) onPlainSecret();
       return entry;
     } catch (error) {

@@ -80,8 +80,8 @@ export const noRecord: DeviceRecord = { revision: 0 };
 export const endedMax = 32;
 
 /**
- * The fixed-size header of an encoded record. A scan of a slot reads only headers. `hasKept` is true if commands are
- * queued.
+ * The fixed-size header of an encoded record. It lets a scan of a slot select and compare records without decoding
+ * them.
  */
 export interface RecordHead {
   readonly hasKept: boolean;
@@ -90,9 +90,9 @@ export interface RecordHead {
   readonly state: DeviceState | undefined;
   /** The `hashHolder` of the node that holds the device, or 0 if none does. */
   readonly holder: number;
-  /** The result of `hashVersion` for the claim. */
+  /** A hash of the version of the claim (see `hashVersion`). */
   readonly version: number;
-  /** The result of `hashVersion` for the revision. */
+  /** A hash of the record's revision (see `hashVersion`), not the revision itself. */
   readonly revision: number;
   /** The time of the revision, in seconds since 1970. */
   readonly changedS: number;
@@ -209,7 +209,8 @@ export class DirectoryWire {
   }
 
   #decodeRecord(body: Uint8Array, codec: Codec): DeviceRecord {
-    // The first byte gives the form of the encoding. Values can be cut out only from plain MessagePack (`plainByte`).
+    // In a large record, the inputs and outputs of commands are cut out before decoding and stay encoded. That works
+    // only for plain MessagePack, which the codec marks with `plainByte` as the first byte.
     if (body.length <= wholeBytesMax || body[0] !== plainByte) return this.decode(body, codec);
     const packed = new Map<string, PackedValue>();
     const bodyWithoutValues = replaceValues(body, (location, bytes) => {
@@ -228,8 +229,9 @@ export class DirectoryWire {
       ),
     );
     if (packed.size === 0) return bodyWithoutValues;
-    // A new value that contains a `Map` changes the encoding of the whole record, so packed values cannot be spliced
-    // in.
+    // If some value needs more than plain MessagePack, such as a `Map`, the codec uses another encoding for the whole
+    // record. The values that are still encoded cannot be spliced into that, so decode them and encode everything
+    // again.
     if (bodyWithoutValues[0] !== plainByte) return this.encode(mapValues(record, (value) => this.unpack(value)));
     return replaceValues(bodyWithoutValues, (location, bytes) => packed.get(location) ?? bytes);
   }
@@ -239,9 +241,9 @@ export class DirectoryWire {
   }
 
   /**
-   * Merges the records from the sides of a partition. The later entry wins, except that an entry from a side that
-   * started without the earlier records (`isPartial`) never replaces one from a complete side. Calls `dropped` if a
-   * different entry has lost.
+   * Merges the records from the sides of a partition. The later entry wins. The exception is a side whose owner started
+   * without the earlier records (`isPartial`): it could not see the real entry, so its entry never replaces one from a
+   * complete side. Calls `dropped` if a different entry has lost.
    */
   merge(name: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array {
     const all = sides.map(({ value, isPartial = false }) => ({ record: this.readRecord(value), isPartial }));
@@ -286,7 +288,7 @@ export function mapValues(record: DeviceRecord, change: (value: unknown, locatio
   return { ...record, ...(kept && { kept }), ...(ended && { ended }) };
 }
 
-/** Merges the desired state. The later `wish` wins, unless the device was removed after it was set. */
+/** Merges the desired state. The later desired values win, unless the device was removed after they were set. */
 function mergeDesiredState(
   one: DeviceRecord,
   other: DeviceRecord,

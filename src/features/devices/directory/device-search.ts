@@ -48,9 +48,10 @@ export class DeviceSearch {
    */
   async findProducts(parent: DeviceRef, ids: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const keys = ids.map((id) => childKey(refToName(parent), id));
-    // Hits are sorted so that the best one comes last and wins. A device with an entry (`isEntered`) is best. Next,
-    // prefer other products to the parent's, because earlier releases guessed the parent's product for a child and left
-    // such records.
+    // Several products can have a device with the same id behind this parent. Hits are sorted so that the best one
+    // comes last and wins in the map. A device whose entry names the parent is best. Otherwise prefer a product other
+    // than the parent's: earlier releases guessed that a child has the product of its parent, and have left such wrong
+    // records.
     const rank = ({ name, isEntered }: IndexHit): number =>
       2 * Number(isEntered) + Number(nameToRef(name).product !== parent.product);
     const hits = await this.#find(keys, () => this.#queryNodes(keys));
@@ -93,13 +94,13 @@ export class DeviceSearch {
 
   async #queryNodes(keys: readonly string[]): Promise<SearchResult> {
     const { holders, slots } = this.#deps;
-    // `asked` has one pending response for each node.
     const { asked, hasOldNodes } = holders.search(keys);
     const responses = (await Promise.allSettled(asked)).flatMap((result) => {
       if (result.status === 'rejected') reportRetry(this.#context, result.reason);
       return result.status === 'rejected' ? [] : [result.value];
     });
-    // A node of an earlier release never responds to a search, and its devices must not wait for it.
+    // A node of an earlier release cannot be searched, so its slots are never covered. Repeating the query would not
+    // help then, and would only delay the logins.
     const isFinal = hasOldNodes || responses.reduce((sum, response) => sum + response.slots, 0) >= slots;
     return { hits: responses.flatMap((response) => response.hits), isFinal };
   }

@@ -2,8 +2,8 @@
  * Handles a second client that sends messages for a device, such as a script that reports for a device that is also
  * connected itself.
  *
- * The node with the device's connection is its _holder_, and gets its commands. The `claim` in the device's record
- * names that node. The second client is a _visitor_: its messages count as the device's, but it must not replace that
+ * The node with the device's connection is its _holder_, and gets its commands. The device's directory record names
+ * that node. The second client is a _visitor_: its messages count as the device's, but it must not replace that
  * connection.
  */
 import { after } from '../../../base/clock.js';
@@ -33,8 +33,10 @@ export interface Visit {
 }
 
 /**
- * Result of a visit. `elsewhere`: a client at another node retains the device. `nowhere`: no node holds it. `here`: the
- * visitor gets it, regardless of the record.
+ * Result of a visit.
+ * - `elsewhere`: a client at another node holds the device, and keeps it.
+ * - `nowhere`: no node holds the device.
+ * - `here`: this node decides by itself. It holds the device, or the holder has given it up or does not respond.
  */
 export type VisitResult = 'elsewhere' | 'nowhere' | 'here';
 
@@ -72,8 +74,8 @@ export class DeviceVisits {
   }
 
   /**
-   * Decides who gets the device. A new visitor gets it if no response arrives in time, because its node may be the only
-   * one that still works. Never rejects.
+   * Finds out whether a client at another node keeps the device. If the holder is not known yet and no response arrives
+   * in time, the result is `here`, because this node may be the only one that still works. Never rejects.
    */
   find(visit: Visit): VisitResult | Promise<VisitResult> {
     const { members, clock } = this.#context;
@@ -89,8 +91,8 @@ export class DeviceVisits {
   receive({ name, clientId, hasConnection, isMessage, reply }: Visit): boolean {
     const held = this.#localDevices.find(name);
     if (held?.isConnected !== true || held.edge !== undefined) return false;
-    // Give the device up if the same client has reconnected, or if a connectionless device, which is one with
-    // `onlineForMs`, has a new address.
+    // Give the device up in two cases. A visitor with a connection has the same client id, so it is the device itself,
+    // which has reconnected. Or both are connectionless (`onlineForMs`), so the device merely has a new address.
     if (hasConnection ? held.port.clientId === clientId : held.port.onlineForMs !== undefined) return false;
     if (isMessage) this.#localDevices.onMessage(held);
     if (reply !== undefined) held.port.answer?.(reply);
@@ -98,8 +100,8 @@ export class DeviceVisits {
   }
 
   /**
-   * Checks again with the known holder. If it is only slow, it retains the device. Otherwise any pause of that node
-   * would let a steadily reporting visitor disconnect the device.
+   * Checks again with the known holder. A timeout counts as "it keeps the device". A visitor that reports steadily
+   * triggers this check all the time, so otherwise any short pause of the holder would disconnect the device.
    */
   async #recheckHolder(node: string, visit: Visit): Promise<VisitResult> {
     const retains = this.#peers.visit(node, visit).catch((error: unknown) => {

@@ -38,12 +38,13 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   /** The watched devices by slot, and then by name. */
   readonly #slots = new Map<number, Map<string, Watched>>();
   /**
-   * The owner's hash of each slot that has had no event since it was read. While it is unchanged, the owner sends no
-   * states.
+   * For each slot, the hash that its owner returned at the last comparison. The next comparison sends it back, and gets
+   * no states if it still matches. An event for the slot deletes its hash.
    */
   readonly #digests = new Map<number, number>();
   /** Devices whose state may differ from the one that the reader got last. */
   readonly #changed = new Set<Watched>();
+  /** Wakes the calls of `next` that wait for a change. */
   readonly #readers: (() => void)[] = [];
   readonly #subscription: BusSubscription;
   readonly #compareLoop: Rounds;
@@ -122,8 +123,8 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     const isSelected = matches(this.#filter, event);
     if (!isSelected && watched === undefined) return;
     this.#digests.delete(slot);
-    // Verify a suspicious event with the owner. A lower version can be valid, if an owner with a slow clock has
-    // recreated the record.
+    // Do not apply an event that looks outdated or wrong, but do not just drop it either: compare with the owner
+    // instead. A lower version can be valid, if an owner with a slow clock has recreated the record.
     if (watched !== undefined && (event.version < watched.event.version || this.#isFalseNodeLoss(event, watched))) {
       return this.compareSoon();
     }
@@ -133,7 +134,10 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
       this.#eventCount;
   }
 
-  /** True if the owner considers a node lost that is still a member here. That node will correct the record. */
+  /**
+   * True if the record's owner reports that the device's node is lost, although that node is still a member here and
+   * has not restarted, which would change its `epoch`. The node will then correct the record itself.
+   */
   #isFalseNodeLoss({ reason }: StateEvent, watched: Watched | undefined): boolean {
     const { node = '', epoch } = watched?.event ?? {};
     return reason === 'node-lost' && epoch !== undefined && this.#context.members.get(node) === epoch;
@@ -195,14 +199,16 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   }
 
   /**
-   * Handles a device whose record is lost, or on the other side of a partition. Returns false while a node may still
-   * rewrite it.
+   * Handles a watched device for which the owner has no record, because the record is lost or on the other side of a
+   * partition. The node to which the device is connected normally writes it again. Returns false while that may still
+   * happen.
    */
   #handleMissingRecord(slot: number, watched: Watched): boolean {
     const { clock, members } = this.#context;
     const { epoch, ...event } = watched.event;
-    // Without the `epoch` of a node, the device was not connected. Stop tracking it once its record would have been
-    // deleted for age. The version is a time in microseconds.
+    // An event has an `epoch` only if the device is connected, so nobody will rewrite this record. Keep the last state,
+    // and stop tracking the device after `forgetS` seconds, when its record would have been deleted anyway. The version
+    // is a time in microseconds.
     if (epoch === undefined) {
       if (event.version / 1e6 < clock.wallMs() / 1000 - forgetS) this.#slots.get(slot)?.delete(event.device);
       return true;

@@ -28,8 +28,8 @@ export interface DirectoryUpdate {
 }
 
 /**
- * Instructs a node to end its session of a device, unless it has a newer one. `version` is the newest that the owner
- * knows.
+ * Instructs a holder to end its session of a device, unless its session is newer than `session`. `version` is the
+ * newest claim version that the owner knows, which the holder's later claims must exceed.
  */
 export interface Eviction {
   readonly name: string;
@@ -37,10 +37,12 @@ export interface Eviction {
   readonly version: number;
   readonly reason: 'moved' | 'kicked' | 'removed' | 'reported';
   /**
-   * If set, this message is only a notice, and evicts nothing. The value is the session that keeps the device. The
-   * stored values are from a connection with the higher number `version`, so the new values of that session would
-   * wrongly count as older, and the holder must raise its connection number. The field `session` is then -1, so that an
-   * earlier release ends no session and only learns the version.
+   * If set, the message evicts nothing. It is a notice for the session with this number, which keeps the device.
+   *
+   * Values are ordered by the number of the connection through which they arrived. The record has values with the
+   * higher number `version`, so all new values of this session would wrongly count as older. The holder must raise its
+   * connection number above that. `session` is then -1, so that a node of an earlier release, which does not know this
+   * field, ends no session.
    */
   readonly stays?: number;
 }
@@ -53,10 +55,14 @@ export interface SlotCursor {
 /** The calls to the owner of a device or of a slot, each as a pair of request and response type. */
 export interface OwnerCalls {
   /**
-   * Reads a record. Of the stored command outcomes it includes only that of the command `outcomeOf`, unless the record
-   * is otherwise empty. Nodes of earlier releases send no input, and get all outcomes. `withWanted` adds the desired
-   * state. `isPartial` means that the owner started without the slot's earlier records, so an empty record proves
-   * nothing.
+   * Reads a record.
+   *
+   * To keep the response small, the record has only the outcome of the queued command `outcomeOf`. It has all outcomes
+   * if it is otherwise empty, or if there is no input, as from a node of an earlier release. `withWanted` requests the
+   * desired state and the last refusal too.
+   *
+   * `isPartial` means that the owner started without the slot's earlier records, so an empty record does not prove that
+   * the device is unknown.
    */
   readonly get: [
     { readonly outcomeOf?: string; readonly withWanted?: true } | undefined,

@@ -34,8 +34,8 @@ export interface OwnerDeps {
   readonly usage: Usage;
   readonly slots: number;
   /**
-   * Makes the placement of records strict, so that a slot never has two owners. Otherwise a merge after a partition
-   * would drop one of two changes of an entry, and both sides would send a queued command.
+   * If true, a slot never has two owners, even during a partition. With two owners, the later merge would drop one of
+   * two changes of an entry, and both would send the same queued command.
    */
   readonly isStrict: boolean;
 }
@@ -87,10 +87,7 @@ export class DirectoryOwner implements Owners {
   readonly #slotKeys = new Map<number, string>();
   /** Whether the node of a claim is still a member, and has not restarted, which would change its epoch. */
   readonly #isLive = ({ node, epoch }: Claim): boolean => this.#context.members.get(node) === epoch;
-  /**
-   * One handler for each call. `keep` queues a command, `tell` applies the updates of a holder, and `want` changes
-   * desired values.
-   */
+  /** One handler for each call of `OwnerCalls`, whose names are part of the wire protocol. */
   readonly #handlers: Handlers = {
     get: async ({ key, slot }, request) => ({
       ...(request?.withWanted === true && {
@@ -100,18 +97,22 @@ export class DirectoryOwner implements Owners {
       record: toGetResponse(this.#records.read(key), request, this.#deps.wire),
       isPartial: this.#records.role.isPartial(slot),
     }),
+    // Changes the desired values of the device.
     want: async ({ key }, change) => this.#desiredLoader.open().then(() => this.changeDesiredValues(key, change)),
     put: ({ key }, input) => this.#put(key, input),
     secret: ({ key }, change) => this.#secrets.change(key, change),
     tryPut: async ({ key }, change) => this.#tryPut(key, change),
     remove: ({ key }) => this.#remove(key),
     leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
+    // Queues a command until the device is online.
     keep: async ({ key, body }, command) => {
-      // The cost in the CPU budget is higher, because the command is validated and encoded twice.
+      // `throttle` limits the directory's work per turn of the event loop. A command costs four times its size, because
+      // it is validated and encoded twice.
       await this.#context.throttle.awaitTurn((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
       return this.#commandQueue.keep(key, command);
     },
     cancel: ({ key }, id) => this.#commandQueue.cancel(key, id),
+    // Applies the claims and latest values that a holder sends.
     tell: (_call, updates) => this.applyUpdates(updates),
     compare: ({ slot }, input) => this.queries.compare(slot, input),
     list: ({ slot }, input) => this.queries.list(slot, input),
@@ -181,8 +182,9 @@ export class DirectoryOwner implements Owners {
     const { placement, wire } = this.#deps;
     const key = typeof target === 'string' ? target : (this.#slotKeys.get(target) ?? '');
     const body = wire.encode([kind, input]);
-    // Charge the CPU budget for parsing, validating and encoding the command, which this turn of the event loop has
-    // just done. That matters because this node may also be the record's owner, and continue in the same turn.
+    // A command to be queued has just been parsed, validated and encoded in this turn of the event loop. Charge that to
+    // the CPU budget, because if this node is also the owner, the handler would otherwise add its own work to the same
+    // turn.
     if (kind === 'keep') this.#context.throttle.spend((4 * body.length) / bytesPerDevice);
     // Every call is idempotent, so placement may repeat it.
     return wire.decode(await placement.call({ role: roleName, key, body, repeat: true }));
@@ -217,8 +219,11 @@ export class DirectoryOwner implements Owners {
   }
 
   /**
-   * Reads the desired state. `wanted` is `null` if the device has none, and missing if this node cannot tell yet. A new
-   * version is stored before it is returned, so that it can never be reused for other values.
+   * Reads the desired state of a device. `wanted` is `null` if it has none, and missing if this node has not loaded the
+   * desired values yet.
+   *
+   * The state has a version that grows when the values change. If the version has to be raised, the record is written
+   * before it is returned. Otherwise a later change could give the same version to other values.
    */
   async #readDesiredState(name: string): Promise<Pick<OwnerCalls['get'][1], 'wanted'>> {
     const records = this.#records;
@@ -234,15 +239,16 @@ export class DirectoryOwner implements Owners {
   }
 
   async #put(name: string, { entry: markedChange, bySelf }: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1]> {
-    // The secrets of a tenant arrive under marked names, which hide them from nodes without tenant support.
+    // The secrets of a tenant's device arrive with a prefix on their names, so that an owner of an earlier release,
+    // which knows no tenants, does not accept them for logins. Remove that prefix.
     const change = unmarkChange(markedChange);
     const before = this.#records.read(name);
     if (bySelf && before.entry !== undefined) return 'unchanged';
     const { present, entry, isAboutSecrets } = this.#applyChange(name, before.entry, change);
     if (entry === present) return 'unchanged';
     const weigh = (one: DeviceRecord['entry']): number => weighEntry(one, this.#deps.wire);
-    // Throws if memory is short. `asked` marks a change that a caller has requested, unlike values that are already
-    // `acknowledged`.
+    // Throws if the entry would grow while memory is short. `asked` says that a caller has requested the change, and
+    // can be told of a refusal.
     throwRefusal(this.#records.findRefusal(name, 'asked', () => weigh(entry) - weigh(present)));
     const stored = isAboutSecrets ? this.#secrets.seal(name, entry) : entry;
     await this.#records.write([{ name, before, after: { ...before, entry: stored } }]);
@@ -338,14 +344,16 @@ export class DirectoryOwner implements Owners {
     const bytes = wire.encode(merged);
     // Values from a backup or a data directory do not count as growth: they are already stored, under their own limit.
     const growth = (since ?? savedMs) === undefined ? bytes.length - (record.activity?.length ?? 0) : 0;
+    // The device has already been told that its report was accepted. So if memory is short, store what fits instead of
+    // failing.
     const refusal = this.#records.findRefusal(name, 'acknowledged', () => growth);
     if (refusal === undefined) return { ...claimed, activity: bytes };
     return { ...claimed, activity: wire.encode(withoutGrowth(stored, merged, () => this.onDrop(name, refusal.why))) };
   }
 
   /**
-   * Detects a stale claim from an earlier epoch of a node that was away, and has not learned that the device was
-   * removed since.
+   * Detects a claim that would bring a removed device back. The record is a tombstone, and the claim is older than the
+   * removal and comes from a node that has left or restarted since, so it never learned of the removal.
    */
   #isFromBeforeRemoval(claim: Claim, record: DeviceRecord): boolean {
     return isEmpty(record) && claim.session !== undefined && claim.version < record.revision && !this.#isLive(claim);
@@ -358,8 +366,9 @@ export class DirectoryOwner implements Owners {
   }
 
   /**
-   * Returns the record with the claim applied if that wins, and adds the losing session to `evictions`. `isOld` marks a
-   * claim for a node of an earlier release.
+   * Returns the record with the claim applied if that wins against the stored one. If the new claim loses, its session
+   * is added to `evictions`, which go back to its sender. If it wins, the previous holder is evicted directly. A node
+   * of an earlier release (`isOld`) takes no part in evictions.
    */
   #applyClaim(name: string, record: DeviceRecord, claim: Claim, evictions: Eviction[]): DeviceRecord {
     const { session } = claim;
@@ -412,8 +421,10 @@ function toGetResponse(record: DeviceRecord, request: OwnerCalls['get'][0], wire
 }
 
 /**
- * Detects stored values from a connection with a higher number than the current one, next to which new values would
- * count as older. Returns a notice that evicts nothing (`stays`), and makes the holder raise its connection number.
+ * Values are ordered by the number of the connection through which they arrived. If the record has values with a higher
+ * number than the device's current connection, all its new values would count as older and be ignored. This returns a
+ * notice that makes the holder raise its number. It has the form of an eviction, but `stays` and the session -1 mean
+ * that no session ends.
  */
 function findConnectionNumberNotice(
   name: string,

@@ -19,8 +19,11 @@ export interface DeviceEdge {
   readonly name: string;
   /** Prefix of the edge's topics, such as `/hall1`, or empty. */
   readonly prefix: string;
+  /** Whether the edge's account may report the online state of a device. */
   readonly mayReportState: (device: DeviceRef) => boolean;
+  /** Whether the edge's account may publish the reports, and thus the values, of a device. */
   readonly mayReport: (device: DeviceRef) => boolean;
+  /** Whether the edge's account may handle commands on a topic. */
   readonly mayCommand: (topic: string) => boolean;
   /** Counts the edge's online devices, if it has a `devicesMax`. */
   readonly quota?: Pick<Holding, 'add' | 'findRefusal'> | undefined;
@@ -48,8 +51,8 @@ export class EdgeDevices {
   /** The edge's devices by their names at the hub. Only online devices have a handle. */
   readonly #devices = new Map<string, AttachedDevice | undefined>();
   /**
-   * Online devices that exceed the quota, oldest first. An edge reports each state only once, so they are attached
-   * later, when there is capacity.
+   * Online devices that exceed the quota, oldest first, each with the function that attaches it. An edge reports each
+   * state only once, so the hub must remember them until there is capacity.
    */
   readonly #overQuota = new Map<string, () => void>();
   /** Devices whose latest values have been requested, by their names at the edge. */
@@ -63,6 +66,7 @@ export class EdgeDevices {
     this.#localDevices = held;
     this.#edge = edge;
     const pattern = `${edge.prefix}/device/{product}/{device}/message/property/report`;
+    // The edge's events are published on this node, so those of other nodes are not needed (`broker: false`).
     this.#reports = context.bus.subscribe(pattern, (event) => this.#onReport(event), { broker: false });
   }
 
@@ -184,6 +188,7 @@ export class EdgeDevices {
     const held = this.#localDevices.find(name);
     if (held !== undefined && held.edge !== edge) return;
     if (held !== undefined) this.#localDevices.end(held, reason ?? state);
+    // Write the new state to the device's directory record.
     this.#localDevices.release(name, { state, reason, edge });
   }
 
@@ -232,8 +237,8 @@ export class EdgeDevices {
     }
     const isPartial = readField(event.value, 'partial') === true;
     const nowMs = this.#context.clock.wallMs();
-    // Index 3 of the order is the device's own timestamp. An edge of an earlier release sends no order, so it is
-    // unknown whether the report's timestamp is the device's own.
+    // The header `orderHeader` says whether the report has a timestamp from the device itself, which is item 3 of the
+    // parsed order. An edge of an earlier release sends no such header, and then the time of arrival is used.
     const ownMs = event.headers[orderHeader] === undefined ? undefined : findOrder(event, nowMs)?.[3];
     const order = this.#localDevices.nextOrder(this.#localDevices.find(name), ownMs);
     this.#localDevices.outbox.addReport(name, {

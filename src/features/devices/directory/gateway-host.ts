@@ -40,9 +40,9 @@ export interface HostPeers extends VisitPeers {
 }
 
 /**
- * Sends a command for a device that talks through a server, such as another broker, over any suitable client of a
- * gateway. `route` has the topic and client of the device's last message. Resolves with the command's output, or
- * returns `undefined` if the gateway has no such client.
+ * Sends a command to a device that has no connection of its own, because it talks through a server such as another
+ * broker. The gateway uses any of its clients that leads to that server. `route` has the topic and client of the
+ * device's last message. Resolves with the command's output, or returns `undefined` if the gateway has no such client.
  */
 export type Relay = (device: DeviceRef, route: LastRoute, command: PortCommand) => Promise<unknown> | undefined;
 
@@ -121,9 +121,11 @@ export class GatewayHost {
   }
 
   /**
-   * Decides whether a device may come online. `via` is the parent that carries it. `check` forces a check of its entry,
-   * and with `parent` the entry must name `via`. The result is synchronous if its product accepts every device and
-   * there is no `check`. Logs a refusal. Never rejects.
+   * Decides whether a device may come online. `via` is the parent device that sends its messages, if any.
+   *
+   * The result is synchronous if the product accepts every device. Otherwise, or if `check` is given, the device's
+   * directory entry is read. With `check: 'parent'`, the entry must exist and name `via` as the parent. Logs a refusal.
+   * Never rejects.
    */
   admit(device: DeviceRef, via?: DeviceRef, check?: ChildCheck): DeviceVerdict | Promise<DeviceVerdict> {
     if (findName(device) === undefined) return 'not-authorized';
@@ -143,7 +145,10 @@ export class GatewayHost {
     return this.#logins.decide({ device, verify, ...more });
   }
 
-  /** Timers that close this node's connections with a rotated secret, when that old secret expires. */
+  /**
+   * After a secret is rotated, the old one stays valid for a period, the overlap. These timers then close this node's
+   * connections that have used it.
+   */
   get overlaps(): DeviceLogins['overlaps'] {
     return this.#logins.overlaps;
   }
@@ -286,8 +291,8 @@ export class GatewayHost {
   }
 
   /**
-   * Handles a command request from the bus. Nodes of earlier releases send it to every gateway, so all nodes but the
-   * device's end it without a reply.
+   * Handles a command request from the bus. A node of an earlier release sends it to every node with a gateway, so a
+   * node that does not have the device must end it without a reply, and not with an error.
    */
   #onRequest(event: BusEvent, cancel: CancelToken): unknown {
     const held = this.#findCommanded(event.topic);
@@ -314,7 +319,8 @@ export class GatewayHost {
     if (name === undefined) return;
     const version = readField(value, 'version');
     const session = readField(value, 'session') ?? version;
-    // Make this node's next versions higher than the one that it has just seen.
+    // Versions order the connections of a device across nodes. Make this node's next versions higher than the one that
+    // it has just seen, so that a later connection here wins even if the local clock is behind.
     if (typeof version === 'number') this.held.versions.see(version);
     this.held.onOnlineAt(source, name, typeof session === 'number' ? session : undefined);
   }

@@ -74,8 +74,8 @@ const finalReasons: ReadonlySet<string> = new Set(['silent', 'kicked', 'reported
  */
 const concurrentMs = 1000;
 /**
- * The session of a client that has not subscribed to commands (`givesWay`) is backdated by this many microseconds, so
- * that it loses against a concurrent one.
+ * If a device connects to two nodes at about the same time, the connection that has subscribed to commands should win.
+ * The session of one that has not is therefore backdated by this many microseconds.
  */
 const backdateUs = 1_000_000;
 
@@ -83,8 +83,9 @@ const backdateUs = 1_000_000;
 const firstResponseMs = 5000;
 
 /**
- * Fraction of `onlineFor` by which a claim is extended, so that few messages need a new claim. After a crash, a device
- * becomes silent that much later.
+ * A claim says until when a device with `onlineForMs` counts as online. It promises this fraction more than necessary,
+ * so that not every message needs a new claim. The price is that after a crash of this node, the device becomes silent
+ * that much later.
  */
 const claimExtensionShare = 0.25;
 
@@ -149,12 +150,12 @@ export class HeldDevices {
     this.#add(held);
     if (staysOnline) {
       const { session, connection, version, sinceMs } = previous;
-      // If a server carries the device's messages, commands go to the client in the claim, so another client needs a
-      // new claim.
+      // The claim names the client through which commands are sent. If another client with a lasting connection, such
+      // as a server, now sends the device's messages, the claim must be renewed.
       const keepsClaim = port.onlineForMs !== undefined || previous.port.clientId === port.clientId;
       Object.assign(held, { session, connection, version, sinceMs, renewAt: keepsClaim ? previous.renewAt : 0 });
-      // An adopted device starts a new session, because its first message here is newer than anything at its previous
-      // node.
+      // An adopted device has inherited the session from its lost node. It has now sent a message here, which is newer
+      // than anything at that node, so reset these fields to 0 to start a new session.
       if (previous.isAdopted === true) held.session = held.connection = held.renewAt = 0;
       this.onMessage(held);
     } else {
@@ -178,8 +179,9 @@ export class HeldDevices {
   }
 
   /**
-   * Called when the record has values from a higher connection number (`version`) than that of the current session
-   * (`stays`). Raises the device's connection number, because its new values would otherwise count as older.
+   * Handles a notice from the record's owner that the record has values from a higher connection number than the one
+   * that this session uses. The device's new values would count as older than those, so its number is raised above
+   * `version`.
    */
   onOvertaken({ name, stays, version }: Eviction): void {
     const { clock } = this.#context;
@@ -188,8 +190,9 @@ export class HeldDevices {
     if (held === undefined || held.session !== stays || held.connection >= version) return;
     const { connection } = held;
     held.connection = this.versions.next(clock.wallMs());
-    // Renumber the pending values only if they merely look old, because the stored number comes from a clock that was
-    // ahead. Otherwise they really are old, as after a pause of this node.
+    // The values that are still unsent have the old number. If the connection has just begun and the stored number lies
+    // in the future, that number comes from a clock that was ahead, and the unsent values are really newer: renumber
+    // them. Otherwise they really are older, as after a pause of this node.
     const isNewConnection = clock.now() < after(held.openedAt, firstResponseMs);
     if (isNewConnection && version > 1000 * clock.wallMs()) this.outbox.renumber(name, connection, held.connection);
   }
@@ -221,7 +224,8 @@ export class HeldDevices {
       heardAt: toMonotonicMs(clock.now() + lastSeenMs - clock.wallMs()),
       isConnected: false,
       isAdopted: true,
-      // A slightly older session, because the other node may only be partitioned, and should then retain the device.
+      // Use a slightly older session than the lost node's. That node may only be partitioned, and must then win the
+      // device back. Subtracting 2 keeps the number even, like all versions that holders issue.
       session: session - 2,
       sinceMs,
     };
@@ -249,9 +253,9 @@ export class HeldDevices {
   }
 
   /**
-   * Returns the `since` of a device's updates: a time in microseconds, such that a later removal of the device
-   * invalidates them. For a held device it is the time of its connection, because a connection that has missed a
-   * removal still belongs to the removed device.
+   * Returns a time, in microseconds, at which the device is known to have existed. Its updates carry that time, and are
+   * invalid if the device is removed after it. For a held device it is the time of its connection and not the current
+   * time, because a connection that has missed a removal still belongs to the removed device.
    */
   findSince(name: string): number {
     const held = this.find(name);
@@ -298,7 +302,8 @@ export class HeldDevices {
         ? clock.now() >= after(held.openedAt, concurrentMs) || node > self.name
         : isNewerSession({ node, session }, { node: self.name, session: held.session });
     if (hasMoved) return this.#drop(held, 'moved');
-    // This node keeps the device. An earlier release compares no sessions, so start a new one.
+    // This node keeps the device, and announces it again so that the other node gives it up. A node of an earlier
+    // release sends and compares no sessions, so start a new session in that case.
     if (session === undefined) held.session = 0;
     // Start a new connection number, because the other node may have received reports in the meantime.
     held.connection = 0;
@@ -306,8 +311,8 @@ export class HeldDevices {
   }
 
   /**
-   * Sends the owner a claim for a device that this node does not hold. With `mayReturn`, the claim waits briefly in
-   * case the device reconnects. Returns the claim's version.
+   * Sends the owner a claim for a device that this node does not hold, typically that it is now offline. With
+   * `mayReturn`, the claim waits briefly in case the device reconnects. Returns the claim's version.
    */
   release(name: string, claimFields: Pick<Claim, 'state'> & Partial<Claim>, mayReturn = false): number {
     const { clock, self } = this.#context;
@@ -484,7 +489,8 @@ export class HeldDevices {
       edge,
       via: parentOf(held),
     } as const;
-    // After a move, this claim takes effect only if the other node fails before its own claim reaches the owner.
+    // If the device has moved to another node, that node's claim has a newer session and wins. This one then matters
+    // only if that node fails before its claim reaches the owner.
     const version = this.release(name, claimFields, !finalReasons.has(reason));
     if (reason === 'moved') this.outbox.onMoved(name);
     else this.#announce(held, offlineTopic(ref), { reason, version });

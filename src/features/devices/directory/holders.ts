@@ -27,8 +27,8 @@ export interface EndedLogin {
   /** Time of the revocation, by the clock of the record's owner. */
   readonly atMs: number;
   /**
-   * Set for a rotation, where the old secret stays valid for a period, the overlap. Only logins with old secrets are
-   * then revoked, and only when the overlap ends. `name` is then the key of the overlap.
+   * Set if a secret was rotated. The old secret then stays valid for a period, the overlap, and only the logins with it
+   * are revoked when that ends. `name` is then not a device name, but the key from `overlapToKey`.
    */
   readonly overlap?: DeviceOverlap | undefined;
 }
@@ -169,14 +169,16 @@ export class Holders {
   visit(node: string, visit: Visit): Promise<boolean> {
     const options = { node, timeoutMs: responseTimeoutMs };
     if (this.#nodesWith('visit').includes(node)) return this.#client.visit(visit, options);
-    // Fallback for a node of an earlier release, which can only say whether it has the device. It cannot take a reply,
-    // so in that case the visitor gets the device.
+    // A node of an earlier release can only say whether it has the device. That is enough for an ordinary message of a
+    // connected client. It cannot be passed a reply to a command, so in that case, and for a connectionless client, the
+    // second client takes the device over.
     return visit.hasConnection && !visit.reply ? this.#client.has(visit.name, options) : Promise.resolve(false);
   }
 
   /**
-   * Requests part of a page from each node that supports it. Slots spread the names evenly, so the mean share plus
-   * three standard deviations nearly always fills the page.
+   * Requests part of a page from each node that supports it. Names are spread over the nodes by hash, so each node has
+   * about `limit / nodes` of a page. Requesting that mean plus three standard deviations from each nearly always fills
+   * the page.
    */
   list(input: NodeCalls['list'][0]): readonly Promise<NodeCalls['list'][1]>[] {
     const nodes = this.#nodesWith('list');
@@ -232,7 +234,10 @@ export class Holders {
     return this.#client.activity(name, { node, timeoutMs: responseTimeoutMs });
   }
 
-  /** Checks whether a node without the directory responds on a command topic. */
+  /**
+   * Checks whether a node of an earlier release, which has no directory and takes commands only from the bus, responds
+   * on a command topic.
+   */
   hasOldResponder(topic: string): boolean {
     const holders = new Set(this.#node.rpc.instances(holderContract).map(({ node }) => node));
     return this.#node.bus.explain(topic).responders.some(({ node }) => !holders.has(node));

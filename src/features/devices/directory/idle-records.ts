@@ -9,12 +9,14 @@ import { dataKeysOf } from '../../../host/node-data-keys.js';
 import { hasStoredRole } from '../../../state/placement/api/stored-roles.js';
 import type { Devices } from '../api.js';
 
-/** Name of the placement role that stores device records. */
+/**
+ * The name under which device records are stored and replicated. (The placement layer calls such a data set a role.)
+ */
 export const roleName = 'devices';
 
 /**
- * Starts the directory on an isolated node that has stored records. Such a node runs no listener that would start it,
- * and the other nodes would wait for its records.
+ * Starts the directory on a node that has stored records and the option `isolated`. That option keeps device listeners
+ * from starting, so nothing else would start the directory, and the other nodes would wait for these records.
  */
 export function serveIsolatedRecords(host: FeatureHost, start: () => Promise<unknown>): void {
   if (!isIsolated(host) || host.storage === undefined || !hasStoredRole(host.storage.state, roleName)) return;
@@ -25,17 +27,20 @@ export function serveIsolatedRecords(host: FeatureHost, start: () => Promise<unk
 }
 
 /**
- * Starts the directory on a node that has stored records and a new data key. The directory normally starts on first
- * use, and only then re-encrypts its secrets. Without this, the node would report that the previous key can be removed.
+ * Starts the directory on a node that has stored records and a new data key, the key that encrypts stored secrets. Only
+ * a running directory re-encrypts the secrets of devices. Without this, the node would see no secrets under the
+ * previous key, and would wrongly report that this key can be removed.
  */
 export function convertIdleRecords(host: FeatureHost, devices: Pick<Devices, 'count'>): void {
   const keys = dataKeysOf(host);
   if (!keys.isNew || host.storage === undefined || !hasStoredRole(host.storage.state, roleName)) return;
-  // A placeholder that reports unconverted secrets until the directory has started and taken over that role.
+  // The node asks each entry of `keys.holders` whether its secrets use the new key, and calls `convert` until they do.
+  // This entry says no, and its `convert` starts the directory, which registers the real entry.
   const holder: SecretHolder = {
     isConverted: async () => false,
     convert: async () => {
-      // Once every slot has responded to the count, each has an owner that re-encrypts it.
+      // Counting starts the directory, and resolves only when every part of the records has an owner node, which
+      // re-encrypts it.
       await devices.count();
       keys.holders.delete(holder);
       return false;

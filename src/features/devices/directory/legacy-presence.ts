@@ -21,7 +21,7 @@ export function followOldNodes({ bus, members, clock }: DirectoryContext, held: 
     const readString = (field: string): string => String(readField(value, field)).slice(0, 200);
     const claimFields = { node, epoch, isOld: true, clientId: readString('clientId') };
     if (topic.endsWith('/offline')) {
-      // `release` only sends the claim. Its last argument delays it, in case the device reconnects.
+      // The last argument delays the claim briefly, in case the device reconnects.
       held.release(name, { ...claimFields, state: 'offline', reason: readString('reason') }, true);
     } else held.release(name, { ...claimFields, state: 'online', session: held.versions.next(clock.wallMs()) });
   };

@@ -203,8 +203,9 @@ export class NodeDevices implements Devices {
   }
 
   /**
-   * Like `get`, with flags for what the owner cannot determine: it has started without its records, or has not loaded
-   * the desired values yet.
+   * Like `get`, with two flags for what the record's owner cannot know. `mayLackEntry`: it found no entry, but has
+   * started without its earlier records, so the entry may exist elsewhere. `isWantedUnknown`: it has not loaded the
+   * desired values yet.
    */
   async getWithDoubts(name: string): Promise<DeviceInfo & { mayLackEntry: boolean; isWantedUnknown: boolean }> {
     const { record, wanted, isPartial } = await this.#owner.call(name, 'get', { withWanted: true });
@@ -343,7 +344,8 @@ export class NodeDevices implements Devices {
   }
 
   /**
-   * Stores the values that `change` returns, unless newer ones have arrived. The value `undefined` hides a property.
+   * Edits the latest values of a device. `change` gets the current ones, and returns those to store. A value that has
+   * arrived in the meantime and is newer still wins. A property whose value is `undefined` is hidden from readers.
    */
   async changeLatest(
     name: string,
@@ -351,6 +353,7 @@ export class NodeDevices implements Devices {
   ): Promise<void> {
     const values = await change((await this.#readActivity(name)).values);
     if (values.length > 0) {
+      // `tell` is the call by which holders send their updates.
       await this.#owner.call(name, 'tell', [{ name, claim: undefined, activity: { values, log: [] } }]);
     }
   }
@@ -449,8 +452,8 @@ export class NodeDevices implements Devices {
     const { verdict, proof } = await this.#checkSecret(device, tokenSecret, token);
     if (verdict !== 'admitted') return { kind: 'refused', reason: verdict };
     const user = refToName(device);
-    // Require a proof that the token has matched, because a product that accepts unknown devices would also admit a
-    // device whose secrets have just been removed.
+    // `admitted` alone is not enough. If the device's secrets were removed after the search, a product that accepts
+    // unknown devices would admit it without comparing the token. `proof` is set only if the token has matched.
     return proof === undefined
       ? { kind: 'refused', reason: 'bad-credentials' }
       : { ...toAdmission(user, proof, token), user };
@@ -497,9 +500,11 @@ export class NodeDevices implements Devices {
   }
 
   /**
-   * Reads the current activity of a device, which is its latest values and its log. The holder has the newest values,
-   * or a backup if the holder is gone. The record is read again afterwards, because both forget values once they are
-   * stored in it.
+   * Reads the current activity of a device, which is its latest values and its log. The newest values may not be in the
+   * record yet: the holder has them, or a backup if the holder is gone.
+   *
+   * The record is read a second time at the end. The holder and the backups drop values once the record has them, so a
+   * value that was written between the first read and their responses would otherwise be missed.
    */
   async #readActivity(name: string): Promise<Activity> {
     const { holders, wire } = this.#deps;

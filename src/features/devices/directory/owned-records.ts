@@ -35,10 +35,13 @@ export interface RecordReviewer {
   onLoaded(slot: number): void;
 }
 
-/** Number of record headers that cost as much to scan as the work on one device. */
+/**
+ * Number of record headers whose scan costs 1 in the directory's CPU budget, which is the work on one typical device.
+ */
 const headsPerDevice = 100;
 /**
- * Size up to which a record has no extra cost. Most of a typical record is its activity, which is not decoded with it.
+ * Size up to which reading a record has no extra cost. Most of a typical record is its latest values and log, which
+ * stay encoded when it is read.
  */
 const typicalRecordBytes = 8192;
 
@@ -80,9 +83,10 @@ export class OwnedRecords {
   }
 
   /**
-   * Checks whether a record may grow, and reports a refusal. `change` is `asked` for a caller's request, and
-   * `acknowledged` for data that a device has already delivered. `findGrowth` returns the growth in bytes, and is
-   * called only while memory is short.
+   * Checks whether a record may grow while memory is short, and reports a refusal. `change` says where the growth comes
+   * from: `asked` is the request of a caller, who gets the refusal as an error, and `acknowledged` is data that a
+   * device has already delivered, which a refusal would lose. `findGrowth` returns the growth in bytes, and is called
+   * only while memory is short.
    */
   findRefusal(name: string, change: 'asked' | 'acknowledged', findGrowth: () => number): UsageRefusal | undefined {
     const growth = this.#usage.hasHeavyRecords() ? findGrowth() : 0;
@@ -103,7 +107,8 @@ export class OwnedRecords {
       records.add(slot, findTenant(name), length);
       return false;
     };
-    // Runs the iterator, which calls `count` for each record and never yields.
+    // `role.records` calls `count` as a filter for each record. It always returns false, so this only runs the scan and
+    // collects nothing.
     Array.from(this.role.records(slot, count));
   }
 
@@ -133,7 +138,8 @@ export class OwnedRecords {
     const slot = this.role.slotOf(updates[0].name);
     for (const { name } of updates) this.names.add(slot, name);
     for (const update of updates) this.onWrite(update);
-    // Measure the sizes before and after, because a failing write may or may not have changed the records.
+    // Subtract the stored sizes before the write, and add them again afterwards. They are measured instead of computed,
+    // because a failing write may or may not have changed the records.
     this.#accountSizes(slot, updates, -1);
     const writing = this.role.writeSlot(slot, changes);
     this.#accountSizes(slot, updates, 1);
@@ -154,8 +160,9 @@ export class OwnedRecords {
   }
 
   /**
-   * Publishes a state change. Nodes and the operator watch all devices below one topic root. A tenant gets a second
-   * event, with its own device names.
+   * Publishes a state change on `/device-state/…`, where the nodes and the cluster's operator watch all devices. A
+   * tenant sees only its own topics, so its device gets a second event there, with the tenant prefix removed from the
+   * names.
    */
   #announceState(event: StateEvent): void {
     const { device: name } = event;
@@ -200,8 +207,9 @@ function hasDesiredStateChanged({ sync: one }: DeviceRecord, { sync: other }: De
 }
 
 /**
- * Checks whether watchers need an event. A record's `claim` has the device's state and node. Watchers also track the
- * node, because if the record is lost with that node, only they can report it.
+ * Checks whether watchers need an event: the entry, the online state or the device's node has changed. Watchers must
+ * know the node, because the record can be lost together with that node. No owner would then report the device as
+ * offline, so each watcher does it itself.
  */
 function isChanged({ claim: one, entry }: DeviceRecord, { claim: other, entry: next }: DeviceRecord): boolean {
   return entry !== next || one?.state !== other?.state || one?.node !== other?.node || one?.epoch !== other?.epoch;

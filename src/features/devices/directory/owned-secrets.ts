@@ -34,12 +34,13 @@ export class OwnedSecrets implements SecretHolder {
   seal(name: string, entry: DeviceEntry): DeviceEntry {
     if (entry.secrets === undefined) return entry;
     const key = this.#keys.choice?.keyToWrite();
-    // The entry is not written with this node's newest key, so its slot will need re-encryption.
+    // `keyToWrite` gives the key that the cluster has agreed on, or none while some member could not decrypt it. If
+    // that is not this node's newest key (`ids[0]`), the slot will need re-encryption later.
     if (key !== this.#keys.ids[0]) this.onLoaded(this.#records.role.slotOf(name));
     if (key !== undefined) return sealEntry(this.#keys, key, name, entry);
     this.#context.onPlainSecret();
-    // Without a key, the secrets stay plain. Those of a tenant are marked, so that a node without tenant support
-    // ignores them.
+    // Without a key, the secrets stay plain. Those of a tenant get a prefix on their names, so that a node of an
+    // earlier release, which knows no tenants, does not accept them for logins.
     return findTenant(name) === undefined ? entry : markEntry(entry, 'entry');
   }
 
@@ -52,7 +53,8 @@ export class OwnedSecrets implements SecretHolder {
     const entry = before.entry && openEntry(this.#keys, name, before.entry);
     const secrets = changeSecrets({ entry, claim: before.claim }, change);
     if (typeof secrets === 'string') return { refusal: secrets };
-    // A repeated change is written too, because the first write may not be confirmed yet.
+    // Write even if the secrets are unchanged. This may be the retry of a change whose first write is not confirmed
+    // yet, and the caller must wait for that confirmation.
     const after = { ...before, entry: this.seal(name, changeEntry({ ...entry, secrets }, {})) };
     await this.#records.write([{ name, before, after }]);
     return {};

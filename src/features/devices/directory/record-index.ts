@@ -14,7 +14,10 @@ import { openEntry, secretNamesOf } from './sealed-secrets.js';
 export interface IndexHit {
   readonly key: string;
   readonly name: string;
-  /** True if the key comes from the device's entry, and false if only from its last connection. */
+  /**
+   * True if the key comes from the device's directory entry. False if the device has merely connected through this
+   * parent.
+   */
   readonly isEntered: boolean;
   readonly revision: number;
 }
@@ -138,6 +141,7 @@ export class RecordIndex {
     if (entry?.secrets === undefined || !secretNamesOf(entry.secrets).includes(tokenSecret)) return keys;
     try {
       const { secrets = {} } = openEntry(this.#context.dataKeys, name, entry);
+      // After a rotation, the previous token stays valid for a while.
       const old = listOldSecrets(secrets, tokenSecret, this.#context.clock.wallMs()).map(({ secret }) => secret);
       for (const token of [secrets[tokenSecret] ?? [], old].flat()) {
         keys.set(tokenKey(this.#secrets, token, findTenant(name)), true);

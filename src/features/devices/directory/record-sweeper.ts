@@ -9,8 +9,8 @@ import { devicesPerTurn, forEachConcurrently } from './directory-budget.js';
 import { Rounds } from './rounds.js';
 
 /**
- * Grace period after a slot is loaded, in which its devices are not marked offline. Updates about devices that have
- * reconnected elsewhere may still be waiting for this node to take the slot over.
+ * Grace period after a slot is loaded, in which its devices are not marked offline. A device of a dead node may already
+ * have reconnected to another one, whose update could not be delivered while the slot had no owner.
  */
 const claimGraceMs = 400;
 /**
@@ -72,12 +72,13 @@ export class RecordSweeper {
   onMembersChanged(): void {
     const { members, clock } = this.#context;
     const live = new Set(Array.from(members, ([node, epoch]) => hashHolder(node, epoch)));
-    // Members that join, with none lost recently, may mean that a partition has healed, so pause the reports.
+    // If members join and none was lost recently, a partition may have healed. Its records can name nodes that this
+    // node does not know as members yet, so pause marking devices as offline.
     if ([...this.#live].some((holder) => !live.has(holder))) this.#lostAt = clock.now();
     else if (live.size > this.#live.size && clock.now() > Math.max(this.#lostAt, this.#pausedUntil) + mergeGraceMs) {
       this.#pausedUntil = clock.now() + mergeGraceMs;
     }
-    // A member that was lost since the pause began ends the pause.
+    // If a member is lost during the pause, its devices really are offline, so end the pause.
     if (this.#lostAt >= this.#pausedUntil - mergeGraceMs) this.#pausedUntil = -Infinity;
     this.#live = live;
     this.restart();
@@ -129,7 +130,8 @@ export class RecordSweeper {
     const { wire } = this.#records;
     const before = this.#records.read(name);
     if (before.claim?.session === undefined || members.get(before.claim.node) === before.claim.epoch) return [];
-    // The device stays online without a connection until then, so this node adopts it instead.
+    // A device with `untilMs` counts as online until that time even without a connection. This node takes it over
+    // instead of marking it offline.
     if (before.claim.untilMs !== undefined) {
       this.#handlers.onOrphan(name, before.claim);
       return [];
@@ -140,6 +142,7 @@ export class RecordSweeper {
     // Publish before the write, so that the event is repeated instead of lost if this node fails too.
     if (claim.edge === undefined) this.#records.announce(name, 'offline', { node, clientId, reason, version });
     const { values, log } = wire.activityOf(before);
+    // A line of the device's log: `[version, timeMs, node, kind, text]`.
     const line = [Math.max(version, sinceMs * 1000), sinceMs, node, 'disconnected', 'node-lost'] as const;
     return [{ name, before, after: { ...before, claim, activity: wire.encode({ values, log: addLine(log, line) }) } }];
   }

@@ -1,7 +1,12 @@
 /**
  * The stored form of the secrets in a device's directory entry. To seal a secret is to encrypt it with a data key,
- * whose id is the parameter `key`, and to open it is to decrypt it. A sealed secret is stored under a marked name,
- * which begins with `sealedMark`.
+ * whose id is the parameter `key`, and to open it is to decrypt it.
+ *
+ * A secret is stored in one of three forms. A _marked_ name is one that begins with `sealedMark`:
+ *
+ * - `password: value` is a plain secret.
+ * - `\0password: ciphertext` is an encrypted one.
+ * - `\0password: unsealed:value` is a plain secret that is hidden from older nodes, which look only for `password`.
  */
 import { type DataKeys, keyOfSealed } from '../../../host/data-keys.js';
 import type { DeviceEntry } from '../api.js';
@@ -50,9 +55,11 @@ export function sealEntry(keys: DataKeys, key: string, device: string, entry: De
 }
 
 /**
- * Moves the plain secrets of a tenant's entry, or of a change, under marked names. Otherwise a node without tenant
- * support would admit these devices as the operator's. A change also removes the unmarked names, because the record's
- * owner may be such a node.
+ * Converts the plain secrets of a tenant's device to the hidden form. An older node knows no tenants, and if it saw the
+ * secrets, it would admit the device without confining it to its tenant.
+ *
+ * `what` says whether this is a whole entry, or a change that will be merged into one. A change also removes the
+ * unmarked names, because the node that merges it may be such an older node, and would keep their old values.
  */
 export function markEntry(entry: DeviceEntry, what: 'entry' | 'change'): DeviceEntry {
   if (entry.secrets === undefined) return entry;

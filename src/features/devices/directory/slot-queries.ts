@@ -12,11 +12,11 @@ import type { RecentRefusals } from './recent-refusals.js';
 import { NameSearch } from './lists/name-search.js';
 import { RecordSieve } from './lists/record-sieve.js';
 
-/** Number of names that cost as much to scan as the work on two devices. */
+/** A scan pays 2 units of the CPU budget for this many names. */
 const namesPerStep = 64;
 /** Maximum number of names that one query over all slots scans, so that it responds within its deadline. */
 const visitedMax = 100_000;
-/** Maximum number of names that a list takes from one search through the slots. */
+/** Maximum number of candidates that `listOwned` requests from one pass over the slots. */
 const foundMax = 4096;
 
 /**
@@ -29,7 +29,10 @@ const foundMax = 4096;
 export class SlotQueries {
   readonly #records: OwnedRecords;
   readonly #throttle: TurnBudget;
-  /** Shows whether this node has read the desired values yet, which a filter by `wanted` needs. */
+  /**
+   * Shows whether this node has read the desired values yet. A query with `wanted` filters by how far a device has
+   * reached them, and needs that.
+   */
   readonly #desiredLoader: DesiredStateLoader;
   readonly #refusals: RecentRefusals;
   /** Running total of scanned names, used to enforce `visitedMax`. */
@@ -57,8 +60,9 @@ export class SlotQueries {
   }
 
   /**
-   * Returns the devices that the records assign to the node with the hash `holder`, each with the hash of its version.
-   * Returns `undefined` if these hashes add up to `digest`, which means that the node agrees.
+   * Lets a node check that the records of a slot agree with the devices that are connected to it. `holder` is the hash
+   * of that node, and `digest` the sum of the version hashes of its devices. Returns `undefined` if the records give
+   * the same sum. Otherwise returns the devices that they assign to the node, each with its version hash.
    */
   async compare(slot: number, { holder, digest }: OwnerCalls['compare'][0]): Promise<OwnerCalls['compare'][1]> {
     const held: [string, number][] = [];
@@ -82,7 +86,8 @@ export class SlotQueries {
 
   async count(slot: number, query: CountFilter, sieve?: RecordSieve): Promise<Record<DeviceState, number>> {
     const counts = { online: 0, offline: 0, silent: 0, unknown: 0 };
-    // Counts the devices of a tenant that have an entry. Their state does not matter, so all are counted as `unknown`.
+    // `registeredOf` requests the number of a tenant's devices that have an entry. The caller only adds up the counts,
+    // so all go under `unknown`.
     if (query.registeredOf !== undefined) {
       await this.#scan(slot, (name) => {
         const bytes = findTenant(name) === query.registeredOf ? this.#records.role.read(name) : undefined;
@@ -90,6 +95,7 @@ export class SlotQueries {
       });
       return counts;
     }
+    // These conditions need the decoded record. Without them, the name and the header are enough.
     if ((query.scope ?? query.parent ?? query.wanted) !== undefined || Object.keys(query.labels ?? {}).length > 0) {
       // The callback always returns true, so that all matches are visited.
       await this.#select(slot, sieve ?? new RecordSieve(query), '', ({ state }) => (counts[state] += 1) > 0);
@@ -115,7 +121,8 @@ export class SlotQueries {
     const search = new NameSearch(this.#records, this.#throttle, new RecordSieve(query), this.#servedSlots());
     const items: DeviceInfo[] = [];
     let visited = 0;
-    // A name that passes the prefilter may still not match, so each further search takes more names.
+    // Take the smallest candidate names, and check each against its decoded record. If too many fail to fill the page,
+    // search again for four times as many.
     for (let start = after, count = limit; ; count = Math.min(4 * count, foundMax)) {
       const found = await search.findFirst(start, count);
       for (const name of found.items) {
@@ -196,13 +203,13 @@ export class SlotQueries {
   }
 
   /**
-   * Returns the state of a device if it matches the query. The stored desired state is stale until a scan has reached
-   * the record, so the filter uses the current one.
+   * Returns the state of a device if it matches the query. After a change of desired values, the status stored in a
+   * record is outdated until the background update reaches it, so the filter computes the current one.
    */
   #findState(query: ScopedQuery, name: string, record: DeviceRecord): StateEvent | undefined {
     const state = toStateEvent(name, record);
     if (query.wanted === undefined) return matches(query, state) ? state : undefined;
-    // Check the other conditions first, because computing the desired state is expensive.
+    // Computing the status is expensive. So first check the other conditions, by pretending that the status matches.
     if (!matches(query, { ...state, wanted: { version: 0, state: query.wanted } })) return undefined;
     return this.#records.reviewer?.describe(name, record).wanted?.state === query.wanted ? state : undefined;
   }

@@ -43,8 +43,9 @@ interface PendingUpdates extends Weighed {
   session: number;
   claim: Claim | undefined;
   /**
-   * The claim of the connection before `claim`. It is sent instead while `claim` waits for the device to reconnect, and
-   * is saved on stop.
+   * The last unconfirmed claim that says that the device was connected, if `claim` has replaced it. While an offline
+   * claim is held back in case the device reconnects, this one is sent in its place, so that the record exists. A stop
+   * saves it for the same reason.
    */
   earlier: Claim | undefined;
   /**
@@ -65,8 +66,8 @@ interface PendingUpdates extends Weighed {
 const reconnectMs = 1000;
 const activityDelayMs = 1000;
 /**
- * Interval between batches of up to 250 devices, so a node stores the values of 1,000 devices per second. Readers fetch
- * newer values from the node itself.
+ * Interval between batches of up to 250 devices, so a node writes the values of at most 1,000 devices per second. A
+ * backlog does not make reads stale, because readers also fetch the unsent values from this node.
  */
 const activityGapMs = 250;
 const unsentMax = 500_000;
@@ -76,8 +77,8 @@ const stopMsMax = 3000;
 export interface OutboxHandlers {
   evict(eviction: Eviction): void;
   /**
-   * Called when the record has values from a higher connection number than the device's current one, which must then be
-   * raised.
+   * Values are ordered by the number of their connection. This is called when the record has values with a higher
+   * number than the device's current connection, whose number must then be raised.
    */
   onOvertaken(eviction: Eviction): void;
   /** Returns the `since` for a new entry of the device. */
@@ -227,7 +228,8 @@ export class UpdateOutbox {
    * once they would survive the loss of this node, and returns `undefined` without replication. With `lingers`, they
    * may wait for a larger batch.
    *
-   * Only for a device that is online at this node, because readers query other nodes only for a while after a move.
+   * Call it only for a device that is online at this node. Readers normally fetch unsent values only from the device's
+   * current node, so deferred values on any other node would be invisible.
    */
   backUp(name: string, slot: number, lingers?: boolean): Promise<boolean> | undefined {
     const { backups } = this;
@@ -254,8 +256,11 @@ export class UpdateOutbox {
 
   /**
    * Discards the updates of a device that was removed at `removed`, in microseconds, so that they neither recreate its
-   * record nor reach readers. If the removal arrives late (`isLate`), the values may belong to a new device with the
-   * same name. For a timely removal no times are compared, because the local clock may be fast.
+   * record nor reach readers.
+   *
+   * If this node learns of the removal late (`isLate`), a new device with the same name may have reported since, and
+   * values from after the removal are kept. If it learns of it immediately, everything is discarded without comparing
+   * times, because a fast local clock would make old values look new.
    */
   onRemoved(name: string, removed: number, isLate: boolean): void {
     this.backups?.held.forget(name, removed);
@@ -316,7 +321,10 @@ export class UpdateOutbox {
     this.#isStopped = true;
   }
 
-  /** Returns `undefined` for a value that is too large, so that it still invalidates the previous value. */
+  /**
+   * Returns `undefined` in place of a value that is too large. That is stored like a value, so that readers do not take
+   * the property's previous value for the latest one.
+   */
   #omitIfTooLarge(name: string, property: string, reported: unknown): unknown {
     if (isSmall(property, reported)) return reported;
     this.#handlers.reportDrop(name, `${property.slice(0, 64)} is too large for a latest value`);
@@ -361,8 +369,8 @@ export class UpdateOutbox {
   }
 
   /**
-   * Sends a device, and other devices of its slot ahead of their time, because a write costs more than an extra device
-   * in it. Returns the total number.
+   * Sends the updates of a device, and also those of other devices in its slot that are not due yet, because adding a
+   * device to a write is cheaper than another write. Returns the number of devices, at most `capacity`.
    */
   #sendWithSlot(name: string, capacity: number): number {
     const slot = this.#owners.slotOf(name);
@@ -392,8 +400,9 @@ export class UpdateOutbox {
       try {
         // `tell` applies the updates on the owner, and returns the sessions that this node must end.
         const evictions = await this.#owners.call(slot, 'tell', updates);
-        // An eviction with `stays` ends nothing, and only makes the device raise its connection number. Handle those
-        // first, because renumbering changes the values, and `#confirm` would discard them.
+        // An eviction with `stays` ends no session, and only makes the device raise its connection number. Handle those
+        // before `#confirm`, which would discard the sent values, although they may have to be sent again with the new
+        // number.
         for (const eviction of evictions) if (eviction.stays !== undefined) this.#handlers.onOvertaken(eviction);
         for (const sent of updates) this.#confirm(sent);
         for (const eviction of evictions) if (eviction.stays === undefined) this.#handlers.evict(eviction);
@@ -470,7 +479,10 @@ function withPending(unsent: PendingUpdates): readonly LastValue[] {
   return valuesOf({ values });
 }
 
-/** True if `last` is a number whose tuple has the same shape as a value of this report would have. */
+/**
+ * True if `last` holds a number, and its tuple already has the length that a value of this report needs: 3 items
+ * without an order, and 5 with one.
+ */
 function canUpdateInPlace(last: LastValue | undefined, { order }: ValidatedReport): last is LastValue {
   return last?.length === (order === undefined ? 3 : 5) && typeof last[2] === 'number';
 }

@@ -21,8 +21,9 @@ const burstTooLongMessage =
 export class ArrivalTimes {
   readonly #deps: ArrivalDeps;
   /**
-   * The last timestamp of each device. Entries move to `#previousTimes` and are then discarded, by which time the clock has
-   * passed them.
+   * The last timestamp of each device, in two generations that bound the memory. After `aheadMaxMs`, the current map
+   * becomes the previous one, and the previous one is discarded. Its timestamps are in the past by then, so they can no
+   * longer collide with a new one.
    */
   #currentTimes = new Map<string, number>();
   #previousTimes = new Map<string, number>();
@@ -49,7 +50,8 @@ export class ArrivalTimes {
 
   #nextTimestamp(device: DeviceRef, lastMs: number, nowMs: number): number {
     const aheadMs = lastMs - nowMs;
-    // The last timestamp exceeds the limit only if the clock was set back.
+    // Use the real time if the last timestamp is in the past, or if the product has no history. Also use it if the last
+    // timestamp is more than `aheadMaxMs` ahead, which means that the clock was set back.
     if (aheadMs < 0 || aheadMs > aheadMaxMs || this.#deps.notes?.isRecorded(device.product) !== true) return nowMs;
     if (aheadMs < aheadMaxMs) return lastMs + 1;
     this.#deps.reportDrop(device, burstTooLongMessage);

@@ -34,8 +34,8 @@ export class ClientCharges {
     this.#holdings.set(client, holding);
     const devices = sessions.of(client).length;
     holding.add('devices', devices, devices * heapCosts.device);
-    // A connectionless client is not counted as a connection. It never disconnects, so it would keep using up the
-    // quota. The same goes for a pooled client, which stands for unrelated devices.
+    // Two kinds of clients do not count as connections, because they never disconnect and would use up the quota for
+    // good: a connectionless one (`onlineForMs`), and a pooled one, which stands for unrelated devices.
     if (!countsClients || client.isPooled === true || client.onlineForMs !== undefined) return undefined;
     const [product = '', id = ''] = user.split('/');
     // If the user's device already has a session, allow one connection beyond the quota, because the old one may be

@@ -17,7 +17,10 @@ export type TakeoverClaim = 'takes' | 'moves' | 'shares';
  */
 export class ClientClaims {
   readonly #client: DeviceClient;
-  /** The devices to whose commands the client has subscribed, although it may only be an observer. */
+  /**
+   * The devices to whose commands the client has subscribed without taking them over. It may be a mere observer, and
+   * shows that it is the device only by also sending a message for it.
+   */
   #subscribedDevices: BoundedMap<string, true> | undefined;
   /** The device of the client's last message. */
   #lastDevice: DeviceRef | undefined;
@@ -44,15 +47,16 @@ export class ClientClaims {
     return this.#lastDevice?.product;
   }
 
-  /** Returns how strongly a message claims its device. */
+  /** Returns how strongly a message claims its device, and records it as the client's last message. */
   claimOf({ kind, device }: DeviceOrigin & { readonly kind: string }): TakeoverClaim {
-    // `takesOver` marks a transport without subscriptions, where commands go to the client of the latest message.
-    // `hasOtherTopics` marks a connection to another broker, and `onlineForMs` a connectionless client.
     const { takesOver, hasOtherTopics } = this.#client;
     this.#lastDevice = device;
     if (this.#subscribedDevices?.delete(orderKeyOf(device)) === true || kind === 'online') return 'takes';
+    // On a transport with subscriptions, merely sending a message takes nothing over. On one without, commands go to
+    // the client of the latest message.
     if (takesOver !== true) return 'shares';
-    // A client at another broker carries the commands of all its devices.
+    // A connectionless client, which has `onlineForMs`, must not displace a real connection. The exception is our
+    // client at another broker, through which the commands of all its devices must go.
     return this.#client.onlineForMs === undefined || hasOtherTopics === true ? 'takes' : 'moves';
   }
 

@@ -13,8 +13,8 @@ export interface CommandDeps {
   readonly random: Random;
   readonly protocol: DeviceProtocol;
   /**
-   * Called when a command without `replyParts` has failed after a single reply with `more`, which suggests that the
-   * device uses that field for something else.
+   * A reply with `more` announces further parts. This is called if a command fails after only one such reply, and its
+   * product does not say whether replies have parts. The device then probably uses `more` for something else.
    */
   readonly onIncompleteReply: (session: DeviceSession) => void;
 }
@@ -132,8 +132,8 @@ export class DeviceCommands {
     }
     if (message.reply !== 'none' && pending.wait !== 'sent') return;
     pending.resolve(undefined);
-    // A reply without an id is still expected. The command stays pending, so that the reply is not matched to the next
-    // one.
+    // The caller waited only for the sending, but the device will still send a reply without an id. The command stays
+    // pending to absorb it, or it would be matched to the next command.
     if (message.reply === 'next') return;
     this.#removePending(pending);
     this.#rememberExpiredId(pending);

@@ -172,8 +172,8 @@ export class DeviceGateway implements Startable {
       clock,
       charges,
       protocol,
-      // Yields to the event loop. A timer alone can fire in the same turn, and `afterTurn` alone runs the work of all
-      // clients in one callback.
+      // Yields to the event loop, which needs both steps. A timer alone can fire in the same turn. `afterTurn` alone
+      // would resume all waiting clients in one long callback.
       pause: () => new Promise((resolve) => clock.afterTurn(() => void clock.setTimer(clock.now(), resolve))),
       needsLogin: deps.protocol.needsLogin === true,
       isShared,
@@ -268,7 +268,8 @@ export class DeviceGateway implements Startable {
    */
   #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string, mayOnlyWatch: boolean): SubscribeOutcome {
     const device = this.#protocol.findCommandTarget(filter, client);
-    // A filter for the client's own commands can also match those of its children.
+    // Ask even if the filter names a device. A wildcard filter for a client's own commands can also match those of its
+    // children, and `#grantFilter` then records the client as a route for them.
     const isGranted = this.#grantFilter(client, inbox, filter);
     if (device === undefined && isGranted) {
       this.#sendHostState(client, filter);
@@ -277,8 +278,8 @@ export class DeviceGateway implements Startable {
     if (device === undefined || !inbox.allows({ device })) {
       const isShared = this.#deps.component.isShared === true;
       if (device !== undefined || !isShared) this.#counters.filtersRefused += 1;
-      // A broker grants the filter anyway, and a reader needs no commands, so only a standalone gateway logs the
-      // refusal.
+      // In a broker, the client still gets an ordinary MQTT subscription, and merely does not become the device's
+      // connection. That is normal for an observer, so only a standalone gateway logs the refusal.
       if (!isShared) this.#onFilterRefused(client, filter, device);
       return 'not-authorized';
     }
@@ -441,9 +442,9 @@ export class DeviceGateway implements Startable {
 }
 
 /**
- * Returns the account that is charged for a user's devices. A gateway with quotas gets accounts of its own, named after
- * its address. With a shared account, the clients of another gateway would use up these quotas, or would reset the
- * burst of the rate limit with each message.
+ * Returns the account that is charged for a user's devices. Usage is counted per node under the account's name. A
+ * gateway with quotas therefore puts its own address into that name. If it shared the account with another gateway, the
+ * clients there would use up its quotas, or would reset its rate limit by charging the account with different limits.
  */
 function toPayer(component: NetworkComponent, user: string, quotas: Quotas = noQuotas): Payer {
   const hasQuotas = Object.values(quotas).some((limit) => limit !== undefined);

@@ -73,8 +73,10 @@ export class DeviceInbox {
   #revealsSecret: ((text: string) => boolean) | undefined;
   readonly #waiting = new WaitingMessages();
   /**
-   * Counts how often a message had to wait before it was completely published. Callers compare it before and after a
-   * step to detect such a wait. Waiting for a confirmation does not count, because it blocks no later message.
+   * Detects whether a step has waited. A step can return a promise for two reasons. If it still has to publish, for
+   * example after a directory lookup, later messages must queue behind it. If it has published and only awaits the
+   * confirmation, they need not. Only the first kind increments this counter, so callers compare it before and after a
+   * step.
    */
   #waitCount = 0;
   #isClosed = false;
@@ -200,7 +202,8 @@ export class DeviceInbox {
     const processMessage = async (): Promise<{ readonly outcome: Outcome }> => {
       const waitCountBefore = this.#waitCount;
       const outcome = this.#admitChildAndDecode(cloned);
-      // Wrapped in an object, so that the next message does not wait for the confirmation of this one.
+      // The next message waits for the promise of this function. Wrapping the outcome in an object keeps it from also
+      // waiting for the confirmation of this message.
       return { outcome: waitCountBefore === this.#waitCount ? outcome : await outcome };
     };
     // `runBacklog` delays the queued message while the node has paused its senders because it is behind.
@@ -211,8 +214,9 @@ export class DeviceInbox {
   }
 
   /**
-   * Runs work within the share of event loop time that the client's tenant gets. Work that has waited no longer runs in
-   * the time slice in which the transport read it, so without this limit all of it would be published in one burst.
+   * Runs work within the share of event loop time that the client's tenant gets. The transport applies that limit when
+   * it reads a message. Messages that have waited resume outside of the transport, and without this call all of them
+   * would be published in one burst.
    */
   #runInTenantSlice<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
     return tenantTurnsOf(this.#deps.clock).admit(this.#client.tenant, work);
@@ -224,9 +228,9 @@ export class DeviceInbox {
   }
 
   /**
-   * Decodes a message. If the transport names a child as its sender, the directory must first confirm the child's
-   * parent, because a broker forwards even a message that cannot be decoded. Only a broker sets `child`, and its
-   * payloads stay valid, so the payload is not copied before the wait.
+   * Decodes a message. A broker sets `child` if the topic belongs to a child of the client. The directory must then
+   * confirm the parent before decoding: the broker forwards even an undecodable message to its subscribers, and that
+   * would skip the check for each item. A broker's payloads stay valid, so this wait needs no copy.
    */
   #admitChildAndDecode(message: TransportMessage): Outcome {
     const { child } = message;
@@ -371,9 +375,9 @@ export class DeviceInbox {
   ): Outcome {
     // With `parent`, the message was replayed only to learn which children of that device are online.
     if (message.parent !== undefined && !isStateOfChild(item, message.parent)) return 'taken';
-    // Retained events and replies are stale, so they are ignored. `isCopy` marks a message that a migration tool has
-    // copied from another broker, which changes no device. Any client can set that mark, and the broker forwards the
-    // message, so it needs the same permissions as a live one.
+    // Retained events and replies are stale, so they are ignored without any check. The exception is a message with
+    // `isCopy`, which a migration tool has copied from another broker. It changes no device, but the broker forwards it
+    // and any client can set that mark, so it must pass the same checks as a live message.
     if ((item.kind === 'event' || item.kind === 'reply') && message.isCopy !== true) return 'taken';
     if (!this.allows(item)) return this.#refuseDevice(item.device, message, 'not-authorized');
     const onVerdict = (verdict: DeviceVerdict, cloned: typeof item): Outcome => {
@@ -477,8 +481,8 @@ export class DeviceInbox {
   }
 
   /**
-   * True if a message should be published without a session. A bridge may deliver more topics that look like devices
-   * than one client can hold.
+   * True if a message should be published without a session instead of being refused. A bridge from another broker can
+   * deliver so many ordinary topics that look like those of devices that its limit of sessions is reached.
    */
   #canSkipSession(device: DeviceRef): boolean {
     const { sessions, host } = this.#deps;
@@ -510,12 +514,15 @@ export class DeviceInbox {
   }
 
   /**
-   * Decides when the directory entry of a child must name its parent: always (`parent`), only if the entry has secrets
-   * or a parent (`entry`), or never (`undefined`).
+   * Decides how strictly the directory checks that a child belongs to its parent.
+   * - `parent`: the child's entry must name the parent. This applies if the client has logged in with a secret, or has
+   *   no permission for the child itself.
+   * - `entry`: the same, but only if the entry has secrets or names some parent.
+   * - `undefined`: no check beyond the policy of the child's product.
    */
   #findChildCheck(child: DeviceRef): ChildCheck | undefined {
     if (this.#hasLoginSecret || !this.#permissions.principal.allows('speak', child)) return 'parent';
-    // A login without a secret must not bypass the secret of another device.
+    // A client that has logged in without a secret must not send for a protected device by posing as its parent.
     return this.#identity === undefined ? undefined : 'entry';
   }
 

@@ -1,11 +1,12 @@
 /**
  * The last step of a device message in the gateway: validation, publishing and the decision to acknowledge.
  *
- * The latest values are the last value of each property of a device. They are stored in the device's record, and a
- * backup is another node that stores them too. A message lingers when it is held back briefly to share a batch with
- * others. `pace` tracks the lingering messages per client, and its `hurry` flushes them.
+ * The latest values are the last value of each property of a device. They are stored in the device's directory record,
+ * and until then on a backup, which is another node.
  *
- * The outcome `taken` means that a message was accepted. In the names of other modules, `keep` means to store.
+ * A message _lingers_ when the durable publisher holds it back briefly, to share a batch with others. Its `pace` tracks
+ * the lingering messages of each client, and `pace.hurry` flushes them. The outcome `taken` means that a message was
+ * accepted.
  */
 import { eventTopic, reportTopic } from '../api/device-topic.js';
 import type { Clock } from '../../../base/clock.js';
@@ -204,7 +205,7 @@ export class DevicePublisher {
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
     const timing = this.#deps.acknowledgements?.begin(this.#deps.clock);
-    // `offer` stores the latest values provisionally. The function that it returns commits or reverts them.
+    // Store the latest values provisionally. The returned function commits or reverts them.
     const commitOrRevert = timed.report && deviceState?.attached.offer(timed.report);
     const event = toEvent(session, deviceState, timed, message);
     const lingers = this.#mayLinger(session, timed.decoded);
@@ -291,8 +292,9 @@ export class DevicePublisher {
     const { durablePublisher } = this.#deps;
     if (durablePublisher?.isNeeded(topic, memo) !== true) return undefined;
     const id = findReportId(message, decoded);
-    // With a `memo`, the bus skips its validation of key and headers, so omit it if the device sent headers. Otherwise
-    // skipping is safe: the key is part of the topic, which is valid, and our own headers are short.
+    // `memo` caches the subscribers of the topic, and also makes the bus skip its validation of key and headers. That
+    // is safe for our own headers, which are short, and for the key, which is part of the valid topic. Headers from the
+    // device must be validated, so omit `memo` if there are any.
     const options = {
       id,
       key,
@@ -327,7 +329,8 @@ export class DevicePublisher {
     const timeMs = findReportTimeMs(timestamp, nowMs);
     if (timeMs !== undefined && timeMs <= nowMs + skewMsMax) return timeMs;
     const hasTimeField = this.#deps.products?.find(device.product)?.findTime !== undefined;
-    // For compatibility, an explicit `timeMs` is published unchanged, even if it is in the future.
+    // A time in the future is reported, but still published. Only a time from the product's `timeField` is replaced, if
+    // it is more than a day ahead. One that the protocol has set as `timeMs` never is, for compatibility.
     if (timeMs !== undefined && (timeMs <= nowMs + aheadMsMax || !hasTimeField)) {
       this.#deps.reportDrop(device, clockAheadMessage);
       return timeMs;
@@ -390,8 +393,9 @@ function toLatestValues(
   order: ReportOrder | undefined,
   nowMs: number,
 ): ValidatedReport {
-  // Where values are ordered by time alone, a device clock that runs ahead must not hide later values, so the time is
-  // capped at now. A time in whole seconds counts as the end of that second.
+  // Some readers compare latest values only by their time, so a device clock that runs ahead would hide all later
+  // values. The time is therefore capped at now. A timestamp that the device gave in whole seconds counts as the end of
+  // that second, so that it does not lose against an earlier value from the same second.
   const endMs = decoded.timeMs === timeMs / 1000 && timeMs % 1000 === 0 ? timeMs + 999 : timeMs;
   return {
     properties: goodValues(decoded.properties, decoded.quality),

@@ -1,8 +1,8 @@
 /**
  * Authorizes and serves the requests that devices send to the cluster. A request either reads the directory (the store
- * of known devices, with their settings and latest values), or has `asks` and calls a service: desired values, a file
- * chunk, a firmware update or provisioning. A client's inbox calls `handleDirectoryRequest` when the protocol needs
- * such data to continue decoding a message.
+ * of known devices, with their settings and latest values), or calls a service: desired values, a file chunk, a
+ * firmware update or provisioning. A client's inbox calls `handleDirectoryRequest` when the protocol needs such data to
+ * continue decoding a message.
  */
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
 import { stripTenantPrefixes } from '../../../base/tenant-names.js';
@@ -66,13 +66,15 @@ export async function handleDirectoryRequest(
   request: DirectoryQuestion,
 ): Promise<DirectoryAnswer | RefusedRequest> {
   const { device, asks } = request;
-  // An `attributes` request needs both: the directory's entry, and the desired values and update from the services.
+  // A service request goes straight to its service. The exception is `attributes`, which combines the settings and
+  // latest values from the directory with the desired values and pending update from the services.
   if (asks !== undefined && asks.kind !== 'attributes') return admitAndCallService(deps, requester, device, asks);
   const name = orderKeyOf(device);
   if (!isAuthorizedFor(deps, requester, device)) return { outcome: 'not-authorized', why: name };
   try {
     const attributes = (await deps.ask?.(request)) ?? {};
-    // The directory returns no settings to a gateway that is not the parent of the device.
+    // The settings are missing if the request came from a parent device that the child's entry does not name. That
+    // parent must get nothing from the services either.
     if (asks === undefined || attributes.settings === undefined) return attributes;
     // The byte limit is 0, because this response contains no file chunk.
     return { ...attributes, ...(await deps.services?.handle(device, asks, requester.client, 0)) };
@@ -103,7 +105,9 @@ async function admitAndCallService(
   if (isEnrolling || request.kind === 'provision-by-key') return callService(deps, requester, device, request);
   const name = orderKeyOf(device);
   const isAllowed = isAuthorizedFor(deps, requester, device);
-  // `firmware-part` comes from a ThingsBoard topic, which ordinary clients never use.
+  // On a broker, the topic of a request may be an ordinary one that matches by chance. Unless it names a known device
+  // that the client may use, `topic-invalid` lets the broker treat the message as ordinary. `firmware-part` is exempt,
+  // because only devices of the ThingsBoard platform use its topic.
   const mayBeOrdinaryTopic = deps.hasPlainTopics && request.kind !== 'firmware-part';
   if (mayBeOrdinaryTopic && !(isAllowed && (await isDevice(deps, client, device)))) return { outcome: 'topic-invalid' };
   if (!isAllowed) return { outcome: 'not-authorized', why: name };
@@ -144,8 +148,8 @@ async function callService(
     deps.counters.questionsAnswered += 1;
     return response;
   } catch (error) {
-    // ThingsBoard expects the failure of this request in the response body, not as a status. An empty `message` makes
-    // `toFailure` choose the body.
+    // A ThingsBoard device expects the failure of this request in the response body, not as a status. `toFailure`
+    // chooses the body if the message has no `response` field, so pass an empty message.
     const recipient = request.kind === 'provision-by-key' ? { client, message: {} } : requester;
     return toFailure(deps, recipient, device, error);
   }

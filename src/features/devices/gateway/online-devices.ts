@@ -26,6 +26,7 @@ import type { GatewayCounters } from './gateway-counters.js';
 import type { ClientCharges } from './client-charges.js';
 
 export interface OnlineDevicesDeps {
+  /** This node's side of the device directory. It announces online devices to the cluster, and stores their values. */
   readonly host: GatewayHost;
   /** Counts clients and devices against the quotas of their logins. */
   readonly charges: ClientCharges;
@@ -54,10 +55,7 @@ export interface ReportingDevice extends TopicMemo {
   readonly reportTopic: string;
   /** `product/id`, the key by which the bus keeps the device's events in order. */
   readonly orderKey: string;
-  /**
-   * The device's handle at the host. It orders reports, and stores their values as the device's latest values: finally
-   * (`keep`), provisionally (`offer`) and on a backup node (`backUp`).
-   */
+  /** The device's handle at the host. It orders the device's reports, and stores their values as its latest values. */
   readonly attached: Pick<AttachedDevice, 'nextOrder' | 'keep' | 'offer' | 'backUp'>;
 }
 
@@ -116,8 +114,8 @@ export class OnlineDevices {
   }
 
   /**
-   * Ends the sessions of clients that the network component has left connected, because other gateways of the node may
-   * share the session table.
+   * Ends the sessions of all clients that are still connected. They would otherwise stay in the session table, which
+   * other gateways of the node may go on using.
    */
   stop(): void {
     for (const client of this.#clients.keys()) this.remove(client, 'stopping');
@@ -127,8 +125,8 @@ export class OnlineDevices {
   /** Registers a client that has connected. */
   add(client: DeviceClient): void {
     this.#clients.set(client, true);
-    // Flush the delayed reports of an earlier connection with this client id. A broker does that itself on connect, and
-    // adds its client here only with the first message.
+    // An earlier connection with this client id may still have delayed reports, so flush them. A broker has done that
+    // on connect. It calls this method only with the client's first message, which is too late.
     if (!this.#deps.isShared) this.#deps.pace?.hurry(client.clientId);
   }
 
@@ -200,11 +198,12 @@ export class OnlineDevices {
    */
   describeRemoteDevice(device: DeviceRef): ReportingDevice {
     const name = refToName(device);
-    // `held` tracks the devices that are online at this node, and its `outbox` sends updates to their records.
+    // The outbox sends updates to the directory records of devices.
     const { held } = this.#deps.host;
     const { outbox } = held;
     const attached: ReportingDevice['attached'] = {
-      // Both clients report concurrently, so neither connection counts as the newer one.
+      // The client at the other node reports too, and neither connection counts as the newer one, so the order has no
+      // connection number.
       nextOrder: (ownMs) => held.nextOrder(undefined, ownMs),
       keep: (report) => outbox.addReport(name, report),
       offer: (report) => outbox.offer(name, report),

@@ -9,9 +9,9 @@ import type { GatewayDeps } from './device-gateway.js';
 import { ServiceRequestHandler } from './service-request-handler.js';
 
 /**
- * Connects a gateway to the other features of its node. `ask` reads the device directory, `services` serves the
- * requests of devices for desired values, files, firmware and provisioning, and `hold` lets a feature store a message
- * before it is acknowledged. All gateways of a node share one `services` handler, and thus its request limits.
+ * Connects a gateway to the other features of its node: the device directory, the services that devices can call for
+ * desired values, files, firmware and provisioning, and the hooks of firmware rollouts. All gateways of a node share
+ * one `services` handler, and thus its request limits.
  */
 export function requestHandlersOf(
   node: HostNode,

@@ -2,18 +2,22 @@ import { readField } from '../../../../base/errors.js';
 import { findEpochMs } from '../../../../base/time/epoch.js';
 
 /**
- * Position of a report or event among those of its device. Reports can arrive out of order, from a backlog or through
- * different nodes, and latest values and rules use the position to decide which of two values is newer. See
- * docs/decisions/0120-the-newer-report-wins.md. The code reads the tuple by index:
+ * Position of a report or event among those of its device. Reports can arrive out of order, because a device sends a
+ * backlog after an outage or reconnects through another node. The directory, which stores each device's latest values,
+ * and the rules use the position to decide which of two values is newer. See
+ * docs/decisions/0120-the-newer-report-wins.md.
  *
- * - 0, `connection`, increases with each connection of the device, at any node. It is 0 if unknown.
- * - 1, `arrival`, counts the reports at the node that has the connection. It is 0 if the report did not pass through a
- *   gateway, and so is not in the latest values. A latest value that replaces a deleted one has a fractional count,
- *   which never appears in a header.
- * - 2, `arrivedMs`, is the arrival time. It is only used to decide whether a report with a device timestamp predates a
- *   report without one, and whether connection numbers have restarted.
- * - 3, `ownMs`, is the timestamp that the device has given.
- * - 4, `isLive`, means that the gateway considers the values just measured, regardless of the device's clock.
+ * The code reads the tuple by index:
+ *
+ * - `[0]` `connection`: increases with each connection of the device, at any node. It is 0 if unknown.
+ * - `[1]` `arrival`: counts the reports at the node that has the connection. It is 0 if the report did not pass through
+ *   a gateway, and so is not in the latest values. A latest value that replaces a deleted one has a fractional count,
+ *   which `orderToHeader` rounds down.
+ * - `[2]` `arrivedMs`: the node's wall time at the arrival. It is only used to decide whether a report with a device
+ *   timestamp predates a report without one, and whether connection numbers have restarted.
+ * - `[3]` `ownMs`: the timestamp that the device has given, if any.
+ * - `[4]` `isLive`: the gateway has found that the values were measured just now, even if the device's clock says
+ *   otherwise.
  */
 export type ReportOrder = readonly [
   connection: number,
@@ -71,6 +75,7 @@ export function isOlder(next: ReportOrder, last: ReportOrder): boolean {
  * unknown.
  */
 function wasReceivedFirst(one: ReportOrder, other: ReportOrder): boolean {
+  // `[0]` is the connection number, and `[1]` the arrival count.
   if (one[0] === 0 || other[0] === 0) return false;
   if (one[0] === other[0]) return one[1] < other[1];
   return one[0] < other[0] ? !hasNumberingRestarted(one, other) : hasNumberingRestarted(other, one);
@@ -85,26 +90,32 @@ function wasReceivedFirst(one: ReportOrder, other: ReportOrder): boolean {
  * has an inflated number, and `low` has a normal one from after the arrival of `high`.
  */
 function hasNumberingRestarted(low: ReportOrder, high: ReportOrder): boolean {
+  // `[0]` is the connection number in microseconds, and `[2]` the arrival time in milliseconds.
   const plausibleConnectionMax = 1000 * (low[2] + skewMsMax);
   return high[0] > plausibleConnectionMax && low[0] <= plausibleConnectionMax && low[0] > 1000 * high[2];
 }
 
-/** True if the device's clock was set back between two reports, so that the later report has the earlier timestamp. */
+/**
+ * True if the device's clock was set back between two reports, so that the later report has a timestamp that is
+ * `backMs` earlier. To tell this from a backlog or from jitter, `later` must be live (`[4]`), must have been received
+ * after `earlier`, and `backMs` must exceed the normal variation of the latency.
+ */
 function isSetBack(later: ReportOrder, earlier: ReportOrder, backMs: number): boolean {
   return later[4] === true && backMs > 2 * liveLagMs && wasReceivedFirst(earlier, later);
 }
 
 /**
- * Like `isOlder`, for values that may be compared in either order. Falls back to their timestamps unless both
- * connections are known.
+ * Like `isOlder`, for two stored values, of which `next` has not necessarily arrived later. Compares their times
+ * `nextMs` and `lastMs` unless both orders have a known connection (`[0]`).
  */
 export function isOlderValue(nextMs: number, lastMs: number, next?: ReportOrder, last?: ReportOrder): boolean {
   return next !== undefined && last !== undefined && next[0] > 0 && last[0] > 0 ? isOlder(next, last) : nextMs < lastMs;
 }
 
 /**
- * True if a reading with a device timestamp was measured before the arrival of an earlier report without one, and no
- * clock was set back between the two.
+ * True if the first report is an old reading from the device's backlog: it has arrived after `earlier`, but its device
+ * timestamp predates the arrival (`[2]`) of `earlier`. This applies only if `earlier` has no device timestamp (`[3]`),
+ * and the clocks of the two arrivals agree within `skewMsMax`.
  */
 function isBacklog({ 2: arrivedMs, 3: ownMs, 4: isLive }: ReportOrder, earlier: ReportOrder): boolean {
   if (isLive === true) return false;
@@ -136,9 +147,11 @@ export interface OrderedEvent {
 export function findOrder({ topic, value, headers }: OrderedEvent, nowMs: number): ReportOrder | undefined {
   const timeMs = readField(value, 'timeMs');
   if (typeof timeMs !== 'number' || !(timeMs >= 0) || !topic.includes('/message/')) return undefined;
+  // The groups are 1: connection, 2: arrival count, 3: offset of the device timestamp from `timeMs`, 4: `live`.
   const headerMatch = headerForm.exec(headers[orderHeader] ?? '');
   if (headerMatch === null) return createOrder(0, 0, nowMs, findEpochMs(timeMs) === timeMs ? timeMs : undefined);
-  // The connections of an edge are numbered by another cluster, so they cannot be compared with local ones.
+  // An event with the header `via` comes from an edge, which is another cluster. Its connections are numbered there, so
+  // they cannot be compared with local ones.
   const isLocal = headers['via'] === undefined;
   const connection = isLocal ? Number(headerMatch[1]) : 0;
   const arrival = isLocal ? Number(headerMatch[2]) : 0;

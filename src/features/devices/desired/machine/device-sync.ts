@@ -22,16 +22,18 @@ export interface Goal extends Pick<DesiredSpec, 'values' | 'options'> {
  * same backoff.
  */
 export interface Sync {
+  /** Grows each time the goal changes. */
   readonly version: number;
   /** Digest of the goal, or 0 if the device no longer has desired values. */
   readonly digest: number;
   readonly state?: WantedState | undefined;
-  /** Number of writes of this version that were sent, or may have been. */
+  /** Number of writes for this goal that were sent, or may have been. */
   readonly tries?: number | undefined;
   /** Number of consecutive attempts that could not be sent. */
   readonly misses?: number | undefined;
-  /** Start time of the last attempt. `session` is the connection that it used. */
+  /** Start time of the last attempt. */
   readonly triedMs?: number | undefined;
+  /** The connection that the last attempt used. */
   readonly session?: number | undefined;
   /** End of the backoff after the last attempt. */
   readonly dueMs?: number | undefined;
@@ -80,13 +82,15 @@ const writeBackoff: Backoff = { backoffMs: 10_000, backoffMaxMs: pauseMsMax };
  */
 const missBackoff: Backoff = { backoffMs: 500, backoffMaxMs: pauseMsMax };
 /**
- * Time after a write from which a new divergence resets the backoff. If a device diverges sooner, something else is
- * probably changing its values.
+ * If a device that was in sync reports other values at least this long after the last write, the backoff starts afresh.
+ * If it happens sooner, something else is probably changing the values, and the backoff keeps growing so that the two
+ * do not fight.
  */
 const stableMs = 600_000;
 /**
- * Number of tries for which a new connection gets a write immediately. After that it gets one only once per
- * `reconnectWriteIntervalMs`, because the write may be what restarts the device.
+ * A device that reconnects gets its write immediately, regardless of the backoff, but only for this many tries. After
+ * that it gets at most one per `reconnectWriteIntervalMs`, because the write itself may be what restarts the device,
+ * which would cause a loop.
  */
 const immediateTriesMax = 3;
 const reconnectWriteIntervalMs = 60_000;
@@ -98,6 +102,7 @@ const reconnectWriteIntervalMs = 60_000;
 export function reviewSync(stored: Sync | undefined, input: SyncInput): Review {
   const { goal, nowMs } = input;
   if (goal === undefined) {
+    // The device has no desired values. If it had some before, record their removal once, as digest 0.
     return { sync: stored === undefined || stored.digest === 0 ? stored : beginVersion(stored, 0, nowMs) };
   }
   const current = stored?.digest === goal.digest ? stored : beginVersion(stored, goal.digest, nowMs);
@@ -177,6 +182,7 @@ function withState(sync: Sync, { fault }: Goal, differs: boolean, nowMs: number)
   return withFields(sync, wasStable ? { state, tries: undefined, misses: undefined, dueMs: undefined } : { state });
 }
 
+/** Returns when the next write may be sent, or 0 for immediately. */
 function findDueMs({ tries = 0, triedMs = 0, dueMs = 0, session }: Sync, input: SyncInput): number {
   // Ignore a due time that comes from an earlier owner whose clock was far ahead.
   if (dueMs > input.nowMs + 2 * pauseMsMax) return 0;

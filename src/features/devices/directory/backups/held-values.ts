@@ -46,6 +46,7 @@ interface NodeBackup {
  * Number of slots, the partitions of the device records, to which the values of a lost node are written concurrently.
  */
 const concurrentStoresMax = 32;
+/** Time limit of `storeAll`. */
 const stopMsMax = 3000;
 /**
  * Maximum wait for the log write when this node backs up its own values without a disk sync. A healthy disk is far
@@ -55,13 +56,15 @@ const ownWriteMsMax = 50;
 
 /**
  * The receiving side of `ValueBackups`. A report is acknowledged before its values are written to the device's
- * directory record, so its node first sends them to a backup. This class has the latest values that this node holds as
- * such a backup, or has recovered from before its start. It serves them to readers, and writes them to their records if
- * their node is gone.
+ * directory record, so the node that has received it first sends them to a backup node. This class has the latest
+ * values that this node holds as such a backup, or has recovered from before its start. It serves them to readers, and
+ * writes them to their records if their sender is gone.
  *
- * The updates of a node are in `#backupsByNode` while that node is a member and has not restarted, which would change its epoch.
- * After that they are orphans, and are retried until their records have them. Every change also goes to the `ValueLog`
- * on disk, whose contents become orphans after a crash. On stop, what is left goes to `SavedValues`.
+ * The updates of a sender are in `#backupsByNode` while it is a member with the same epoch, a number that changes when
+ * a node restarts. After that they are orphans: this node adopts them, and retries until their records have them.
+ *
+ * Two places on disk protect the updates. Every change goes to the `ValueLog`, whose contents become orphans after a
+ * crash. On a clean stop, what is left goes to `SavedValues`.
  */
 export class HeldValues {
   readonly wire: DirectoryWire;
@@ -110,15 +113,16 @@ export class HeldValues {
     if (updates.names.length + dropped.length === 0) return;
     if (skipsSync !== true) return this.#log.add(held.updates, dropped, updates.bytes);
     const logged = this.#log.add(held.updates, dropped, updates.bytes, 'written');
-    // A peer sets `skipsSync` when this disk may hang, so it must not wait. This node's own values wait for the write,
-    // to survive a process crash.
+    // With `skipsSync`, a peer does not wait for this node's disk at all, because it suspects that the disk hangs. If
+    // this node is its own backup, it waits briefly for the unsynced write, so that the values survive a crash of the
+    // process.
     if (node !== this.#context.self.name) logged.catch((error: unknown) => reportRetry(this.#context, error));
     else await endsInTime(this.#context.clock, ownWriteMsMax, logged);
   }
 
   /**
-   * Merges the values that this node has for a device. `marks` are fields of the device's record. They are used to
-   * exclude values that came from an earlier, removed device of the same name.
+   * Merges the values that this node has for a device. A name can be reused after its device was removed. `marks`,
+   * which come from the device's record, serve to exclude the values of such an earlier device.
    */
   activityOf(name: string, marks: DeviceMarks): Activity {
     const wallMs = this.#context.clock.wallMs();
@@ -254,8 +258,8 @@ export class HeldValues {
 }
 
 /**
- * Drops the update of a device, and returns whether the log may have one. That is decided from `rounds`, because
- * `forget` deletes from `updates` without writing to the log.
+ * Drops the update of a device. Returns true if the log on disk may still have it, so that the drop must be logged too.
+ * `updates` cannot tell that, because `forget` deletes from it without logging, but `rounds` still has the name then.
  */
 function drop({ updates, rounds }: NodeBackup, name: string): boolean {
   updates.delete(name);

@@ -1,10 +1,12 @@
 /**
  * Bounds what a node keeps on disk for one device. A node that stops saves the latest values that it could not write to
- * the device's record, and several stops in a row can each leave such a part.
+ * the device's directory record. Each stop saves one _part_, so several stops in a row would pile them up.
  *
- * A part becomes invalid if the device is removed after the part's `since`. Its `claim` says where the device was
- * connected, and lets the part create the device's record if there is none. A value is a tuple that begins with the
- * name of its property.
+ * A part has three fields that matter here:
+ * - `activity.values`: the values. Each is a tuple whose first item is the name of the property.
+ * - `since`: a time at which the device is known to have existed. If the device is removed after that time, the part is
+ *   invalid, because its name may now belong to a new device.
+ * - `claim`: where the device was connected. Only a part with a claim can create the device's record if there is none.
  */
 import { sameBytes } from '../../../../base/bytes.js';
 import { joinValues, type LastValue, noActivity } from '../activity.js';
@@ -41,8 +43,9 @@ export function findNeededParts(
   let bytes = 0;
   for (const part of earlier.toReversed()) {
     const { activity = noActivity, since = 0, claim } = part;
-    // `next` can replace values only if the part is older, because then every removal that invalidates `next`
-    // invalidates this part too.
+    // Dropping a value in favour of `next` is safe only if `next` stays valid for at least as long as this part. That
+    // holds if this part has the earlier `since`, because every removal that invalidates `next` then invalidates this
+    // part too.
     const isOlder = since <= (next.since ?? Infinity);
     const values = isOlder ? activity.values.filter((value) => !isReplaced(value)) : activity.values;
     // A part without values is still needed if it has a claim and the next newer part has none.

@@ -9,12 +9,15 @@ export type DeviceMarks = Pick<DeviceRecord, 'removed' | 'entryRevision'>;
 export const unknownOriginMessage = `saved values are more than ${forgetS / 86_400} days old, and may be from a removed device of this name`;
 
 /**
- * Determines whether latest values from a backup or a data directory come from the current device (`present`), or from
- * a removed one with the same name. The update's `since` is a time at which its device existed, and is compared with
- * the record's time of removal, both in microseconds.
+ * Determines which device the latest values from a backup or a data directory belong to. A device can be removed and
+ * its name reused, and the new device must not inherit the values of the old one.
  *
- * A removal is forgotten after `forgetS` seconds. An update that was saved longer ago is therefore `unknown`, unless
- * the device's entry was last changed (`entryRevision`) no later than `since`.
+ * - `present`: the values belong to the current device of that name.
+ * - `removed`: the update's `since`, a time at which its device is known to have existed, precedes the last removal.
+ * - `unknown`: the update was saved more than `forgetS` seconds ago, after which a record forgets a removal. This does
+ *   not apply if the device's entry has been unchanged since `since`, because then it cannot have been removed.
+ *
+ * `since`, `removed` and `entryRevision`, the last change of the entry, are all times in microseconds.
  */
 export function judgeOrigin(
   { since, savedMs }: DirectoryUpdate,

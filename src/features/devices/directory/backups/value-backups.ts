@@ -41,7 +41,8 @@ const backupContract = defineService('scalebus.device-values', {
 /** Initial timeout after which another node is tried. It adapts when responses are slow. */
 const responseTimeoutMs = 1000;
 /**
- * Total time for which a round waits for a slow node when there is no other to try. A report can wait for two rounds.
+ * Total time for which a round waits for a slow node when there is no other to try. A report that arrives during a
+ * round waits for that one and for the next, so it can take twice as long.
  */
 const roundTimeoutMs = 10_000;
 /** Delay before retrying when all nodes have failed. */
@@ -49,13 +50,19 @@ const retryMs = 100;
 /** A node that failed to respond is avoided for this long, unless there is no other. */
 const avoidMs = 10_000;
 
-/** The content of one call: new updates (`news`), and the devices that the backup can drop (`stored`). */
+/**
+ * The content of one call: the new updates, and the names of the devices whose records are now up to date, so that the
+ * backup can drop them.
+ */
 type Changes = Pick<BackupUpdates<readonly DirectoryUpdate[]>, 'news' | 'stored'> & {
   /** Cached encoding of `news`, set by the first call that needs it. */
   encoded?: EncodedUpdates;
 };
 
-/** The calls that a round makes to each backup. With `isWhole`, they contain everything that the backup must hold. */
+/**
+ * The calls that a round makes to each backup: their number, and `get`, which returns the content of one by its index.
+ * With `isWhole`, they contain everything that the backup must hold, and not only the changes.
+ */
 interface Batches {
   readonly calls: number;
   readonly isWhole: boolean;
@@ -76,13 +83,12 @@ interface Request extends Backup {
 /**
  * Lets a report be acknowledged before its values are written to the device's directory record. It replicates the
  * newest values of this node's devices to backup nodes until the records have them, and a backup writes them to the
- * records if this node is lost. Two nodes have them in a log, because a crash can corrupt the files of one. An
- * acknowledged report thus costs a share of one message and of one disk sync. See
- * docs/decisions/0124-latest-values-in-a-log.md.
+ * records if this node is lost. The values are logged on the disks of two nodes, because a crash can corrupt the files
+ * of one. Many reports share each message and each disk sync. See docs/decisions/0124-latest-values-in-a-log.md.
  *
  * The outbox, which buffers the writes to the records, calls `cover` for each report. Changes are sent in rounds: a
- * round is scheduled (`#nextRoundResult`), becomes due with the node's next batch of reports (`#isDue`), and is then sent
- * (`#isSending`). If a backup fails, the round tries other nodes.
+ * round is scheduled (`#nextRoundResult`), becomes due with the node's next batch of reports (`#isDue`), and is then
+ * sent (`#isSending`). If a backup fails, the round makes another attempt with other nodes.
  *
  * Invariants:
  * - Only one round runs at a time.
@@ -116,8 +122,8 @@ export class ValueBackups {
   /** Numbers the attempts, so that a backup can tell new updates from those of earlier attempts. */
   #round = 0;
   /**
-   * Timeout before another node is tried. It adapts, because a new backup needs all values, which only adds load if the
-   * whole cluster is slow.
+   * Timeout before another node is tried. It grows when responses are slow: a new backup must be sent all values, so
+   * switching backups would make things worse if the whole cluster is overloaded.
    */
   readonly #timeout: AdaptiveTimeout;
   #isRetryPlanned = false;
@@ -212,8 +218,8 @@ export class ValueBackups {
   }
 
   readonly #onDue = (): void => {
-    // No round may be scheduled any more: one that was waiting for a larger batch can have been sent early, with an
-    // urgent report.
+    // It is possible that no round is scheduled. A round that was waiting for a larger batch may already have been sent
+    // with an urgent report, and its original callback still fires.
     this.#isDue = this.#nextRoundResult !== undefined;
     if (!this.#isSending) void this.#sendAll();
   };
@@ -236,8 +242,9 @@ export class ValueBackups {
   }
 
   /**
-   * Sends one round, with retries. A failed round disconnects the devices whose reports wait for it, so a stall of the
-   * only other node must not fail it.
+   * Sends one round, and retries with doubling timeouts for up to `roundTimeoutMs`. It tries for that long because a
+   * failed round disconnects the devices whose reports wait for it. In a cluster of two nodes, a short pause of the
+   * peer must not have that effect.
    */
   async #send(changed: ReadonlySet<string>): Promise<boolean> {
     const { clock } = this.#context;
@@ -380,9 +387,13 @@ export class ValueBackups {
   }
 
   /**
-   * Chooses the backups: the next nodes by name, with degraded ones last. Larger clusters need two, because two of five
-   * nodes may fail at the same time. If the backups have fewer than two healthy disks, this node is added for its disk,
-   * or else another peer. A round waits for an unhealthy disk only if it has no other.
+   * Chooses the backups, and which of them must sync to disk.
+   *
+   * 1. One peer holds the values, or two in a cluster of at least four nodes, because two of five may fail at the same
+   *    time. They are the next nodes after this one in name order, with unhealthy ones last.
+   * 2. Two nodes with healthy disks should log the values. If those peers are not enough, this node is added, or else
+   *    another peer.
+   * 3. The round waits only for the syncs of healthy disks. If there is none, it waits for all chosen nodes.
    */
   #choose(failed: ReadonlySet<string>): readonly Backup[] {
     const { self, clock } = this.#context;
@@ -403,8 +414,8 @@ export class ValueBackups {
     const healthyDiskNodes = [...requiredPeers, self.name, ...ranked.slice(requiredPeers.length)]
       .filter((node) => rank(node) < 2 && !failed.has(node))
       .slice(0, 2);
-    // If another replica is synced, this node only writes its log. A second sync for each batch would add a fifth to
-    // all syncs.
+    // If a peer syncs, this node writes its log without a sync. Syncing here too would raise the total number of syncs
+    // by a fifth.
     const synced = healthyDiskNodes.filter((node, at) => at === 0 || node !== self.name);
     return Array.from(new Set([...requiredPeers, ...healthyDiskNodes]), (node) => ({
       node,

@@ -8,8 +8,9 @@ import { type DirectoryContext, reportRetry } from '../directory-context.js';
 import { HeldUpdates } from './held-updates.js';
 
 /**
- * A log record: the id of the `HeldUpdates` that it changes, the names to delete, and the encoded list of updates to
- * set afterwards.
+ * A log record. This node holds one set of updates (`HeldUpdates`) for each node that it backs up, and a record changes
+ * one such set. It has the id of the set, the names of the devices to delete from it, and the encoded updates to add
+ * afterwards.
  */
 type Change = readonly [source: number, dropped: readonly string[], updates: Uint8Array];
 
@@ -19,7 +20,7 @@ export const devicesPerBatch = 256;
 const logName = 'latest-values';
 /** Format version, which is stored as the topic of each record. See docs/reference/formats.md. */
 const format = '1';
-/** Compaction delay. It is longer than values usually wait for their records, so most are written only once. */
+/** Compaction delay. Most values reach their directory records sooner, so a compaction has little to rewrite. */
 const compactionDelayMs = 60_000;
 const readBytes = 0x4_0000;
 
@@ -30,14 +31,14 @@ const readBytes = 0x4_0000;
  * cannot be written nor a removed device keeps old files alive.
  */
 export class ValueLog {
-  /** Lists all updates that must stay in the log. */
+  /** Lists the sets of updates that a compaction must rewrite. `HeldValues` sets this callback. */
   listNeeded: () => readonly HeldUpdates[] = () => [];
   readonly wire: DirectoryWire;
   readonly #context: DirectoryContext;
   readonly #logs: Logs;
   readonly #log: Log;
   readonly #alarm: Alarm;
-  /** The updates that the replay at startup has recovered, by source id. */
+  /** The sets of updates that the replay at startup has recovered, by id. */
   readonly #recovered = new Map<number, HeldUpdates>();
   /** The id by which the log refers to each set of updates. */
   readonly #sourceIds = new WeakMap<HeldUpdates, number>();
@@ -84,8 +85,9 @@ export class ValueLog {
   }
 
   /**
-   * Appends a change of `changed`, and resolves when it is stored. All changes of one turn share a sync, and one that
-   * is only `written` is synced within a second. Rejects like `Log.append` and `Log.stored`.
+   * Logs a change of one set of updates. With `synced`, it resolves when the change is synced to disk, and all changes
+   * of one event loop turn share that sync. With `written`, it resolves after the write, and the sync follows within a
+   * second. Rejects like `Log.append` and `Log.stored`.
    */
   async add(
     changed: HeldUpdates,
@@ -145,7 +147,8 @@ export class ValueLog {
       // Everything before this position can be deleted once the needed updates are rewritten.
       const { next } = this.#log;
       this.#log.endFile?.();
-      // The last file of a log is never deleted, so start a new one even if no updates are needed.
+      // The last file of a log is never deleted. Append an empty change, so that a new file exists even if there is
+      // nothing to rewrite.
       await this.#append([0, [], this.wire.encode([])], 'synced');
       for (const needed of this.listNeeded()) await this.#rewrite(needed);
       this.#log.trim(next);

@@ -6,9 +6,12 @@ import { FirstNames } from './first-names.js';
 import type { RecordSieve } from './record-sieve.js';
 import { findIndexAfter } from './sorted-names.js';
 
-/** Sorting all names takes several times as long as scanning them, so each search sorts only one in this many slots. */
+/**
+ * A search also sorts slots and caches their names for later searches. Sorting takes several times as long as scanning,
+ * so one search sorts only one in this many slots.
+ */
 const sortingSearches = 16;
-/** Number of names that cost as much to sort as the work on one device. */
+/** Number of names whose sorting costs 1 in the directory's CPU budget, which is the work on one typical device. */
 const sortedPerDevice = 64;
 /** Looking up a record by name costs as much as scanning this many records. */
 const lookUpCost = 4;
@@ -53,7 +56,8 @@ export class NameSearch {
       const candidates = this.#findCandidates(slot, smallest);
       if (candidates === undefined) await this.#scanSlot(slot, smallest);
       else if (candidates.length > 0) await this.#lookUp(slot, candidates, smallest);
-      // Sorting saves work only for a search that fills its page.
+      // Cache the sorted names of this slot, but only once the page is full. Sorted names let a search skip everything
+      // beyond the end of its page, which does not help a search with few matches.
       if (sortsLeft === 0 || !smallest.isFull || names.find(slot) !== undefined || !this.#isStillOwned(slot)) continue;
       sortsLeft -= 1;
       sieve.addWork(names.prepare(slot) / sortedPerDevice);
@@ -107,8 +111,8 @@ export class NameSearch {
   }
 
   /**
-   * True if the query filters by desired state and the slot's records have it up to date, so that the sieve may rely on
-   * them.
+   * True if the query filters by the status of the desired state, and the slot's records have that status up to date.
+   * Only then may the sieve rule a record out by its stored status.
    */
   #hasCurrentDesiredState(slot: number): boolean {
     return this.#sieve.query.wanted !== undefined && this.#records.reviewer?.isCurrent(slot) === true;

@@ -23,12 +23,13 @@ const patternBytesMax = 16;
 const shortStringByte = 0xa0;
 const lowerCaseBit = 0x20;
 /**
- * Letters whose upper and lower case differ in more than `lowerCaseBit`. `i` and `k` are included, because they are
- * also the lower case of `İ` and of the kelvin sign.
+ * The search ignores case by setting `lowerCaseBit` in each byte, which works only for ASCII letters. This matches the
+ * characters for which it fails, and which are therefore left out of the pattern. `i` and `k` are among them, because
+ * they are also the lower case of `İ` and of the kelvin sign.
  */
 const irregularLetter = /[ik\p{Mn}\p{Cs}]|(?![a-z])\p{Cased}/u;
 
-/** A byte string to search for, with its Horspool shift table (`steps`). */
+/** A byte string to search for, with its Boyer-Moore-Horspool shift table. */
 interface BytePattern {
   readonly text: Uint8Array;
   readonly steps: Uint8Array;
@@ -68,7 +69,8 @@ export class RecordSieve {
 
   constructor(query: ScopedQuery) {
     const { labels = {}, scope = ['*'], parent, state, wanted, search } = query;
-    // A filter by desired state carries its `devices` in `withWanted`.
+    // For compatibility with earlier releases, a query that filters by desired state has its list of devices in
+    // `withWanted`.
     const { devices } = query.withWanted ?? query;
     const names = scope.filter((selector) => !isLabelSelector(selector));
     this.query = query;
@@ -102,7 +104,10 @@ export class RecordSieve {
     return this.#scopeValues.length > 0 || this.#isNamedByScope(name);
   }
 
-  /** @param isCurrent - True if the record has its current desired state. */
+  /**
+   * Returns false if the encoded record certainly does not match. The stored status of the desired state may be
+   * outdated, so it is checked only with `isCurrent`.
+   */
   passesRecord(name: string, bytes: ValuePlace, isCurrent: boolean): boolean {
     if (!this.needsRecords) return true;
     const state = this.#state;

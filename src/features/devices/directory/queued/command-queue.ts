@@ -14,7 +14,10 @@ import type { OwnedRecords } from '../owned-records.js';
 /** Maximum number of distinct command names in the queue of one device. */
 const queuedMax = 16;
 const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 10_000 };
-/** An attempt that took this long has waited for the device to poll. */
+/**
+ * Some devices, such as those on HTTP, poll for their commands. An attempt that took this long has waited for such a
+ * poll.
+ */
 const longAttemptMs = 900;
 /** Maximum size of a queued command, and of its outcome. */
 const bytesMax = 16_384;
@@ -36,13 +39,13 @@ interface Delivery {
 
 /**
  * Queues commands for offline devices, and delivers them when the device returns. It runs on the node that owns the
- * device's directory record, and sends the oldest command first, one at a time, and each at most once.
+ * device's directory record, and sends the oldest command first, one at a time, and each at most once. The queue and
+ * the recent outcomes are stored in that record, so they survive a change of its owner.
  *
- * The queue is the record's list `kept`, and outcomes go to its list `ended`. The record's `claim` shows whether the
- * device is online, and where. A command is marked `isSending` before each attempt, and the mark is cleared if it
- * definitely was not sent. An owner that finds the mark set cannot know whether the device received the command, and
- * fails it with `unknown-answer`. A command also ends when it expires, is cancelled, or is replaced by a newer one with
- * the same name.
+ * A command is marked `isSending` before each attempt, and the mark is cleared if it definitely was not sent. A new
+ * owner that finds the mark set cannot know whether the device received the command, and fails it with
+ * `unknown-answer`. A command also ends when it expires, is cancelled, or is replaced by a newer one with the same
+ * name.
  */
 export class CommandQueue {
   readonly #context: DirectoryContext;
@@ -65,8 +68,8 @@ export class CommandQueue {
     if (this.#sizeOf(command) > bytesMax) {
       throw new ClusterError('too-large', `a kept command has at most ${bytesMax} bytes`);
     }
-    // A command that a newer one replaces stays queued until the next step, so the total may exceed the number of
-    // names.
+    // A replaced command stays in the queue until the delivery loop removes it. The queue can thus briefly be longer
+    // than its number of distinct names, so its length has a limit too.
     if (new Set([...kept, command].map((one) => one.name)).size > queuedMax || kept.length >= 4 * queuedMax) {
       throw new ClusterError('overloaded', `${kept.length} commands are kept for device ${name} already`);
     }
@@ -84,7 +87,7 @@ export class CommandQueue {
   async cancel(name: string, id: string): Promise<void> {
     const command = this.#records.read(name).kept?.find((one) => one.id === id);
     if (command === undefined) return;
-    // Also set `untilMs`, because an owner of an earlier release does not know `isCancelled`.
+    // Also let it expire (`untilMs: 0`), because an owner of an earlier release does not know `isCancelled`.
     if (command.isSending === true) await this.#updateCommand(name, command, { isCancelled: true, untilMs: 0 });
     else await this.#end(name, command, cancelled);
     this.wake(name);
@@ -146,7 +149,8 @@ export class CommandQueue {
     await this.#updateCommand(name, first, { isSending: false });
     const pauseMs = retryDelayMs(backoff, delivery.unsentAttempts, this.#context.random);
     delivery.unsentAttempts += 1;
-    // Do not pause after an attempt that has already waited for the device to poll, because the next poll may be brief.
+    // After an attempt that has waited in vain for a poll, start the next one immediately. The device may poll only
+    // briefly, and a pause could miss that.
     const waitedMs = dueNowMs(this.#context.clock) - nowMs;
     return waitedMs >= longAttemptMs ? 0 : Math.min(pauseMs, expiryMs);
   }
@@ -173,7 +177,10 @@ export class CommandQueue {
     return 0;
   }
 
-  /** Returns the outcome to store in place of the command's input, or a failure if it is too large. */
+  /**
+   * Returns the outcome to store. If the reply is too large, or memory is short and the reply needs more than the input
+   * that it replaces in the record, a failure is stored instead.
+   */
   #toStoredOutcome(name: string, input: unknown, outcome: DeviceCommandOutcome): DeviceCommandOutcome {
     const bytes = this.#sizeOf(outcome);
     if (bytes > bytesMax) {

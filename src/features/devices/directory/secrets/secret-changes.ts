@@ -20,8 +20,8 @@ export interface SecretChangesDeps {
 }
 
 /**
- * Whether a device can get its first secret. It can if it is `unknown`, which means that it needs an entry first, or
- * `registered`. Otherwise `why` has the reason.
+ * Whether a device can be issued its first secret. Both `unknown` (it has no directory entry yet) and `registered` mean
+ * that it can. Otherwise `why` has the reason.
  */
 export type Eligibility = 'unknown' | 'registered' | { readonly why: string };
 
@@ -76,8 +76,9 @@ export class SecretChanges {
       throw new ClusterError('conflict', `device ${device} has this secret already`);
     }
     const nowMs = Math.floor(context.clock.wallMs());
-    // The overlap must begin after the last change of the entry (`entryRevision`, in microseconds), whose node may have
-    // had a clock that was ahead.
+    // When the overlap ends, the logins with a secret from before `sinceMs` are closed. So it must lie after the last
+    // change of the entry (`entryRevision`, in microseconds), even if that change was stamped by a clock that was
+    // ahead.
     const overlap = { sinceMs: Math.max(nowMs, Math.floor(entryRevision / 1000) + 1), untilMs: nowMs + overlapMs };
     const change = { kind: 'rotate', name, secret, overlap, nowMs } as const;
     const throwIfRefused = (why: unknown): void => {
@@ -85,11 +86,12 @@ export class SecretChanges {
     };
     // A dry run, so that a refused rotation broadcasts nothing.
     throwIfRefused(changeSecrets({ entry }, change));
-    // Broadcast the overlap first, so that a crash cannot leave a rotated secret whose connections never end.
+    // Tell all nodes when the old secret expires before changing it. In the other order, a crash in between would leave
+    // the connections with the old secret open forever.
     await holders.broadcastOverlap({ device, ...overlap });
     throwIfRefused(await this.#change(device, change));
-    // Broadcast again if the overlap may have expired before the change, because the old secret may have logged in
-    // again.
+    // A short overlap may have expired before the change was stored. The nodes have then closed the connections, but a
+    // device could log in again with the old secret, which was still current. Broadcast again to close those too.
     if (context.clock.wallMs() + clockErrorMs >= overlap.untilMs) {
       await holders.broadcastOverlap({ device, ...overlap });
     }
