@@ -40,9 +40,9 @@ export function createRegistryId(secrets: Secrets): string {
 }
 
 /**
- * Starts the embedded registry, which needs no external store: a few nodes, the *voters*, keep the keys by Raft. Every
- * node gets a client that finds the voters. A node also runs a voter if its options or its data say so. In this file,
- * `group` is the random id of one registry, which all of its voters share.
+ * Starts the embedded registry, which needs no external store: a few nodes, the *voters*, replicate the keys by Raft.
+ * Every node gets a client that finds the voters. A node also runs a voter if its options name it as one, or if its
+ * data directory shows that it was one before.
  */
 export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Promise<RunningEmbedded> {
   const { clusterParts: parts, options, storage, environment } = host;
@@ -110,18 +110,21 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
 function delayReadiness(host: FeatureHost<RegistryHostOptions>, server: RegistryServer, rows: VoterRows): void {
   const { membership, registryTable } = host.clusterParts;
   const check = (): void => {
-    // `mayAwaitReadmission`: this node has not voted since its start. `owners.check` then finds out whether a listed address
-    // leads to this node.
+    // A node that has not voted since its start may be such a voter. Without its data, it can tell that only from
+    // finding its own address in the voter lists of the others. Those may use host names, so `owners.check` dials the
+    // addresses to find out which node is behind each.
     if (server.mayAwaitReadmission) server.owners.check(rows.addresses(), membership.members());
   };
   registryTable.listen(check);
   check();
+  // The node stays unready for as long as this function returns true.
   noteOpening(host.startup, 'voter', () => server.awaitsReadmission(rows.currentLists(membership, server.owners)));
 }
 
 /**
- * Announces and discovers the voters through a shared table, so that other nodes need no option. Each voter has one
- * row: the key is the id of its registry, and the value has the addresses of the voters.
+ * Announces and discovers the voters through a table that all nodes share, so that the other nodes need not be
+ * configured with their addresses. Each voter has one row. Its key is the random id of the voter's registry (`group` in
+ * a `VoterStatus`), and its value is the addresses of all voters, separated by spaces.
  */
 class VoterRows {
   readonly #table: SharedTable;
@@ -155,9 +158,11 @@ class VoterRows {
   }
 
   /**
-   * Returns the voter list that each other voter has announced. A removed voter keeps announcing its last list, so a
-   * list counts only if its author appears in all lists. If no author does, as when the lists have host names that were
-   * not dialed yet, all lists count.
+   * Returns the voter lists that the other voters have announced, without those of removed voters.
+   *
+   * A removed voter keeps announcing its last list, which is out of date. So a list counts only if the node that
+   * announced it appears in every list. If that leaves none, for example because the lists use host names that are not
+   * matched to nodes yet, all lists count.
    */
   currentLists(
     membership: Pick<Membership, 'findMember'>,
@@ -173,7 +178,8 @@ class VoterRows {
 
   #lists(): readonly { readonly node: string; readonly voters: readonly string[] }[] {
     const rows = this.#rows();
-    // With two registries, all nodes that are not voters choose the same one.
+    // A cluster can end up with two registries by mistake. A voter then uses its own. All other nodes use the one with
+    // the smallest id, so that they agree.
     const chosen = this.#registryId || rows.map(({ group }) => group).toSorted()[0];
     return rows
       .filter(({ group }) => group === chosen)

@@ -16,15 +16,17 @@ import { type ResourceSet, type StoredResource, tenantOf } from './stored-resour
 
 export interface LossDeps extends CheckerDeps {
   /**
-   * Whether all nodes honor grace periods. False while a node of an earlier release would delete its data immediately,
-   * and while the disk is low.
+   * Whether a rollback can be promised to restore discarded data. False while the cluster has a node of an earlier
+   * release, which would delete its data immediately, and while this node's disk is low.
    */
   readonly allKeepGraces: () => boolean;
 }
 
 /** A commit that is not written yet. */
 interface Planned<Change> {
+  /** The commits so far. */
   readonly log: ResourceLog;
+  /** All resources as they will be after the commit. */
   readonly next: ResourceSet;
   readonly changes: readonly Change[];
   /** Set only for a purge: the ids that the command was given, including unchanged and deleted ones. */
@@ -49,8 +51,9 @@ export async function findLosses<Change extends ResourceChange>(
     const { id } = change;
     await pause();
     const loss = await findLoss(deps, change, lastStoredVersions.get(id), next.get(id));
-    // `loss.texts` describes the lost data, and `loss.limits` has the earlier limits that would retain it. Without them
-    // the loss cannot be undone.
+    // `loss.texts` has one description for each kind of lost data, such as `readings older than 1d`. `loss.limits` has
+    // the retention limits from before the change, which the nodes apply during the grace period. If it is undefined,
+    // this kind of data cannot be retained, and no grace period is stored. A purge omits the limits.
     const limits = purged === undefined ? loss.limits : undefined;
     if (loss.texts.length > 0 && loss.limits !== undefined) {
       graces.set(id, { id, ...period, ...(limits && { limits }) });
@@ -67,8 +70,11 @@ export async function findLosses<Change extends ResourceChange>(
 }
 
 /**
- * Whether the change raises a limit, which is so if the reverse change would lose data. Such a change must not purge: a
- * store that learns of the purge before the new limit would delete by the old, lower one.
+ * Whether the change raises a retention limit, which is so if the reverse change would lose data. Creating a resource
+ * counts as raising one.
+ *
+ * Such a change must not purge. Suppose that a stream's retention was lowered from 7 days to 1, and is now raised to 7
+ * again. If the stream learned of the purge before the new limit, it would delete everything older than 1 day.
  */
 async function raisesLimit(
   deps: LossDeps,
@@ -86,7 +92,11 @@ function isRuleOrReceiver(id: string): boolean {
   return /^(?:rule|receiver)\//.test(id);
 }
 
-/** Returns the changes as shown to the user, including every purge, even that of an unchanged resource. */
+/**
+ * Completes the changes that the user sees with the purges in `graces`. A purge also deletes what earlier commits have
+ * discarded, even if this commit loses nothing or does not change the resource at all. Such a resource gets a general
+ * description of the loss. A change that has its own `deletes` keeps them.
+ */
 export function withPurges(
   changes: readonly ResourceChange[],
   graces: readonly GracePeriod[],
@@ -101,8 +111,9 @@ export function withPurges(
 }
 
 /**
- * The loss to assume if two versions cannot be compared. Empty `limits` retain everything during the grace period. A
- * tenant's rules and receivers get no grace period, so that they retain nothing beyond its quota.
+ * Returns the loss to assume if two versions cannot be compared. `limits: {}` means no retention limit, so all data
+ * stays during the grace period. The exception is a tenant's rule or receiver: it gets no `limits`, and thus no grace
+ * period, because the retained data would come on top of the tenant's quota.
  */
 function toUnknownLoss(id: string): DataLoss {
   const messages = ['possibly some of its data, because this node cannot compare the two versions'];
@@ -114,6 +125,10 @@ export function isInGrace(log: ResourceLog, id: string, nowMs: number): boolean 
   return log.graces.get(id)?.some(({ limits, untilMs }) => limits !== undefined && untilMs > nowMs) === true;
 }
 
+/**
+ * Asks the resource's kind, the code that runs it, which data is lost from `before` to `after`. `after` is undefined
+ * for a deletion. For a resource that is created again, `before` is its last version in the history.
+ */
 async function findLoss(
   deps: LossDeps,
   { id, action }: ResourceChange,
@@ -122,7 +137,8 @@ async function findLoss(
 ): Promise<DataLoss> {
   const [kind, noLoss] = [deps.findKind(id), { texts: [] }];
   const isCreated = action === 'created';
-  // Only these kinds can have data before their first document, and reparsing thousands of new documents is slow.
+  // A resource without an earlier version has no data to lose, so it is not parsed, which would be slow for thousands
+  // of new documents. Streams, histories and bridges are the exception: they can have data before their first document.
   const isNew = before === undefined && !/^(?:stream|history|bridge)\//.test(id);
   if (kind?.findLoss === undefined || isNew || (!isCreated && before?.digest === after?.digest)) return noLoss;
   const open = async (one: StoredResource | undefined): Promise<ResourceDocument | undefined> =>

@@ -11,23 +11,24 @@ import { tenantOf } from './stored-resource.js';
 const sweepIntervalMs = 10_000;
 
 /**
- * Connects the stores of this node to the resources that own their data. After a commit discards data, for example by
- * deleting a rule, the data stays on disk for a *grace period* of one day, so that a rollback can restore it.
+ * Lets this node delete the data of resources at the right time. A resource is a YAML document, such as a rule or a
+ * stream. After a commit discards data, for example by deleting a rule, the data stays on disk for a *grace period* of
+ * one day, so that a rollback can restore it.
  *
- * This function gives the stores access to the resources and their grace periods in `mirror`, the node's replica of the
+ * The code that stores such data, such as stream logs and rule state, asks the node's `DataOwners` whether a resource
+ * still exists or is in a grace period. This function makes that object answer from `mirror`, the node's replica of the
  * resources. It also sweeps periodically, to delete the data of deleted rules and alarm receivers whose grace periods
  * have ended.
  */
 export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
   const { clock, logger } = host.parts;
-  // The stores query this object to learn whether the resource that owns some data still exists, or is in a grace
-  // period.
   const owners = dataOwnersOf(host);
   /** Whether the last complete sweep ran with no grace period active, so that nothing is left to delete. */
   let isClean = false;
   let [isSweeping, hasWarned] = [false, false];
   const check = async (): Promise<void> => {
-    // The resources with an active grace period. An entry without `limits` is a purge, which retains nothing.
+    // A grace period normally has the retention `limits` that still apply. One without them records a purge, with which
+    // the user has asked to delete the data immediately, so it does not count.
     const ids = [...mirror.log.graces.keys()].filter((id) =>
       owners.listGraces(id).some(({ limits }) => limits !== undefined),
     );
@@ -49,8 +50,8 @@ export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
     isSweeping = false;
   };
   mirror.changes.add(() => {
-    // `fault` is set while the replica cannot be read. The stores get no source before the first good state, so they
-    // delete nothing.
+    // `fault` is the error that keeps the mirror from reading the resources. Until the first successful read, `source`
+    // stays undefined, and nothing is deleted. Otherwise an empty mirror would make all resources look deleted.
     if (mirror.fault !== undefined || host.stopRequested.cancelled) return;
     owners.source ??= mirrorToSource(mirror);
     if (mirror.log.commits.at(-1)?.graces !== undefined) isClean = false;
@@ -58,6 +59,7 @@ export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
   host.stopRequested.listen(onGrid(clock, sweepIntervalMs, () => void check()));
 }
 
+/** Creates the view of the resources and their history from which `DataOwners` answers. */
 function mirrorToSource(mirror: ResourceMirror): OwnerSource {
   return {
     exists: (id) => {
@@ -66,6 +68,7 @@ function mirrorToSource(mirror: ResourceMirror): OwnerSource {
     },
     gracesOf: (id) => mirror.log.graces.get(id) ?? [],
     findRollback: (id) => {
+      // A rollback is recognized by the note of its commit, such as `rollback to 12`.
       const start = 'rollback to ';
       const found = mirror.log.commits.findLast(
         ({ note, changes }) => note.startsWith(start) && changes.some((one) => one.id === id),
@@ -88,20 +91,25 @@ function mirrorToSource(mirror: ResourceMirror): OwnerSource {
   };
 }
 
+/** Deletes the hidden state of rules and receivers whose grace periods have ended, and the backlogs of such rules. */
 async function sweep(host: FeatureHost): Promise<void> {
   const pause = createYield(host.parts.clock);
   for (const steps = retainedRecordsOf(host)?.sweep(); steps?.next().done === false;) await pause();
   await removeBacklogs(host);
 }
 
-/** Deletes the streams in which reports waited for a rule, if that rule is deleted and its grace period has ended. */
+/**
+ * Deletes the backlog of each rule that is deleted and whose grace period has ended. A backlog is a stream in which
+ * device reports wait while their rule is stuck.
+ */
 async function removeBacklogs(host: FeatureHost): Promise<void> {
   const owners = dataOwnersOf(host);
   const streams = host.find(streamsFeature)?.streams;
   const { local, sinks } = { ...streams?.parts };
   for (const stream of local?.names() ?? []) {
-    // A backlog stream belongs to a *sink*, a consumer of device reports, whose id is `KIND NAME`. It stays while any
-    // node may still list that sink.
+    // The registry has a list of *sinks*: the rules, bridges and streams to which nodes deliver reports. A sink's id is
+    // a string such as `rule hot`. The backlog stays until the rule is certainly no longer in that list, because until
+    // then nodes may append to it.
     const [kind, name = ''] = backlogToSinkId(stream)?.split(' ') ?? [];
     if (kind === 'rule' && owners.isGone(`rule/${name}`) && sinks?.mayBeListed(kind, name) === false) {
       await streams?.remove(stream);

@@ -37,6 +37,7 @@ import { sizeToText } from '../../config/units.js';
 
 type ResourceAccount = GivenAccount & { readonly mustChangePassword?: boolean | undefined };
 
+/** The hash function with which `resolveAccess` derives keys. */
 const keySources = { hash: (bytes: Uint8Array): Uint8Array => createHash('sha256').update(bytes).digest() };
 
 /**
@@ -49,8 +50,12 @@ export function createKinds(
 ): Record<string, ResourceKind> {
   const { access } = host.options;
   /**
-   * Returns the time of the last commit if this node received it late. When an account or tenant is deleted, `access`
-   * uses that time to tell logins from before the deletion from those that came after it.
+   * Returns the time of the last commit if this node received it late, for example after a partition. Deleting an
+   * account or a tenant ends its stored MQTT sessions. If this node learns of the deletion late, there may already be
+   * logins from after it, and `access` needs the time to tell the two apart.
+   *
+   * `isCheckedHere` says that this node verifies such logins itself, so all that it has admitted used the old
+   * credentials.
    */
   const findLateChange = (): LateChange | undefined => {
     const atMs = findCommitMs();
@@ -68,7 +73,8 @@ export function createKinds(
   const setRole = async (name: string, permissions: Role | undefined): Promise<void> => {
     if (permissions === undefined) roles.delete(name);
     else roles.set(name, permissions);
-    // Do not publish a tenant's role. Outside its tenant, its permissions would apply to the whole cluster.
+    // `access.setRole` makes a role available by name throughout the node. A tenant's role must stay out of there,
+    // because outside its tenant its permissions would apply to the whole cluster.
     if (findTenant(name) === undefined) access.setRole(name, permissions);
     const pause = createYield(host.parts.clock);
     for (const [user, given] of accounts) {
@@ -113,7 +119,8 @@ export function createKinds(
       await update(initial);
       return {
         update,
-        // Keep the role when the node stops, because revoking a permission ends an account's stored sessions.
+        // When the node stops, leave the role in place. Removing it would count as revoking its permissions, which ends
+        // the stored MQTT sessions of the accounts that have it.
         stop: (reason) => (reason === 'node-stops' ? undefined : setRole(initial.name, undefined)),
       };
     },
@@ -127,6 +134,8 @@ function createTenantKind(access: LiveAccess, findLateChange: () => LateChange |
     check: (document) => void readTenant(document),
     findLoss: ({ isCreated, before, after }) => {
       if (isCreated || before === undefined || after === undefined) return undefined;
+      // Lowering `streamBytesMax` discards the oldest records of the tenant's streams. The last argument describes that
+      // loss to the user.
       return limitsToLoss(
         { bytes: readTenant(before).streamBytesMax },
         { bytes: readTenant(after).streamBytesMax },
@@ -166,12 +175,13 @@ function checkAccount(document: ResourceDocument): void {
   if (document.name.includes('@')) {
     throw optionError('name', 'give a name without @; the field tenant names a tenant', toOwnName(document.name));
   }
+  // Called only for its errors, such as an invalid pattern in a permission.
   toAccess(loginOf(document), account, new Map());
 }
 
 /**
- * Rejects a plain-text password. The node that receives a document hashes it, but an older node does not, and the
- * password must not be stored.
+ * Rejects a plain-text password, which must never be stored. Normally the node that receives an `apply` has replaced it
+ * with a hash before this check. A node of an older release does not do that.
  */
 function checkHashed({ texts }: ResourceDocument): void {
   const [, text] = Object.entries(texts).find(([name]) => simplify(name) === 'password') ?? [];
@@ -185,12 +195,17 @@ function checkRole(document: ResourceDocument): void {
   toAccess('trial', { ...readDocument(roleFields, document), key: new Uint8Array(32) }, new Map());
 }
 
+/**
+ * Reads the fields of an account, and converts the names of its roles to cluster-wide names. `${ACCOUNT_...}` in a
+ * secret is resolved from `variables`, if given. A tenant's account never sees the variables of the node.
+ */
 function readAccount(document: ResourceDocument, variables?: Variables): ResourceAccount {
   const { fields, texts, files, tenant } = document;
   if (tenant !== undefined && usesVariables('account/', texts)) {
     throw new ClusterError('invalid-options', 'a tenant cannot read the variables of a node: give the secret itself');
   }
-  // White space around the contents of a file is not part of the key.
+  // With `key: !file NAME`, the raw string is the file's name, and the field is its contents. Trim those, because white
+  // space such as a final line break is not part of the key.
   const trimmed = files.has(String(texts['key'])) ? { ...fields, key: String(fields['key']).trim() } : fields;
   const options = { variablePrefix: 'ACCOUNT_', variables: variables && tenant !== undefined ? {} : variables };
   const account = readDocument(accountResource, { ...document, fields: trimmed }, options);

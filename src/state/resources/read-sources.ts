@@ -82,7 +82,8 @@ async function readSource(
     const syntaxError = document.findError();
     if (syntaxError !== undefined) {
       const last = faults.at(-1);
-      // Avoid duplicates: each invalid document of a file reports the first tab character in that file.
+      // If a file is indented with a tab, every invalid document in it reports that same first tab. Stop at the
+      // repetition.
       if (last?.file === file && last.line === syntaxError.line) return;
       faults.push({ file, ...syntaxError, message: syntaxError.message + hintOf(document) });
       continue;
@@ -90,6 +91,8 @@ async function readSource(
     if (contents === null || document.isEmpty) continue;
     const { line: contentLine, column } = document.placeAt(contents.range[0]);
     await reading.pause?.();
+    // Cut from the beginning of the first line of content to the end of the document. `linesAbove` counts the comment
+    // lines that are included above the content.
     const { source, linesAbove } = cutSource(document, tenant, contents.range[0] - column + 1, contents.range[2]);
     const line = contentLine - linesAbove;
     try {
@@ -146,7 +149,8 @@ function* toResource(
     throw invalid('a document has the fields kind and name; put a line with --- between two documents');
   }
   const files = pickFiles(document, attachedFiles, sourceTenant);
-  // `value` has the parsed values, and `typed` the same fields with each scalar as the string that its author typed.
+  // The fields are read in two forms: parsed, and with each scalar as the string that its author typed, so that `0123`
+  // stays `'0123'`.
   const { value, typed } = yield* document.valuesInSlices();
   yield;
   const [kind, name, nodes = {}, needs = []] = ['kind', 'name', 'nodes', 'needs'].map((one) => readField(typed, one));
@@ -173,11 +177,11 @@ function* toResource(
     nodes: readSelection(nodes),
     needs: readList('needs', 'give resources, such as [stream/readings]', needs),
     files: Object.fromEntries(files),
-    // With variables the digest must differ from that of an older release, which stored the same fields with their
-    // placeholders as literal strings.
+    // A node restarts a resource only if its digest changes. An older release may have stored the same fields, but took
+    // `${NAME}` literally. The suffix makes the digest differ, so that applying them again resolves the variables.
     digest: digest(hasVariables ? `${content} variables` : content),
-    // Older nodes read only `source`, and would misread variables or a tenant's document. They get a stub there, and
-    // the real YAML goes into `sourceWithVariables`.
+    // Older nodes read only `source`, and would misread variables or a tenant's document. In both cases they get a stub
+    // there that fails to parse, and the real YAML goes into `sourceWithVariables`, despite its name.
     ...(hasVariables ? { source: sourceForOlderNodes, sourceWithVariables: source } : { source }),
   };
   const tenant = tenantOf(id);

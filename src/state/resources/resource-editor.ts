@@ -76,7 +76,9 @@ export interface EditorDeps extends LossDeps {
 
 /** Computes the resources after a command from the current log. It runs again for each commit attempt. */
 type Edit = (log: ResourceLog) => {
+  /** The description of the commit in the history, such as `apply plant.yaml`. */
   readonly note: string;
+  /** All resources after the command. */
   readonly next: ResourceSet;
   /** The documents that the command was given. */
   readonly given?: readonly StoredResource[];
@@ -86,21 +88,24 @@ type Edit = (log: ResourceLog) => {
   readonly isErased?: IsErased;
 };
 
+/** Limit on the number of resources in the cluster. */
 const resourcesMax = 10_000;
+/** Limit on the characters of all resources together, including their attached files. */
 const lengthMax = 67_108_864;
 /** Limit on commit attempts. An attempt fails only if another node has committed first. */
 const triesMax = 50;
 /**
- * Limit on the deletions in one registry commit. Together with `markersMax`, the limit on the keys that record deleted
- * tenants, it stays within etcd's limit of 128 writes.
+ * Limit on the unused keys that one registry transaction deletes. Together with `markersMax`, it stays within etcd's
+ * limit of 128 writes.
  */
 const deletionsMax = 100;
+/** Limit on the markers that one registry transaction writes. A marker is a key that records a deleted tenant. */
 const markersMax = 25;
 /** Longer inputs are parsed one at a time, because their syntax trees together could fill the heap. */
 const shortLengthMax = 16_384;
 /**
- * Limit on the characters queued for parsing and checking: one for all operators, and one for each tenant. Each request
- * counts as 1,000 more.
+ * Limits on the characters that wait for parsing and checking. All operators share one limit, and each tenant has its
+ * own. A request counts as its length plus 1,000, so that the number of tiny requests is limited too.
  */
 const waitingLengthMax = { ofOperators: 16_000_000, ofTenant: 1_000_000 };
 /**
@@ -111,7 +116,10 @@ const locatedLengthMax = 16_384;
 
 /** Options of a commit that a user or a program requests. */
 export interface EditOptions extends CommitOptions {
-  /** The login that makes the change, if it has not confirmed it. The change must then leave an administrator. */
+  /**
+   * The login of the user who makes the change. If it is set, a change that leaves no administrator account is
+   * rejected. It is omitted if the user has confirmed the change with `--yes`.
+   */
   readonly author?: string | undefined;
 }
 
@@ -140,8 +148,8 @@ export class ResourceEditor {
   readonly #hashes: AccountHashes;
   readonly #administrators: Administrators;
   /**
-   * Cache of `show`. The console polls every few seconds, and parsing thousands of documents again would take all of
-   * that time.
+   * Cache of `show`. The console lists the resources every few seconds, and without a cache a node with thousands of
+   * documents would be parsing all the time.
    */
   readonly #shown = new WeakMap<StoredResource, Promise<string>>();
 
@@ -194,7 +202,9 @@ export class ResourceEditor {
     if (stored === undefined) throw new ClusterError('not-found', `there is no resource account/${account}`);
     const { text, chosenPassword } = await choosePassword(stored, hash, passwords);
     const source = { file: toPasswordFile(by), text, files: stored.files };
-    // A document that the operator wrote names its tenant, and may select nodes.
+    // Submit the document as its original author did. If its YAML has the field `tenant`, it is submitted as the
+    // operator's, because it may also select nodes, which a tenant is not allowed to do. Otherwise it needs the tenant
+    // of the account to get the right id.
     const isNamed = namesTenant(sourceOf(stored));
     const edit = await this.#check([isNamed ? source : { ...source, tenant }], [stored]);
     return this.#commit(amend(edit, (given) => given.map((resource) => ({ ...resource, chosenPassword }))));
@@ -276,8 +286,8 @@ export class ResourceEditor {
   }
 
   /**
-   * Re-encrypts the history with the data key `key`, as a commit without changes. If that is already done, it deletes
-   * the obsolete registry keys. Resolves with whether it wrote anything.
+   * Re-encrypts the history with the encryption key whose id is `key`, as a commit without changes. If that is already
+   * done, it deletes the registry keys that hold the old commits. Resolves with whether it wrote anything.
    */
   convert(key: string): Promise<boolean> {
     const { mirror, clock, unique, dataKeys } = this.#deps;
@@ -350,6 +360,10 @@ export class ResourceEditor {
     return { limits, pause: this.#pause, withYaml: (text, use) => withYaml(clock, text, use) };
   }
 
+  /**
+   * Runs the first phase of a change within the limits on waiting input, and returns its edit. `isApplied` is false if
+   * nothing will be committed, as for `diff` or a dry run.
+   */
   async #prepare(sources: readonly ResourceSource[], isApplied = false): Promise<Edit> {
     const length = sources.reduce((sum, { text }) => sum + text.length, 0);
     const files = sources.flatMap((one) => Object.values(one.files ?? {}));
@@ -382,8 +396,9 @@ export class ResourceEditor {
   }
 
   /**
-   * Parses and validates the sources, and returns their edit. `used` are the stored resources from which they took
-   * values; the edit fails if one has changed. Warnings are logged only with `isApplied`.
+   * Parses and validates the YAML files, and returns their edit. `used` are the stored resources from which secrets
+   * were copied into the files; the edit fails if one of them has changed since. Warnings are logged only if
+   * `isApplied` is true.
    */
   async #check(sources: readonly ResourceSource[], used: readonly StoredResource[], isApplied = false): Promise<Edit> {
     const { drafts, faults } = await readSources(sources, this.#deps.digest, this.#createReadContext());
@@ -413,7 +428,7 @@ export class ResourceEditor {
     }
     const note = `apply ${sources.map(({ file }) => file).join(' ')}`.slice(0, 200);
     return (log) => {
-      // Without this check, a password that somebody has just changed would be reverted.
+      // If somebody has changed a resource since its secrets were copied, this commit would bring the old ones back.
       const modified = used.find(({ id, revision }) => log.resources.get(id)?.revision !== revision);
       if (modified !== undefined) throw new ClusterError('conflict', `${modified.id} has just been changed: try again`);
       return { note, next: checkSet(new Map([...log.resources, ...checked]), drafts), given: [...checked.values()] };
@@ -482,9 +497,14 @@ export class ResourceEditor {
   }
 
   /**
-   * Writes a commit, and resolves with false if another writer was faster. A small commit takes one registry call, and
-   * each call also deletes unused keys. `markers` set or clear the keys that record deleted tenants. Those that do not
-   * fit in the head's call are written before it, so no tenant is deleted without its marker.
+   * Writes a commit to the registry, on condition that the head key is still at `revision`. Resolves with false if
+   * another writer was faster.
+   *
+   * The JSON of the commit is split into `parts`. Each takes one transaction, and the last of these also writes the
+   * head. Every transaction deletes some unused keys on the way.
+   *
+   * `markers` set or clear the keys that record deleted tenants. Those that do not fit into the last transaction are
+   * written first, so that no tenant is deleted without its marker.
    */
   async #write({ parts, head }: LogWrites, revision: number, markers: readonly RegistryWrite[] = []): Promise<boolean> {
     const { registry, mirror } = this.#deps;

@@ -26,15 +26,22 @@ export interface LogCommit {
   readonly changes: readonly ResourceChange[];
   /** The resources that the commit creates or changes. */
   readonly resources: readonly StoredResource[];
-  /** The grace periods that the commit begins or purges. */
+  /**
+   * The grace periods that the commit begins. An entry without `limits` is a purge instead, which ends the earlier
+   * grace periods of its resource, so that the data is deleted immediately.
+   */
   readonly graces?: readonly GracePeriod[];
 }
 
-/** Refers to the keys that hold the JSON of a commit. The id begins with the revision for which they were written. */
+/**
+ * An entry of the head, which refers to the registry keys with the JSON of one commit. The id begins with the revision
+ * of the commit with which those keys were written. That is a later commit if this one was rewritten.
+ */
 interface CommitRef {
   readonly id: string;
+  /** The number of registry keys that hold the JSON. */
   readonly parts: number;
-  /** The id of the data key, if the JSON is encrypted. */
+  /** The id of the encryption key, if the JSON is encrypted. */
   readonly key?: string | undefined;
 }
 
@@ -48,10 +55,13 @@ export interface LogWrites {
   readonly head: string;
 }
 
-/** How new commits are encrypted. With `isForAll`, stored commits that have another key or none are also rewritten. */
+/** How `append` encrypts commits. */
 export interface Sealing {
+  /** The node's encryption keys. `seal` encrypts a string with one of them. */
   readonly keys: Pick<DataKeys, 'seal'>;
+  /** The id of the encryption key to use. */
   readonly key: string;
+  /** If true, the stored commits that have another encryption key, or none, are rewritten too. */
   readonly isForAll?: boolean;
 }
 
@@ -72,8 +82,8 @@ const partLength = 100_000;
  */
 const historyPartsMax = 200;
 /**
- * Limit on the grace periods of one resource. Beyond it a new one replaces the latest, because the oldest have the
- * widest limits.
+ * Limit on the grace periods of one resource. Beyond it, a new one replaces the newest rather than the oldest. Each
+ * records the retention limits from before a commit that lowered them, so the oldest retain the most data.
  */
 const gracesMax = 250;
 
@@ -199,8 +209,8 @@ export class ResourceLog {
 }
 
 /**
- * Removes the erased resources from a commit, or returns the same object if it has none. The note names the author, so
- * it is erased along with the last change.
+ * Removes the erased resources from a commit, or returns the same object if it has none. If no change remains, the note
+ * is erased too, because it may name the user who made the commit.
  */
 function eraseFrom(commit: LogCommit, isErased: IsErased): LogCommit {
   const changes = commit.changes.filter(({ id }) => !isErased(id));
@@ -215,7 +225,7 @@ function eraseFrom(commit: LogCommit, isErased: IsErased): LogCommit {
 function collectGraces(commits: readonly LogCommit[]): ReadonlyMap<string, readonly GracePeriod[]> {
   const byId = new Map<string, readonly GracePeriod[]>();
   for (const grace of commits.flatMap(({ graces = [] }) => graces)) {
-    // An entry without `limits` is a purge, which cancels the earlier grace periods.
+    // A purge, which has no `limits`, cancels the earlier grace periods.
     const earlier = grace.limits === undefined ? [] : (byId.get(grace.id) ?? []);
     byId.set(grace.id, [...earlier.slice(0, gracesMax - 1), grace]);
   }
@@ -226,7 +236,10 @@ function partPath(id: string, index: number): string {
   return `${resourceRoot}/commits/${id}.${index}`;
 }
 
-/** Returns the label to which the encryption of a commit is bound. */
+/**
+ * Returns the string to which the encryption of a commit is bound. Decrypting needs the same string, so the ciphertext
+ * of one commit cannot pass for another's.
+ */
 function placeOf(id: string): string {
   return `commit ${id} of the resources`;
 }

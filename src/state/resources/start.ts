@@ -118,7 +118,8 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   followGraces(node, mirror);
   mirror.changes.add(refresh);
   reportNodesWithoutTenants(node, mirror);
-  // Acknowledgements of device reports wait for rules and bridges (*sinks*), so deleted ones must be unregistered.
+  // A device report is acknowledged only when every rule and bridge that selects it (its *sinks*) has it. So a deleted
+  // rule or bridge must be removed from the list of sinks, or reports would wait for it forever.
   const sinks = durablePublisherOf(node);
   if (sinks !== undefined) unlistDeleted(mirror, sinks, forgotten);
   followSecrets(node, mirror, editor);
@@ -149,7 +150,8 @@ async function startRunning({ startup }: HostNode, mirror: ResourceMirror, runne
 }
 
 /**
- * Lets the rotation of data keys re-encrypt the stored resources, and warns of secrets that are stored as plain text.
+ * Connects the resources to the keys that encrypt stored secrets (*data keys*). When a key is rotated, the stored
+ * resources are re-encrypted. Without a key, a warning is logged if a resource contains a secret.
  */
 function followSecrets(node: HostNode, mirror: ResourceMirror, editor: ResourceEditor): void {
   const { clock, logger } = node.parts;
@@ -211,8 +213,9 @@ function createCommands(node: FeatureHost<ResourcesHostOptions>, editor: Resourc
 }
 
 /**
- * Registers the resource service. It calls the editor rather than the commands, because remote callers must not read
- * this node's files or sign with its code key.
+ * Registers the resource service. It calls the editor directly, and not the functions of `createCommands`. Those accept
+ * file paths and sign JavaScript files with this node's secret `codeKey`, and a remote caller must be able to do
+ * neither.
  */
 function serve(sources: ReportSources, editor: ResourceEditor, checkerDeps: CheckerDeps, tenants: NodeTenants): void {
   const node = hostOf(sources.node);

@@ -58,8 +58,11 @@ const waitMsMax = 300_000;
 
 /**
  * `status` for a tenant: the state of its own resources on each node and its own warnings (`concerns`), but nothing
- * about the nodes. Tenants cannot see revisions, so a request to wait for one sends `tenant` instead, which waits for
- * the newest revision. Revision 0 is always reached, and so does not wait.
+ * about the nodes.
+ *
+ * A tenant does not know the real revisions, so it cannot name one to wait for. If it asks to wait, the query carries
+ * `tenant` instead, which makes the nodes wait for the newest revision. If it gives a revision but no time to wait, the
+ * query has revision 0, which every node has reached already.
  */
 export const statusOfTenant: TenantCall<ReportQuery, readonly NodeReport[]> = {
   input: ({ revision, waitMs = 0 }, tenant) => {
@@ -123,7 +126,8 @@ function requireClusterId(tenant: string, shortId: string): string {
 /** Converts a commit to the tenant's view. The revision counts the commits of all tenants, so it is reported as 0. */
 function toTenantCommit(commit: ResourceCommit, tenant: string): ResourceCommit {
   const warnings = commit.warnings && { warnings: toTenantRows(commit.warnings, tenant) };
-  // `withRealCommit` attaches the original commit for use on this node. The tenant does not receive it.
+  // The audit log is for the operator, and needs the real revision and ids. `withRealCommit` remembers the original
+  // commit for it, and returns only the tenant's view.
   return withRealCommit(
     {
       revision: 0,
@@ -135,7 +139,10 @@ function toTenantCommit(commit: ResourceCommit, tenant: string): ResourceCommit 
   );
 }
 
-/** A tenant cannot roll back, so a change that can still be undone says to apply the earlier document instead. */
+/**
+ * Selects the tenant's changes. If a change deletes data but can still be undone, it is marked so that the user is told
+ * to apply the earlier document, because a tenant cannot roll back.
+ */
 function toTenantChanges<Change extends ResourceChange>(changes: readonly Change[], tenant: string): Change[] {
   return toTenantRows(changes, tenant).map((one) =>
     one.undoUntilMs === undefined ? one : Object.assign(one, { undoBy: 'apply' as const }),

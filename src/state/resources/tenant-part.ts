@@ -9,9 +9,11 @@ import { tokensPath } from './api/tokens-path.js';
 import { ledgerOf } from './tenants/usage-ledger.js';
 
 /**
- * Finds the tenant data that the feature `resources` owns, for `scalebus tenant info` and `tenant remove`: usage
- * records, audit log entries that the tenant can view, and API tokens. Each call of `search.shared` reports one item
- * that other nodes may report too, with the function that removes it.
+ * Returns the function that finds the tenant data of the feature `resources`, for `scalebus tenant info` and `tenant
+ * remove`: usage records, audit log entries that the tenant can view, and API tokens.
+ *
+ * It calls `search.shared(itemType, tenant, remove)` for each item. Only `tenant remove` calls `remove`. *Shared* means
+ * that other nodes may report the same item, so the counts of the nodes are not summed.
  */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
@@ -32,9 +34,10 @@ export function extend(host: FeatureHost): TenantPart {
 }
 
 /**
- * Returns the tenant that owns a stored API token. A tenant's login name contains `@` and the tenant, but a user that
- * is configured in a console's options can have `@` in its name too. Only the tokens of `account` resources have the
- * field `mark`, so it tells the two apart.
+ * Returns the tenant that owns a stored API token, given as JSON. A tenant's login name contains `@` and the tenant,
+ * but a user that is configured in a console's options can have `@` in its name too. Tenants log in only with `account`
+ * resources, and only the tokens of those have the field `mark`, a fingerprint of the password. So that field tells the
+ * two apart.
  */
 function findOwner(text: string): string | undefined {
   try {

@@ -70,14 +70,14 @@ const openMinMs = 2000;
 /** Delay between two attempts to open a backlog. The queue of a stuck sink calls `open` much more often. */
 const openRetryMs = 1000;
 /**
- * The initial batch size, also used while the sink is stuck. A rule's state is divided by key into *slots*, and the
- * rule forwards up to this many events to a slot in one call. The events of such a batch therefore stay in order even
- * if the rule rejects some.
+ * The initial batch size, also used while the sink is stuck. A rule passes events on to the nodes that hold its state,
+ * at most this many in one call. A batch of this size is therefore not split over consecutive calls, of which a later
+ * one could succeed after an earlier one has failed. That keeps its events in order.
  */
 const batchEventsMin = 250;
 /**
- * The maximum batch size. After a failover, the new leader resends the unacknowledged batch. A slot of a rule's state
- * remembers at least this many ids, so it detects all duplicates.
+ * The maximum batch size. After a failover, the stream's new leader resends the unacknowledged batch. A rule remembers
+ * at least this many event ids, so it detects all duplicates.
  */
 const batchEventsMax = 2000;
 
@@ -133,14 +133,15 @@ export class Backlogs {
 
   /**
    * Appends an event to the backlog of a sink. Returns `undefined` if the backlog is not open, in which case the event
-   * must wait. `isOnBeat` means that the event has already waited to be batched with others.
+   * must wait.
    */
   send(id: string, { event, key, untilMs }: Delivery, isOnBeat: boolean): Promise<unknown> | undefined {
     const { list, streams } = this.#deps;
     const stream = sinkIdToBacklog(id);
     if (!this.#isOpen(id)) return undefined;
-    // The outputs of rules, whose deadline is `Infinity`, may exceed the limit. Otherwise a rule that consumes its own
-    // outputs would deadlock.
+    // A full backlog rejects device reports, but still takes the outputs of rules, which are recognized by having no
+    // deadline. Otherwise a rule that consumes its own outputs would deadlock: to drain its backlog, it must append to
+    // it.
     if (list.backlogs.get(id) === 'full' && untilMs !== Infinity) {
       const details = { reason: 'backlog' };
       return Promise.reject(new ClusterError('disk-full', `its backlog, the stream ${stream}, is full`, { details }));
@@ -239,6 +240,7 @@ export class Backlogs {
     // In the states `opening` and `closing`, first wait until all nodes hold their events back.
     if (!this.#isOpen(id)) await waitForAllNodes();
     if (state === 'opening') drain.closesFromMs = clock.now() + openMinMs;
+    // Nothing is delivered while the backlog opens. That counts as `stuck`, so that the next state is `open` or `full`.
     const progress = state === 'opening' ? 'stuck' : await this.#drainSome(id, drain);
     if (!this.#isCurrent(id, drain)) return false;
     let next: BacklogState | undefined = streams.isFull(sinkIdToBacklog(id)) ? 'full' : 'open';
@@ -312,10 +314,10 @@ export class Backlogs {
     const path = backlogPath(id);
     const conditions = [{ path, revision }];
     if (revision === 0) {
-      // This commit also writes the salt, and must not write the old one to a registry that was recreated meanwhile.
-      // The condition that the backlog's key is absent would hold there too, so also require that a registry entry of
-      // the sink is unchanged. A condition on the root key would work as well, but then only one of many backlogs could
-      // change at a time.
+      // If the registry was lost and recreated meanwhile, it has a new salt, which this commit must not overwrite with
+      // the old one. The condition that the backlog's key is absent does not prevent that, because it also holds in the
+      // new registry. So also require that one of the sink's own keys is unchanged. A condition on the root key would
+      // work too, but every backlog writes that key, so concurrent changes would conflict.
       const [entry] = list.entriesOf(id);
       if (entry === undefined) return;
       conditions.push({ path: entry[0], revision: list.revisionOf(entry[0]) });

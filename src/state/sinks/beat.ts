@@ -1,26 +1,22 @@
-/**
- * Group commit for device reports: under load, `Beat` holds reports until the next tick of a short interval (a *beat*),
- * and then releases them together. The decisions that are cited by number are in docs/decisions.
- */
 
 import { after, type Clock, setSharedTimer } from '../../base/clock.js';
 
 /**
- * The base batching interval: the longest that a report waits for others while the node has spare CPU time. At 1,000
- * simulated reports per second, it cuts the fsyncs per report from 2 to 0.5.
+ * The shortest interval between beats, which applies while the node has spare CPU time. At 1,000 simulated reports per
+ * second, it cuts the fsyncs per report from 2 to 0.5.
  */
 export const beatMs = 20;
 /**
- * The longest interval of a busy node (decision 128). The interval grows by doubling, so that nodes with different
- * intervals still flush at the same moments.
+ * The longest interval, which a busy node reaches (docs/decisions, 0128). The interval grows by doubling, so that the
+ * beats of nodes with different intervals still coincide.
  */
 export const beatMsMax: number = 16 * beatMs;
-/** A batch of this size is flushed at the end of the event loop turn, without waiting for the beat (decision 72). */
+/** A batch with this many reports is flushed at the end of the event loop turn, without waiting for the next beat. */
 const eventsMax = 128;
 /**
- * Events without an outcome yet (_open_ events) are counted by the period in which they began, and only those of the
- * current and the previous period turn batching on. Otherwise an event that waits for a stuck sink would keep batching
- * on, and delay every lone report (decision 72).
+ * Pending reports are counted by the period in which they arrived, and only those of the current and the previous
+ * period turn batching on. Otherwise a single report that waits for a stuck sink would keep batching on, and delay all
+ * others even on an idle node (docs/decisions, 0072).
  */
 const periodMs = 100;
 /** Weight of the latest batch in the moving average of busy time. */
@@ -31,11 +27,11 @@ const busySampleWeight = 1 / 4;
  */
 const busySampleMsMax = 2 * beatMsMax;
 
-/** Counts the events without an outcome that began in one period, or were held for one batch. */
+/** Counts the pending reports that arrived in one period. A period also ends when a batch is flushed. */
 class OpenEvents {
   readonly sinceMs: number;
   count = 0;
-  /** Called once, when the next of these events gets its outcome. */
+  /** Called once, when the next of these reports gets its outcome. */
   onFirstEnd: (() => void) | undefined;
 
   constructor(sinceMs: number) {
@@ -50,38 +46,37 @@ class OpenEvents {
 }
 
 /**
- * Batches the reports of many devices under load, by holding them until the next tick of a short interval (the _beat_).
- * `SinkPublisher` uses it before it sends reports to their sinks, the streams, rules and bridges that must store them.
- * A report itself is cheap. The writes, fsyncs and event loop turns around it are expensive, and a batch needs them
- * only once.
+ * Group commit for device reports. Each report must be sent to its *sinks*, the streams, rules and bridges that store
+ * it. A report itself is cheap, but the writes, fsyncs and event loop turns around it are expensive, and a batch needs
+ * them only once. So under load, `SinkPublisher` holds reports until the next tick of a short timer, a *beat*, and
+ * sends them together.
  *
- * A report has its *outcome* when all its sinks have accepted it or failed. The beat turns on when a report arrives
- * while a recent one from an earlier event loop turn has no outcome yet. A sender that waits for its acknowledgements,
- * even for those of a whole batch, is therefore delayed only while others send too.
+ * A report is *pending* until it has its *outcome*, which is when all its sinks have accepted it or failed. Batching
+ * turns on when a report arrives while a recent one from an earlier event loop turn is still pending. A lone sender
+ * that waits for its acknowledgements before it sends more is therefore never delayed.
  *
- * The interval grows to the time for which this process is busy while a batch is stored. A node that is short of CPU
- * time then makes fewer batches, which saves CPU time. Idle time does not count, because a batch can wait for the
- * outputs of a rule, and thus for the next beat.
+ * The interval between beats follows the time for which this process is busy while a batch is stored. A node that is
+ * short of CPU time thus makes fewer batches, which saves CPU time. Elapsed time would be the wrong measure: a batch
+ * may wait for the outputs of a rule, which are themselves held until the next beat. Each longer interval would then
+ * make batches look slower, and lengthen the interval again.
  */
 export class Beat {
   readonly #clock: Clock;
   readonly #pendingCallbacks = new Set<() => void>();
-  /** True while a beat is scheduled, so that new events are held for it. */
+  /** True while batching is on: a beat is scheduled, and new reports are held for it. */
   #isOn = false;
   /**
    * Moving average of the busy time from a flush to the first outcome of its batch. Later outcomes are ignored, because
-   * their events may have a stuck sink.
+   * those reports may be waiting for a stuck sink.
    */
   #busyMs = 0;
-  /** The open events of the current period. */
   #open = new OpenEvents(-Infinity);
-  /** The open events of the previous period. */
   #previous = this.#open;
-  /** Number of events that began in the current event loop turn. */
+  /** Number of reports that arrived in the current event loop turn. */
   #countInTurn = 0;
-  /** Number of events held since the last flush. */
+  /** Number of reports held since the last flush. */
   #heldCount = 0;
-  /** Number of event loop turns with events since the last beat. */
+  /** Number of event loop turns in which reports arrived since the last beat. */
   #turnCount = 0;
 
   constructor(clock: Clock) {
@@ -93,8 +88,8 @@ export class Beat {
   }
 
   /**
-   * Registers a new event. If `isOn` is true afterwards, pass the event's work to `later`. Returns a function that MUST
-   * be called when the event has its outcome.
+   * Registers a new report. If `isOn` is true afterwards, the caller passes the function that sends the report to
+   * `later`. Returns a function that MUST be called when the report has its outcome.
    */
   begin(): () => void {
     if (this.#countInTurn === 0) this.#beginTurn();
@@ -109,7 +104,7 @@ export class Beat {
     this.#pendingCallbacks.add(run);
   };
 
-  /** Called for the first event of an event loop turn. Turns batching on if a recent event still has no outcome. */
+  /** Called for the first report of an event loop turn. Turns batching on if a recent report is still pending. */
   #beginTurn(): void {
     const now = this.#clock.now();
     this.#clock.afterTurn(this.#endTurn);
@@ -130,8 +125,8 @@ export class Beat {
   };
 
   /**
-   * Schedules the next beat at a multiple of the interval on the wall clock, so that the batches of all nodes reach a
-   * leader together and share its fsync.
+   * Schedules the next beat at a multiple of the interval on the wall clock, so that the batches of all nodes reach the
+   * leader of a stream together and share its fsync.
    */
   #scheduleBeat(): void {
     const clock = this.#clock;
@@ -141,7 +136,8 @@ export class Beat {
     // The timer serves all reports, so it must not carry the trace or the deadline of the first one.
     setSharedTimer(clock, after(clock.now(), intervalMs - (clock.wallMs() % intervalMs)), () => {
       this.#isOn = false;
-      // If all events of this beat came in one turn, they would have shared a batch without waiting, so the beat ends.
+      // Batching stays on only if reports arrived in several turns. Those of a single turn share a batch anyway, so
+      // holding them gained nothing.
       if (this.#turnCount > 1) this.#scheduleBeat();
       this.#turnCount = 0;
       this.#flush();
@@ -157,7 +153,8 @@ export class Beat {
   }
 
   /**
-   * Samples the busy time until the batch's first outcome. Later events get a new period, so that theirs do not count.
+   * Samples the busy time from now until the first outcome in the batch that is being flushed. It begins a new period,
+   * so that the outcome of a report that arrives later cannot end the sample.
    */
   #measureBatch(): void {
     const clock = this.#clock;

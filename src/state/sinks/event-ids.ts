@@ -18,9 +18,9 @@ export class EventIds {
   }
 
   /**
-   * Returns the id of an event. Without a `callerId` id, it uses a counter. Otherwise it hashes that id with `salt`, a
-   * random string of the cluster. Bridges pass ids to external servers, where the unsalted ids of two clusters with
-   * equal device names would collide.
+   * Returns the id of an event. If the publisher gave no id of its own (`callerId`), it uses a counter. Otherwise it
+   * hashes the topic and that id with `salt`, a random string of the cluster. Bridges pass ids to external servers,
+   * where the unsalted ids of two clusters with equal device names would collide.
    */
   create(topic: string, callerId: string | undefined, salt = ''): string {
     if (callerId === undefined) return this.#prefix + (this.#count += 1).toString(36);

@@ -3,18 +3,18 @@ import { atGrid } from '../../base/time/grid.js';
 import type { SenderPace } from './api.js';
 import { beatMs } from './beat.js';
 
-// Delays (*lingers*) the reports of senders that do not wait for their acknowledgements, to batch them; see `Linger`.
-// In this file, the _limit_ is the longest allowed delay, which is the node option `lingerMax`. A report has its
-// _outcome_ when it is stored or has failed. The constants were tuned together (docs/decisions, 0147).
+// A report *lingers* when it is held back for a larger batch; see `Linger`. The node option `lingerMax` is the longest
+// allowed delay. A report has its *outcome* when it is stored or has failed. The constants were tuned together
+// (docs/decisions, 0147).
 
 /**
- * A sender may linger after it has been silent for this many times the limit. Lingering therefore never adds more than
- * a quarter to its reporting period.
+ * A sender counts as *quiet* after it has been silent for this many times `lingerMax`. Only the reports of quiet
+ * senders start to linger, so the delay is never more than a quarter of the time between two reports.
  */
 export const quietPeriodFactor = 4;
 /**
- * Maximum number of lingering events of one sender. Many devices wake up and send a few messages in a row, but a sender
- * with more is uploading a backlog.
+ * Maximum number of lingering reports of one sender. Many devices wake up and send a few reports in a row, but a sender
+ * with more is uploading stored data, and should not be slowed down.
  */
 const burstMax = 16;
 /**
@@ -22,19 +22,22 @@ const burstMax = 16;
  * loop for longer.
  */
 const eventsMax = 256;
-/** Target share of event loop time for batches. The interval is the shortest one that stays within it. */
+/**
+ * Target share of the event loop's time that flushing batches may take. The flush interval is the shortest one that
+ * stays within it: if a batch costs 1 ms, the interval is at least 100 ms.
+ */
 const busyShare = 0.01;
 /** The weights of the latest sample in the moving averages `#costMs` and `#gapMs`. */
 const costSampleWeight = 1 / 4;
 const gapSampleWeight = 1 / 8;
 /**
- * Cap on one sample of the cost, as a share of the limit. A batch that waited for a failover is an outlier, and would
- * otherwise dominate the average.
+ * Cap on one sample of the cost of a batch, as a share of `lingerMax`. A batch that waited for a failover is an
+ * outlier, and would otherwise dominate the average.
  */
 const costSampleShareMax = 2 * busyShare;
 /**
- * The assumed gap between senders at the start and after a silence, as a multiple of the limit. Nothing lingers until
- * several senders have arrived in quick succession.
+ * The value of `#gapMs` at the start and after a silence, as a multiple of `lingerMax`. It is so high that nothing
+ * lingers until several quiet senders have reported in quick succession.
  */
 const sparseGapFactor = 2;
 
@@ -45,41 +48,46 @@ const sparseGapFactor = 2;
  * a large fleet of slow devices is cheap only if batches are rare.
  *
  * A node cannot know whether a sender is waiting for its acknowledgement, so it guesses from recent activity. A sender
- * that has just connected, sent a message or received a command may be waiting. Its reports go through `Beat` instead,
- * which batches over a much shorter interval (one *beat*). Such a report also flushes the lingering reports for the
- * same sinks, which preserves the order for each sink. It does not shorten the interval, on this node or on others. See
- * docs/decisions/0147-reports-linger-when-nobody-waits.md.
+ * that has just connected, sent a report or received a command may be waiting. Its reports are *urgent*, and go through
+ * `Beat` instead, which batches over the much shorter interval `beatMs`.
+ *
+ * An urgent report takes along the lingering reports for the same sinks, so that each sink gets its reports in order.
+ * The remaining ones still wait for the regular flush. See docs/decisions/0147-reports-linger-when-nobody-waits.md.
  */
 export class Linger implements SenderPace {
   readonly #clock: Clock;
   readonly #limitMs: number;
   /**
-   * When each sender was last active. This map and `#previousLastActiveMs` are two generations, so that silent senders expire
-   * without a scan.
+   * When each sender was last active. After each quiet period, this map replaces `#previousLastActiveMs` and a new one
+   * begins, so that silent senders are forgotten without a scan.
    */
   #lastActiveMs = new Map<string, number>();
   #previousLastActiveMs = new Map<string, number>();
-  /** When the current generation of `#lastActiveMs` began. */
+  /** When the current `#lastActiveMs` map was created. */
   #generationMs = -Infinity;
-  /** The number of events that each sender has in the open batch. */
+  /** The number of reports that each sender has in the open batch. */
   readonly #heldCountBySender = new Map<string, number>();
   #heldCount = 0;
   /** Callbacks that send the open batch to the sinks. */
   readonly #sinkCallbacks = new Set<() => void>();
-  /** Callbacks that send lingering events to live subscribers. */
+  /**
+   * Callbacks that send lingering reports to *live* subscribers: the ordinary subscribers of the bus, which are not
+   * sinks.
+   */
   readonly #liveCallbacks = new Set<() => void>();
   #cancelFlush: CancelTimer | undefined;
   #cancelLive: CancelTimer | undefined;
-  /** When a previously quiet sender last sent an event. */
+  /** When a quiet sender last sent a report. */
   #lastArrivalMs = -Infinity;
   /** When a sender last forced an early flush. */
   #interruptedMs = -Infinity;
   /** Lingering is off until this time, after repeated early flushes. */
   #pausedUntilMs = -Infinity;
-  /** Moving average of the time between two arrivals of quiet senders. */
+  /** Moving average of the time between two reports of quiet senders. */
   #gapMs: number;
   /**
-   * Moving average of the busy time from a flush to its first outcome. The initial value treats batches as expensive.
+   * The cost of one batch: a moving average of the event loop's busy time from a flush to the first outcome. The
+   * initial value is high enough to select the longest interval.
    */
   #costMs: number;
   /** The clock's busy time at the last flush. `undefined` if no sample of the cost is in progress. */
@@ -101,13 +109,14 @@ export class Linger implements SenderPace {
   }
 
   /**
-   * The scheduler with which the bus defers a lingering event for its live subscribers, which are those that are not
-   * sinks. They wait for at most one beat. It is `undefined` if events are too sparse for that to save writes.
+   * The function with which the bus defers the delivery of a lingering report to live subscribers, by at most `beatMs`.
+   * It is `undefined` if reports are too rare for that to save writes.
    */
   get live(): Linger['later'] | undefined {
     return this.#gapMs < beatMs ? this.#scheduleLive : undefined;
   }
 
+  /** Returns whether the sender's next report may linger, and if so, counts it as part of the open batch. */
   mayLinger(sender: string): boolean {
     const wasQuiet = this.#noteActive(sender);
     const count = this.#heldCountBySender.get(sender);
@@ -124,11 +133,13 @@ export class Linger implements SenderPace {
     return true;
   }
 
+  /** Records that the sender connected, disconnected or got a command, and so may be waiting. Flushes its reports. */
   hurry(sender: string): void {
     this.#noteActive(sender);
     if (this.holds(sender)) this.#interrupt();
   }
 
+  /** Whether a report of the sender is lingering. */
   holds(sender: string): boolean {
     return this.#heldCount > 0 && this.#heldCountBySender.has(sender);
   }
@@ -139,7 +150,7 @@ export class Linger implements SenderPace {
     this.#scheduleFlush();
   };
 
-  /** Call it when a lingering event has its outcome. The first call after a flush samples the cost of that batch. */
+  /** Call it when a lingering report has its outcome. The first call after a flush samples the cost of that batch. */
   readonly end = (): void => {
     if (this.#busyAtFlushMs === undefined) return;
     const busyMs = Math.min((this.#clock.busyMs?.() ?? 0) - this.#busyAtFlushMs, this.#limitMs * costSampleShareMax);
@@ -159,8 +170,8 @@ export class Linger implements SenderPace {
   };
 
   /**
-   * Sends the events that are held for live subscribers. These must get an event before its sinks do, or the output of
-   * a rule could overtake its cause.
+   * Sends the reports that are held for live subscribers. They must get a report before its sinks do. Otherwise they
+   * could see the output of a rule before the report that caused it.
    */
   readonly flushLive = (): void => {
     if (this.#cancelLive === undefined) return;
@@ -176,8 +187,8 @@ export class Linger implements SenderPace {
   };
 
   /**
-   * The flush interval: the limit divided by a power of two, so that nodes with different costs still flush at the same
-   * moments.
+   * The flush interval: `lingerMax` divided by a power of two, so that the flushes of nodes with different intervals
+   * still coincide.
    */
   get #intervalMs(): number {
     let intervalMs = this.#limitMs;
@@ -186,9 +197,9 @@ export class Linger implements SenderPace {
   }
 
   /**
-   * Flushes the batch early, because one of its senders turns out to be latency-sensitive. If all devices do that, for
-   * example by sending an event after each report, the batches get smaller than those of `Beat`. So two interruptions
-   * within one beat turn lingering off for a while.
+   * Flushes the batch early, because one of its senders turns out to be latency-sensitive. If all devices caused that,
+   * the batches would get even smaller than those of `Beat`. So two early flushes within `beatMs` turn lingering off
+   * for a while.
    */
   #interrupt(): void {
     const nowMs = this.#clock.now();

@@ -49,8 +49,9 @@ export class OutcomeCollector {
   };
 
   /**
-   * Records the result of the bus. Either this or `thrown` MUST be called once, after the last `addSink`. `isHandled`
-   * means that the caller requires ordinary subscribers to handle the event, so that their failures count too.
+   * Records the result of the bus. Either this or `recordBusError` MUST be called once, after the last `addSink`.
+   * `isHandled` means that the caller requires ordinary subscribers to handle the event, so that their failures count
+   * too.
    */
   recordBusResult(busResult: Receipt | ConfirmReport, isHandled: boolean): void {
     const missing = 'missing' in busResult ? busResult.missing : [];

@@ -24,10 +24,14 @@ export interface OwnSinksDeps {
   /** True if this node runs without replication. It then writes nothing until `wake` is called. */
   readonly isPlain: boolean;
   readonly registry: () => Pick<Registry, 'commit' | 'list'>;
-  /** This node's cache of the registry's list of sinks. Its `earlier` holds the sinks of a lost registry. */
+  /**
+   * This node's cache of the registry's list of sinks. If the registry was lost and recreated, `list.earlier` has the
+   * sinks that the old one listed, until they are carried over.
+   */
   readonly list: SinkList;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Returns a random string with which to identify a registry that has no list of sinks yet. */
   readonly newSalt: () => string;
   /** Resolves when no other node can still acknowledge reports by an older list of sinks. */
   readonly announce: () => Promise<void>;
@@ -48,8 +52,8 @@ const handOverMs = 10_000;
  */
 const replacedMaxMs = 10_000;
 /**
- * How long a caller waits for a claim or a removal. It exceeds `leaseMs`, which `announce` takes if a node does not
- * respond.
+ * How long a caller waits for a claim or a removal to take effect. It is longer than `leaseMs`, because `announce`
+ * waits that long if a node does not respond.
  */
 const waitMaxMs = leaseMs + 2000;
 /** Maximum number of entries in one commit. */
@@ -76,40 +80,44 @@ interface PendingRemoval {
 
 /**
  * Registers the *sinks* that run on this node in the registry: the streams, rules and bridges that must have a report
- * before it is acknowledged. A sink *claims* its entry when it starts. The entry outlives a crash, so that reports keep
- * waiting for the sink.
+ * before it is acknowledged. Each has an *entry*, a registry key with its topic patterns. A stream has one entry, and a
+ * rule or bridge has one for each node that runs it. A sink *claims* its entry when it starts. The entry outlives a
+ * crash, so that reports keep waiting for the sink.
  *
  * Claims and removals are recorded in memory, and written in rounds, one round at a time. If a round fails, a later
  * `sync` retries it. A node without replication writes nothing until `wake` is called.
  *
  * A registry that was lost and recreated lists no sinks, so reports would be acknowledged without them. A node
- * recognizes such a registry by its different *salt*, the random value of the list's root key. It then carries over the
- * sinks that it remembers as _awaited_ entries. Reports wait for these until they run again, or an operator deletes
- * them. A marker below `earlierRoot` records which revision was carried over, so that a node that returns later does
- * not bring them back.
+ * recognizes such a registry by its different *salt*, the random value of the list's root key. It then *carries over*
+ * the sinks that it remembers: it writes a placeholder, an *awaited* entry, for each. Reports wait for those sinks
+ * until they run again, or an operator deletes the placeholders.
+ *
+ * A marker key below `earlierRoot` records which revision of the old list was carried over. Without it, a node that
+ * returns later would write the placeholders again after the operator has deleted them.
  */
 export class OwnSinks {
   /** Nodes that an operator has declared lost. Their entries are deleted. */
   lostNodes: ReadonlySet<string> = new Set();
   /**
-   * Ids of the sinks whose resources are missing from a recreated registry. When they stop on this node, they become
-   * awaited.
+   * Ids of the rules and bridges whose YAML documents are missing from a recreated registry, although nobody deleted
+   * them. When such a sink stops on this node, its entry is replaced with an awaited one.
    */
   readonly forgotten: Set<string> = new Set();
   readonly #deps: OwnSinksDeps;
   /** The sinks that run on this node, by id. */
   readonly #localSinks = new Map<string, LocalSink>();
   /**
-   * The claims that still have to be written. Other claims are rewritten only if their entry is missing, so that two
-   * versions do not overwrite each other forever, or if another stream with the same name has had the entry for
-   * `replacedMaxMs`.
+   * The claims that still have to be written. A claim that was written once is not written again merely because its
+   * entry differs, or nodes with different versions of a sink would overwrite each other forever. It is rewritten only
+   * if its entry is missing, or has belonged to another stream with the same name for `replacedMaxMs`.
    */
   readonly #unwritten = new Set<LocalSink>();
   /** Pending deletions, by sink id. */
   readonly #removals = new Map<string, PendingRemoval>();
   /**
-   * Ids of the sinks of an earlier registry that were deleted or abandoned before this node joined. This node may still
-   * run them from its disk.
+   * Ids of the sinks that this node remembers from the old registry, but that somebody has deleted since another node
+   * carried them over. This node may still run them from the documents on its disk. When they stop, they must not get
+   * an awaited entry again.
    */
   #abandoned: ReadonlySet<string> = new Set();
   /** When each entry of this node was first seen without a claim, by registry path. */
@@ -159,7 +167,8 @@ export class OwnSinks {
     return {
       known: () => this.#waitForSync(synced),
       release: () => {
-        // Removing the entry of a forgotten sink replaces it with an awaited one.
+        // Normally the entry stays. For a sink in `forgotten`, the removal makes the next round replace it with an
+        // awaited one.
         if (dropClaim() && this.forgotten.has(id)) this.#removals.set(id, { isEverywhere: false, dueMs: 0 });
       },
       handOver: () => {
@@ -227,7 +236,10 @@ export class OwnSinks {
     this.#isSyncing = false;
   }
 
-  /** Runs one round of writes. Returns true if it has written an entry, which must then be announced. */
+  /**
+   * Runs one round of writes. Returns true if it has written an entry, so that callers must wait until all nodes know
+   * it.
+   */
   async #runRound(): Promise<boolean> {
     const { list, clock } = this.#deps;
     const claims = [...this.#unwritten];
@@ -262,16 +274,17 @@ export class OwnSinks {
     const path = nameToPath(earlierRoot, earlier.salt);
     const { entries: markers } = await registry().list(earlierRoot);
     const marker = markers.find((one) => one.path === path);
-    // Without a marker the number is `NaN`, which also requires the carry-over.
+    // Without a marker, the comparison with `NaN` is false, so the carry-over is needed then too.
     const needsCarryOver = !(Number(marker?.value) >= earlier.revision);
     await list.read();
     const missing = [...earlier.sinks].filter(([id]) => [...list.entriesOf(id)].length === 0);
     this.#abandoned = new Set(needsCarryOver ? [] : missing.map(([id]) => id));
     if (needsCarryOver) {
       const writes = missing.map(([, entry]) => toPut(entry));
-      // An existing marker means that a node with an older list has carried over first, possibly including sinks that
-      // were deleted later. Delete those. But if there is a second marker, such entries may come from another lost
-      // registry, and must stay.
+      // An existing marker means that a node with an older revision of the list has carried over first. Its list may
+      // have had sinks that were deleted before the registry was lost, so delete the awaited entries that this newer
+      // list does not have. But if there is a second marker, such entries may come from another lost registry, and must
+      // stay.
       if (marker !== undefined && markers.length === 1) writes.push(...this.#findObsoleteAwaited(earlier));
       writes.push({ type: 'put', path, value: String(earlier.revision) });
       // If another node has changed the marker meanwhile, start over.
@@ -290,8 +303,8 @@ export class OwnSinks {
   }
 
   /**
-   * Commits the writes in batches, each together with the root key. Returns false if one of the `extraConditions` conditions does
-   * not hold.
+   * Commits the writes in batches. Each batch also rewrites the root key, whose revision tells other nodes that the
+   * list has changed. Returns false if one of `extraConditions` does not hold.
    */
   async #commit(
     writes: readonly RegistryWrite[],
@@ -301,6 +314,7 @@ export class OwnSinks {
     for (let start = 0; start < writes.length;) {
       const batch = writes.slice(start, start + writesMax);
       const hasAwaited = batch.some(({ type, path }) => type === 'put' && path.startsWith(`${awaitedRoot}/`));
+      // Awaited entries count only while their parent key exists. An operator abandons them all by deleting it.
       if (hasAwaited) batch.push({ type: 'put', path: awaitedRoot, value: '' });
       const { salt } = list;
       // Several nodes may find the registry empty. Only the first may set the salt, because nodes interpret a changed
@@ -355,7 +369,10 @@ export class OwnSinks {
     return [...puts, ...obsolete.flatMap(([path]) => (written.has(path) ? [] : { type: 'delete' as const, path }))];
   }
 
-  /** Whether a sink that stops here leaves an awaited entry: its resource was lost, and nobody removed the sink. */
+  /**
+   * Whether a sink that stops here leaves an awaited entry: its document was lost with the registry, and nobody has
+   * removed the sink deliberately.
+   */
   #mustAwait(id: string): boolean {
     return this.forgotten.has(id) && !this.#abandoned.has(id) && this.#removals.get(id)?.isWanted !== true;
   }
@@ -377,6 +394,8 @@ export class OwnSinks {
       this.#removals.set(sink, { isEverywhere: false, dueMs: 0 });
     }
     const removal = this.#removals.get(sink);
+    // Whether a pending removal covers this entry. An awaited entry is deleted only by a deliberate removal. Any other
+    // is deleted if it is this node's, or if the removal is for all nodes.
     const isTargeted =
       entry.isAwaited === true ? removal?.isWanted === true : removal?.isEverywhere === true || entry.node === self;
     const isRemovalDue = isTargeted && removal !== undefined && removal.dueMs <= clock.now();

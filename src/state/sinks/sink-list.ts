@@ -44,6 +44,7 @@ export interface SinkListDeps {
   readonly registry: () => Pick<Registry, 'get' | 'list' | 'watch'>;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Called after each change of the cached list. */
   readonly changed: () => void;
 }
 
@@ -142,7 +143,8 @@ export class SinkList {
    */
   holdEarlier(snapshot: SinkSnapshot): void {
     const sinks = new Map(Array.from(snapshot.sinks, ([id, entry]) => [id, toAwaited(entry)]));
-    // Hold even an empty list. If a node with an older list has carried over sinks, it proves that they were deleted.
+    // Hold even an empty list. Another node may have carried over sinks from an older revision of the same registry,
+    // and this list then shows that they had been deleted.
     this.#earlier = { ...snapshot, sinks };
     for (const id of sinks.keys()) this.#updateNewest(id);
   }

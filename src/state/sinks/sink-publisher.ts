@@ -49,7 +49,7 @@ interface FanOut {
   readonly sinks: readonly SinkEntry[];
   /** One delivery for each sink; `undefined` if `exceptGroups` or the hook `onDeliver` excludes that sink. */
   readonly deliveries: readonly (Delivery | undefined)[];
-  /** Defers sending until the event's batch is flushed; `undefined` if the event is sent immediately. */
+  /** Schedules a function for the flush of the event's batch. `undefined` if the event is sent immediately. */
   readonly later: Bypassed['later'];
 }
 
@@ -59,20 +59,21 @@ const noFanOut: FanOut = { sinks: [], deliveries: [], later: undefined };
 
 /**
  * The entry point for events that must not be lost. It publishes an event to its ordinary subscribers on the bus, and
- * queues one `Delivery` for each of its *sinks*: the streams, rules and bridges that must store it. `keep` takes a
- * device report and resolves with its outcome, by which the caller acknowledges it or not. `keepOutput` takes an event
- * that a rule has produced. The list of sinks comes from the registry, and is trusted only while its *lease* is valid.
+ * queues one `Delivery` for each of its *sinks*: the streams, rules and bridges that must store it. The list of sinks
+ * comes from the registry, and is trusted only while its *lease* is valid.
  *
- * Each batch costs calls and fsyncs whatever its size, so deliveries may be delayed to share one. The delay depends on
- * the kind of the event:
+ * An event is either a *report* of a device or an *output* of a rule. `keep` takes a report and resolves with its
+ * outcome, by which the caller acknowledges it or not. `keepOutput` takes an output.
  *
- * - A `report` is sent immediately if it is alone. While reports overlap, it waits for the next _beat_, a short
- *   batching interval (`Beat`, decision 72).
- * - A `lingering-report` comes from a client that is not latency-sensitive, and waits for a larger batch (`Linger`,
- *   decision 147).
- * - An `output` of a rule joins the beat of reports while that is on, but never starts it. An output often overlaps the
- *   report that caused it, so even a lone device would then have to wait for the beat. Outputs that overlap each other
- *   start a second beat.
+ * Each batch costs calls and fsyncs whatever its size, so deliveries may be delayed to share one. A `Beat` is a batcher
+ * that turns on when an event arrives before an earlier one has its outcome, and then flushes at a short interval. The
+ * delay depends on the kind of the event:
+ *
+ * - A `report` is sent immediately while `#reportBeat` is off, and otherwise at its next flush.
+ * - A `lingering-report` comes from a client that is not latency-sensitive, and waits for a larger batch (`Linger`).
+ * - An `output` joins the batch of `#reportBeat` while that is on, but never turns it on. An output often appears
+ *   before the report that caused it has its outcome, so even a lone device would then be delayed. Outputs have a
+ *   batcher of their own, `#outputBeat`.
  */
 export class SinkPublisher {
   readonly linger: Linger;
@@ -110,6 +111,7 @@ export class SinkPublisher {
     }
   }
 
+  /** Publishes a report. Resolves with its outcome once all sinks have it, or one has failed. Never rejects. */
   keep(topic: string, value: unknown, keepOptions: KeepOptions = {}): Promise<KeepOutcome> {
     const { host, list, lease } = this.#deps;
     const {
@@ -142,7 +144,8 @@ export class SinkPublisher {
   }
 
   /**
-   * Nobody would resend an output. So it has no deadline, and goes to the known sinks even if the lease has expired.
+   * Publishes the output of a rule. Unlike a device, a rule does not resend. So an output has no deadline, and goes to
+   * the known sinks even if the lease has expired.
    */
   keepOutput(
     topic: string,
@@ -155,13 +158,15 @@ export class SinkPublisher {
       this.#earlyOutputs.promise
         .then(() => this.#publish(output, false))
         .catch((error: unknown) => collector.recordBusError(error));
-      // The receivers are not known yet, and 0 would signal to the rule that there are none.
+      // `reached` is the number of receivers, which is not known yet. Return 1, because 0 would tell the rule that
+      // there are none.
       return { reached: 1, outcome: collector.outcome };
     }
     try {
       this.#publish(output, false);
     } catch (error) {
-      // The event may have joined a beat already, which stays on while any of its events has no outcome.
+      // Give the event an outcome before rethrowing. A batcher may already count it, and would stay on while it has
+      // none.
       collector.recordBusError(error);
       throw error;
     }
@@ -186,7 +191,8 @@ export class SinkPublisher {
    */
   #findOnlySinks(topic: string, memo: TopicMemo): readonly SinkEntry[] | undefined {
     const { host, list } = this.#deps;
-    // `bypass` is the bus's interface for receivers that get their events directly. `audience` tracks its subscribers.
+    // Sinks get their events directly, and `bypass` is the bus's interface for that. `audience.isEmpty` says whether a
+    // topic has no subscribers apart from them.
     const { audience } = host.clusterParts.bus.bypass;
     // Both numbers only grow, so their sum changes whenever one of them does.
     const revision = audience.revision + list.changeCount;
@@ -200,10 +206,11 @@ export class SinkPublisher {
 
   /**
    * Publishes through the bus. A hook of the bus may change the topic, so the sinks are looked up in a callback that
-   * runs after the hooks. Sinks are subscribers too, so the callback's result makes the bus skip them. The deliveries
-   * are queued only after the bus has the event, or a subscriber could see the output of a rule before its cause.
+   * runs after the hooks. Sinks are also subscribers of the bus, so the callback returns their subscriptions, which the
+   * bus then skips. The deliveries are queued only after the bus has the event. Otherwise a subscriber could see the
+   * output of a rule before the report that caused it.
    *
-   * `needsRenewal` means that the lease has expired, so the outcome also waits for a confirmed list.
+   * `needsRenewal` means that the lease has expired, so the outcome also waits until the list is confirmed.
    */
   #publish(publication: Publication, needsRenewal: boolean): void {
     this.#throwIfStopped();
@@ -217,6 +224,8 @@ export class SinkPublisher {
         lease.awaitRenewal({ topic: draft.topic, known: found, untilMs, done: collector.done });
       }
       fanOut = this.#prepareFanOut(publication, draft, found.sinks);
+      // The bus may batch the event for ordinary subscribers too, but they do not wait as long as a lingering report
+      // does.
       const later = kind === 'lingering-report' ? this.linger.live : fanOut.later;
       return { groups: found.groups, subscriptions: found.subscriptions, later };
     });
@@ -256,7 +265,8 @@ export class SinkPublisher {
     const { headers = noHeaders, key, exceptGroups } = draft.options;
     const { topic, value } = draft;
     const id = eventIds.create(topic, publication.id, list.salt);
-    // The hook `onDeliver` can change the event for each sink. Without it they all share one event, and the streams encode its value once.
+    // A program can install the bus hook `onDeliver`, which may change or drop the event for each sink. Without that
+    // hook, all sinks share one event object, and the streams encode its value only once.
     const { viewOf } = clusterParts.bus.bypass;
     const shared = { topic, value, headers, source, id };
     const encoded = { bytes: undefined };
@@ -284,24 +294,25 @@ export class SinkPublisher {
     const ownBeat = kind === 'output' ? this.#outputBeat : this.#reportBeat;
     collector.onEnd = ownBeat.begin();
     const beat = this.#reportBeat.isOn ? this.#reportBeat : ownBeat;
-    // A sink's queue preserves order, so sending this event also sends the lingering reports ahead of it. The ordinary
-    // subscribers of those reports must get them before the sinks do, which `flushLive` ensures.
+    // A sink's queue preserves order, so sending this event also sends the lingering reports ahead of it. Ordinary
+    // subscribers must get those reports before the sinks do, so `flushLive` sends them to these subscribers first.
     if (beat.isOn) beat.later(this.linger.flushLive);
     else this.linger.flushLive();
     return beat.isOn ? beat.later : undefined;
   }
 
   /**
-   * Counts a tenant's batched deliveries as in flight until the batch is flushed, which pauses the clients of a tenant
-   * that has too many. A batch is sent in one turn, so a tenant could otherwise block the event loop by filling it over
-   * many turns.
+   * Counts a tenant's deliveries as unacknowledged while they wait for their batch. A tenant with too many
+   * unacknowledged deliveries has its clients paused. Without this, it could fill a batch over many turns of the event
+   * loop, and block the loop when the whole batch is sent in one.
    */
   #countBatched(tenant: string, deliveries: number, later: Beat['later']): void {
     const { clock } = this.#deps.host.environment;
     const turns = tenantTurnsOf(clock);
-    // `countRemote` starts counting them, and returns the function that stops it.
+    // The count begins now, and the returned function ends it at the flush.
     later(turns.countRemote(tenant, deliveries));
-    // The pause also affects latency-sensitive clients, so it must not last until the lingering reports are due.
+    // If the tenant's clients are paused now, flush the lingering reports early. The pause also hits its
+    // latency-sensitive clients, and would otherwise last until the regular flush.
     if (turns.mustWait(tenant)) clock.afterTurn(this.linger.flush);
   }
 

@@ -1,5 +1,6 @@
 /**
- * The queue of events for one *sink*: a stream, rule or bridge that must have an event before it is acknowledged.
+ * The queue of events for one *sink*: a stream, rule or bridge that must have an event before it is acknowledged. An
+ * event is either a report of a device, which has a deadline, or the output of a rule, which has none.
  *
  * A sink belongs to the operator or to a tenant. A tenant's work runs in limited *time slices* of the event loop, and
  * its rules share a *step quota*, a limit on the rate at which they execute.
@@ -25,11 +26,15 @@ export type OnDelivered = (error?: ClusterError) => void;
  */
 export class Delivery implements Live<Delivery>, StreamDelivery {
   readonly event: SinkEvent;
+  /** The event's key, which selects the node of a rule or bridge that gets it. */
   readonly key: string | undefined;
   /** The deadline, on the monotonic clock. `Infinity` for the output of a rule. */
   readonly untilMs: number;
   readonly done: OnDelivered;
-  /** The links of the queue's intrusive list. `livePrevious` leads towards the newer events. */
+  /**
+   * The links of the queue's doubly linked list, which has the newest event first. So `livePrevious` is the next newer
+   * event, and `liveNext` the next older one.
+   */
   liveNext: Delivery | undefined = undefined;
   livePrevious: Delivery | undefined = undefined;
   /** True while the event is in its queue. */
@@ -37,7 +42,8 @@ export class Delivery implements Live<Delivery>, StreamDelivery {
   /** True if the event was delayed to join a batch. */
   hasWaited = false;
   /**
-   * True while the event waits for a tick to send it, because its own attempt or that of an earlier event has failed.
+   * True while the event waits for the queue's retry timer, because its own attempt or that of an earlier event has
+   * failed.
    */
   isUnsent = false;
   /** Cache of the encoded value, shared by the deliveries of one event to several streams. */
@@ -86,7 +92,10 @@ export interface TenantScheduling {
    * nothing.
    */
   readonly afterAttempts: (done: () => void) => void;
-  /** Wraps the queue's timer callback, so that it is scheduled as work of the tenant. */
+  /**
+   * Wraps the queue's timer callback, so that it runs in a time slice. The timers of a tenant's sinks are all due
+   * together, and would otherwise block the event loop.
+   */
   readonly toTimedWork: (tick: () => void) => () => void;
 }
 
@@ -108,8 +117,8 @@ export interface SinkQueueDeps {
 }
 
 /**
- * Returns the remedy for a sink that rejects events because of a limit. The default advice to check its disks and nodes
- * would mislead, because it does respond.
+ * Returns the remedy for a sink that rejects events because of a limit, or `undefined` for any other error. The default
+ * advice, to check the sink's disks and nodes, would mislead here, because they work.
  */
 function findLimitRemedy(id: string, error: ClusterError | undefined): string | undefined {
   const resumeHint = 'Reports then resume automatically.';
@@ -135,8 +144,8 @@ const retryMs = 100;
  */
 const stuckRetriesPerMs = 5;
 /**
- * The smallest retry window of a tenant's rule. With a window of one, a single event that is always rejected would
- * block the queue.
+ * The smallest retry window (the number of events resent in one tick) of a tenant's rule. With a window of one, a
+ * single event that is always rejected would block the queue.
  */
 const tenantRuleWindowMin = 4;
 /**
@@ -146,13 +155,14 @@ const tenantRuleWindowMin = 4;
 const stalledAfterMs = 2000;
 const stalledRetryMs = 500;
 /**
- * How long a rule keeps the tenant's clients paused after its last rejection for an exhausted step quota. A sink that
- * is stuck for another reason must not stop its whole tenant.
+ * How long the tenant's clients stay paused after a rule last rejected an event for an exhausted step quota. Without
+ * this limit, a rule that then gets stuck for another reason would keep the whole tenant paused.
  */
 const pauseMsMax = 1000;
 /**
- * How long an event must wait before its sink may get a backlog. This is longer than a burst, or the failover from a
- * dead process, and short enough for the waiting reports to still meet their deadline.
+ * How long an event must wait before its sink may get a *backlog*, a stream that stores the events in its place. This
+ * is longer than a burst, or the failover from a dead process, and short enough for the waiting reports to still meet
+ * their deadline.
  */
 const stuckAfterMs = 5000;
 /** A sink that has accepted nothing for this long gets a warning. An ordinary failover ends sooner. */
@@ -163,8 +173,8 @@ const warnAfterMs = 10_000;
  */
 const idleWarningMs = 60_000;
 /**
- * Maximum size of the queue. Further reports get `overloaded`. Outputs, which have no deadline, are never rejected,
- * because their rules limit them.
+ * Maximum size of the queue. Further reports get `overloaded`. Outputs are never rejected, because each rule limits the
+ * number of its own pending outputs.
  */
 const deliveriesMax = 100_000;
 /**
@@ -226,8 +236,9 @@ export class SinkQueue {
   /** True while the last retry window still waits for the tenant's time slice. */
   #awaitsTimeSlice = false;
   /**
-   * An event whose waiting time is being measured, picked as the newest one. It detects a sink that is merely too slow.
-   * Such a sink needs a backlog too, but its successes keep resetting `#stuckSinceMs`.
+   * An event whose waiting time is being measured; it was the newest when it was picked. It detects a sink that accepts
+   * events, but too slowly. Such a sink needs a backlog too, and `#stuckSinceMs` does not show that, because each
+   * success resets it.
    */
   #sample: Delivery | undefined;
   /** When that measurement began. It continues if the sampled event fails and is replaced. */
@@ -238,8 +249,9 @@ export class SinkQueue {
    */
   #isOfflineOrOverloaded = false;
   /**
-   * Number of retries that have succeeded since the last window was sent. Retries in flight do not count, or a node
-   * that is behind would get ever larger windows.
+   * Number of retries that have succeeded since the last window was sent, which determines the size of the next one.
+   * Retries that are still in flight do not count, or a sink that is merely slow to reject them would get ever larger
+   * windows.
    */
   #acceptedCount = 0;
   #clearWarning: (() => void) | undefined;
@@ -257,9 +269,13 @@ export class SinkQueue {
     this.#onTimer = deps.scheduling.kind === 'operator' ? tick : deps.scheduling.toTimedWork(tick);
   }
 
-  /** Queues an event. With `later`, sending is deferred so that it joins a batch. */
+  /**
+   * Queues an event. If `later` is given, the event is held for a batch: `later` gets the function that sends it, and
+   * calls that at the flush.
+   */
   add(delivery: Delivery, later?: (send: () => void) => void): void {
     const { clock, scheduling } = this.#deps;
+    // Only reports count against the limits of the queue. An infinite deadline marks an output.
     if (delivery.untilMs !== Infinity) {
       const overloadError = this.#findOverloadError();
       if (overloadError !== undefined) return delivery.done(overloadError);

@@ -26,17 +26,20 @@ export interface SinkReceiverDeps {
  */
 const batchTimeoutMs = 2000;
 /**
- * Size of a *slice*: the events of a batch that a sink gets in one event loop turn. A whole batch of 2,000 would block
- * the event loop (decision 125).
+ * A batch is passed to a sink in *chunks* of this many events, one chunk in each event loop turn. A whole batch of
+ * 2,000 would block the event loop.
  */
 const sliceEventsMax = 500;
 const resolved = Promise.resolve();
 
 /**
- * Passes durably published events to the handlers of the rules and bridges that run on this node. These are *sinks*: a
- * report is acknowledged only when they have it. Events come one at a time from the `SinkSender` of any node, or in
- * batches from a *backlog*, the stream that has stored them while the sink was stuck. `id` names the sink, as in
- * `rule hot`.
+ * Passes durably published events to the handlers of the rules and bridges that run on this node. These are *sinks*: an
+ * event is acknowledged only when they have it. Events come one at a time from the `SinkSender` of any node, or in
+ * batches from a *backlog*, the stream that has stored them while the sink was stuck. `id` names the sink, as in `rule
+ * hot`.
+ *
+ * Each tenant gets a limited *time slice* in each turn of the event loop, so a tenant's event may have to wait for a
+ * later turn.
  *
  * Events for streams do not come here, because streams have their own protocol for appends. The receiver stores nothing
  * and never retries: each failure goes back to the sender.
@@ -45,7 +48,7 @@ export class SinkReceiver {
   readonly #deps: SinkReceiverDeps;
   /** The attempts of other nodes that wait for their tenant's time slice, by sink id and event id. */
   readonly #waitingAttempts = new Map<string, Promise<unknown>>();
-  /** Ids of the sinks whose handlers have not finished all events of their last slice. */
+  /** Ids of the sinks whose handlers have not finished all events of their last chunk. */
   readonly #sinksWithOpenSlice = new Set<string>();
 
   constructor(deps: SinkReceiverDeps) {
@@ -71,9 +74,10 @@ export class SinkReceiver {
   }
 
   /**
-   * Receives events from the leader of a backlog, and returns those that must be resent. A sink that rejects an event
-   * also rejects the later ones of that turn, but may accept those of the next turn. To preserve the order, a slice
-   * therefore starts only when the sink has accepted the whole previous one.
+   * Receives a batch from the leader of a backlog, and returns the indexes of the events that must be resent.
+   *
+   * If a sink rejects an event, it also rejects the later ones of the same turn, but it may accept those of the next
+   * turn, which would then overtake it. So a chunk starts only when the sink has accepted the whole previous one.
    */
   async receiveBatch(id: string, events: readonly SinkEvent[]): Promise<UnacceptedEvents> {
     const { clock } = this.#deps;
@@ -82,7 +86,9 @@ export class SinkReceiver {
       const remainingMs = untilMs - clock.now();
       const end = Math.min(start + sliceEventsMax, events.length);
       const { indexes, cause } = await this.#receiveSlice(id, events.slice(start, end), remainingMs);
-      // Stop if less time is left than this slice took: the next one would time out, and a working sink would seem stuck.
+      // Stop at the end of the batch, or after a rejection. Also stop if less time is left than this chunk took,
+      // because the next one would time out, and a working sink would seem stuck. The events that were not tried are
+      // returned as unaccepted too.
       if (end === events.length || indexes.length > 0 || untilMs - clock.now() <= remainingMs / 2) {
         return { indexes: [...indexes.map((at) => start + at), ...[...events.keys()].slice(end)], cause };
       }
@@ -90,12 +96,12 @@ export class SinkReceiver {
     }
   }
 
-  /** Passes all events of a slice to the sink, and returns those that it has not accepted within `waitMs`. */
+  /** Passes all events of a chunk to the sink, and returns those that it has not accepted within `waitMs`. */
   async #receiveSlice(id: string, events: readonly SinkEvent[], waitMs: number): Promise<UnacceptedEvents> {
     const { clock, logger } = this.#deps;
     let cause = 'it does not answer in time';
-    // The backlog's leader retries a batch whose handlers hang. Reject it, or each retry would add more hanging
-    // handlers.
+    // If the handlers of the last chunk still hang, this is a retry of that batch. Reject it, or each retry would add
+    // more hanging handlers.
     if (this.#sinksWithOpenSlice.has(id)) return failAll(events, cause);
     const unaccepted = new Set(events.keys());
     const attempts = events.map(async (event, at) => {
@@ -116,9 +122,10 @@ export class SinkReceiver {
   }
 
   /**
-   * Like `#schedule`, but merges a retry with an attempt that is still waiting for its tenant's time slice. That wait
-   * can outlast the call's timeout. The attempt keeps its place, or later events would overtake it. The retry shares
-   * its result, so that retries do not lengthen the queue of an overloaded tenant.
+   * Like `#schedule`, but merges a retry with an earlier attempt of the same event that still waits for its tenant's
+   * time slice. That wait can outlast the sender's timeout, so the sender retries. The earlier attempt must stay
+   * queued, or later events would overtake it. The retry shares its result instead of being queued too, which would
+   * lengthen the queue of a tenant that is already overloaded.
    */
   #scheduleOnce(id: string, event: SinkEvent): Promise<unknown> {
     if (findBusTenant(event.topic) === undefined) return this.#schedule(id, event);
@@ -147,8 +154,8 @@ export class SinkReceiver {
     const { own, self } = this.#deps;
     const handler = own.find(id)?.take;
     if (handler === undefined) throw new ClusterError('unavailable', `node ${self} does not run ${id} now`);
-    // Work that the handler starts must not inherit the deadline of the call that brought the event. This synchronous
-    // variant of `outsideCalls` saves three promises for each event.
+    // Run the handler outside the context of the RPC call that brought the event, so that its work does not inherit
+    // that call's deadline.
     return beginOutsideCalls(() => handler(event, isOwn));
   }
 }

@@ -36,7 +36,7 @@ export interface SinkSenderDeps {
   readonly eventIds: Pick<EventIds, 'isOwn'>;
   readonly client: () => SinksClient;
   readonly findStreamAccess: () => StreamAccess | undefined;
-  /** Whether events are currently batched at a short interval, the *beat*, because the node is under load. */
+  /** Whether events are currently batched at a short interval, because the node is under load. */
   readonly isBeatOn: () => boolean;
   /** Describes why a sink accepts no events. */
   readonly explain: (sink: SinkEntry) => StuckDiagnosis;
@@ -107,7 +107,8 @@ export class SinkSender {
   onListChanged(): void {
     const { list } = this.#deps;
     for (const [id, queue] of this.#queues) {
-      // Events whose direct attempt still hangs must enter the new backlog too, ahead of the later ones.
+      // When a backlog opens, also resend the events whose direct attempt still hangs. They then enter the backlog
+      // ahead of the later ones, which keeps the order.
       if (list.backlogs.get(id) === 'opening') queue.resend();
       if (list.newest.has(id)) continue;
       this.#queues.delete(id);
@@ -208,13 +209,15 @@ export class SinkSender {
     const { host, list, own } = this.#deps;
     const id = list.idOf(sink);
     const localSink = own.find(id);
-    // A stateful rule forwards each event to the owner of its key anyway, so its local instance can take all of them.
+    // A rule with state sets `isLocalFirst`. It forwards each event to the node that has the state of its key anyway,
+    // so its instance on this node can take all events.
     if (localSink?.isLocalFirst === true) return host.name;
     for (let excluded: ReadonlySet<string> | undefined; ;) {
       const node = host.clusterParts.bus.bypass.findMember(sink.group, topic, key, excluded);
       if (node === undefined || node === host.name) return localSink === undefined ? undefined : host.name;
-      // The chosen member must have an entry in the list. A node without replication stores less safely, so it
-      // qualifies only if no node with replication is listed.
+      // The bus knows the subscribers, but a node qualifies only if it is also in the list of sinks. One without
+      // replication (`isPlain`) stores less safely, so it qualifies only if no node with replication is listed.
+      // Otherwise ask the bus again without this node.
       const entry = list.findEntry(id, node);
       if (entry !== undefined && (entry.isPlain !== true || list.replicatedEntriesOf(id).length === 0)) return node;
       excluded = new Set(excluded).add(node);

@@ -26,8 +26,8 @@ interface QueuedRecord {
   /** True if the record was already delayed for a batch. See `AppendQueue.add`. */
   readonly isOnBeat: boolean;
   /**
-   * False if the writer ignores the receipt. If that holds for a whole batch, it is marked `isBrief`, and the leader
-   * may respond with a single receipt.
+   * False if the writer ignores the receipt. If that holds for a whole batch, the leader may respond with a single
+   * receipt.
    */
   readonly readsReceipt: boolean;
 }
@@ -106,9 +106,11 @@ export class AppendQueue {
 
   /**
    * Like `append`, but with callbacks and no receipt, which saves a promise for each queued record. Device reports use
-   * it. Under load, all nodes send their reports at the same ticks of a short interval, the *beat*. `isOnBeat` means
-   * that the record was batched this way, so the leader may wait for the batches of other nodes, and sync them
-   * together.
+   * it.
+   *
+   * Under load, all nodes hold their reports back and flush them at the same moments. `isOnBeat` says that this record
+   * was held in that way. The leader may then wait briefly for the batches of the other nodes, and store them all with
+   * one fsync.
    */
   add(record: NewRecord, isOnBeat: boolean, { resolve, reject }: DeliveryCallbacks): void {
     const appended = this.#appendDirectly(record);
@@ -124,7 +126,8 @@ export class AppendQueue {
     if (this.#store !== undefined) return undefined;
     this.#isReplicated ??= this.#parts.isReplicated(this.#stream);
     try {
-      // Only the host of a stream on this node has `appendOne`. While batches are being sent, it would overtake them.
+      // `hostOf` returns the interface of the stream's leader, which has `appendOne` only if it is this node. Do not
+      // use it while batches are being sent, because the record would overtake them.
       const host = this.#isReplicated || this.#isSending ? undefined : this.#parts.hostOf(this.#stream);
       if (host?.appendOne !== undefined) return host.appendOne(this.#stream, record);
     } catch (error) {
@@ -147,7 +150,8 @@ export class AppendQueue {
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const batch = this.#takeBatch();
-      // `beatOf` names this node if the whole batch was sent on the beat (see `add`).
+      // If all records have waited for the common flush (see `add`), name this node. The leader then expects similar
+      // batches from the other nodes.
       const beatOf = batch.every(({ isOnBeat }) => isOnBeat) ? this.#parts.self : undefined;
       const isBrief = !batch.some(({ readsReceipt }) => readsReceipt);
       const records = batch.map(({ record }) => record);
@@ -162,8 +166,9 @@ export class AppendQueue {
         });
       } catch (error) {
         for (const { reject } of batch) reject(toOverallError(attempts, error));
-        // Fail the queued records too. They would wait just as long and fail in the same way, or overtake the records
-        // that the writer resends.
+        // In two cases, fail the queued records too. If the batch did not reach a leader, they would wait just as long
+        // and fail in the same way. And if the writer resends the failed records itself, the queued ones would overtake
+        // those.
         const failsAll = wasNotExecuted(error) || (this.#writerRetries && isTransient(error));
         if (failsAll) for (const { reject } of this.#waiting.splice(0)) reject(error);
       }
@@ -265,7 +270,6 @@ export class AppendQueue {
  */
 function toOverallError({ unknown }: BatchAttempts, last: unknown): unknown {
   if (unknown === undefined) return last;
-  // `markAsMayHaveRun` marks the error as that of a call which may have had an effect.
   return wasNotExecuted(last) ? unknown : markAsMayHaveRun(ClusterError.from(last, 'internal'));
 }
 
@@ -278,9 +282,12 @@ function wasNotExecuted(error: unknown): boolean {
 }
 
 /**
- * Classifies an error by its code alone. A node that is not the leader rejects from inside its handler, so the error
- * says that the call ran, although nothing was stored. `overloaded` is final here, because it is backpressure for the
- * writer.
+ * Classifies the error of an append: `not-executed` if nothing was stored, `unknown` if the records may be stored, and
+ * `final` if a retry is pointless.
+ *
+ * It looks only at the code, and ignores the error's flag that says whether the call ran. A node that is no longer the
+ * leader rejects from inside its handler, so that flag is set although nothing was stored. `overloaded` is final,
+ * because the writer is meant to see it and slow down.
  */
 function classifyAppend(error: unknown): FailureClass {
   const code = readField(error, 'code');

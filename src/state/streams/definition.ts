@@ -24,7 +24,7 @@ export function checkStreamName(what: string, name: unknown): void {
  * serialize identically.
  */
 export function checkDefinition(settings: StreamSettings): StreamDefinition {
-  // `usual` is the node's default number of replicas, which is not applied here.
+  // Pass no default number of replicas, so that the result does not depend on this node's options.
   return resolveReplication(readDefinition(settings), { usual: undefined });
 }
 
@@ -47,9 +47,10 @@ export function readDefinition(settings: StreamSettings): StreamDefinition {
 }
 
 /**
- * Throws `invalid-options` if a partitioned stream has sources. They are allowed with `keyAfter`, the topic prefixes
- * after which the partition key begins, which only built-in features can set. Each partition then collects all records,
- * and its reader filters them.
+ * Throws `invalid-options` if a partitioned stream has `sources`, because collected records are not split by key.
+ *
+ * Built-in features are exempt, and are recognized by passing `keyAfter`, an internal option that programs cannot set.
+ * In their streams each partition collects all records, and its reader skips those of the other partitions.
  */
 export function checkPartitioned({ sources = [] }: StreamDefinition, keyAfter?: readonly string[]): void {
   if (sources.length > 0 && keyAfter === undefined) {
@@ -133,7 +134,8 @@ export function toLogOptions(definition: StreamDefinition, hasReplication: boole
   const { whenFull = 'drop-oldest', strict = false } = definition;
   const retention = retentionOf(definition);
   const { ageMs } = retention;
-  // With `whenFull: refuse`, the stream enforces these limits itself.
+  // The log enforces a limit by deleting old records. With `whenFull: refuse`, it therefore does not get these two
+  // limits, and the stream rejects appends at them instead.
   const { bytes, events } = whenFull === 'refuse' ? {} : retention;
   const fileBytes = findFileBytes(retention);
   return {

@@ -9,18 +9,22 @@ import type { StreamDirectory, StreamPlace } from './stream-directory.js';
 const pollIntervalMs = 1000;
 
 /**
- * Registers streams as *sinks* on behalf of other nodes. A sink is listed in the registry, and a device report on its
- * topics is acknowledged only when the sink has it. A stream's leader normally registers (*claims*) it, but a leader
- * without replication (the option `copies`) does not.
+ * Registers streams as *sinks* on behalf of leaders that cannot do it themselves. A sink is listed in the registry, and
+ * a device report on its topics is acknowledged only when the sink has it.
  *
- * With this class, its streams miss no acknowledged report while replication is turned on node by node. Leaders of
- * older releases are skipped, because they would store each report twice. `directory` tracks the leader of each stream.
+ * A stream's leader normally registers (*claims*) it, but only if that node has replication (the option `copies`).
+ * While an operator turns replication on node by node, the nodes that already have it would thus acknowledge reports
+ * without waiting for the streams of the others. So they register those streams here. They skip leaders of older
+ * releases, which would store each report twice.
+ *
+ * `directory` is this node's table of all streams, with the leader (`home`) of each.
  */
 export class ForeignSinks {
   readonly #directory: StreamDirectory;
   readonly #sinks: Sinks;
   /**
-   * The streams that this node has registered. `topics` is their serialized patterns and partition, to detect changes.
+   * The streams that this node has registered, by name, each with its serialized patterns and partition to detect
+   * changes.
    */
   readonly #claims = new Map<string, { readonly topics: string; readonly claim: Claim }>();
   readonly #unlisten: readonly Unlisten[];
@@ -65,14 +69,14 @@ export class ForeignSinks {
   }
 
   /**
-   * Checks with a running leader whether its absent stream was removed. The leader may have crashed in the middle of a
-   * removal.
+   * Called for a stream that its leader no longer announces. If that node is running, asks it whether the stream was
+   * removed. It may have crashed in the middle of a removal, and reports would then wait for the stream forever.
    */
   #queryLeader(name: string, { home: leader, term }: Pick<StreamPlace, 'home' | 'term'>): void {
     if (this.#querying.has(name) || !this.#directory.dataNodes().some((node) => node.name === leader)) return;
     this.#querying.add(name);
-    // `#reconcile` warns if this stream then disappears, but only for an unreplicated one, which has no `term`: its
-    // leader may have lost its data directory. A replicated stream is gone only if somebody has removed it.
+    // Only a replicated stream has a `term`. If an unreplicated one turns out to be gone, its leader may have lost its
+    // data directory, so `#reconcile` logs a warning. A replicated one is gone only if somebody has removed it.
     if (term === undefined) this.#missingAtLeader.add(name);
     void this.#forgetRemoved(name).finally(() => this.#querying.delete(name));
   }
@@ -87,14 +91,15 @@ export class ForeignSinks {
         'reports wait for a stream no more, because its leader is back without it: if nobody has removed it, give that node its data directory again';
       this.#logger.warn(text, { stream: name });
     }
+    // A stream that is gone, or records no topics, is not a sink.
     const patterns = location?.definition.topics;
     if (patterns === undefined) {
       if (this.#claims.delete(name)) void this.#sinks.remove('stream', name);
       return;
     }
     const leader = this.#directory.dataNodes().find((node) => node.name === location?.home);
-    // Step back if the leader has an older release (not `isCurrent`), or has replication and so registers the stream
-    // itself.
+    // Do not register the stream if its leader has an older release (`isCurrent` is false), or has replication and so
+    // registers it itself. `release` leaves an existing entry in the registry.
     if (leader?.isCurrent !== true || leader.copies !== undefined) {
       claimed?.claim.release();
       this.#claims.delete(name);

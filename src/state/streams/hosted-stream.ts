@@ -57,15 +57,19 @@ export type AppendDeadLetter = (stream: string, record: NewRecord, source: Strea
 
 const noConsumers: ReadonlyMap<string, ConsumerCoordinator> = new Map();
 
-/** Key of the state that `saveOwnerState` stores in the table of positions. It is not a valid consumer name. */
+/**
+ * Key under which `saveOwnerState` stores its bytes in the table of consumer positions. It is not a valid consumer
+ * name.
+ */
 const ownerKey = '$owner';
 
 /** Maximum length of a dead letter's reason, which must fit into a header. */
 const reasonLengthMax = 1000;
 
 /**
- * How far back a topic starts that is added to a consumer with `from: 'new'`. During a deployment, a new version may
- * publish on the topic for this long before it first subscribes to it.
+ * When a topic is added to a consumer with `from: 'new'`, its events are delivered from this long ago. During a rolling
+ * deployment, the new version of a program may already publish on the topic well before it first joins the consumer,
+ * and those events must not be skipped.
  */
 const deployWindowMs = 3_600_000;
 
@@ -105,6 +109,9 @@ export class HostedStream {
   readonly #counts = new StreamCounts();
   /** The log's next sequence when this node opened the stream. */
   readonly #openedAt: number;
+  /**
+   * Each opening of the log begins a *generation* with a random id, which tells apart records that reuse a sequence.
+   */
   readonly #generations: LogGenerations;
 
   /** `early` is a subscription to the stream's topics that began before the stream opened. */
@@ -116,7 +123,6 @@ export class HostedStream {
     this.#state = leader.replicated?.state ?? parts.store;
     this.#settings = this.#state.table(`consumers/${leader.name}`);
     this.#generations = new LogGenerations(leader.name, leader.log, this.#state, parts);
-    // "Lives" is the stored name of the generations.
     leader.useLives(this.#generations);
     const origins = this.#state.table(`origins/${leader.name}`);
     const originCount = origins.size;
@@ -138,7 +144,10 @@ export class HostedStream {
     return this.leader.definition;
   }
 
-  /** Briefly delays a batch of reports until those of other nodes have arrived, so that they share one sync. */
+  /**
+   * Briefly delays a batch of device reports until the batches of other nodes have arrived, so that they share one
+   * fsync.
+   */
   get beat(): BeatJoin {
     return (this.#beatJoin ??= new BeatJoin(this.#parts.clock));
   }
@@ -160,28 +169,32 @@ export class HostedStream {
     return this.#lazyOrigins;
   }
 
-  /** Resolves when every node knows whether this stream records topics. */
+  /** Resolves when all nodes know whether device reports must wait for this stream before they are acknowledged. */
   async ready(): Promise<void> {
-    // A stream without topics must not stay listed as a *sink*, for which acknowledgements of device reports wait.
+    // The recorder lists the stream in the registry as a receiver (*sink*) of reports. A stream without topics has no
+    // recorder, and removes any entry that an earlier definition has left.
     await (this.recorder?.ready() ?? this.#parts.sinks?.removeListed('stream', this.leader.name));
   }
 
   /** Records a gap: the leader has been down since `sinceMs`, so events may be missing. */
   missedSince(sinceMs: number): void {
-    // After a restore, the gap starts at the time of the backup. The last record of a quiet stream can be much older.
+    // Callers often pass the time of the last record, which in a quiet stream can be very old. If the node was restored
+    // from a backup, nothing is missing from before that backup, so the gap starts no earlier.
     const restoredMs = readRestoredMs(this.#parts.store);
     this.recorder?.missedSince(restoredMs < this.#parts.clock.wallMs() ? Math.max(sinceMs, restoredMs) : sinceMs);
   }
 
   async read(request: ReadRequest): Promise<ChunkSource> {
-    // A reader that resumes names the log or the generation that it was reading. `log` is set by a reader that
-    // transfers the records to another stream.
+    // A reader that resumes passes the id of the log or generation that it was reading, so that it does not continue in
+    // different records. A reader that copies the records to another stream passes that id in `request.log`, and any
+    // other in `request.id`.
     const id = request.log ?? request.id;
     if (id !== undefined && id !== this.leader.log.id && id !== this.#generations.id) {
       throw new ClusterError('not-found', `stream ${this.leader.name} was opened again, or removed and defined again`);
     }
     const { log, newest, replicated } = this.leader;
-    // Transferred records must be on disk first, or a power failure here could reuse their sequences.
+    // Records must be on disk before they are copied. Otherwise a power failure here could give their sequences to new
+    // records, which the other stream would drop as duplicates.
     const mustSync = request.log !== undefined && syncOf(this.definition) !== 'always';
     const source = new LogSource(log, request, {
       syncs: mustSync,
@@ -190,7 +203,8 @@ export class HostedStream {
       counts: this.#counts,
       endError: () => this.#endError,
     });
-    // Wait here, with a deadline, because the latest records may be waiting for a replica that never responds.
+    // A read with `untilNow` must include the latest records, and those may be waiting for a replica that never
+    // responds. Wait for them here, where the deadline of the call still applies.
     if (replicated !== undefined && request.untilNow) await Promise.all([log.stored(), replicated.checkLeader()]);
     return source;
   }
@@ -235,8 +249,9 @@ export class HostedStream {
       const position = await this.#origins.append(transfer, ({ first, next }) => this.writeLost(log, next - first));
       await this.leader.stored();
       this.#origins.save(log, position);
-      // The position can be recovered from the log, unless it lies beyond the last record of that origin. Only then
-      // must the state store be durable too.
+      // After a crash, the position is recovered from the last transferred record in this log. That does not work if
+      // the transfer ends with a gap or with records that were filtered out, so only then wait until the saved position
+      // is durable.
       const last = batches.at(-1);
       if (last?.kind !== 'records' || last.next < position.next) await this.#state.stored();
       return position.next;
@@ -272,9 +287,11 @@ export class HostedStream {
   }
 
   /**
-   * Adds a member to a consumer, which then gets its events through `sink`. No handler may get an event outside its
-   * `topics`, so a member with other topics gets `incompatible` until the consumer's other programs have stopped. The
-   * setting `earlier` records how far the consumer got with each earlier set of topics.
+   * Adds a member to a consumer. The member gets its events through the callbacks in `sink`.
+   *
+   * No handler may get an event outside its own `topics`. So a member with other topics than the consumer's gets
+   * `incompatible` until all other members have left, and then the consumer changes its topics. The stored setting
+   * `earlier` records how far the consumer got with each former set of topics.
    */
   async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
     const { consumer: name, takesTurns = false } = request;
@@ -328,7 +345,7 @@ export class HostedStream {
     this.#positions.put(name, consumerStateToBytes({ position: Math.min(start, this.leader.log.next), open: [] }));
     consumer.discard(new ClusterError('unavailable', `the position of consumer ${name} was changed`));
     this.#startConsumer(name, start);
-    // `storedOrUnknown` reports a failed write as an error whose outcome is unknown.
+    // If the write fails, the reset may still take effect, and the error says so.
     await storedOrUnknown(this.#state.stored());
   }
 
@@ -418,8 +435,8 @@ export class HostedStream {
   }
 
   /**
-   * Returns the state saved by a module that reads the stream at its leader without a consumer. This state is
-   * replicated to the followers.
+   * Returns the bytes of the last `saveOwnerState`. A feature that reads the stream at its leader without a consumer,
+   * such as the queue of a bridge, saves its progress that way. The bytes are replicated to the followers.
    */
   loadOwnerState(): Uint8Array | undefined {
     return this.#positions.get(ownerKey);
@@ -480,7 +497,10 @@ export class HostedStream {
     return findStart(this.leader.log, from.kind === 'new' ? { kind: 'time', timeMs } : from);
   }
 
-  /** Stores the start of the added topics. This happens on the first request, because a deployment may take days. */
+  /**
+   * Stores the sequence at which the added topics start. This is done at the new program's first attempt to join, and
+   * not when the topics finally change, because the old program may run for days until then.
+   */
   #beginAddedTopics(
     { name, state }: ConsumerCoordinator,
     { patterns = allTopics }: ConsumerSettings,
@@ -558,9 +578,11 @@ export class HostedStream {
   }
 
   /**
-   * With `untilAcknowledged`, deletes the records that every consumer has acknowledged. A hub counts as a consumer: the
-   * log retains what it still needs. `hasHubAdvanced` means that the hub has just stored more, so that a stream without
-   * consumers is trimmed too.
+   * With `untilAcknowledged`, deletes the records that every consumer has acknowledged. On an edge, the log itself also
+   * retains the records that the hub does not have yet.
+   *
+   * A stream without consumers is normally not trimmed, because its first consumer is still to come. The exception is
+   * `hasHubAdvanced`: the hub has just stored more, and so acts as its consumer.
    */
   #trim(hasHubAdvanced = false): void {
     if (this.definition.retention?.untilAcknowledged !== true || (this.#consumers.size === 0 && !hasHubAdvanced)) {

@@ -58,10 +58,13 @@ import { storedOrUnknown } from './stored-or-unknown.js';
 import { type LeaderParts, StreamLeader } from './stream-leader.js';
 import { StreamMetrics } from './stream-metrics.js';
 
-/** Returns the state of the transfers from and to a stream. */
+/**
+ * Returns the progress of a stream's upload from this edge (a remote site) to its hub (the central cluster), and the
+ * streams whose records it has stopped collecting.
+ */
 type TransfersOf = (stream: string) => Promise<Pick<StreamInfo, 'upstream' | 'stoppedSources'>>;
 
-/** A log up to this size can be replicated with a single message. */
+/** A log up to this size can be replicated with a single message, so a new follower catches up almost immediately. */
 const quickReplicationBytes = 1024 * 1024;
 
 /**
@@ -186,8 +189,9 @@ export class LocalStreams implements StreamHost {
     const leader = new StreamLeader(name, definition, storage, this.leaderParts);
     return leader.openFor(async () => {
       const sinceMs = await findLastTime(storage.ownLog);
-      // The node may have subscribed to the stream's topics before it became the leader. If that feed is complete, no
-      // event was missed. Otherwise a gap starts at the last record, or at the creation of an empty stream.
+      // Events that were published while the stream had no leader are missing, and a gap record says so. It starts at
+      // the last record, or at the creation of an empty stream. But this node may have subscribed to the stream's
+      // topics before it became the leader, and if that early feed is complete, nothing is missing.
       const earlyFeed = storage.findEarlyFeed();
       const stream = new HostedStream(leader, this.#parts, this.#appendDeadLetter, earlyFeed);
       this.#streams.set(name, stream);
@@ -287,7 +291,8 @@ export class LocalStreams implements StreamHost {
       await this.#streams.get(name)?.ready();
       return;
     }
-    // A log whose definition was lost is opened unreplicated, and gets its followers afterwards.
+    // A definition with replicas gets here if the log is already on disk, and only its definition was lost. Open it
+    // unreplicated, and add the followers afterwards.
     const addsReplicasLater = (definition.copies ?? 1) > 1;
     const row = {
       definition: addsReplicasLater ? withoutReplication(definition) : definition,
@@ -316,8 +321,11 @@ export class LocalStreams implements StreamHost {
   }
 
   /**
-   * Raises a stream that this node leads to the replication factor of the node option. A large stream becomes strict
-   * only in a later call, once a follower has caught up. Resolves with false if nothing has changed.
+   * Raises a stream that this node leads to the replication factor of the node option, and makes it *strict*, so that
+   * each append needs a follower. Resolves with false if nothing has changed.
+   *
+   * A large stream would then confirm nothing until a follower has copied its whole log. So it takes two calls: the
+   * first adds the followers, and a later one makes it strict, once a follower has caught up.
    */
   raiseReplicationFactor(name: string, defaultReplicas: ReplicationFactor): Promise<boolean> {
     return this.#serialize(async () => {
@@ -327,7 +335,8 @@ export class LocalStreams implements StreamHost {
       // The stream got its followers in an earlier call, and waits for one to catch up before it becomes strict.
       if (awaitsStrict(current) && replicated?.inSyncFollowers().length === 0) return false;
       const needsCatchUp = current.copies === undefined && log.bytes > quickReplicationBytes;
-      // `inherit` applies the node's default of replicas and `strict`, and `inheritReplicasOnly` omits `strict`.
+      // `inherit` sets the number of replicas and `strict`, and `inheritReplicasOnly` only the number. A stream with
+      // three replicas keeps them.
       await this.#change(
         name,
         (needsCatchUp ? inheritReplicasOnly : inherit)(current, current.copies === 3 ? 3 : defaultReplicas),
@@ -446,8 +455,8 @@ export class LocalStreams implements StreamHost {
   }
 
   /**
-   * Appends a batch. `beatOf` names the sending node if it batches reports at the common interval of all nodes (the
-   * *beat*). The batch may then wait for those of other nodes, to share their sync.
+   * Appends a batch. Under load, all nodes flush their device reports at the same moments. `beatOf` names the sender of
+   * such a batch, which may then wait briefly for those of the other nodes, so that they share one fsync.
    */
   async append(
     name: string,
@@ -491,7 +500,9 @@ export class LocalStreams implements StreamHost {
 
   async sourceInfo(name: string): Promise<SourceInfo> {
     const stream = this.#requireOpen(name);
-    // Read this before `info`. If recording resumes meanwhile, its gap marker then lies before the reported `next`.
+    // `failingSinceMs` is set while the stream misses events and cannot store a gap record yet. Read it before `info`.
+    // In the other order, the stream could store that record in between, and the result would show neither the failure
+    // nor a `next` that includes the record.
     const failingSinceMs = stream.recorder?.failingSinceMs;
     return { ...(await stream.info()), lives: stream.generations(), failingSinceMs };
   }
@@ -534,8 +545,9 @@ export class LocalStreams implements StreamHost {
     const hasRecords = this.#hasRecords(name);
     if (this.#isStopped || isStarting?.() === true || hasRecords) throw new ClusterError('unavailable', text);
     const location = directory.find(name);
-    // Name the offline leader of a partition, so that a node that has never seen the partition does not create it
-    // again. Strict partitions do not need this, because the registry lists them.
+    // If this is a partition whose leader (`home`) is offline, name that leader in the error. A node that has never
+    // seen the partition would otherwise create it again. A strict partition does not need this, because the registry
+    // lists it.
     const hasOfflineLeader =
       location?.present === false && partitionOf(location.definition) !== undefined && !location.definition.strict;
     const away = hasOfflineLeader ? { awayLeader: location.home } : undefined;
@@ -588,12 +600,12 @@ export class LocalStreams implements StreamHost {
   }
 
   /**
-   * Appends a record to a dead-letter stream. That stream is created on first use, with the replication factor of its
-   * source.
+   * Appends a record to a dead-letter stream. That stream is created on first use, with the replication factor of the
+   * stream that the record comes from.
    */
   readonly #appendDeadLetter: AppendDeadLetter = async (name, record, source) => {
     const host = this.#parts.findLeader(name);
-    // If the source uses the node's default (`usual`) number of replicas, so does the dead-letter stream.
+    // If the original stream (`source`) uses the node's default number of replicas, so does the dead-letter stream.
     const replication = isInherited(source) || source.copies === undefined ? {} : { copies: source.copies };
     if (host === undefined) {
       await this.create(name, resolveReplication(replication, { usual: this.#parts.usualCopies?.() }));

@@ -1,9 +1,12 @@
 /**
  * The entry point to streams on one node: it defines, opens, lists and removes them, wherever they are stored.
  *
- * A stream's _place_ is its entry in the directory: its leader (`home`), its definition, and whether that leader
- * announces the stream now (`present`). With replication, a stream that records topics also has a _sink entry_ in the
- * registry, which makes the acknowledgement of a device report wait until the stream has stored it.
+ * The _directory_ is each node's table of all streams. A stream's entry there is its _place_: its leader (`home`), its
+ * definition, and whether that leader announces the stream now (`present`). Only the place of a replicated stream has a
+ * `term`. A _strict_ stream elects its leader through the registry, which therefore lists its replicas.
+ *
+ * With replication, a stream that records topics also has a _sink entry_ in the registry, which makes the
+ * acknowledgement of a device report wait until the stream has stored it.
  */
 import { findGivenMs } from '../../config/given-time.js';
 import { onAbort } from '../../base/abort-listener.js';
@@ -128,14 +131,15 @@ type StreamPresence =
  */
 const announceWaitMs = 2000;
 /**
- * How long `remove` waits for a resource to recreate its stream. The nodes of a resource check for it once a second.
+ * A stream that a YAML document (a *resource*) declares is created again when it is removed. `remove` waits this long
+ * for that. The nodes that run the resource check for a missing stream once a second.
  */
 const recreateWaitMs = 4000;
 /** Timeout of one round of queries, to the nodes or the registry, about a stream that this node does not know. */
 const queryTimeoutMs = 2000;
 /**
- * How long `open` keeps querying while a node that may have the stream starts or stops. It is bounded, because programs
- * that start together rely on `not-found`.
+ * How long `open` keeps querying while a node that may have the stream starts or stops. The wait is short, because a
+ * program may expect `not-found` in order to define the stream itself.
  */
 const replicaWaitMs = 5000;
 /**
@@ -282,12 +286,12 @@ export class NodeStreams implements Streams {
     const { directory, usualCopies, logger } = this.#parts;
     const { definition: current = {}, present = false } = directory.find(name) ?? {};
     const raised = raiseDefinition(current, requested);
-    // `usual` is the node's default number of replicas, which applies if the definition has none.
     const resolved = resolveReplication(raised, { known: current, usual: usualCopies?.() });
     const isSame =
       formatValue(withoutReplication(resolved)) === formatValue(withoutReplication(current)) &&
       hasSameReplication(resolved, current);
-    // If the only difference is whether a value is inherited or explicit, change it only while the leader is online.
+    // The definitions may differ only in whether `copies` and `strict` are given explicitly or come from the node's
+    // default. That change is not urgent, so skip it while the leader is offline, rather than fail.
     if (!isSame || (present && formatValue(resolved) !== formatValue(current))) {
       await this.#checkSources(name, raised);
       await this.#change(name, raised, true);
@@ -310,16 +314,18 @@ export class NodeStreams implements Streams {
   }
 
   /**
-   * Like `define` with `exact`, but never changes an existing stream. Resolves with false if the stream exists with
-   * other values of `copies` or `strict`. `keyAfter` applies to new partitions: it lists topic prefixes that are
-   * skipped when the partition key is taken from a topic.
+   * Creates a stream unless it exists, and never changes an existing one. Resolves with true if the stream then has
+   * this definition, and with false if it has other values of `copies` or `strict`. Rejects with `incompatible` for
+   * other differences.
+   *
+   * `keyAfter` applies to new partitions: it lists topic prefixes that are skipped when the partition key is taken from
+   * a topic.
    */
   async join(name: string, definition: StreamSettings, keyAfter?: readonly string[]): Promise<boolean> {
     checkStreamName('the name of a stream', name);
     const requested = readDefinition(definition);
     const { partitions } = this;
     await this.#forgetIfRemoved(name);
-    // `rejectPartitionName` rejects the name of a single partition.
     partitions.rejectPartitionName(name);
     if (partitions.isBeingRemoved(name)) await partitions.remove(name);
     if (!this.#isKnown(name)) await this.#create(name, { ...requested, ...withoutUndefined({ keyAfter }) });
@@ -336,8 +342,8 @@ export class NodeStreams implements Streams {
     const current = place.definition;
     checkSameDefinition(name, current, definition);
     const requested = resolveReplication(definition, { known: current, usual: usualCopies?.() });
-    // While the leader is offline, ignore whether a value is inherited or explicit. That change can wait until it is
-    // back.
+    // While the leader is offline, compare only the values of `copies` and `strict`, and not whether they are explicit
+    // or come from the node's default. That change can wait until the leader is back.
     return place.present ? formatValue(requested) === formatValue(current) : hasSameReplication(requested, current);
   }
 
@@ -421,7 +427,7 @@ export class NodeStreams implements Streams {
   async open(name: string, options?: StreamOpenOptions): Promise<EventStream> {
     checkStreamName('the name of a stream', name);
     await this.#forgetIfRemoved(name);
-    // `names.map(handles.open)` passes an index as the second argument, which is ignored.
+    // Programs may write `names.map(streams.open)`, which passes an index as the second argument. Ignore it.
     const waitMs =
       options === undefined || typeof options === 'number' ? 0 : await this.#waitUntilDefined(name, options);
     const possibleHolder = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
@@ -500,8 +506,9 @@ export class NodeStreams implements Streams {
   }
 
   /**
-   * Waits until the resource of a removed stream has recreated it. Without replication, reports do not wait for
-   * streams. So `remove` resolves only when the new stream is recording, and that stream misses no later event.
+   * If a resource declares the removed stream, waits until it has created the stream again. This is needed without
+   * replication, where device reports do not wait for a missing stream. When `remove` resolves, the new stream is thus
+   * recording, and misses no event that is published afterwards.
    */
   async #waitUntilRecreated(name: string): Promise<void> {
     const { clock, directory, findHost, logger, owners } = this.#parts;
@@ -617,8 +624,9 @@ export class NodeStreams implements Streams {
     const { self, local } = this.#parts;
     if (local !== undefined) await this.#waitForStartingPeers(name);
     let withdrawIntent = local?.announce(name);
-    // Runs after each round of queries. Withdraws the intent while a node with a smaller name is creating the stream. A
-    // round counts only if the intent was announced while it ran.
+    // Runs after each round of queries, with the other nodes that intend to create the stream. It withdraws this node's
+    // intent if one of them has a smaller name, and announces it otherwise. It returns whether the round counts, which
+    // is so only if the intent was announced while the round ran.
     const updateIntent = (creators: readonly string[]): boolean => {
       if (local === undefined) return true;
       const wasAnnounced = withdrawIntent !== undefined;
@@ -636,8 +644,9 @@ export class NodeStreams implements Streams {
   }
 
   /**
-   * Waits for peers that cannot be queried yet, but only right after this node's own start. A node that starts later
-   * knows this one, and queries it.
+   * Waits for peers that are starting and cannot be queried yet, because they may create the same stream. That is
+   * needed only right after this node's own start. A peer that starts later already knows this node, and queries it
+   * before creating anything.
    */
   async #waitForStartingPeers(name: string): Promise<void> {
     const { clock } = this.#parts;
@@ -651,7 +660,8 @@ export class NodeStreams implements Streams {
   async #createNew(name: string, requested: StoredDefinition, possibleHolder: string | undefined): Promise<void> {
     const { local, usualCopies } = this.#parts;
     const defaultReplicas = usualCopies?.();
-    // Never replace a partition that may exist: an empty one would make the results of the whole stream incomplete.
+    // If the stream may exist on another node, only an unreplicated stream is created anyway, because two of those are
+    // merged later. A partition never is: an empty one would make the results of the whole stream incomplete.
     const mustWait = defaultReplicas !== undefined || requested.strict === true || requested.partition !== undefined;
     if (possibleHolder !== undefined && mustWait) throw createNotServedError(name, possibleHolder);
     if (requested.partitions !== undefined) return this.partitions.createFirst(name, requested, requested.partitions);
@@ -755,7 +765,8 @@ export class NodeStreams implements Streams {
       // The listed node may have defined the stream a moment ago.
       return listed === undefined ? undefined : ((await this.#waitForReplicas(name)) ?? listed);
     } catch (error) {
-      // Without replication, a program may continue in a network partition by defining the stream again.
+      // With replication, fail, because the stream may exist. Without it, carry on as if the registry listed nothing,
+      // so that a program on the far side of a network partition can define the stream again.
       if (usualCopies?.() !== undefined && directory.find(name) === undefined) {
         throw createRegistrySilentError(name, error);
       }

@@ -7,18 +7,23 @@ import { scanLog } from './reading/log-scan.js';
 import type { StreamLeader } from './stream-leader.js';
 import type { Transfer } from './stream-host.js';
 
-/** How far the records of an origin have been transferred to this stream. */
+/** How far the records of an *origin*, the log of another stream, have been copied into this stream. */
 export interface OriginPosition {
   /** The first sequence of the origin that this stream does not have yet. */
   readonly next: number;
-  /** The local sequence at which `next` was current. All of the origin's records before `next` are stored below it. */
+  /**
+   * The end of this stream's own log when `next` was current. The origin's records before `next` are all stored below
+   * this sequence, so a search for newer ones can start here.
+   */
   readonly seenAt: number;
 }
 
 /**
- * Key of the checkpoint row, which is not a valid origin id. The row has the format of a position. It guarantees that
- * every origin with a record before its `seenAt` has a row of its own. Its `next` is not a sequence, but
- * `#checkpointMark`.
+ * Key of the *checkpoint* in the table of positions. It is not a valid origin id. The checkpoint says that every origin
+ * with a record before a certain local sequence has a row in the table, so a search for other origins can start there.
+ *
+ * It is stored in the format of an `OriginPosition`, with that sequence in `seenAt`. Its `next` is not a sequence, but
+ * holds `#checkpointMark`.
  */
 const checkpointKey = '$listed';
 /** Number of records after which the checkpoint row is rewritten. */
@@ -40,7 +45,10 @@ export class Origins {
   readonly #table: StateTable;
   /** The positions that have been loaded, by origin. */
   readonly #positions = new Map<string, OriginPosition>();
-  /** For each origin, the next sequence after the records that a merge has added. */
+  /**
+   * After a network partition, the records that the other side has stored are merged into this log. This has, for each
+   * origin, its sequence after the last record that arrived in that way.
+   */
   readonly #mergedNext = new Map<string, number>();
   readonly #loading = new Map<string, Promise<void>>();
   /**
@@ -49,13 +57,13 @@ export class Origins {
    */
   readonly #originsWithoutRow = new Map<string, number>();
   /**
-   * `seenAt` of the valid checkpoint row (`checkpointKey`), if any. Without it, each new origin would need a scan of
-   * the whole log, and every start of an edge creates a new origin.
+   * The local sequence of the checkpoint (see `checkpointKey`), if there is a valid one. Without it, each new origin
+   * would need a scan of the whole log, and every restart of an edge creates a new origin.
    */
   #checkpointAt: number | undefined;
   /**
-   * The value of `next` in a valid checkpoint row. It changes when the state store is found corrupt, which invalidates
-   * the row.
+   * The value that marks a checkpoint as valid. It is derived from the last corruption of the state store. A corruption
+   * may have destroyed rows that the checkpoint promises, so a checkpoint from before it no longer matches.
    */
   readonly #checkpointMark: number;
   #originScan: Promise<void> | undefined;
@@ -97,7 +105,10 @@ export class Origins {
     return this.#nextOf(origin);
   }
 
-  /** Records that a merge has added these records from the other side of a network partition. */
+  /**
+   * Notes that records of an origin have arrived through the merge after a network partition, and not through a
+   * transfer.
+   */
   merged({ log, next }: BatchOrigin): void {
     this.#noteIfWithoutRow(log, this.#checkpointAt ?? 1);
     this.#mergedNext.set(log, Math.max(next, this.#mergedNext.get(log) ?? 1));
@@ -142,7 +153,8 @@ export class Origins {
     this.#table.put(origin, positionToBytes(position));
     this.#originsWithoutRow.delete(origin);
     const { seenAt } = position;
-    // Every `checkpointStep` records, give each remaining origin a row, and then advance the checkpoint row.
+    // Every `checkpointStep` records, give each remaining origin a row, and then advance the checkpoint. Such a row has
+    // `next: 1`, and only says where `#load` must start scanning for the true position.
     if (!this.#hasScannedOrigins || seenAt < (this.#checkpointAt ?? 1) + checkpointStep) return;
     for (const [other, from] of this.#originsWithoutRow) {
       this.#table.put(other, positionToBytes({ next: 1, seenAt: from }));
@@ -175,8 +187,9 @@ export class Origins {
   async #load(origin: string): Promise<void> {
     // Records that are still being written count too.
     await this.#log.stored();
-    // With a checkpoint the scan is short. Run it for known origins too, so that the checkpoint advances and the next
-    // scan is short again.
+    // An origin without a row needs the scan, to find out whether it has records here. For one with a row, scan only if
+    // there is a checkpoint, which makes it cheap. The checkpoint can advance only after a scan, and that keeps the
+    // next one short.
     if (!this.#table.has(origin) || this.#checkpointAt !== undefined) await this.#scanForOrigins();
     const initialPosition = { next: 1, seenAt: this.#originsWithoutRow.get(origin) ?? this.#log.end };
     const stored = this.#table.has(origin) ? bytesToPosition(this.#table.get(origin)) : initialPosition;

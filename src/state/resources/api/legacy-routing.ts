@@ -1,7 +1,13 @@
 /**
  * During a rolling upgrade, selects the nodes that may handle a request about resources (the YAML documents that the
- * cluster runs), because older nodes would misread it. Releases up to 0.2.0 have no grace periods. Releases up to
- * commit 23bcc59 know neither `${NAME}` variables in secrets nor the `before` check.
+ * cluster runs), because older nodes would misread it. A `ResourceSource` is one YAML file of such a request. Each node
+ * announces what it supports as tags on its instance of the resource service:
+ *
+ * - Variables in secrets, as in `password: ${NAME}`. Releases up to commit 23bcc59 do not have them.
+ * - The `before` field of a source. It says what the author last saw of each resource, and the commit fails if that has
+ *   changed, which prevents lost updates. The same releases do not have it.
+ * - Grace periods, in which data that a commit discards stays on disk for a rollback. Dry runs and purges came with
+ *   them. Releases up to 0.2.0 have none of the three.
  */
 import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -11,10 +17,7 @@ import type { ResourceSource } from '../api.js';
 /** Tag of a service instance that resolves variables in secrets. */
 export const variablesTag = 'reads-variables';
 
-/**
- * Tag of a service instance that checks the `before` of a source, which says what its author last saw, and so prevents
- * lost updates.
- */
+/** Tag of a service instance that checks the `before` field of a source. */
 export const beforeTag = 'compares-before';
 
 /** Tag of a service instance that supports grace periods and `CommitOptions`. */
@@ -24,8 +27,8 @@ export const gracesTag = 'keeps-graces';
 export type Instances = () => Promise<readonly ServiceInstance[]>;
 
 /**
- * Returns the nodes of these instances. Throws `incompatible` unless all support grace periods, in which data that a
- * commit discards stays on disk for a rollback.
+ * Guards a dry run or a purge. Returns the nodes of these instances if all of them support it, and otherwise throws
+ * `incompatible`.
  */
 export function requireGracePeriodSupport(instances: readonly ServiceInstance[]): readonly string[] {
   if (instances.length > 0 && findMissingCapability(instances, byTag(gracesTag)).length === 0) {
@@ -42,8 +45,9 @@ export async function findAbleToTest(_sources: unknown, instances: Instances): P
 }
 
 /**
- * Returns the nodes that can apply these sources, or `undefined` if any node can. An older node would ignore `before`.
- * A node that checks it also resolves variables.
+ * Returns the nodes that can apply these sources, or `undefined` if any node can. If a source has `before`, only the
+ * nodes that check it qualify, because an older node would ignore it. Variables need no separate test then, because
+ * every release that checks `before` also resolves them.
  */
 export async function findAbleToCompare(
   sources: readonly ResourceSource[],
@@ -56,14 +60,15 @@ export async function findAbleToCompare(
 }
 
 /**
- * Returns the nodes that can read these sources, or `undefined` if any node can. An older node would store a
- * placeholder as the literal secret, and send it to the server.
+ * Returns the nodes that can read these sources, or `undefined` if any node can. If a secret refers to a variable, only
+ * the nodes that resolve variables qualify. An older node would store `${NAME}` as the secret itself, so that a bridge,
+ * for example, would send that string as its password.
  */
 export async function findAbleToRead(
   sources: readonly ResourceSource[],
   instances: Instances,
 ): Promise<readonly string[] | undefined> {
-  // A cheap test for whether the YAML can refer to a variable at all.
+  // Avoid parsing YAML that cannot refer to a variable. A reference is written as `${NAME}`, or as `env: BROKER_NAME`.
   if (!sources.some((source) => /\$\{|BROKER_/.test(source.text))) return undefined;
   const all = await instances();
   const capable = findCapable(all, byTag(variablesTag));

@@ -16,11 +16,12 @@ import { sourceOf, type StoredResource, tenantOf } from '../stored-resource.js';
 /** An error whose line number counts from the beginning of its document. */
 export type DocumentError = Omit<ResourceFault, 'file'>;
 
+/** The fields that documents of all kinds have. They are not passed to the kind. */
 const commonFields: ReadonlySet<string> = new Set(['kind', 'name', 'nodes', 'needs']);
 
 /**
- * Parses a stored resource into the document that its kind receives. `warn` is called for each placeholder that is left
- * as a literal string.
+ * Parses a stored resource into the document that its kind receives. An old document may have a `${NAME}` that is taken
+ * literally instead of as a variable (see `keepsPlaceholders` below). `warn` is called for each of those.
  */
 export function openDocument(resource: StoredResource, warn?: (message: string) => void): ResourceDocument {
   return finishNow(openInSlices(resource, warn));
@@ -34,13 +35,15 @@ export function* openInSlices(resource: StoredResource, warn?: (message: string)
   const { id, revision, sourceWithVariables, phase } = resource;
   const source = sourceOf(resource);
   const files = new Map(Object.entries(resource.files));
-  // `value` has the parsed values, and `typed` the same fields with each scalar as the string that its author typed.
+  // The fields are read in two forms: parsed, and with each scalar as the string that its author typed, so that `0123`
+  // stays `'0123'`. The callback supplies the contents for `!file NAME`.
   const { value, typed } = yield* parseOne(source).valuesInSlices((name) => contentOf(files.get(name)));
   yield;
   // Revision 0 marks an uncommitted draft. A committed document without `sourceWithVariables` was stored before
   // variables were supported, so its `${...}` stay literal.
   const keepsPlaceholders = revision > 0 && sourceWithVariables === undefined && source.includes('${');
   const tenant = tenantOf(id);
+  // In a tenant's document, `tenant` names the owner and is not passed to the kind. Elsewhere it is an ordinary field.
   const pickKindFields = (parsedFields: unknown): ResourceDocument['fields'] => {
     const { tenant: _named, ...fieldsWithoutTenant } = kindFields(parsedFields);
     return tenant === undefined ? kindFields(parsedFields) : fieldsWithoutTenant;
@@ -90,8 +93,12 @@ export function contentOf(file: ResourceFile | undefined): string | Uint8Array |
 }
 
 /**
- * Finds the position of an error in a document. The error's `details` may supply exact positions, or the paths of
- * fields.
+ * Finds the line and column of an error in a document. It uses the first of these that exists:
+ *
+ * 1. exact positions in the error's `details`;
+ * 2. paths of fields in the error's `details`;
+ * 3. the field that the error's message mentions first;
+ * 4. the beginning of the document.
  */
 export function locateError(source: string, error: unknown): readonly DocumentError[] {
   const details = readField(error, 'details');
@@ -101,10 +108,14 @@ export function locateError(source: string, error: unknown): readonly DocumentEr
   const { contents } = document.tree;
   const offset = findMention(contents, message, true)?.offset ?? contents?.range[0] ?? 0;
   const errors = Array.isArray(details) ? details.map(moveToListName) : [];
+  // `'name'` points at the name of a field rather than at its value.
   return document.locate({ details: errors }, [], 'name') ?? [{ ...document.placeAt(offset), message }];
 }
 
-/** Moves a type error in a list item to the name of the list. The message includes the item's number. */
+/**
+ * Makes an error about the type of a list item point at the list's field instead: the path `['servers', 2]` becomes
+ * `['servers']`. Nothing is lost, because the message includes the item's number.
+ */
 function moveToListName(detail: unknown): unknown {
   const path = readField(detail, 'path');
   if (!Array.isArray(path) || readField(detail, 'about') !== 'type') return detail;
@@ -131,6 +142,7 @@ function findMention(node: unknown, message: string, isRoot = false): Mention | 
   if (isScalar(node)) {
     const text = (node.source ?? '').slice(0, 200);
     if (text === '' || !message.includes(text)) return undefined;
+    // Escape the text for a regular expression, and match it only as a whole word that is not part of a path.
     const word = text.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`);
     const index = message.search(new RegExp(`(?<![\\w/])${word}(?![\\w/])`));
     return index < 0 ? undefined : { index, offset: node.range?.[0] ?? 0 };

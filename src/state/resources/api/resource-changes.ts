@@ -1,7 +1,12 @@
 /**
  * The client side of the RPC service that reads and changes resources, the YAML documents that the cluster runs.
- * Commands and other features use it. A *wire* is the typed descriptor of one method. Its `findAble` returns the nodes
- * whose release supports an input, or `undefined` if any node will do.
+ * Commands and other features use it.
+ *
+ * `defineWire` creates the typed descriptor of one RPC method. For rolling upgrades, a descriptor can also have
+ * `findAble`, which returns the nodes whose release supports a given input, or `undefined` if any node will do.
+ *
+ * A command either calls the service directly, with the cluster key, or logs in at a node's web console, which relays
+ * the call for that user.
  */
 import { call } from '../../../cluster/rpc/contract.js';
 import { isRecord } from '../../../config/field-errors.js';
@@ -38,12 +43,16 @@ export const beforeInput = optional(
   map(text({ min: 0 }), { max: 10_000 }),
 );
 
-/** Header with the login that makes an unconfirmed change. An older node ignores it, and requires no confirmation. */
+/**
+ * Header that asks the node to reject a change after which no administrator account is left. Its value is the login of
+ * the user who makes the change. It is omitted if the user has confirmed the change with `--yes`. An older node ignores
+ * it.
+ */
 export const authorHeader = 'scalebus-author';
 
 /**
- * The input of a commit, with `yes` to confirm a change that leaves no administrator. Only the console reads `yes`, for
- * commands that use a login.
+ * The input of a commit. `yes` confirms a change even if it leaves no administrator. Only a console that relays the
+ * call reads `yes`, and then omits `authorHeader`.
  */
 export type Confirmable<Input> = Input & CommitOptions & { readonly yes?: boolean };
 
@@ -54,8 +63,9 @@ export function readCommitOptions(input: unknown): CommitOptions {
 }
 
 /**
- * For a dry run or a purge, throws unless all nodes support it. An older node would commit a dry run, even if its
- * console only relays the request.
+ * Throws if the input asks for a dry run or a purge (the immediate deletion of discarded data), unless all nodes
+ * support these options. It is not enough to pick a capable node: an older console that relays the request would drop
+ * the option, and a dry run would become a real commit.
  */
 export async function findAbleToCommit(input: unknown, instances: Instances): Promise<readonly string[] | undefined> {
   return Object.keys(readCommitOptions(input)).length === 0 ? undefined : requireGracePeriodSupport(await instances());
@@ -105,7 +115,10 @@ export const test = {
   findAble: findAbleToTest,
 };
 
-/** Converts a request to sources. The file name includes the user, because the history shows it. */
+/**
+ * Wraps the YAML of an HTTP request as the one file (`ResourceSource`) to apply. The history shows file names, so the
+ * name says which user sent it.
+ */
 export function toSources(
   input: Pick<ResourceSource, 'text' | 'before'>,
   { name }: Requester,
@@ -121,8 +134,9 @@ export function toSources(
 }
 
 /**
- * Calls a method that changes resources. The call is not cancelled with its request, so that the audit log gets the
- * result. Unless `isConfirmed`, the change must leave an administrator.
+ * Calls a method that changes resources, on behalf of a logged-in user. The call continues even if that user
+ * disconnects, so that the audit log gets the result. Unless `isConfirmed`, a change that leaves no administrator is
+ * rejected.
  */
 export function commit<W extends Wire>(
   { node, caller }: OperationRequest,

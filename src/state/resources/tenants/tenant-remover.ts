@@ -78,7 +78,10 @@ export class TenantRemover {
     healthOf(deps.host).addCheck(() => [...this.#removals.values()].flatMap(toWarnings));
   }
 
-  /** Handles a search request from another node. `doubts` lists the reasons why the counts may be incomplete. */
+  /**
+   * Handles a search request from another node. The result has the tenants' item counts on this node, and the reasons
+   * why those may be incomplete.
+   */
   async search({ tenants, revision }: TenantQuery): Promise<NodeSearchResult> {
     const pendingWork = tenants.flatMap((tenant) =>
       revision === undefined ? [] : (this.#findPendingWork(tenant, revision) ?? []),
@@ -192,12 +195,14 @@ export class TenantRemover {
   }
 
   /**
-   * Erases the tenant's resource if no node has data left. Searches twice, because during a search a slot (a subset of
-   * the stored keys) can move from a node that has not responded yet to one that has.
+   * Erases the tenant's resource if no node has data left. It takes two empty searches in a row, because replicated
+   * data moves between nodes. A single search would miss data that moves from a node that has not responded yet to one
+   * that already has.
    */
   async #completeIfDone(removal: Removal): Promise<void> {
     const { host, editor } = this.#deps;
     const { tenant, revision } = removal;
+    // Only the first of the nodes that offer the search method completes the removal.
     if (nodesOf(host.rpc, resourceService, tenantWires.search.name)[0] !== host.name) {
       removal.obstacles = [];
       return;
@@ -205,7 +210,8 @@ export class TenantRemover {
     for (let round = 0; round < 2; round += 1) {
       await this.#pause(0);
       const { counts, doubts, obstacles } = await searchCluster(host, { tenants: [tenant], revision }, searchTimeoutMs);
-      // Omit the short-lived `doubts` of nodes that did respond, which do not deserve a warning.
+      // `obstacles` includes those that responding nodes have reported themselves, such as "it is removing data". They
+      // usually clear within seconds, so the health warning omits them.
       removal.obstacles = obstacles.filter((one) => !doubts.includes(one));
       // Stop if any data is left, or if the search may have missed some.
       if (counts.size + obstacles.length > 0) return;

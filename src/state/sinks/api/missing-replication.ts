@@ -1,6 +1,11 @@
 /**
- * Two flags (*marks*) in the data directory survive a restart. `alone`: the node is new, and has not met a peer yet.
- * `without-copies`: it was new when it met a peer with replication.
+ * Protects a cluster with replication (the option `copies`) from a new node that was started without that option. Such
+ * a node would acknowledge device reports without waiting until they are stored, so it refuses clients instead.
+ *
+ * Two flags (*marks*) in the data directory carry the decision across a restart:
+ *
+ * - `alone`: the node is new, and has not met a peer yet.
+ * - `without-copies`: the node was new when it met a peer with replication, and therefore refuses clients.
  */
 import { ClusterError } from '../../../base/errors.js';
 import { Listeners, type Unlisten } from '../../../base/listeners.js';
@@ -17,6 +22,7 @@ const cause = 'has joined a cluster that has the option copies, and can acknowle
 const remedy = 'give it a data directory and the same value of copies as the other nodes';
 const refusalText = `this node takes no clients, because it ${cause}: ${remedy}, or copies: 1 if it is alone again`;
 
+/** For each node: whether it refuses clients, and the brokers and gateways to notify when it starts to. */
 const refusalOf = perNode('refusal of clients', (host) => ({
   isRefused: replicationOptionOf(host) === undefined && hasMark(host, 'without-copies'),
   listeners: new Listeners<string>(),
@@ -37,8 +43,8 @@ export function detectMissingReplication(host: FeatureHost): void {
   if (host.storage?.isNew !== true && !hasMark(host, 'alone')) return;
   const refusal = refusalOf(host);
   /**
-   * A node's epoch orders it by its start. Only peers with an epoch below this one count, which at first is all of
-   * them.
+   * Only peers that started before this epoch are checked for replication. An epoch is a number that grows with the
+   * start time of a node. At first all peers are checked.
    */
   let beforeEpoch = Infinity;
   const check = (): void => {
@@ -49,8 +55,9 @@ export function detectMissingReplication(host: FeatureHost): void {
       if (refusal.listeners.size > 0) host.environment.logger.error(refusalText);
       refusal.listeners.tell(refusalText);
     } else if (beforeEpoch === Infinity && links.links().some(({ peer }) => peer.role === 'peer')) {
-      // This node has joined a cluster without replication. From now on, a peer with replication that started after it
-      // is part of a rolling change, and does not count.
+      // This node has joined a cluster without replication. If a peer with replication starts later, the operator is
+      // turning the option on node by node, and this node must keep serving. So from now on, check only the peers that
+      // started before this node.
       beforeEpoch = membership.self.epoch;
       setMark(host, 'alone', false);
     }
@@ -75,8 +82,9 @@ export function onClientsRefused(node: Pick<HostNode, 'parts'>, listener: (why: 
 }
 
 /**
- * Registers the health and readiness checks. A node with weaker acknowledgements than its peers fails `status --check`,
- * unless it has no data directory and so cannot have the option.
+ * Registers the health and readiness checks. A node that refuses clients is not ready. A node that still accepts them
+ * although a peer has replication gets an `at-risk` warning, which fails `scalebus status --check`. If it has no data
+ * directory, it cannot have the option `copies`, and gets only a notice.
  */
 const registerChecksOnce = perNode('late join', (host) => {
   const refusal = refusalOf(host);

@@ -7,10 +7,14 @@ type RetentionSettings = Pick<StreamDefinition, 'retention' | 'whenFull' | 'part
 
 /**
  * Describes the records that a change of a stream's definition would delete, so that the user can be warned. `what` is
- * the noun for them in the descriptions. The returned `limits` are the previous ones, for one partition. They stay in
- * force on disk for a grace period, so that the change can be undone.
+ * the word for the records in the descriptions, such as `messages`.
+ *
+ * The result also has the retention `limits` from before the change. The stream keeps applying those on disk for a
+ * grace period, so that the change can be undone. Each partition does that by itself, so they are divided by the number
+ * of partitions.
  */
 export function findRetentionLoss(before: RetentionSettings, after: RetentionSettings, what = 'records'): DataLoss {
+  // The descriptions are about the whole stream, so compare it as one partition.
   const { texts } = limitsToLoss(toLimits(before, 1), toLimits(after, 1), {
     ageMs: (limit) => `${what} older than ${durationToText(limit)}`,
     bytes: (limit) => `all but the newest ${sizeToText(limit)} of ${what}`,

@@ -13,9 +13,9 @@ import { strictStreamsPath } from './strict-replicas.js';
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 
 /**
- * Adds the streams of tenants to a search, including those whose nodes are offline. `what` names this kind of data in
- * the result, and `tenantOf` returns the tenant of a stream that belongs to it. Consumers and replicas are removed with
- * their stream.
+ * Adds the streams of tenants to a search, including those whose nodes are offline. `what` is the label under which the
+ * user sees their count. `tenantOf` returns the tenant of a stream, or `undefined` to skip it. Consumers and replicas
+ * are removed with their stream.
  */
 export async function searchStreams(
   host: FeatureHost,
@@ -37,6 +37,7 @@ export async function searchStreams(
     const stillExists =
       streams.definitionOf(name) !== undefined ||
       (await host.api(registry).get(`${strictStreamsPath}/${name}`)) !== undefined;
+    // Every node reports the stream, and `shared` makes it count once. Sizes are summed, so only the leader gives one.
     if (stillExists) search.shared(what, tenantOf(name), () => removeStream(host, name), findLeaderBytes(host, name));
   }
 }
@@ -47,8 +48,13 @@ export function findLeaderBytes(host: FeatureHost, name: string): number {
 }
 
 /**
- * Does this node's part of the removal of a stream. If the leader is declared lost and this node has no replica, it
- * only forgets the stream.
+ * Removes a stream of a tenant. Every node calls this for the same stream, and what it does depends on the stream's
+ * leader:
+ *
+ * - If the leader is online, only that node removes the stream.
+ * - If the leader is offline, this node tries to remove it through its replicas.
+ * - If an operator has declared the leader lost, and this node has no replica, it only forgets the stream, and takes it
+ *   off the list of receivers that device reports wait for.
  */
 export async function removeStream(host: FeatureHost, name: string): Promise<void> {
   const { streams } = await host.use(streamsRef);
@@ -59,7 +65,7 @@ export async function removeStream(host: FeatureHost, name: string): Promise<voi
   if (location === undefined) return registryApi.delete(`${strictStreamsPath}/${name}`);
   // A partition is removed through the whole stream (`group`) that it belongs to.
   const streamName = partitionOf(location.definition)?.group ?? name;
-  // While the leader (`home`) is online, only it removes the stream.
+  // `present` means that the leader (`home`) is online.
   if (location.present) return location.home === host.name ? streams.remove(streamName) : undefined;
   const isLeaderLost =
     streams.local?.holdsReplica(name) !== true && (await registryApi.get(lostNodePath(location.home))) !== undefined;

@@ -29,9 +29,11 @@ const descriptions: Readonly<Record<IndexKind, { readonly name: string; readonly
 
 /**
  * The heap budget that the in-memory indexes of all streams on a node share, so that a flood of topics or ids cannot
- * exhaust the heap. When it is exceeded, the largest index evicts its oldest entries; `descriptions` says what that
- * costs the user. Rejecting records would not work: a follower or a stream that is opening cannot reject its records,
- * and one flood would lock out all later topics.
+ * exhaust the heap. When it is exceeded, the largest indexes evict their oldest entries; `descriptions` says what that
+ * costs the user.
+ *
+ * Rejecting records at the limit would not work. A follower, or a stream that rebuilds its index when it opens, must
+ * index records that are already stored. And after one flood, no new topic could ever be appended.
  */
 export class IndexCapacity {
   readonly #parts: CapacityParts;
@@ -92,6 +94,8 @@ export class IndexCapacity {
     // Evict only a small part at a time, so that each step is short.
     this.#stepBytes = shareOfHeap('streamIndexStep', heap?.limitBytes ?? Infinity);
     if (heap !== undefined && this.#bytes > shareOfHeap('streamIndexesUnderPressure', heap.limitBytes)) {
+      // `used` is the size of the indexes as a fraction of the heap that the rest of the process leaves free. `stored`
+      // and `left` are for the data of connected clients, and do not apply here.
       const isHeapNearlyFull = findHeapShares(heap, { all: this.#bytes, stored: 0, left: 0 }).used >= nearlyFullShare;
       // Free more than was added, so that the indexes shrink when the rest of the process grows.
       if (isHeapNearlyFull || this.#bytes > shareOfHeap('streamIndexes', heap.limitBytes)) {

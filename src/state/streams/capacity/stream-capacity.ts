@@ -12,13 +12,19 @@ import { checkTenantCapacity } from './tenant-capacity.js';
 type CapacityParts = Pick<LocalStreamsParts, 'self' | 'directory' | 'clock' | 'readHeap'>;
 
 /**
- * Estimated heap bytes of each part of a stream. `stream` is the base cost of one with a replica on this node, and
- * `known` that of one stored elsewhere, of which a node holds only the definition and the routes. A `source` is another
- * stream whose records it collects. `edgeSource` is the lower cost of a source at an edge, or of one that another node
- * collects.
+ * Estimated heap bytes:
+ *
+ * - `stream`: the base cost of a stream with a replica on this node.
+ * - `known`: that of a stream that is stored elsewhere, of which this node holds only the definition and the routes.
+ * - `pattern`: one topic pattern.
+ * - `source`: one other stream whose records are copied into this one, if this node does the copying.
+ * - `edgeSource`: such a stream at an edge (a remote site), or one that another node copies.
  */
 const costs = { stream: 24_576, known: 2048, pattern: 500, source: 16_384, edgeSource: 200 };
-/** Bytes reserved for the node names of the replicas, which the directory row of a replicated stream also contains. */
+/**
+ * Each stream has a row in the *directory*, the table of all streams that the nodes share. The row of a replicated
+ * stream also has the node names of its replicas, for which this many bytes are reserved.
+ */
 const replicaNamesBytes = 512;
 
 /**
@@ -51,10 +57,11 @@ export class StreamCapacity {
     this.#checkLength(name, definition);
     const heap = this.#parts.readHeap?.();
     if (heap === undefined) return store();
-    // The resource check has tested the tenant's limit already. But `apply` checks all its documents before it stores
-    // the first one, so together they may still exceed it.
+    // A tenant's streams have a heap limit of their own, which was checked when its YAML document was applied. Check it
+    // again, because `apply` checks all documents before it creates the first stream, so together they may exceed it.
     checkTenantCapacity(this.#parts.directory, { name, topics: definition.topics ?? [] }, heap.limitBytes);
     this.#unlisten ??= this.#watchDirectory();
+    // Refuse if the streams would take nearly all of the heap that the rest of the process leaves free.
     const addedBytes = Math.max(0, estimateBytes(definition, true) - (this.#bytesByStream.get(name) ?? 0));
     if (
       addedBytes > 0 &&
@@ -115,7 +122,8 @@ export class StreamCapacity {
  */
 function estimateBytes({ topics = [], sources = [] }: StreamDefinition, isHere: boolean): number {
   let bytes = isHere ? costs.stream + weighPatterns(topics) : costs.known + costs.pattern * countPatterns(topics);
-  // Unlike the stream's own patterns, those of a source are not expanded into their alternatives, so each counts once.
+  // A pattern with alternatives, such as `/device/a,b`, counts once for each of them among the stream's own topics.
+  // Among those of a source it is not expanded, and counts once.
   for (const topic of sources.flatMap((source) => source.topics ?? [])) bytes += costs.pattern + topic.length;
   for (const { edge } of sources) bytes += isHere && edge === undefined ? costs.source : costs.edgeSource;
   return bytes;

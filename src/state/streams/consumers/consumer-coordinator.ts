@@ -66,14 +66,15 @@ export interface ConsumerParts {
 /**
  * Runs one consumer on the leader of its stream. `HostedStream` creates it, and programs on any node `join` it as
  * members, which share its events. A member _settles_ an event by reporting it as done, to be retried, or given up. An
- * event is _open_ from when it is read until it is finished.
+ * event is _open_ from when it is read until it is finished. Each delivery is an _attempt_, and after too many the
+ * event goes to the dead-letter stream.
  *
  * `ConsumerMachine` decides which member gets which event. This class is its driver: it reads the log, sends
  * deliveries, applies settlements, stores the state and writes dead letters. Changes are batched into one `#run` per
  * turn of the event loop.
  *
  * Deliveries are suspended:
- * - while attempts are stored ahead of their delivery (`#isStoringAttempts`);
+ * - while the attempt count of an event that may crash this process is being stored (`#isStoringAttempts`);
  * - while the state cannot be stored (`#endPause`), which is retried;
  * - from `finishDeliveries` on (`#onFinished`), while members can still settle;
  * - for good after `stop` or `discard` (`#isStopped`).
@@ -118,8 +119,8 @@ export class ConsumerCoordinator {
   /** A resettable timer that calls `#run` at the next retry or acknowledgement deadline. */
   readonly #alarm: Alarm;
   /**
-   * Ends the pause that lasts while the position cannot be stored. Nothing is delivered during it, because each event
-   * would only use up its attempts.
+   * Set while the position cannot be stored, and ends that pause. Nothing is delivered during it: no settlement could
+   * be stored, so each event would be redelivered until its attempts are used up.
    */
   #endPause: (() => void) | undefined;
   /** Clears the warning that the stream cannot be read. Set while that warning is raised. */
@@ -152,7 +153,8 @@ export class ConsumerCoordinator {
     const storedNotes = parts.states.get(notesKey(parts.name));
     this.#hasNotes = storedNotes !== undefined;
     const settings = parts.settings();
-    // `earlier` records the progress on topics that the consumer had before, so that their events are not repeated.
+    // If the consumer's `topics` were changed, it has rewound to pick up the new ones. `earlier` records how far it had
+    // got on its former topics, so that their events are not delivered again.
     const earlier = settings.earlier && new EarlierTopics(settings.earlier);
     const open = [...(earlier?.open ?? []), ...state.open];
     const notes = storedNotes === undefined ? [] : bytesToNotes(storedNotes, open, parts.clock.wallMs());
@@ -234,7 +236,8 @@ export class ConsumerCoordinator {
       leave: (isSettled) => {
         if (!this.#members.delete(id)) return;
         removeOptions();
-        // If the program has settled all that it saw, the other events in flight never reached it, and cost no attempt.
+        // `isSettled` means that the program has settled every event that it received. The others that are in flight
+        // never reached it, so hand them back without counting an attempt.
         const unseen = isSettled === true ? this.#machine.listInFlight(id) : [];
         for (const sequence of unseen) this.#settleOne({ kind: 'later', sequence, isStopping: true }, id);
         this.#isDirty ||= this.#machine.listInFlight(id).length > 0;
@@ -344,6 +347,8 @@ export class ConsumerCoordinator {
     const machine = this.#machine;
     if (settlement.kind === 'working') {
       machine.stillWorking(this.#now(), sequence);
+      // With `beginsTurn`, the member reports that its exclusive turn (see `join`) begins. Only now does the attempt
+      // count, and it must be stored.
       if (settlement.beginsTurn === true && machine.beginTurn(sequence, member)) this.#isDirty = true;
       return;
     }
@@ -359,8 +364,8 @@ export class ConsumerCoordinator {
   }
 
   /**
-   * Writes the state and its notes. `isOrderlyStop` is true at an orderly stop, when the events in flight need not be counted
-   * as possible causes of a crash.
+   * Writes the state and its notes. Normally the notes count a crash in advance for suspect events in flight, because a
+   * crash would leave no chance to record it. `isOrderlyStop` omits that.
    */
   #save(isOrderlyStop = false): void {
     const { states, clock } = this.#parts;

@@ -32,8 +32,9 @@ interface HandlerOptions {
 }
 
 /**
- * Wraps a handler, so that it runs in the context that the event's headers carry, if the node propagates contexts. An
- * event that was recorded at another edge (a remote site) is marked as foreign.
+ * Wraps a handler, so that it runs in the context of the program that appended the event, which travels in the event's
+ * headers. `contexts` is undefined if the node does not propagate contexts. An event that was recorded at another edge
+ * (a remote site) is marked as foreign.
  */
 function withEventContext(
   handle: (event: HandledEvent) => unknown,
@@ -52,11 +53,11 @@ function withEventContext(
 const measuredBytesMin = 1024;
 
 /**
- * Awaits the promise of one handler call at a time, and settles its event.
+ * An async function that awaits the promise of one handler call at a time, and then settles its event.
  *
- * A handler may itself await the stop of the node, which must then not wait for that handler. Such a handler is
- * recognized in an async stack trace, which shows only function names. So each waiter has a unique name; see
- * `awaitedBy`.
+ * A stopping node waits for running handlers. If a handler itself awaits `node.stop()`, that would deadlock, so the
+ * node must recognize that handler. All it has is the async stack trace of the `stop` call, which shows only function
+ * names. So each waiter gets a unique function name, and `awaitedBy` looks for it in that trace.
  */
 type Waiter = (sequence: number, attempt: number, result: PromiseLike<unknown>, heapBytes: number) => Promise<void>;
 
@@ -92,7 +93,10 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   readonly #idleWaiters: Waiter[] = [];
   /** The names of the waiters whose running handler awaits the stop of the node. */
   readonly #awaitingStop = new Set<string>();
-  /** The latest batch of settlements. Those that share a promise of the session are in the same batch. */
+  /**
+   * The batch to which settlements are being added. The session returns the same promise for all settlements that it
+   * sends together, so a different promise starts a new batch.
+   */
   #currentBatch: SettlementBatch | undefined;
   #stopped: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
@@ -140,8 +144,8 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
       const isLight = valueBytes < measuredBytesMin || event.value instanceof Uint8Array;
       const heapBytes = isLight ? 0 : toHeapBytes(event.value);
       const consumed = new ConsumedEvent(event, attempt, this.#session);
-      // Leave the current async context. It may be that of a writer, a connection, or the handler that freed the
-      // capacity.
+      // Do not let the handler inherit the current async context. That belongs to whatever happened to trigger this
+      // delivery, such as an append or the end of another handler.
       const result = runOutside(() =>
         this.#bus?.tracing === undefined ? this.#handle(consumed) : this.#handleTraced(consumed),
       );
@@ -169,8 +173,8 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   }
 
   /**
-   * Receives the names of the async functions that await the stop of the node. The stop does not wait for a handler
-   * among them, because that would deadlock.
+   * Called when the node is asked to stop, with the function names in the async stack trace of that call. If one is a
+   * `Waiter` of this consumer, its handler awaits the stop, and so the stop must not wait for that handler.
    */
   awaitedBy(names: readonly string[]): void {
     const waiterName = names.find((name) => this.#waiterNames.has(name));

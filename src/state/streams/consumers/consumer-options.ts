@@ -1,7 +1,10 @@
 /**
- * Validates, completes and compares the options of a consumer. The leader stores them with the consumer, and a later
- * version of the program may bring other ones. The stored form therefore has a history: the original options, and how
- * far the consumer got on topics that it no longer has.
+ * Validates, completes and compares the options of a consumer. Programs pass `ConsumerOptions`, and `ConsumerSettings`
+ * is their validated form, in which `topics` is called `patterns`.
+ *
+ * The stream's leader stores the settings with the consumer, and a later version of the program may bring other ones.
+ * The stored form therefore has a history: the original settings, and how far the consumer got on topics that it no
+ * longer has.
  */
 import { ClusterError } from '../../../base/errors.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
@@ -26,8 +29,8 @@ export interface ConsumerSettings extends Partial<ConsumerRules> {
 export interface TopicProgress extends ConsumerState {
   readonly patterns: readonly string[];
   /**
-   * Set if the entry only records the sequence at which the consumer started, for topics that are added later. The
-   * consumer never had the topics in `patterns`.
+   * Set if this is not the progress on former topics, but only records the position at which the consumer started.
+   * Topics that are added later start there too. `patterns` then matches all topics.
    */
   readonly isStart?: true;
 }
@@ -39,6 +42,7 @@ export const allTopics: readonly string[] = ['/**'];
 export interface StoredSettings extends ConsumerSettings {
   /** The options with which the consumer was created. Set only once they have changed. */
   readonly first?: ConsumerSettings;
+  /** The progress on each former set of topics, oldest first. */
   readonly earlier?: readonly TopicProgress[];
 }
 
@@ -76,8 +80,10 @@ export function toRules(settings: ConsumerSettings): ConsumerRules {
 
 /**
  * Fills in the options that a program omits. An omitted option gets the value with which the consumer was created, not
- * the current one, so that a rollback of the program restores its old behavior. For omitted `topics` it is unknown
- * whether the program is older or newer than the current ones, so it gets both the original and the current topics.
+ * the current one. So if version 2 of a program sets `ackWait` and is rolled back, version 1 gets its old value again.
+ *
+ * A program that omits `topics` may be an old version, which handles the original topics, or a new one, which handles
+ * the current ones. So it gets both.
  */
 export function completeSettings(
   stored: StoredSettings,

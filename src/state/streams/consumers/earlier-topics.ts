@@ -36,8 +36,11 @@ export function findResumeSequence(entries: readonly TopicProgress[], patterns: 
 }
 
 /**
- * Returns the progress entry that starts the new patterns of `requested` at `start`, or `undefined` if none is new. They
- * start earlier if they overlap former topics that have unfinished events.
+ * Returns the progress entry that makes the new patterns in `requested` begin at the sequence `start`, by declaring
+ * their earlier events finished. Returns `undefined` if no pattern is new.
+ *
+ * If a new pattern overlaps a former one that has unfinished events before `start`, it begins at the first of those
+ * instead. Otherwise the entry would declare them finished too.
  */
 export function planAddedTopics(
   stored: StoredSettings,
@@ -85,7 +88,11 @@ export class EarlierTopics {
     });
   }
 
-  /** Returns the number of deliveries so far, or `undefined` for a finished event. */
+  /**
+   * Returns how often an event was delivered under former topics, or `undefined` if it was finished. An entry covers
+   * the matching events before its position: those that it lists as open have an attempt count, and all others are
+   * finished. An event that no entry covers gives 0.
+   */
   findAttempt(topic: string, sequence: number): number | undefined {
     let attempt: number | undefined = 0;
     for (const { filter, position, attempts } of this.#entries) {

@@ -38,7 +38,7 @@ export interface ConsumerState {
   readonly open: readonly OpenEvent[];
 }
 
-/** Additional stored state of an open event. Most events need none. */
+/** A *note*: additional stored state of an open event. Most events need none. */
 export interface EventNote extends OpenEvent {
   /** How often a member was lost while it had the event, since a handler last reported a result for it. */
   readonly crashes: number;
@@ -87,8 +87,8 @@ export class ConsumerMachine {
   /** Events to redeliver. They take priority over new ones in `#queue`. */
   #redeliveries: BoundedQueue<WorkItem>;
   /**
-   * The next event, while no member is eligible for it. No other event overtakes it, so that a member eventually
-   * becomes idle.
+   * The next event, while it waits for a suitable member, such as an idle one for an event that must be isolated. No
+   * other event overtakes it, or the members would never become idle.
    */
   #blocked: WorkItem | undefined;
   /** Members that have an isolated event. */
@@ -100,10 +100,12 @@ export class ConsumerMachine {
   readonly #openedAtMs: number;
   readonly #endAtOpening: number;
   /**
-   * How many more events from before the opening get `isStoredFirst`. One of those may have crashed the previous
-   * process of the leader, so each of its attempts is stored before the delivery. That costs a write, hence the limit.
-   * It still guarantees progress: each start of the leader either gets past this many events, or counts an attempt of
-   * the one that crashes it.
+   * How many more events get the flag `isStoredFirst`, which makes the driver store each attempt before the delivery.
+   *
+   * A handler may run in the leader's own process. If an event crashes that process, an attempt that was only counted
+   * in memory is lost, and the event would crash every restart. So the events that may have been delivered before this
+   * opening get the flag. It costs a write, so only the first few do. That is enough: each start either gets past all
+   * of them, or counts an attempt of the one that crashes it.
    */
   #storeFirstBudget: number;
   /** False while no event needs a note, which lets `notes` skip its scan. */
@@ -178,8 +180,9 @@ export class ConsumerMachine {
   }
 
   /**
-   * Returns the notes to store with `state`. Unless `isOrderlyStop` is set, the leader may still crash, so a crash is counted
-   * in advance for each `isStoredFirst` event in flight.
+   * Returns the notes to store with `state`. A crash of the leader cannot be recorded afterwards, so it is counted in
+   * advance for each `isStoredFirst` event in flight. `isOrderlyStop` omits that, because the leader is stopping
+   * without a crash.
    */
   notes(now: number, isOrderlyStop: boolean): readonly EventNote[] {
     const notes: EventNote[] = [];
@@ -220,7 +223,7 @@ export class ConsumerMachine {
     this.#lastOfKey.set(key, item);
     const remainingDelayMs = sequence < this.#endAtOpening ? this.#applyNote(item) : 0;
     if (previousOfKey !== undefined) {
-      // `follower` links each event to the next one of its key.
+      // Wait behind the previous event of the same key.
       previousOfKey.follower = item;
       item.state = 'behind';
     } else if (remainingDelayMs > 0) this.#scheduleRetry(item, this.#openedAtMs + remainingDelayMs);
@@ -240,7 +243,10 @@ export class ConsumerMachine {
     if (credit === 0 && count > 0) this.#readyMembers.push(member);
   }
 
-  /** Registers that this member calls `beginTurn` before its handler gets the last attempt of an isolated event. */
+  /**
+   * Registers that this member supports exclusive turns: it calls `beginTurn` before its handler gets the last attempt
+   * of an isolated event.
+   */
   expectTurns(member: number): void {
     this.#turnMembers.add(member);
   }
@@ -382,8 +388,9 @@ export class ConsumerMachine {
   /** Handles expired acknowledgement deadlines and retry delays. */
   tick(now: number, out: ConsumerEffects): void {
     for (let item = this.#inFlight.first; item !== undefined && item.dueMs <= now; item = this.#inFlight.first) {
-      // The member did not crash, so the isolated event is no longer a suspect. A timeout is normal for a program that
-      // acknowledges only full batches.
+      // The deadline has passed and the member is still there, so its isolated event did not crash it, and is no longer
+      // a suspect. Keeping it isolated could stall a program that acknowledges only after it has collected several
+      // events.
       if (this.#isolated.has(item.member)) item.crashes = 0;
       this.#redeliver(now, item, { delayMs: undefined, reason: 'it was not acknowledged in time' }, out);
     }
@@ -404,8 +411,9 @@ export class ConsumerMachine {
   }
 
   /**
-   * The attempt count to store for an event. A stop of the leader must not use up the last attempt of an event that was
-   * not isolated.
+   * The attempt count to store for an event. A delivery that still waits for its turn does not count yet. Nor does a
+   * last attempt in flight that is not isolated: if the leader stopped now, the event would go to the dead-letter
+   * stream through no fault of its own.
    */
   #storedAttempt({ state, member, attempt, needsTurn }: WorkItem): number {
     if (needsTurn) return attempt - 1;

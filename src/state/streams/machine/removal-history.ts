@@ -1,9 +1,10 @@
 /**
  * Decides whether a replica that missed the removal of its stream may delete its records. It may have acknowledged
- * records meanwhile, for example on the other side of a network partition.
+ * records meanwhile, for example on the other side of a network partition, and those must not be lost.
  *
- * A _term_ is a period with one leader and the same followers. The tombstone of a removed stream lists the terms that
- * the removing node knew, so the replica can distinguish records from before the removal and after it.
+ * A _term_ is a period with one leader and the same followers. A removed stream leaves a tombstone, whose _history_
+ * lists the terms that the removing node knew. By comparing them with its own, the replica can tell which of its
+ * records that node never saw.
  */
 import {
   type ConfirmedMark,
@@ -43,8 +44,10 @@ export function termsToHistory(terms: readonly Term[], remover: string): string 
 
 /**
  * True if a replica has records that may have been acknowledged, and that the removing node never saw. `undefined` if
- * the tombstone does not reach back far enough. `history` comes from the tombstone, and `confirmed` marks how far the
- * replica knows its records to be confirmed.
+ * the tombstone does not reach back far enough to tell.
+ *
+ * The first argument is the replica's log: its terms, and the sequence after its last record. `history` comes from the
+ * tombstone. `confirmed` marks how far the replica knows that writers have got receipts for its records.
  */
 export function hasUnseenRecords(
   { terms, next }: TermHistory,
@@ -60,9 +63,12 @@ export function hasUnseenRecords(
   const fork = findFork(replicaLog, removerLog);
   if (lastRecordTerm === undefined || fork >= next) return false;
   if (lastRecordTerm.number < oldest.number) return undefined;
-  // The tail may have been acknowledged unless the terms prove otherwise, or if it is known to be confirmed. A later
-  // term without records of its own counts too: its start confirms the records that were waiting, although the
-  // `confirmed` mark is stored only seconds later.
+  // The tail counts as acknowledged in two cases. First, if the terms cannot prove that it was not. Second, if the
+  // replica's `confirmed` mark reaches into it.
+  //
+  // The first test uses all terms that the replica has reached, even a last one without records. The start of a term
+  // acknowledges the records that were waiting, and the mark, which is stored only seconds later, may not show that
+  // yet.
   return !isTailUnconfirmed(replicaLog, removerLog) || fork < findConfirmedEnd({ terms, next }, confirmed);
 }
 
@@ -81,8 +87,9 @@ function shortenId(id: string): string {
 }
 
 /**
- * Decodes the log of the removing node, whose end is not stored. If that node was a replica in the last term, it had
- * every acknowledged record of that term, so `next` is infinite. Otherwise it is assumed to have had none of them.
+ * Decodes the terms of the removing node. The tombstone does not say where that node's log ended (`next`), so this
+ * assumes a value. If the node was a replica in the last term, it had every acknowledged record of that term, so `next`
+ * is infinite. Otherwise it is assumed to have had no record of that term.
  */
 function readHistory(text: string): TermHistory | undefined {
   const parsed: unknown = JSON.parse(text);

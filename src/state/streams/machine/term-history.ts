@@ -1,8 +1,10 @@
 /**
  * Pure functions that compare the logs of a stream's replicas by their terms, without reading records. Replication uses
  * them to elect a leader, and to find the _fork_, the first sequence at which two logs differ. A replica's records from
- * the fork on are its _tail_. The tail may be truncated only if no writer got a receipt for it; otherwise it must be
- * merged into the leader's log.
+ * the fork on are its _tail_.
+ *
+ * A record is _confirmed_ once its writer may have got a receipt for it, which happens only after all replicas of its
+ * term have stored it. An unconfirmed tail may be truncated. Any other must be merged into the leader's log.
  */
 
 /**
@@ -17,7 +19,7 @@ export interface Term {
   readonly first: number;
   /** The leader. */
   readonly home: string;
-  /** The first follower, which had each record of this term before its receipt. */
+  /** The first follower. `undefined` if the leader was alone. */
   readonly copy?: string;
   /** Further followers. A node of an earlier release never takes part in a term that has them. */
   readonly others?: readonly string[];
@@ -46,7 +48,7 @@ export function replicasOfTerm(term: Term): readonly string[] {
   return [term.home, ...followersOfTerm(term)];
 }
 
-/** The terms that a node has reached. */
+/** The terms that begin at or before the end of the node's log. */
 export function reachedTerms({ terms, next }: TermHistory): readonly Term[] {
   return terms.filter(({ first }) => first <= next);
 }
@@ -58,9 +60,12 @@ export function findFork(left: TermHistory, right: TermHistory): number {
 }
 
 /**
- * Returns the history of `replica`, with the terms that it has lost through corruption taken from the leader's history.
- * These are the leader's next terms, for as long as the node took part in them. That is safe, because a node stores a
- * term before its records: if it has such records, it has lost only the terms.
+ * Returns the history of `replica`, completed with the terms that it has lost through corruption. Without them, its
+ * newest records would seem to belong to an older term, and look like a fork.
+ *
+ * The missing terms are taken from the leader's history: those that follow the replica's last term, up to the first in
+ * which it was not a replica. That is safe, because a node stores a term before its records. If it has records in the
+ * range of such a term, it once had the term too.
  */
 export function restoreLostTerms(replica: Candidate, leader: TermHistory): TermHistory {
   const index = leader.terms.findIndex(({ id }) => id === replica.terms.at(-1)?.id);
@@ -76,9 +81,9 @@ function endOf({ terms, next }: TermHistory, index: number): number {
 }
 
 /**
- * True if the records that only `replica` has were never acknowledged. That is certain if its last term had followers, and
- * the leader of the next term was one of that term's replicas: each receipt needed that node, which does not have the
- * records. This requires that all replicas sync before they respond.
+ * True if the tail of `replica` was certainly never confirmed. That is so if its last term had followers, and one of
+ * that term's replicas led the next term. No record of the old term could be confirmed without that node, and the new
+ * term began where that node's log ended. This requires that all replicas sync before they respond.
  */
 export function isTailUnconfirmed(replica: TermHistory, leader: TermHistory): boolean {
   const last = reachedTerms(replica).at(-1);
@@ -88,9 +93,13 @@ export function isTailUnconfirmed(replica: TermHistory, leader: TermHistory): bo
 }
 
 /**
- * True if the tail of `replica` may consist of records that the leader once had and has lost from its disk. A follower gets
- * records only after its leader has stored them. So the loss is certain if that same leader has continued without a
- * term or records that it had sent to `replica`.
+ * True if the tail of `replica` may consist of records that the leader once had and has lost from its disk. That is so
+ * in two cases:
+ *
+ * - The leader has a term with `isDoubtful` that began before the end of the replica's log, and that the replica does
+ *   not know.
+ * - The replica was a follower, and its leader has continued without a term or records that it had sent to it. A leader
+ *   stores records before it sends them, so it must have lost them.
  */
 export function hasLeaderLostTail(replica: Candidate, leader: TermHistory): boolean {
   const last = reachedTerms(replica).at(-1);
@@ -139,9 +148,14 @@ export interface Candidate extends TermHistory {
 }
 
 /**
- * True if `left` ranks above `right` in the leader election. The first difference decides: the newer term, more
- * records, no corruption (only with `ranksCorruption`), the `successor` that the last leader has named, the last
- * leader, the smaller name.
+ * True if `left` ranks above `right` in the leader election. The first of these that differs decides:
+ *
+ * 1. the newer term;
+ * 2. more records;
+ * 3. no corruption, if `ranksCorruption` is set;
+ * 4. being the `successor`, to which the last leader has handed the stream over;
+ * 5. being the last leader;
+ * 6. the smaller name.
  */
 export function isBetterLeader(
   left: Candidate,

@@ -31,9 +31,11 @@ const retryMs = 2000;
 const deletionWaitMs = 5000 + retryMs;
 
 /**
- * Completes the change or removal of a stream on this node after the stream was closed for it. If the disk refuses to
- * reopen or delete the stream, it raises a warning and retries. A removal deletes the log files and the stream's rows
- * in the state store, and a tombstone lets it resume after a restart.
+ * Finishes the work on a stream that this node has closed, either to reopen it with a new definition or to delete it.
+ * If the disk refuses that, it raises a warning and retries.
+ *
+ * A stream consists of log files with its records, and rows in the node's state store with its definition and
+ * consumers. A removal deletes both, and a tombstone row lets it resume after a restart.
  */
 export class ClosedStreams {
   /** The removed streams that the registry may still list as receivers of device reports. */
@@ -66,7 +68,11 @@ export class ClosedStreams {
     }
   }
 
-  /** Deletes the files of a removed stream after `closing`, and then its rows. Rejects only if files are left; see `whenDeleted`. */
+  /**
+   * Waits until `closing` has settled, and then deletes the files of a removed stream, and after them its rows. Rejects
+   * only if the files cannot be deleted. A failure with the rows is retried in the background, and `whenDeleted` waits
+   * for that.
+   */
   async delete(name: string, closing?: Promise<void>): Promise<void> {
     const firstAttempt = this.#tryDelete(name, closing).finally(() => this.#firstAttempts.delete(name));
     this.#firstAttempts.set(name, Promise.allSettled([firstAttempt]));
@@ -102,7 +108,8 @@ export class ClosedStreams {
   }
 
   /**
-   * Settles like the attempt `firstAttempt`. If that fails, the failure is reported, and `retry` is retried until it resolves.
+   * Awaits `firstAttempt`. If it fails, this rejects with its error, raises a warning, and calls `retry` in the
+   * background until that succeeds.
    */
   async finish(
     name: string,
@@ -110,7 +117,7 @@ export class ClosedStreams {
     firstAttempt: Promise<unknown>,
     retry: () => Promise<unknown>,
   ): Promise<void> {
-    // `storedOrUnknown` marks a failure as one after which the change may still take effect.
+    // The retries may still succeed, so the error must not claim that nothing has changed.
     await storedOrUnknown(firstAttempt).catch((error: unknown) => {
       this.#scheduleRetry(name, goal, error, retry);
       throw error;

@@ -74,8 +74,9 @@ export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
   }
 
   /**
-   * Releases an item, and requests the next one from its source only afterwards. Handing an event back cancels a
-   * consumer's outstanding requests, so an earlier request would be lost.
+   * Releases an item as not taken, and only then requests the next one from its source. The order matters for a stream
+   * consumer: when it hands an event back, the leader cancels its pending requests for events, so a request made before
+   * that would never be answered.
    */
   async #giveBack({ source, release }: BufferedItem<Item>): Promise<void> {
     this.#pendingCount += 1;
