@@ -99,7 +99,10 @@ const list = {
 };
 const watch = defineWire(service, 'watch', stream<Scoped<DeviceFilter> | undefined, DeviceStatus>());
 const get = defineWire(service, 'get', call<DeviceInput, DeviceInfo>(idempotent));
-/** Reads the latest values. With `withOrders`, the result is `OrderedValues`. */
+/**
+ * Reads the latest values. Rules pass `withOrders`, to also get the data by which reports are put in order
+ * (`OrderedValues`).
+ */
 const read = defineWire(
   service,
   'read',
@@ -264,7 +267,7 @@ export const operations = [
         work.call(read, target),
         work.call(log, target),
       ]);
-      // The device has no entry, was never connected to a node, and has no queued commands (`kept`).
+      // The device is unknown: it is not registered, was never connected to a node, and has no queued commands.
       if (!info.registered && info.node === undefined && info.kept === undefined) throw unknownDevice(target.device);
       work.print({ ...info, ...values, log: entries }, infoToLines(info, values, entries).join('\n'));
     },
@@ -504,6 +507,6 @@ async function putInScope(input: WireInput<typeof put>, request: OperationReques
   }
   const isRegistered = async (): Promise<boolean> =>
     (await request.invoke(get, inScope({ device: input.device }, request.caller))).registered;
-  // The heap guard refuses a new device if the caller would use too much memory. A registered one can still change.
+  // A new device is refused while the node has no heap to spare for the caller. A registered one can still be changed.
   return putWithinHeap(input.device, request, isRegistered, () => request.invoke(put, inScope(input, request.caller)));
 }

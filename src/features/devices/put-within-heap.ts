@@ -5,9 +5,11 @@ import type { OperationRequest } from '../../host/operations/operation-request.j
 import { toName } from './directory/device-name.js';
 
 /**
- * Runs the `put` of a device operation under the heap guard, which keeps one account from filling the memory of a node.
- * A new device is charged to the caller, and is rejected with `overloaded` if the guard refuses that caller. A
- * registered device can always be changed, so that it can be disabled.
+ * Runs `put`, which adds or changes a device, and keeps one account from filling the heap of the node with new devices.
+ *
+ * `usage` tracks how much memory each account has caused. While the heap is too full to accept more from the caller, a
+ * new device is rejected with `overloaded`. A registered device can always be changed, because it must remain possible
+ * to disable it.
  */
 export async function putWithinHeap<Result extends string>(
   device: string,
@@ -19,7 +21,7 @@ export async function putWithinHeap<Result extends string>(
   if (usage.isShortOfHeap(principal.owner) && !(await isRegistered())) throwRefusal(usage.refuseByHeap(principal));
   const result = await put();
   if (result === 'added') {
-    // Charge the device's record to the caller. It stays in memory after the request has ended.
+    // The device's record stays in memory after the request has ended, so it keeps counting toward the caller's usage.
     usage.left.register(principal.owner, toClusterName(principal.scope.tenant?.name, toName(device)), heapCosts.record);
   }
   return result;

@@ -15,8 +15,8 @@ export async function removeDevice(host: FeatureHost, device: DeviceName, option
   checkFlag('history', withHistory);
   // The store of the device's past readings, events and alarms.
   const history = withHistory === true ? await loadRecorded(host) : undefined;
-  // The history is removed first, so that after a failure the device still exists for a retry. The second removal
-  // deletes what it has reported meanwhile.
+  // Remove the history first: if that fails, the device still exists, and the caller can retry. The device can still
+  // report until it is removed, so remove the history again afterwards.
   await history?.remove(name);
   const wasKnown = await directory.remove(name);
   await history?.remove(name);

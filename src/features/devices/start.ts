@@ -1,10 +1,11 @@
 /**
- * Assembles the device directory of a node, and connects it to membership, RPC and metrics. The directory keeps one
- * record for each device, with its entry, state and latest values, spread over the nodes that run it.
+ * Assembles the device directory of a node, and connects it to membership, RPC and metrics. The directory has one
+ * record for each device, with its registration, online state and latest values. The records are spread over the nodes
+ * that run the directory.
  *
- * It registers two services. The devices service offers `node.devices` to tools. The holder service is for calls
- * between directory nodes, such as a command for a device that this node holds, which means that the device is
- * connected here.
+ * This file registers two services. The devices service offers `node.devices` to tools. The holder service is for calls
+ * between nodes, mostly to the holder of a device: the node to which the device is connected. A command for a device is
+ * such a call.
  */
 import type { Member } from '../../cluster/membership/api.js';
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
@@ -71,7 +72,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   checkUsable(node);
   const eventCounts: Record<string, number> = {};
   const dataKeys = dataKeysOf(node);
-  // The current members with their `epoch`, which changes when a node restarts.
+  // The epoch of a member changes when it restarts.
   const members = new Map<string, number>();
   const context: DirectoryContext = {
     bus,
@@ -112,8 +113,8 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     learnVersions();
     if (updateEpochs(members, node.members())) devices.onMembersChanged();
   });
-  // A new link also counts as a change: the peer may have considered this node gone, although the member list here
-  // never changed.
+  // Treat a new link to a member like a change of membership. While the link was down, the peer may have considered
+  // this node gone, even if the member list here never changed.
   const unlisten = parts.links().listen(({ link }) => {
     if (members.has(link.peer.name)) devices.onMembersChanged();
   });
@@ -149,9 +150,11 @@ async function openDurable(
 }
 
 /**
- * Returns a function that fetches the highest version once from each new node. A version is a clock-based number that
- * orders the connections of a device. A node that was away has not seen the latest versions. If its clock is slow, its
- * own new connections would get lower ones, and be mistaken for outdated.
+ * Returns a function that fetches the highest version once from each node that has newly appeared.
+ *
+ * Each connection of a device gets a version, and the highest one wins. A version is derived from the clock, but is
+ * always above every version that the node has seen. A node that was away has missed some. If its clock is also slow,
+ * it would give a new connection a lower version than an old one elsewhere, and the new connection would lose.
  */
 function createVersionLearner(node: FeatureHost, { host: { held } }: NodeDevices): () => void {
   const holders = new Holders(node);
@@ -209,8 +212,8 @@ function registerMetrics({ parts }: FeatureHost, devices: NodeDevices, events: R
 }
 
 /**
- * Applies the revocations that this node missed while it was unreachable: devices that were removed, disabled or given
- * a new secret.
+ * Creates the log of recent revocations, and applies those that this node has missed while it was unreachable. A
+ * device's logins are revoked when it is removed, disabled or given a new secret.
  */
 function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: NodeDevices): EndedLogins {
   const { clock, logger } = node.parts;
@@ -222,8 +225,8 @@ function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: Node
     onMissed: ({ name, reason, atMs, overlap }) => {
       // An `overlap` is a secret rotation. It revokes nothing now, but only when the old secret expires.
       if (overlap !== undefined) return overlaps.add(overlap);
-      // The device may have reconnected with its new secret long ago, so its stored MQTT session is preserved. `late`
-      // tells the revocation when the change really happened.
+      // The change happened some time ago, and the device may have reconnected with its new secret since. So keep its
+      // stored MQTT session, which may hold acknowledged messages, and pass on the real time of the change.
       const late = { atMs, isCheckedHere: false };
       deviceRevocationsOf(node).revoke(name, {
         why: `its device ${reason}`,
@@ -241,9 +244,9 @@ function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: Node
 /** Registers the service through which other nodes reach the devices of this node. */
 function serveHolder(node: FeatureHost, devices: NodeDevices, endedLogins: EndedLogins): void {
   const { host, index, queries, desiredLoader } = devices;
-  // This is registered first, because a node that has only the holder service is taken for an earlier release.
+  // Register the rotation service first. Other nodes take a node that has the holder service without it for an older
+  // release, and refuse to rotate secrets.
   serveSecrets(node, devices);
-  // `held` tracks the devices that are connected to this node.
   const { held } = host;
   node.rpc.register(
     holderContract,
@@ -256,7 +259,8 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, endedLogins: Ended
         if (atMs !== undefined) endedLogins.add({ name, reason, atMs, ...(overlap && { overlap }) });
         // A secret rotation revokes nothing now, but only when the old secret expires.
         if (overlap !== undefined) return host.overlaps.add(overlap);
-        // The application on this node has set the secret, possibly from a hook that is checking this very login.
+        // The application on this node may have set the secret from within its `authenticate` hook. The login that this
+        // hook is checking must then not be revoked.
         const isByProgram = reason === 'has a new secret' && secretPutsOf(node).has(name);
         const isLate = atMs !== undefined && isReceivedLate(atMs, node.parts.clock.wallMs());
         const late = isLate ? { atMs, isCheckedHere: false } : undefined;
@@ -266,7 +270,8 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, endedLogins: Ended
           isByProgram,
           late,
         });
-        // Without this, the pending offline update would recreate the record of the removed device.
+        // Disconnecting the device makes this node report it offline, and that report would recreate the removed
+        // record.
         if (reason === 'was removed') held.onRemoved(name, atMs, isLate);
         // Stop charging the device's record to the account that created it.
         if (reason === 'was removed') usageOf(node).left.unregister(name);

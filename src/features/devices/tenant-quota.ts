@@ -4,7 +4,9 @@ import type { QuotaUse } from '../../host/tenant-part.js';
 import { loadDevices } from './api/directory.js';
 
 /**
- * Reports how much of its `registeredDevicesMax` a tenant uses. The same count decides whether a new device is refused.
+ * Returns the function that reports how many devices a tenant has registered, against its quota `registeredDevicesMax`.
+ * The number is derived from the remaining capacity, which also decides whether a new device is refused, so the two
+ * always agree. The feature loader requires the name `extend`.
  */
 export function extend(host: FeatureHost): (tenant: Tenant) => Promise<QuotaUse | undefined> {
   return async ({ name, registeredDevicesMax: limit }) => {

@@ -14,8 +14,9 @@ export interface Outbox<Message extends {}> {
 }
 
 /**
- * Works like a generator that calls `open` and yields the items of the queue. A real generator would retain its last
- * item while suspended, which can take an eighth of the heap, and a link lives for days.
+ * Works like a generator that calls `open` on the first `next`, and yields the items of the queue. A real generator
+ * would retain its last item while it is suspended. One message can take an eighth of the heap, and a channel can be
+ * idle for days.
  */
 export function sendMessages<Message extends {}>(
   open: () => Outbox<Message>,
@@ -51,8 +52,9 @@ export function sendMessages<Message extends {}>(
 /**
  * Works like `for await`, but does not retain the last item while it waits.
  *
- * On a hub, each message is handled synchronously when it is read. Promise callbacks would run after the link's time
- * slice has been accounted, so nothing would throttle an edge whose events cause much work.
+ * On a hub, the messages arrive in a `CreditedQueue`, and `receive` is called synchronously while the socket is read.
+ * The hub measures how long each read takes, and slows down an edge that takes too much time. Work in a promise
+ * callback would run after that measurement, so an edge with expensive events would never be slowed down.
  */
 export async function receiveMessages<Message>(
   messages: AsyncIterable<Message>,

@@ -23,7 +23,7 @@ export interface CollectionsParts extends StoppageParts {
   readonly clock: Clock;
 }
 
-/** A source stream, and the stream (`target`) that collects its records. */
+/** The records of the source `stream` that match `topics` are copied into the local stream `target`. */
 interface Collection {
   readonly target: string;
   readonly stream: string;
@@ -37,10 +37,11 @@ interface Collection {
 const hubChunksAhead = 16;
 
 /**
- * A stream can collect, which means continuously copy, the records of other streams that it names as its sources. This
- * class runs one `Follower`, which does the copying, for each source of each stream on this node. A source is in this
- * cluster or, if this cluster is an edge, at its hub. Sources on edges are not handled here, because edges push their
- * records.
+ * The definition of a stream can name other streams as its sources, whose records are then continuously copied into it.
+ * This class runs one `Follower`, which does the copying, for each source of each stream on this node.
+ *
+ * A source is in this cluster or, if this cluster is an edge at a remote site, in its hub, the central cluster. Sources
+ * on edges are not handled here, because edges push their records to the hub.
  */
 export class Collections {
   readonly #parts: CollectionsParts;
@@ -85,14 +86,15 @@ export class Collections {
   }
 
   /**
-   * Lists the sources of all local streams. `log` is the id of the target's log, so a stream that is created anew gets
-   * new followers. An `edge` of `undefined` selects the sources in this cluster.
+   * Lists the sources of all local streams. The result includes the id of the target's log only because it becomes part
+   * of the follower's key: a target that is deleted and created again then gets new followers.
    */
   #collections(): readonly (Collection & { readonly log: string })[] {
     const { local } = this.#parts;
     return [...local.names()].flatMap((target) => {
       const definition = local.definitionOf(target) ?? {};
       const log = local.logOf(target).id;
+      // `undefined` selects the sources in this cluster, and `'hub'` those at the hub.
       return [undefined, 'hub'].flatMap((edge) => {
         const isAtHub = edge === 'hub';
         return Array.from(mergeSources(definition, edge), ([stream, topics]) => ({
@@ -107,7 +109,6 @@ export class Collections {
   }
 
   #create(collection: Collection): Follower {
-    // `concerns` is where a follower raises the health warnings of the node.
     const { local, clock, logger, concerns } = this.#parts;
     const { target, isAtHub } = collection;
     const source = isAtHub ? this.#hubSource(collection) : this.#localSource(collection);
@@ -115,8 +116,8 @@ export class Collections {
   }
 
   /**
-   * Checks that no records would flow in a cycle of streams. The check is repeated here, because another leader may
-   * have defined the other half of a cycle meanwhile.
+   * Checks that no records would flow in a cycle of streams. That was checked when the target was defined, but another
+   * node may have defined the other half of a cycle at the same time.
    */
   async #checkPath(target: string): Promise<void> {
     await this.#parts.paths.check(target, this.#parts.local.definitionOf(target));
@@ -136,8 +137,8 @@ export class Collections {
         const request = { stream, from, patterns, untilNow: false, tellsProgress: true, log };
         return new PendingSource(async () => streams.hostOf(stream).read(request));
       },
-      // Called once the target has stored all records below `before`. They are acknowledged under a consumer named
-      // after the target.
+      // The source retains records until its consumers have acknowledged them, so the target acts as a consumer. It has
+      // stored all records below `before`.
       stored: (before) => {
         const request = { stream, consumer: `to.${target}`, settings: {} };
         return streams.hostOf(stream).acknowledge(request, before - 1, singleAttempt);

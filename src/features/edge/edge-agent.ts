@@ -1,8 +1,9 @@
 /**
- * An edge is a node or cluster at a remote site. It records streams locally, also while it is offline, and its hub, the
- * central cluster, collects (copies) them into streams of its own. A transfer (`Upstream`) sends one local stream to
- * one stream of the hub. Its position is the first record that the hub does not have yet, and it holds the records from
- * there on, so that retention cannot delete them.
+ * An edge is a node or cluster at a remote site. It records streams locally, also while it is offline. Its hub, the
+ * central cluster, collects some of these streams, which means that it copies their records into streams of its own.
+ *
+ * A transfer (`Upstream`) sends one local stream to one stream of the hub. Its position is the first record that the
+ * hub does not have yet. It places a hold on the records from there on, which keeps retention from deleting them.
  */
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import type { Unlisten } from '../../base/listeners.js';
@@ -32,8 +33,8 @@ export interface EdgeAgentParts extends StoppageParts {
 /** Backoff between attempts to reach the hub. */
 const redialBackoff: Backoff = { backoffMs: 500, backoffMaxMs: 10_000 };
 /**
- * Max duration of a failed dial attempt plus the backoff after it. The backoff is shortened to stay within it. Each
- * unresponsive address takes 5 s, so an attempt with more than three of them exceeds it by itself.
+ * Target for the duration of a failed dial attempt plus the backoff after it. The backoff is shortened to stay within
+ * it. An attempt takes 5 s for each unresponsive address, so with three or more of them there is no backoff at all.
  */
 const dialRoundMsMax = 15_000;
 /**
@@ -57,29 +58,31 @@ const metricsIntervalMs = 1000;
 /**
  * Keeps this edge node connected to its hub, and sends the streams that the hub collects.
  *
- * The agent loops through three steps: dial, plan, and back off when the connection is lost. To *plan*, it offers its
- * streams, and the hub responds with those that it collects, again after each change. Each of them gets an `Upstream`,
- * which transfers the records. When the local streams change, the agent plans again on the same connection.
+ * After connecting, the agent sends the hub its offer, the list of all local streams. The hub responds with its plan,
+ * the list of those that it collects, and sends a new plan after each change. Each stream in the plan gets a transfer.
+ * When the local streams change, the agent sends a new offer on the same connection. When the connection is lost, it
+ * backs off and dials again.
  *
  * Invariants:
  * - There is at most one connection at a time.
  * - Records that the hub may still need are held against retention, also while the hub is unreachable. The plan and its
  *   positions are persisted, so this holds across restarts.
- * - A stream that the hub does not collect is released only after the plan has been stable for `planStableMs`.
+ * - A new stream is undecided: all its records are held, because the hub may want them. That hold ends when the stream
+ *   gets a transfer, or when it has been missing from an unchanged plan for `planStableMs`.
  */
 export class EdgeAgent {
   readonly #parts: EdgeAgentParts;
-  /**
-   * Transfers by `keyOf`. They outlive connections. The `wanted` of each is the hub's request: stream, target and
-   * topics.
-   */
+  /** Transfers by `keyOf`. They outlive connections. */
   readonly #upstreams = new Map<string, Upstream>();
   #hub: HubConnection | undefined;
   /** Streams last offered on the current connection. */
   #offered: readonly OfferedStream[] | undefined;
-  /** Offered streams for which the hub's plan is final (see `planStableMs`). */
+  /**
+   * The offer whose plan last stayed unchanged for `planStableMs`. Those of its streams that have no transfer need no
+   * hold.
+   */
   #decided: readonly OfferedStream[] = [];
-  /** Aborted when the streams of this edge change, which starts a new plan. */
+  /** Aborted when the local streams change, which makes the agent send a new offer. */
   #planning: AbortController | undefined;
   /** Number of dial attempts scheduled since the hub last responded. */
   #dialAttempts = 0;
@@ -166,7 +169,7 @@ export class EdgeAgent {
     }
   }
 
-  /** Restarts the plan if the streams have changed, because the offer is sent only once for each plan. */
+  /** Sends a new offer if the local streams differ from the last one. */
   async #checkOffered(): Promise<void> {
     const hub = this.#hub;
     if (hub === undefined || this.#offered === undefined) return;
@@ -201,8 +204,8 @@ export class EdgeAgent {
   }
 
   /**
-   * Offers the streams and applies the hub's responses. Resolves with true if the offer has changed, in which case the
-   * connection stays open.
+   * Sends the offer, and applies each plan that the hub responds with. Resolves with true if the local streams have
+   * changed, so that the caller must call it again on the same connection, and with false if the connection has ended.
    */
   async #plan(hub: HubConnection): Promise<boolean> {
     this.#cancelDecision();
@@ -210,7 +213,7 @@ export class EdgeAgent {
     const { signal } = this.#planning;
     const offered = await this.#parts.streams.offered();
     this.#offered = offered;
-    // Streams may have been added while `offered` looked up their sources.
+    // `offered` is asynchronous, so a stream may have been added while it ran.
     void this.#checkOffered();
     try {
       for await (const requested of hub.plan(offered, signal)) {
@@ -247,7 +250,8 @@ export class EdgeAgent {
     this.#workingSinceMs = undefined;
     if (sinceMs !== undefined && clock.now() - sinceMs >= stableConnectionMs) this.#shortConnectionCount = 0;
     const hasWorked = sinceMs !== undefined;
-    // Cap the backoff before jitter is applied. Capping afterwards would give all edges the same delay.
+    // Lower the maximum of the backoff instead of capping the result. That would remove the jitter, and all edges would
+    // dial at the same time.
     const backoffMaxMs = Math.min(redialBackoff.backoffMaxMs, Math.max(0, dialRoundMsMax - attemptMs));
     const pause = hasWorked
       ? retryDelayMs(quickRedialBackoff, this.#shortConnectionCount, random)

@@ -1,10 +1,7 @@
 /**
- * The RPC contracts between an edge (a node or cluster at a remote site) and its hub, the central cluster.
- *
- * To send a stream, the edge calls `plan` to learn which streams the hub collects, `position` to learn where to resume,
- * and `send`. To copy a stream of the hub, it calls `find`, `follow` and `followed`. `feeding` lists the sources of a
- * stream, so that cycles can be detected. The channels `live`, `calls` and `devices` carry bus events, service calls
- * and device states.
+ * The RPC contracts between an edge (a node or cluster at a remote site) and its hub, the central cluster. The edge
+ * makes all calls. Over them, the two sides copy the records of streams in both directions, and exchange events,
+ * service calls and device states.
  */
 import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { LogGeneration } from '../../state/streams/api/engine.js';
@@ -16,7 +13,10 @@ import type { CallMessage } from './call-message.js';
 import type { LiveMessage, LivePatterns } from './live-link.js';
 import type { FeedingStream } from './source-path.js';
 
-/** The hub's first message on a live link. It has the topic patterns that may cross, from the edge's point of view. */
+/**
+ * The hub's first message on the channel `live`. It has the topic patterns that may cross, from the edge's point of
+ * view.
+ */
 export interface LiveStart {
   readonly kind: 'start';
   readonly patterns: LivePatterns;
@@ -37,7 +37,7 @@ export interface FoundLog {
   readonly log: string;
   readonly next: number;
   /**
-   * Generations of the log, oldest first. A generation is the records that were appended during one opening of the log.
+   * Generations of the log, oldest first. A new generation begins each time the log is opened, as after a restart.
    * Nodes of an earlier release omit them.
    */
   readonly lives?: readonly LogGeneration[];
@@ -74,20 +74,32 @@ export type EdgeMethods = typeof edgeContract.methods;
 export const edgeContract = defineService('scalebus.edge', {
   version: '1.3.0',
   methods: {
+    /** The edge offers its streams. The hub yields those that it wants to copy, initially and after each change. */
     plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly CollectedStream[]>(),
     /**
      * Yields whether this hub node has lost its registry, initially and after each change. Fails with `stopped` when
      * the node begins to stop.
      */
     cutOff: stream<void, boolean>(),
+    /** Carries bus events and requests in both directions. */
     live: channel<LiveMessage, LiveMessage | LiveStart>(),
+    /** Carries service calls in both directions. */
     calls: channel<CallMessage, CallMessage>(),
+    /** Carries the states of the edge's devices to the hub. */
     devices: channel<unknown, true | ValuesRequest>(),
+    /**
+     * Returns the first sequence of an edge's log that the hub's `stream` does not have, from which the edge resumes.
+     */
     position: call<{ readonly stream: string; readonly log: string }, number>({ idempotent: true }),
+    /** Carries records to the hub, which responds with the first sequence that it has not stored yet. */
     send: channel<ChannelMessage, number>(),
+    /** Identifies the log of a hub stream that the edge wants to copy. */
     find: call<NamedStream, FoundLog>({ idempotent: true }),
+    /** Yields the records of a hub stream in encoded chunks. */
     follow: stream<FollowRequest, Uint8Array>(),
+    /** Reports how far the edge has copied a hub stream. */
     followed: call<FollowedPosition>({ idempotent: true }),
+    /** Lists the edge's own streams whose records reach a hub stream, so that the edge can detect a cycle. */
     feeding: call<NamedStream, readonly FeedingStream[]>({ idempotent: true }),
     // `file` and `fileParts` download a file of the hub. `ticket` is the signed part of its URL.
     file: call<{ readonly ticket: string }, HubFile>({ idempotent: true }),

@@ -73,7 +73,8 @@ export function edgeHandlers(
   const { bus, rpc } = host.clusterParts;
   const { clock, logger, metrics, readHeap, compressor = deflate } = host.environment;
   const concerns = healthOf(host);
-  // A position records how far a transfer has got. This limits how many of them an edge can create on the hub.
+  // For each log that an edge sends and each hub stream that it copies, the hub stores how far the copying has got. The
+  // edge chooses the names of these positions, so their total memory must be limited.
   const positions = new EdgePositions({ logger, concerns }, readHeap?.().limitBytes);
   const groupsOf = createGroupFinder(bus, clock);
   const authorizeEdge = (context: CallContext): Principal => admitEdge(access, context);
@@ -84,12 +85,14 @@ export function edgeHandlers(
   const running = new Map<string, () => void>();
   const receiveStates = receiveEdgeStates(host);
   const storeTransfer = createRecordIntake(host, streams, codec);
-  // Large values from an edge are pre-encoded in time slices before they are handled. The record extension of
-  // MessagePack is used only if the codec accepts it, because decoding it needs code generation, which a node may
-  // forbid.
+  // The hub passes a value from an edge on to other nodes, edges and streams. Encoding a large one for each of them
+  // would block the event loop, so it is encoded once, in time slices, before its message is handled. That may use the
+  // record extension of MessagePack only if the codec accepts it, because decoding it needs code generation, which a
+  // node may forbid.
   const allowsRecordExtension = codec.createEncoder(new Set()).takesPacked === true;
   const preEncode: Preparation = (message) => packMessage(message, allowsRecordExtension);
-  // Keyed by principal: changing an account creates a new principal, and closes the channels of the old one.
+  // The memory and rate limits that all `send` channels of one edge share. A change of the edge's account creates a new
+  // `Principal` object, so the edge then gets new limits with its new quotas.
   const limits = new WeakMap<Principal, Pick<StorePartsDeps, 'capacity' | 'throttle'>>();
   return {
     plan: ({ offered }, context) => {
@@ -98,7 +101,8 @@ export function edgeHandlers(
     },
     live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(preEncode, (messages, context) => {
       const edge = authorizeEdge(context).name;
-      // Make the hub's nodes drop dead connections on which this edge carried its live traffic before.
+      // The edge may open this channel because its previous connection has died without the hub noticing. Ask all hub
+      // nodes to check their connections to this edge, so that they stop routing requests to a dead one.
       void announceCarrier(host, edge);
       return serveLive(messages, { bus, logger, metrics, groupsOf, edge, quotas: quotasOf(context) }, access);
     }),
@@ -179,9 +183,9 @@ function followHandlers(
 }
 
 /**
- * Implements `cutOff`, which yields whether this node has lost its registry, so that an edge can move to another hub
- * node. Fails as soon as this node begins to stop. A hub without a registry is never cut off: it has no strict streams,
- * so each node can store records on its own.
+ * Implements `cutOff`, which yields whether this node has lost contact with the cluster's registry. Streams with strict
+ * replication then accept no records here, so the edge should move to another hub node. Fails as soon as this node
+ * begins to stop. A hub without a registry has no such streams, and always yields false.
  */
 async function* watchCutOff(
   { isPresent, state$ }: Pick<Registry, 'state$'> & { readonly isPresent: boolean },
@@ -229,13 +233,14 @@ function requireFollow(edge: Principal, stream: string): void {
 }
 
 /**
- * Fetches the log id, next sequence and generations of a stream from its leader. A generation is the records that were
- * appended during one opening of the log.
+ * Fetches the log id, next sequence and generations of a stream from its leader. A new generation begins each time the
+ * log is opened, as after a restart.
  */
 export async function findLog(streams: NodeStreams, stream: string): Promise<FoundLog> {
   const { id: log, next, definition, lives } = await streams.hostOf(stream).sourceInfo(stream, singleAttempt);
-  // A non-strict stream with two replicas (`copies`) moves records when it merges the replicas after a partition. If
-  // its leader does not report generations (`lives`), a reader would skip those records.
+  // With `copies: 2` and without `strict`, both replicas accept records during a partition, and merging them afterwards
+  // moves records to other sequences. A reader can follow that only by generation, and would otherwise skip records. A
+  // leader of an older release reports no generations, so such a stream is refused.
   const isCollectable = lives !== undefined || definition.copies !== 2 || definition.strict === true;
   if (log !== undefined && next !== undefined && isCollectable) return { log, next, ...(lives && { lives }) };
   throw new ClusterError('incompatible', `the leader of stream ${stream} has an older release: update it`);
@@ -243,7 +248,8 @@ export async function findLog(streams: NodeStreams, stream: string): Promise<Fou
 
 /**
  * Yields the plan of an edge, initially and after each change: those of its `offered` streams that the hub collects. A
- * transfer that would form a cycle is omitted, and a `Stoppage` reports it as a health warning (`concerns`).
+ * stream is omitted if copying it would make records flow in a cycle. A `Stoppage` then raises a health warning, until
+ * a later plan no longer has that problem.
  */
 async function* planFor(
   { streams, paths, logger, concerns, compressor }: HubParts,
@@ -307,7 +313,7 @@ function checkFollowedPatterns(patterns: readonly string[] = []): void {
   throw new ClusterError('too-large', `the patterns of a source may have ${charsMax} characters`, { ran: false });
 }
 
-/** Creates the limits that all channels of one edge share. */
+/** Creates the memory and rate limits for the records that one edge sends. */
 function createLimits(host: FeatureHost, edge: Principal): Pick<StorePartsDeps, 'capacity' | 'throttle'> {
   return { capacity: new EdgeCapacity(), throttle: createRecordThrottle(usageOf(host), edge, host.environment.clock) };
 }

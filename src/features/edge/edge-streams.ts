@@ -1,8 +1,10 @@
 /**
- * The local side of sending streams from an edge (a remote node) to its hub. Retention must not delete records that the
- * hub still needs, even while the hub is unreachable or after a restart. The edge therefore offers its streams, and
- * persists the hub's plan: which of them it collects, and how far it has stored them. A hold protects the records of a
- * log from a given sequence on. A transfer sends one stream to one stream of the hub.
+ * The local side of sending streams from an edge (a remote node) to its hub, the central cluster.
+ *
+ * The edge offers all its streams, and the hub responds with its plan: the streams that it collects, which means
+ * copies. Retention must not delete records that the hub still needs, even while the hub is unreachable or after a
+ * restart. So the edge persists the plan with the hub's positions, and places holds on its logs. A hold protects the
+ * records from a given sequence on.
  */
 import { isFileStream } from '../../cluster/access/system-names.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
@@ -37,7 +39,10 @@ export class OwnStreams {
     this.#paths = paths;
   }
 
-  /** Lists the streams to offer to the hub. `from` names the hub streams that feed one, for the detection of cycles. */
+  /**
+   * Lists the streams to offer to the hub. If a stream itself copies records from streams of the hub, `from` names
+   * those, so that the hub can detect a cycle.
+   */
   async offered(): Promise<readonly OfferedStream[]> {
     const offered: OfferedStream[] = [];
     for (const stream of this.#names()) {
@@ -59,8 +64,8 @@ export class OwnStreams {
   }
 
   /**
-   * Releases the initial holds of streams that the hub has decided on. `sent` then triggers retention, which may delete
-   * what no transfer holds.
+   * Releases the initial holds of streams for which the hub has decided whether it collects them. It then runs
+   * retention on each (`sent`), which can now delete the records that no other hold protects.
    */
   markDecided(offered: readonly OfferedStream[]): void {
     for (const { stream, log } of offered) if (this.#holds.release(log)) this.#local.sent(stream);
@@ -78,7 +83,8 @@ export class OwnStreams {
 
 /**
  * Protects the records that the hub may still need from retention, from the time a stream opens until the hub has
- * decided whether it collects it. After that, the transfers hold what they need.
+ * decided whether it collects it. A collected stream then gets a sender with its own hold, which moves with the hub's
+ * position.
  */
 export class InitialHolds {
   readonly #plan: StoredPlan;
@@ -90,7 +96,8 @@ export class InitialHolds {
 
   add(log: Log): void {
     const from = this.#plan.neededFrom(log.id);
-    // Clamp to the end of the log: if it has lost its tail, new records get sequences below the stored position.
+    // After a crash, the log may have lost its newest records, and end before the stored position. New records then get
+    // sequences below that position, so the hold must begin at the end of the log.
     if (from !== undefined) this.#holds.set(log.id, log.hold(Math.min(from, log.next)));
   }
 
@@ -124,7 +131,8 @@ export class StoredPlan {
 
   /**
    * Stores the plan. `offered` are the streams that the hub has decided on: it does not collect those that are missing
-   * from `states`. Throws like `StateTable.put`.
+   * from `states`. If that list is empty, as after a restart, the previous decisions stay. Throws like
+   * `StateTable.put`.
    */
   save(states: readonly SentStreamState[], offered: readonly OfferedStream[]): void {
     const collected = new Set(states.map(({ log }) => log));

@@ -1,8 +1,10 @@
 /**
- * Lets a stream (the target) collect the records of another stream (its source), in this cluster or at the hub of this
- * edge. A generation is the records that were appended to the source's log during one opening. The target stores its
- * position, the first sequence that it is missing, for each generation. That way it notices when a source has lost
- * records and reuses their sequences.
+ * Copies the records of one stream (the source) into another (the target). The source is in this cluster or, if this
+ * cluster is an edge at a remote site, in its central hub.
+ *
+ * A source can lose its newest records in a crash, and then gives their sequences to new ones. A sequence alone
+ * therefore does not identify a record. So a log begins a new generation each time it is opened, and the target stores
+ * its position, the first sequence that it is missing, for each generation.
  */
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
@@ -59,8 +61,9 @@ export class Follower {
   /** Raises a health warning for errors that only an operator can fix. */
   readonly #stoppage: Stoppage;
   /**
-   * Set when the target has more records of a generation (`life`) than the source has. That generation is refused from
-   * then on: the source would grow past the position, and its new records before the position would be skipped.
+   * Set when the target's position in a generation is beyond the end of the source, as after the source was restored
+   * from a backup. That generation is refused from then on. Otherwise copying would resume once the source has grown
+   * past the position, and silently skip the new records before it.
    */
   #aheadOfSource: { readonly life: string; readonly error: ClusterError } | undefined;
   #reader: ChunkSource | undefined;
@@ -136,7 +139,7 @@ export class Follower {
   async #copy(): Promise<void> {
     const { source, target, local, logger } = this.#parts;
     const found = await source.find();
-    // `lives` are the generations of the log. A source with an earlier release reports none, and counts as having one.
+    // A source with an earlier release reports no generations, so its whole log counts as one.
     const { log, next, lives = singleGeneration(log) } = found;
     const generation = generationAt(lives, next).id;
     if (this.#aheadOfSource?.life === generation) throw this.#aheadOfSource.error;
@@ -160,7 +163,7 @@ export class Follower {
     for await (const transfer of transfers) {
       if (this.#isStopped) return;
       await local.transfer(target, transfer);
-      // A transfer that ends where this run began is no progress.
+      // An empty chunk that only restates the start position is no progress, and must not reset the backoff.
       if (transfer.next === from) continue;
       this.#attempts = 0;
       this.#stoppage.end();
@@ -170,7 +173,8 @@ export class Follower {
 
   async #refuseAhead(generation: string, position: number): Promise<never> {
     const { source } = this.#parts;
-    // Check again: the other side of a partition may have added newer records since the first request.
+    // `next` was fetched before the position. Records may have been added and copied in between, for example on the
+    // other side of a partition, so fetch it again before the generation is refused for good.
     const { next } = await source.find();
     if (position <= next) throw new ClusterError('conflict', `${source.text} has changed meanwhile`);
     this.#aheadOfSource = { life: generation, error: aheadError(source.text, next, position) };
@@ -203,7 +207,8 @@ export class Follower {
   #retryReport(position: number, error: unknown): void {
     const { source, target, clock, logger } = this.#parts;
     logger.debug('a source has not heard how far it is collected', { stream: target, source: source.text, error });
-    // Without a reader, the next run reports its own start position. The source may come back with different records.
+    // If the run has ended, do not retry. The source may come back with different records, so this position could be
+    // wrong by then. The next run reports its own start position.
     if (this.#isStopped || this.#reader === undefined) return;
     const newest = this.#unreportedPosition ?? position;
     const pauseMs = retryPauseMs(clock, { budget: 'sources', pause: reportRetryMs }, error);

@@ -1,8 +1,12 @@
 /**
- * Helpers for copying the log of one stream (the source) into another stream (the target) without duplicates or gaps. A
- * generation is the records that were appended to a log during one opening. A source that has lost its tail reuses
- * sequences, so the target stores a position for each generation: the first sequence that it is missing. Sequences
- * start at 1. A transfer is a chunk of records of one generation, ready to be appended to the target.
+ * Helpers for copying the log of one stream (the source) into another stream (the target) without duplicates or gaps.
+ *
+ * A source can lose its newest records in a crash, and then gives their sequences to new ones. So a log begins a new
+ * generation each time it is opened, and the target stores a position for each generation: the first sequence that it
+ * is missing. Sequences start at 1, so the position of an unknown generation is 1.
+ *
+ * A `Transfer` is a chunk of records of one generation, ready to be appended to the target. Its field `log` has the id
+ * of the generation. The target accepts it if its position is at least `from`, and then advances to `next`.
  */
 import { must } from '../../base/assert.js';
 import { ClusterError } from '../../base/errors.js';
@@ -11,8 +15,8 @@ import { sliceRecords } from '../../io/storage/machine/record-cursor.js';
 import type { Chunk, ChunkSource, LogGeneration, Transfer } from '../../state/streams/api/engine.js';
 
 /**
- * Finds the first sequence of a source log that the target stream is missing. `fetchPosition` returns that for one generation, or
- * 1 if the target does not know the generation. Generations are transferred in order, so the newest known one decides.
+ * Finds the first sequence of a source log that the target stream is missing. `fetchPosition` returns the target's
+ * position in one generation. Generations are copied in order, so the newest one that the target knows decides.
  */
 export async function findPosition(
   generations: readonly LogGeneration[],
@@ -21,7 +25,8 @@ export async function findPosition(
   let end = Number.POSITIVE_INFINITY;
   for (const { id, first } of generations.toReversed()) {
     const position = await fetchPosition(id);
-    // Records beyond the end of a generation came from another copy of the source's disk, or were lost at the source.
+    // The position can be beyond the end of its generation, if the source has lost records that were already copied.
+    // The next generation has reused those sequences, so continue at its start.
     if (position !== 1) return Math.min(position, end);
     end = first;
   }
@@ -40,10 +45,7 @@ export function generationAt(generations: readonly LogGeneration[], sequence: nu
   return must(generations.findLast(({ first }) => first <= sequence) ?? generations[0], 'a life');
 }
 
-/**
- * Creates an empty transfer that advances the target's position in a generation to `next`. `log` holds the id of the
- * generation. `from` is the position that the target must have reached, so 1 always succeeds.
- */
+/** Creates an empty transfer that advances the target's position in a generation to `next`. It is always accepted. */
 export function skipTo(generation: string, next: number): Transfer {
   return { log: generation, from: 1, batches: [], next };
 }

@@ -1,7 +1,7 @@
 /**
- * An edge (a remote node or cluster) sends to a hub, a central cluster of which it knows several node addresses. An
- * edge node has a link to one hub node at a time. Strict streams need the hub's registry, so a hub node that has lost
- * it cannot store their records.
+ * An edge (a remote node or cluster) sends its records to a hub, a central cluster of which it knows several node
+ * addresses. An edge node has a link to one hub node at a time. A hub node is cut off if it has lost contact with the
+ * hub's Raft registry. It then cannot store records in streams with strict replication.
  */
 import { onAbort } from '../../base/abort-listener.js';
 import type { Clock } from '../../base/clock.js';
@@ -21,11 +21,14 @@ export interface HubChoiceDeps {
 }
 
 /**
- * Backoff between searches for another hub node. A registry election ends within the first delay, so it does not make
- * all edges move.
+ * Backoff between searches for another hub node. While the registry elects a leader, hub nodes can briefly report that
+ * they are cut off. The first delay is longer than an election, so that the edges do not all move because of one.
  */
 const searchPauses: Backoff = { backoffMs: 2000, backoffMaxMs: 15_000 };
-/** Time in which the address of a silent link must accept a new connection, on a fast network. */
+/**
+ * When a link is silent, its address is dialed again. It is suspect if that takes longer than this, plus twice the
+ * expected dial time.
+ */
 const dialGraceMs = 500;
 /** Time for which the last measured dial time is used as an estimate of the network's latency. */
 const latencyTtlMs = 60_000;
@@ -43,7 +46,7 @@ export interface LinkUser {
   /** MUST abort when the link is closed. */
   readonly ended: AbortSignal;
   readonly leave: () => void;
-  /** Whether another node of this edge also has a link. */
+  /** Whether another node of this edge also has a link, and could take over the traffic of this one. */
   readonly hasStandby: () => boolean;
   /**
    * Called with true when the link is silent and its address does not accept a new connection either, and with false
@@ -63,13 +66,12 @@ interface Search {
 /**
  * Chooses the hub node to which an edge connects, and moves to another one when that node is no longer useful. There
  * are three reasons to move:
- * - `cut-off`: the node is partitioned from its cluster. It still responds to the edge, but cannot write to strict
- *   streams.
+ * - `cut-off`: the node still responds to the edge, but is partitioned from its cluster.
  * - `stopping`: the node has begun to stop.
  * - `silent`: the node does not respond. This is detected long before the link would time out.
  *
- * The edge leaves only after it has found a working node. In particular, it leaves a partitioned node only for one that
- * is not, so that live events continue while the whole registry is down.
+ * The edge leaves only after it has found a working node. If the whole registry is down, all hub nodes are cut off. The
+ * edge then stays where it is, because events can still cross the link.
  */
 export class HubChoice {
   readonly #addresses: readonly string[];
@@ -119,7 +121,7 @@ export class HubChoice {
       searchAlternative(isSilent);
       if (!isSilent) setSuspect(false);
     };
-    // Silence is only worth detecting (`isWanted`) if another hub address or another node of this edge can take over.
+    // Watch for silence only while another hub address or another node of this edge could take over.
     onAbort(ended, watchSilence(clock, pulse, { isWanted: () => others.length > 0 || user.hasStandby(), onChange }));
     if (others.length === 0) return;
     // Run a separate search for each other node, so that an unresponsive one does not delay the rest.
@@ -133,9 +135,9 @@ export class HubChoice {
     try {
       for await (const isCutOff of client.cutOff()) onCutOff(isCutOff);
     } catch (error) {
-      // A stopping node soon refuses all records, but keeps the link open for its whole `drain`.
+      // A stopping node soon refuses all records, but keeps the link open until its shutdown is complete, so move now.
       if (readField(error, 'code') === 'stopped') search('stopping', ended);
-      // Otherwise the link has ended, which the agent reports, or the hub runs a release without this method.
+      // Otherwise the link has ended, which its user notices itself, or the hub runs a release without this method.
       else logger.debug('the hub does not say whether it is partitioned', { hub, error });
     }
     onCutOff(false);
@@ -155,7 +157,7 @@ export class HubChoice {
     const { level, text } = moveLogEntries[reason];
     const isCancelled = (): boolean => signal.aborted;
     let address: string | undefined;
-    // Round -1 has no delay. Only `cut-off` waits before its first attempt, because an election may end the partition.
+    // The first attempt is immediate (round -1), except for `cut-off`, which may end by itself after an election.
     for (let round = reason === 'cut-off' ? 0 : -1; address === undefined; round += 1) {
       if (round >= 0) await waitFor(clock, retryDelayMs(searchPauses, round, random), (wake) => onAbort(signal, wake));
       if (isCancelled()) return;
@@ -171,9 +173,11 @@ export class HubChoice {
    * Finds another address that responds while the address of a silent link does not.
    *
    * Silence alone is no reason to move: a link is also silent while a large chunk crosses a slow network, and an edge
-   * that moved each time would never finish sending it. So this compares new connections. The link's own address is
-   * dialed before and after the others, so that neither a single lost packet nor the end of a total outage causes a
-   * move.
+   * that moved each time would never finish sending it. So this compares new connections, in three steps:
+   * 1. Dial the current address. If it responds, stay.
+   * 2. Dial the other addresses. If none responds, stay.
+   * 3. Dial the current address again, and move only if it still does not respond. The first dial may have lost a
+   *    packet, or the whole network may have been down until step 2.
    */
   async #findAlternative(
     currentAddress: string,
@@ -189,7 +193,8 @@ export class HubChoice {
       this.#lastDial = { atMs: clock.now(), tookMs: clock.now() - fromMs };
       if (!signal.aborted) setSuspect(false);
     };
-    // Dials the current address. It is also true after an abort, because there is no reason to move then either.
+    // Dials the current address, and resolves with whether it has responded. An abort counts as a response, because
+    // there is no reason to move then either.
     const respondsInTime = async (expectedMs: number): Promise<boolean> => {
       if (!hasResponded && !signal.aborted) await endsInTime(clock, dialGraceMs + 2 * expectedMs, dial());
       return hasResponded || signal.aborted;

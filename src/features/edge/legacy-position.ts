@@ -1,4 +1,4 @@
-/** Compatibility with sources and stored positions of release 23bcc59, whose logs have no generations (`lives`). */
+/** Compatibility with sources and stored positions of release 23bcc59, whose logs have no generations. */
 import { ClusterError } from '../../base/errors.js';
 import type { LocalStreams } from '../../state/streams/api/engine.js';
 import type { FoundLog } from './edge-contract.js';
@@ -11,12 +11,17 @@ interface Parts {
 }
 
 /**
- * Migrates the position up to which the stream `target` has copied a source log. A generation (`lives`) is the range of
- * records that were appended during one opening of a log, and each now has its own position. An earlier release has
- * only one position, under the id of the log. That position is converted once, and is obsolete from then on. The
- * migration is recorded as the position 2 in a pseudo-log, because a log that was never copied has the position 1.
+ * Migrates the position up to which the stream `target` has copied the log of the stream `source`.
  *
- * Throws `incompatible` if the position was migrated, but the source is served by an earlier release.
+ * A log begins a new generation each time it is opened, and the target stores one position for each generation. An
+ * earlier release stored a single position, under the id of the log. This function moves that position to its
+ * generation, once.
+ *
+ * To remember that it has run, it stores the position 2 under a made-up id (`migrationMarker`). An id that was never
+ * stored has the position 1.
+ *
+ * Throws `incompatible` if the position was migrated, but the source is served by an earlier release. The old position
+ * is out of date by then, so records would be copied twice.
  */
 export async function migrateLegacyPosition(
   { source, target, local }: Parts,

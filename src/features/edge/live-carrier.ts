@@ -9,6 +9,7 @@ import type { SharedTable } from '../../cluster/table/api.js';
 export interface LiveCarrierParts {
   /** Name of this node. */
   readonly self: string;
+  /** A table in which each node of this cluster publishes its own rows, and sees those of the others. */
   readonly table: SharedTable;
   /** Key of this node's row in `table`. Nodes that use the same account at the same hub have the same key. */
   readonly row: string;
@@ -20,39 +21,39 @@ export interface LiveCarrierParts {
   readonly logger: Logger;
 }
 
-/**
- * An edge node that is connected to the hub. `place` is its position in the queue, and the node with the lowest is the
- * carrier. `isInDoubt` means that its link is suspect: it has gone silent, but is not closed yet.
- */
+/** Another node of this edge that is connected to the hub. */
 interface Candidate {
   readonly name: string;
+  /** The node with the lowest position is the carrier. */
   readonly place: number;
+  /** The node's link to the hub has gone silent, but is not closed yet. */
   readonly isInDoubt: boolean;
 }
 
 /** Delay before a closed channel is reopened, and between two takeover attempts. */
 const reopenMs = 2000;
 /**
- * Time for which a node whose own link was suspect waits before it takes over. After a total outage the links recover
- * one by one, and that of the carrier may be next.
+ * Time for which a node must wait to take over after its own link has recovered. After an outage of the whole network
+ * the links recover one by one, and the first node should not replace a carrier that is about to recover too.
  */
 const recoverMs = 12_000;
 
 /**
- * Elects the one node of an edge cluster that carries live traffic to and from the hub. Every node has its own
- * connection, but an event or a command must cross only once. An instance lives as long as one connection.
+ * Elects the carrier: the one node of an edge (a cluster at a remote site) that exchanges events, calls and device
+ * states with the hub, the central cluster. Every node has its own connection to the hub, but an event or a command
+ * must cross only once. An instance lives as long as one connection.
  *
- * Each connected node publishes its place in a queue in a shared table, so the node that has been connected longest is
- * the carrier. If the links of all nodes ahead are suspect, a node moves to the front, provided that it can reach the
- * hub itself. Nothing changes while no node can reach the hub.
+ * The connected nodes form a queue, and the first one is the carrier. A node joins at the end, and publishes its
+ * position in a shared table. If the links of all nodes ahead are suspect, a node moves to the front, provided that it
+ * can reach the hub itself. Nothing changes while no node can reach the hub.
  */
 export class LiveCarrier {
   readonly #parts: LiveCarrierParts;
   /** This node's position in the queue. Ties are broken by node name. */
   #queuePosition: number;
   /**
-   * Key of a row that exists while the link is suspect. It is a separate row, because earlier releases read only the
-   * row with the place.
+   * Key of a row that exists while the link is suspect. The flag is not added to the row with the position, because
+   * nodes of earlier releases parse that row as a plain number.
    */
   readonly #suspectRow: string;
   /**

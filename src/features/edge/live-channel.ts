@@ -56,17 +56,20 @@ function openLive(
   parts: LiveParts,
   access: Access,
 ): Outbox<LiveMessage | LiveStart> {
-  // The patterns that the edge may publish, subscribe to, respond to (`answer`) and send requests to.
+  // The topic patterns on which the edge may publish, subscribe, respond to requests and send requests.
   const { publish, subscribe, answer, request } = access.rightsOf(parts.edge);
   const queue = new PushQueue<LiveMessage | LiveStart>();
-  // Drop the queued messages immediately, because an edge that does not read would never reach the error behind them.
+  // Count the connection against the edge's quota. The callback closes it when the hub runs out of heap. It also clears
+  // the queue: the error is delivered after the queued messages, and an edge that has stopped reading would never get
+  // that far, so their memory would never be freed.
   const disconnect = parts.quotas?.connect((why) => {
     link.stop();
     queue.clear();
     queue.fail(new ClusterError('overloaded', why));
   });
-  // Each side sends events on `sent` and requests on `asked`, and receives them on `accepted` and `answered`. The hub's
-  // patterns therefore mirror those that it sends to the edge.
+  // Patterns are from the point of view of one side: it forwards events on `sent` and requests on `asked`, and receives
+  // them on `accepted` and `answered`. The message has the edge's view, and the `LiveLink` below gets the hub's, which
+  // is the mirror image.
   queue.push({ kind: 'start', patterns: { sent: publish, asked: request, accepted: subscribe, answered: answer } });
   const link = new LiveLink({
     ...parts,

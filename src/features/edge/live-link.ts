@@ -28,11 +28,14 @@ export interface LiveEvent {
   readonly topic: string;
   readonly value: unknown;
   readonly headers: LiveHeaders;
-  /** Groups that have a member on the sending side. Their members on the other side do not receive the event. */
+  /**
+   * The consumer groups that have a member on the sending side. A group must get each event only once, so its members
+   * on the other side are skipped.
+   */
   readonly groups: readonly string[];
 }
 
-/** The groups of this cluster that receive the events, and the requests, of a topic. */
+/** The consumer groups in this cluster that subscribe to a topic, and those that respond to its requests. */
 export interface TopicGroups {
   readonly subscribing: readonly string[];
   readonly responding: readonly string[];
@@ -44,7 +47,10 @@ export interface LivePatterns {
   readonly sent: readonly string[];
   /** Requests that this side forwards to the other. */
   readonly asked: readonly string[];
-  /** Events that the other side may send. Edges of earlier releases enforce this list and `answered`. */
+  /**
+   * Events that the other side may send. This class does not read it or `answered`, but edges of earlier releases
+   * enforce both.
+   */
   readonly accepted: readonly string[];
   /** Requests that the other side may send. */
   readonly answered: readonly string[];
@@ -57,8 +63,10 @@ export interface LiveLinkParts {
   readonly edge: string;
   readonly patterns: LivePatterns;
   /**
-   * The edge's principal, on the hub side. Its prefix is prepended to the topics of the edge's events, and of the
-   * requests to which it responds. It is undefined on the edge side, because an edge trusts its hub.
+   * The edge's account with its permissions. Set only on the hub side, because an edge trusts its hub.
+   *
+   * An account can have a topic prefix. With `/site1`, the edge's event `/boiler/t` becomes `/site1/boiler/t` at the
+   * hub, and the prefix is removed from requests to the edge.
    */
   readonly principal?: Principal;
   /** Quotas of the edge. Set only on the hub side. */
@@ -76,12 +84,16 @@ export interface LiveLinkParts {
 const requestTimeoutMaxMs = 60_000;
 
 /**
- * One side of the link that carries events and requests between an edge and its hub while they are connected. It stores
- * nothing: data that must survive an outage goes through streams.
+ * One side of the link that carries events and requests between an edge (a cluster at a remote site) and its hub (the
+ * central cluster) while they are connected. It stores nothing: data that must survive an outage goes through streams.
  *
  * The link subscribes to its patterns on the local bus and forwards what matches. It republishes what it receives, with
  * the edge's name added to the `via` header. A message that already has this name there is never forwarded again, which
  * prevents loops. The hub side also enforces the edge's permissions and quotas.
+ *
+ * A large value may already have been encoded. To avoid encoding it again, its bytes travel beside it as a "packed
+ * part": `withPackedPart` attaches them to a message, `takePackedPart` detaches them, `SharedEvent.findPacked` gets
+ * them from a bus event, and `packedOption` passes them to the bus.
  */
 export class LiveLink {
   readonly #dropped: Counter;
@@ -125,8 +137,7 @@ export class LiveLink {
       const pendingRequest = this.#pending.get(message.id);
       this.#pending.delete(message.id);
       if (message.kind !== 'answer') pendingRequest?.reject(refusalToError(message));
-      // A large value comes with its encoded bytes (the packed part), so that it need not be encoded again. Move them
-      // from the message to the value. The bus detaches them before it passes the response to a program.
+      // Only the value is returned to the bus, so move the encoded bytes from the message to the value itself.
       else pendingRequest?.resolve(withPackedPart(message.value, message.value, takePackedPart(message)));
     }
   }

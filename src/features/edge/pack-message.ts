@@ -7,12 +7,12 @@ import { setDecodedSize } from '../../io/codec/sliced-reader.js';
 import { packInSlices, packPlainInSlices } from '../../io/codec/sliced-writer.js';
 
 /**
- * On a hub, pre-encodes the value of a large event, request, call or response that came from an edge. It works in time
- * slices: the generator yields so that other work can run. Otherwise the hub would block the event loop while it
- * encodes the value for each of its other nodes, edges and streams. `takePackedPart(message)` returns the bytes, and
- * codecs can still find them after the value has passed through a program.
+ * Encodes the value of a large event, request, call or response that a hub has received from an edge, before the
+ * message is handled. The hub may pass the value on to many nodes, edges and streams, and encoding it for each of them
+ * would block the event loop. This generator does it once, and yields regularly so that other work can run.
  *
- * `allowsRecordExtension` allows the record extension of MessagePack. Decoding it needs code generation, which a node may forbid.
+ * `allowsRecordExtension` allows the record extension of MessagePack. Decoding it needs code generation, which a node
+ * may forbid.
  */
 export function* packMessage(message: unknown, allowsRecordExtension: boolean): Sliced<void> {
   const value = findValue(message);
@@ -22,13 +22,16 @@ export function* packMessage(message: unknown, allowsRecordExtension: boolean): 
   if (packed === undefined) return;
   // Record the size, so that the edge's quota check does not encode the value again.
   setDecodedSize(value, packed.plainBytes);
+  // Cache the bytes under the value, so that codecs find them even if application code publishes the value again.
   yield* rememberBytes(value, packed.bytes, false);
+  // Also attach them to the message, from which its handler gets them with `takePackedPart`.
   withPackedPart(message, value, packed.bytes);
   yield;
   // The quota check also needs the heap size of an open request. Compute it now, so that the result is cached.
   const kind = readField(message, 'kind');
   if (kind === 'call' || kind === 'request') toHeapBytes(kind === 'call' ? message : readField(message, 'event'));
-  // Sending copies the bytes, so let it run in a time slice of its own.
+  // The message is handled when this generator ends, and that copies the bytes. Yield once more, so that the copying
+  // does not share a time slice with the work above.
   yield;
 }
 

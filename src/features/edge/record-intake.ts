@@ -38,7 +38,7 @@ export function createRecordIntake(
 ): (transfer: Transfer, delivery: Delivery) => Promise<number> {
   const { clock, readHeap } = host.environment;
   const largeValueDecoder = codec.createDecoder(shareOfHeap('decodedValue', readHeap?.().limitBytes ?? 0));
-  // Values are validated by decoding them: small ones with `short`, and large ones with `largeValueDecoder`, which has a heap limit.
+  // Each value is validated by decoding it. Large values get their own decoder, which has a heap limit.
   const decoders = { short: streams.parts.decoder, long: largeValueDecoder };
   const slices = new SliceQueue(clock);
   const report = createReport(host);
@@ -54,8 +54,10 @@ export function createRecordIntake(
     // Run the first slice immediately. Most transfers need only one, and must not queue behind a long one.
     const firstSlice = work.next();
     const screened = firstSlice.done === true ? firstSlice.value : await slices.run(work);
-    // Refused records are dropped for good, so fail with a retryable error if the refusal may be wrong: a revoked
-    // principal refuses everything, and edges send their backlog before a starting hub has read the labels.
+    // The edge never resends a record that was refused for lack of permission, so a wrong refusal would lose it. In two
+    // cases the permission check may have been wrong, and the whole transfer fails so that the edge retries: the
+    // account has changed, after which its old `Principal` refuses everything, or a hub that has just started does not
+    // know the labels of the devices yet.
     if (edge.revoked.cancelled) throw new ClusterError('unavailable', `the account of edge ${edge.name} has changed`);
     if (screened.refused.count > 0 && isMissingLabels) {
       await ensureDirectory(host);
@@ -70,7 +72,7 @@ export function createRecordIntake(
 
 /**
  * Creates the function that reports dropped records: `refused` ones had no permission, and `unreadable` ones could not
- * be decoded or were too large, for the reason in `fault`.
+ * be decoded or were too large.
  */
 function createReport(host: FeatureHost<object>): (screened: Screened, delivery: Delivery) => void {
   const { logger, clock, metrics } = host.environment;

@@ -14,16 +14,18 @@ import { cutBatch, type Transfer } from '../../state/streams/api/engine.js';
 export type RecordThrottle = (transfer: Transfer) => AsyncIterable<Transfer>;
 
 /**
- * Throttles all records of one edge to its rate quota, without refusing any. Live events share the quota and cannot
- * wait, so records are taken in small steps that leave half of the burst free. `payer` is the edge, as the party whose
- * quota is charged. Returns `undefined` for an edge without a rate quota.
+ * Throttles the stream records that one edge sends to its hub, so that they stay within its quota of messages per
+ * second. Records are delayed and never refused. Returns `undefined` for an edge without such a quota.
+ *
+ * The quota is a token bucket that holds one second's worth. The edge's live events use the same bucket, and are
+ * dropped if it is empty. So records take their tokens in small steps, and always leave half of the bucket for events.
  */
 export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): RecordThrottle | undefined {
   const perSecond = payer.quotas.messagesPerSecondMax;
   if (perSecond === undefined) return undefined;
   const serialize = createSerializer();
   const chargeQuota = async (count: number): Promise<void> => {
-    // The burst is one second of quota. Wait until half of it would remain after these records.
+    // Wait until the bucket would still be half full after these records.
     const waitMs = usage.findWaitMs(payer, Math.min(perSecond, count + perSecond / 2));
     if (waitMs > 0) await sleep(clock, waitMs);
     usage.spendMessage(payer, count);

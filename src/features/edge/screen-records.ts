@@ -108,8 +108,9 @@ class RecordFilter {
   readonly #edge: Principal;
   readonly #decoders: ScreenDecoders;
   /**
-   * Patterns of the sources that do not begin with a wildcard. Their topics count as explicitly requested by the hub
-   * (`isAskedFor`), which an edge needs in order to send records on system topics.
+   * The patterns in the hub stream's definition that do not begin with a wildcard. An edge may send a record on a
+   * system topic only if such a pattern matches it, so that a catch-all pattern does not let system topics in by
+   * accident.
    */
   readonly #explicitPatterns: readonly string[];
   /** Cache of the permission check, by topic. */
@@ -126,8 +127,8 @@ class RecordFilter {
   }
 
   /**
-   * Decodes each value once, because only that proves that readers can. Returns the errors by sequence, if there are
-   * any.
+   * Decodes each value once, because nothing else proves that the readers of the stream will be able to. Returns the
+   * errors by sequence, or `undefined` if there are none.
    */
   *findErrors(batch: RecordBatch): Sliced<ReadonlyMap<number, string> | undefined> {
     let errors: Map<number, string> | undefined;
@@ -141,8 +142,8 @@ class RecordFilter {
         continue;
       }
       const head = this.#heads.read(bytes, headersStart, valueStart);
-      // The head is the metadata of a record. Readers treat a record with an unreadable head, or one that marks missed
-      // events, as a gap. They do not decode its value.
+      // The head is the metadata of a record. If it is unreadable, or marks the record as a placeholder for missed
+      // events, readers report a gap and never decode the value. So the value needs no check.
       if (head === undefined || head.missed !== undefined) continue;
       try {
         if (valueEnd - valueStart > shortValueBytesMax) yield* this.#decodeLong(cursor.value);
@@ -158,7 +159,8 @@ class RecordFilter {
 
   *#decodeLong(bytes: Uint8Array): Sliced<unknown> {
     const { short, long } = this.#decoders;
-    // `sharedByte` starts an encoding that is valid only on links. Use the readers' decoder, which refuses it by that
+    // A value that begins with `sharedByte` has an encoding that is valid only between nodes. The decoder for large
+    // values would accept it, but the readers of the stream cannot. So use their decoder, which throws at the first
     // byte.
     if (bytes[0] === sharedByte) return short.decode(bytes, 0, bytes.length);
     const work = long.decodeInSlices?.(bytes);
@@ -174,8 +176,8 @@ class RecordFilter {
   }
 
   /**
-   * Rewrites a batch without its dropped records. Records keep their sequences, so each consecutive run becomes a batch
-   * of its own in `runs`.
+   * Rewrites a batch without its dropped records and system headers, and appends the result to `runs`. The records of a
+   * batch must have consecutive sequences, so the batch is split wherever a record is missing.
    */
   clean(batch: RecordBatch, errors: ReadonlyMap<number, string> | undefined, runs: LogBatch[]): void {
     const writer = new RecordWriter(batch.body.length);
@@ -211,7 +213,8 @@ class RecordFilter {
     if (topic === '') return true;
     let isAllowed = this.#isAllowedByTopic.get(topic);
     if (isAllowed === undefined) {
-      // Require the leading slash. Without it, the topic would extend the account's prefix into a different one.
+      // The hub later prepends the account's prefix to the topic. Require the leading slash, because otherwise the
+      // prefix `/site1` and the topic `0/x` would give `/site10/x`, which belongs to another account.
       isAllowed =
         topic.startsWith('/') && this.#edge.allows('record', { topic, isAskedFor: this.#isExplicitlyRequested(topic) });
       if (this.#isAllowedByTopic.size >= cachedPermissionsMax) this.#isAllowedByTopic.clear();
@@ -221,8 +224,8 @@ class RecordFilter {
   }
 
   /**
-   * Checks an alarm by the value of the current record. The key in an alarm's topic need not name its device, but the
-   * value does.
+   * Whether the edge may send the current record, which is an alarm. That depends on the alarm's device. The topic need
+   * not name it, so it is read from the value.
    */
   #allowsAlarm(topic: string): boolean {
     const bytes = this.#cursor.value;

@@ -101,9 +101,9 @@ export class ServedCalls {
     };
     if (credit === 0) {
       const response = rpc.invoke(service, method, withPackedPart(input, input, packed), options);
-      // `packed`, the already encoded form of a large input, was attached to the input so that a link can send it
-      // without encoding it again. Detach it: a link has used it by now, and a local handler has not received the input
-      // yet.
+      // A large input comes with its encoded bytes, which were attached to it above so that a call to another node need
+      // not encode it again. Such a call has been sent by now. If the handler is on this node, it has not run yet, and
+      // may modify the input, which would make the bytes stale. So detach them here.
       takePackedPart(input);
       send({ kind: 'answer', id, value: await response });
       return;
@@ -123,8 +123,8 @@ export class ServedCalls {
 }
 
 /**
- * Ensures that the `via` header ends with the edge's name. An edge should append it itself, but the handler's node
- * accounts usage by that name, so the hub enforces it.
+ * Ensures that the `via` header ends with the edge's name. The node that handles the call charges its resources to that
+ * name, so the hub does not trust the edge to append it.
  */
 function withEdge(headers: CallRequest['headers'], edge: string | undefined): CallRequest['headers'] {
   const crossed = headers[viaHeader]?.split(' ') ?? [];

@@ -22,9 +22,11 @@ const queryTimeoutMs = 3000;
 
 /**
  * Prevents cycles among streams that copy records from other streams, their sources. A stream *feeds* another if its
- * records reach it, directly or indirectly. A cycle can span this cluster, its edges and its hub, so the search also
- * uses the offers of the edges, and queries the hub. An offer lists the streams of an edge, each with the hub streams
- * that feed it.
+ * records reach it, directly or indirectly.
+ *
+ * A cycle can span this cluster, its edges (remote clusters that connect to it) and its hub (the cluster that it
+ * connects to). The search queries the hub for its part. For the edges, it uses the offer that each sends when it
+ * connects: the list of its streams, each with the streams of this cluster that feed it.
  */
 export class SourcePaths {
   /** Offers of the edges that are connected to this node. */
@@ -75,8 +77,11 @@ export class SourcePaths {
   }
 
   /**
-   * Creates the function that lists the direct sources of a stream. `definition` replaces the stored definition of
-   * `stream`. `asking` is an edge that counts for a source of all edges (`*`), even if it has made no offer.
+   * Creates the function that lists the direct sources of a stream.
+   *
+   * With `stream` and `definition`, it uses that definition instead of the stored one, so that a change can be checked
+   * before it is stored. A source with `edge: '*'` stands for all edges that have offered such a stream. The edge in
+   * `asking` is always counted among them, because it may not have sent its offer yet.
    */
   async #createSourceFinder(query: {
     readonly stream?: string;

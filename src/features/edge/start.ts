@@ -26,9 +26,13 @@ export interface EdgeHostOptions {
 type EdgeHost = FeatureHost<EdgeHostOptions>;
 
 /**
- * Extends the streams of a node with the copying of records between streams and clusters. As a hub, the node serves the
- * edges that connect to it. With the `edge` option, it sends its own streams to a hub. In either case it runs the local
- * streams that collect records from other streams.
+ * Extends the streams of a node with the copying of records between streams and clusters. An edge is a cluster at a
+ * remote site, and its hub is the central cluster. A node can have three roles:
+ * - As a hub, it serves the edges that connect to it.
+ * - With the `edge` option, it sends its own streams to a hub.
+ * - It fills its streams whose definition names other streams as sources. Such a stream collects their records.
+ *
+ * The feature loader requires the name `extend`.
  */
 export function extend(host: EdgeHost): (streams: () => NodeStreams) => StreamsExtension {
   return (streams) => createExtension(host, streams);
@@ -82,8 +86,8 @@ async function describeTransfers(
 }
 
 /**
- * Starts serving edges once the first account exists. When an account changes, its links are closed, so that the edge
- * reconnects with its new permissions.
+ * Starts serving edges once the first account exists, because an edge needs one to log in. `revocations` fires for each
+ * change of an account. The account's links are then closed, so that the edge reconnects with its new permissions.
  */
 function watchAccounts({ clusterParts: { links }, options: { access } }: EdgeHost, serve: () => void): void {
   let isServing = access.accounts.size > 0;

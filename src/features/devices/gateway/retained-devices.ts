@@ -31,8 +31,8 @@ export class RetainedDevices {
   readonly #live = new WeakSet<DeviceSession>();
 
   /**
-   * `sinceMs` is the start of the connection. Retained values get an earlier time, so every live value of the
-   * connection is newer.
+   * Retained values are stored with a time before `sinceMs`, so that every live value of this connection is newer and
+   * replaces them.
    */
   constructor(deps: RetainedDeps, client: DeviceClient, sinceMs: number) {
     this.#deps = deps;
@@ -53,12 +53,12 @@ export class RetainedDevices {
   }
 
   /**
-   * Applies an item of a retained message. `source` is the topic on which it was retained. Returns the reason if the
-   * product's model refuses it.
+   * Applies one decoded item (a report, or an online or offline notice) of the message that is retained on `source`.
+   * Returns the reason if the item is a report that does not fit the model of the device's product.
    */
   take(item: DecodedItem, source: string): string | undefined {
-    // `isRemoved` means that a parent no longer lists this child. Ignore that if another client has the device, because
-    // it has then moved to another parent.
+    // A parent device, such as a Zigbee bridge, has removed this child from its list of children. If the child has a
+    // session with another client, it has moved to another parent and must stay online.
     if (item.kind === 'offline' && item.isRemoved === true && this.#isOfOtherClient(item.device)) return undefined;
     if (item.kind === 'online' || item.kind === 'offline') this.#states.take(item, source);
     if (item.kind !== 'report') return undefined;
@@ -107,8 +107,9 @@ export class RetainedDevices {
     const { sessions, devices, host } = this.#deps;
     const [session, name] = [sessions.find(device), refToName(device)];
     if (session !== undefined) devices.leave(session);
-    // The device is not online at this node (`held`), so only mark it offline in the directory. Unlike `leave`, this
-    // does not end a session at another node, to which the device may have moved.
+    // Without a session there is nothing to close, but the device directory may still show the device as online. So
+    // report it offline there, unless it is connected to this node in another way. If the device has moved to another
+    // node, the directory ignores this report.
     else if (host.held.find(name) === undefined) host.held.release(name, { state: 'offline', reason });
   }
 }

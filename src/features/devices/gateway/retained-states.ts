@@ -14,10 +14,13 @@ type Report = Extract<RetainedItem, { kind: 'report' }>;
 /** The callbacks through which `RetainedStates` applies its decisions. */
 export interface RetainedEffects {
   /**
-   * `assumed`: a retained message has brought the device online. `live`: a live message has, or another client carries
-   * it.
+   * Returns why a device has a session.
+   * - `assumed`: a retained message has brought it online, and no live message has confirmed that.
+   * - `live`: a live message has arrived for it, or its session belongs to another client.
+   * - `absent`: it has no session.
    */
   presenceOf(device: DeviceRef): 'live' | 'assumed' | 'absent';
+  /** Opens a session, which brings the device online. An origin is a device together with its parent, if it has one. */
   open(origin: DeviceOrigin): void;
   close(device: DeviceRef, reason: 'reported' | 'parent-offline'): void;
   /** Stores the values as the latest values, without publishing an event. */
@@ -26,9 +29,9 @@ export interface RetainedEffects {
 
 /** What the retained messages have said about one device. */
 interface RetainedState {
-  /** Whether each source topic says that the device is online. */
+  /** For each topic with a retained online or offline message about the device, which of the two it was. */
   readonly says: Map<string, boolean>;
-  /** The last report of each source topic. */
+  /** The last retained report on each topic. It is needed again if another topic has a value for the same property. */
   readonly reports: Map<string, Report>;
   /** The origin with which to open the device's session. Undefined until a retained message says that it is online. */
   origin: DeviceOrigin | undefined;
@@ -61,12 +64,12 @@ export class RetainedStates {
     this.#children = new BoundedMap(this.#devicesMax);
   }
 
-  /** Applies a retained item. `source` is its topic. A later item from the same source replaces the earlier one. */
+  /** Applies an item of the message that is retained on `source`. It replaces any earlier item from that topic. */
   take(item: RetainedItem, source: string): void {
     const state = this.#stateOf(item.device);
     if (item.kind === 'report') return this.#applyReport(state, item, source);
     // A device with `onlineForMs` is online for that long after it sent the message. The age of a retained message is
-    // unknown, so it is ignored.
+    // unknown, so the message cannot prove that the device is still online.
     if (item.kind === 'online' && item.onlineForMs !== undefined) return;
     const isLive = this.#effects.presenceOf(item.device) === 'live';
     if (item.kind === 'offline' && isLive) {
@@ -119,10 +122,13 @@ export class RetainedStates {
     const via = state.origin?.via;
     if (isReportedOffline(state)) effects.close(device, 'reported');
     else if (via !== undefined && effects.presenceOf(via) === 'absent') {
+      // The parent is not online. If nothing says that it is offline either, its retained message may still arrive, and
+      // this child is then reconciled again.
       if (isReportedOffline(this.#devices.get(orderKeyOf(via)))) effects.close(device, 'parent-offline');
       return;
     } else if (presence === 'absent' && state.origin !== undefined) effects.open(state.origin);
-    // A child propagates only changes, so that two devices that name each other as parent cannot cause a loop.
+    // A device that has a parent continues with its own children only if its presence has changed. Otherwise two
+    // devices that name each other as parent would recurse forever.
     if (via === undefined || effects.presenceOf(device) !== presence) this.#reconcileChildren(device);
   }
 
@@ -135,7 +141,8 @@ export class RetainedStates {
 
   #applyReport({ reports }: RetainedState, report: Report, source: string): void {
     this.#effects.keep(report);
-    // Topics that sort before `source` take precedence, so store their values again, with the first topic last.
+    // The call above has overwritten the values of other topics, but a topic that sorts earlier must win. So store the
+    // overwritten values of those topics again, in descending order of topic, because the last write wins.
     const precedingReports = [...reports].filter(([other]) => other < source).toSorted(([a], [b]) => (a < b ? 1 : -1));
     for (const [, other] of precedingReports) {
       const shared = Object.entries(other.properties).filter(([name]) => Object.hasOwn(report.properties, name));

@@ -16,7 +16,10 @@ const partBytesMax = 256 * 1024;
  * given a chunk size.
  */
 const wholeBytesMax = 8 * 1024 * 1024;
-/** The size that a request reserves in the limiter if its response has no file chunk, or a smaller one. */
+/**
+ * The limiter bounds the total size of all responses in progress. Each request reserves at least this much of that
+ * budget, even if its response has no file data.
+ */
 const responseBytesMin = 32 * 1024;
 
 export interface ServiceRequestHandlerDeps {
@@ -30,11 +33,17 @@ export interface ServiceRequestHandlerDeps {
 type RequestOfKind<Kind> = Extract<DeviceServiceRequest, { readonly kind: Kind }>;
 
 /**
- * Serves the requests that devices make to the cluster, after the gateway has authorized them. A device can request its
- * desired values (`wanted`), its pending firmware update (an order), a chunk of a file for which it has a signed
- * `ticket`, or a secret of its own in exchange for that of its product (provisioning). Other features implement these
- * as `DeviceServices`, and this class calls them within size and concurrency limits. All gateways of a node share one
- * instance.
+ * Serves the requests that devices make to the cluster, after the gateway has authorized them. The kinds of request
+ * are:
+ * - `wanted`: the desired values, which an operator wants the device to have.
+ * - `firmware`: the description of the device's pending firmware update.
+ * - `attributes`: both of these in one request, for devices that use the ThingsBoard protocol.
+ * - `file`: a chunk of a file. The `ticket` is the signed part of the file's URL, and grants the access.
+ * - `firmware-part`: a chunk of the file of the pending update.
+ * - `provision` and `provision-by-key`: a secret of the device's own, in exchange for the shared secret of its product.
+ *
+ * Other features implement the reads as `DeviceServices`, and this class calls them within size and concurrency limits.
+ * All gateways of a node share one instance.
  */
 export class ServiceRequestHandler {
   readonly #deps: ServiceRequestHandlerDeps;
@@ -59,7 +68,7 @@ export class ServiceRequestHandler {
     if (request.kind === 'provision') return this.#provision(device, request, client);
     if (request.kind === 'provision-by-key') {
       // ThingsBoard's form of provisioning, in which the request itself contains the product's key and secret. Verify
-      // the secret first, so that unauthenticated clients use no capacity.
+      // the secret before entering the limiter, so that unauthenticated clients cannot fill its queue.
       const admitted = (await this.#deps.loadProvisioner()).admitByKey(request, client.remote);
       return {
         issued: { accessToken: await this.#limiter.run(orderKeyOf(admitted.device), responseBytesMin, admitted.enrol) },
@@ -81,7 +90,7 @@ export class ServiceRequestHandler {
     { secretName }: RequestOfKind<'provision'>,
     { pass }: DeviceClient,
   ): Promise<DirectoryAnswer> {
-    // `enrol` issues a secret to the device. It is present only if the client has logged in with the product's secret.
+    // Only a client that has logged in with the shared secret of its product gets this function from its login.
     const enrol = pass?.enrol;
     if (enrol === undefined) throw new ClusterError('unauthorized', 'log in with the secret of the product first');
     const secret = await this.#limiter.run(orderKeyOf(device), responseBytesMin, () =>
@@ -91,9 +100,9 @@ export class ServiceRequestHandler {
   }
 
   /**
-   * Reads the desired values and the pending update for a ThingsBoard attributes request. A failing service is
-   * tolerated, so that the device still gets the rest of the response, which comes from the directory. Whatever is
-   * missing here reaches the device later as a command.
+   * Reads the desired values and the pending update for a ThingsBoard attributes request. The gateway adds the device's
+   * settings and latest values to the response. If a service fails, its result is omitted, so that the device still
+   * gets the rest. The omitted data reaches the device later as a command.
    */
   async #readAttributes(device: DeviceRef): Promise<DirectoryAnswer> {
     const skip = (error: unknown): undefined => {
@@ -141,6 +150,7 @@ export class ServiceRequestHandler {
   }
 }
 
+/** The responses for a service that no feature of this node implements. */
 const defaultServices: DeviceServices = {
   wanted: async () => ({ version: 0, values: {} }),
   file: () => Promise.reject(new ClusterError('not-found', 'this node serves no files')),

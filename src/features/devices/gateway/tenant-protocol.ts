@@ -16,19 +16,20 @@ import { CombinedProtocol } from '../protocols/combined-protocol.js';
 import { JsonProtocol } from './json-protocol.js';
 
 /**
- * The device protocol for the clients of tenants, the customers who share a cluster in isolation. It consists of JSON
- * and of the protocols that the broker's protocol lists in `forTenants`.
+ * The device protocol for the clients of tenants, the customers who share a cluster in isolation. It wraps the built-in
+ * JSON protocol, and those protocols of the MQTT broker that tenants may use (`forTenants`).
  *
- * The cluster-wide name of a tenant's product has the tenant as a prefix, but the inner protocols see only the tenant's
- * own names, without it. This class adds the prefix to each device in their results, so no payload can name a device
- * outside the tenant.
+ * The cluster-wide name of a tenant's product has the tenant as a prefix. The wrapped protocols work only with
+ * unprefixed names, such as `boiler`. This class removes the prefix from their input, and adds it to each device in
+ * their results, so no payload can name a device outside the tenant.
  */
 export class TenantProtocol implements DeviceProtocol {
   readonly name: string;
   readonly #inner: DeviceProtocol;
   /**
-   * The tenant-local view of each client. Views are cached because protocols key their state by client. Undefined if
-   * there is only JSON, which needs no view.
+   * For each client, the proxy without tenant names that the wrapped protocols get instead. Protocols key their state
+   * by the client object, so they must always get the same proxy. Undefined if only JSON is wrapped, which needs no
+   * proxy.
    */
   readonly #views: WeakMap<DeviceClient, DeviceClient> | undefined;
 
@@ -66,9 +67,12 @@ export class TenantProtocol implements DeviceProtocol {
 }
 
 /**
- * Creates the JSON protocol that is tried before all others, so that no protocol that the operator has configured can
- * change the meaning of a tenant's JSON messages. One exception: a filter of three levels such as `cmnd/plug/#` looks
- * like a JSON command filter, but is left to another protocol that recognizes it.
+ * Creates the JSON protocol, which is tried before all others, so that no protocol that the operator has configured can
+ * change the meaning of a tenant's JSON messages.
+ *
+ * There is one exception. Tasmota devices subscribe to filters such as `cmnd/plug/#`, which the JSON protocol would
+ * read as the commands of the device `plug` of the product `cmnd`. So a filter of three levels is left to another
+ * protocol if that one recognizes and grants it.
  */
 function createFirstJson(others: readonly DeviceProtocol[]): DeviceProtocol {
   const json = new JsonProtocol();
@@ -90,6 +94,7 @@ function toTenantClient(client: DeviceClient): DeviceClient {
   const { clientId, remote, tenant, user = '' } = client;
   return {
     clientId: toOwnName(clientId),
+    // A user name has the tenant either as a prefix, like a product, or as a suffix: `account@tenant`.
     user: findTenant(user) === undefined ? readLoginName(user).account : toOwnName(user),
     remote,
     tenant,
@@ -102,6 +107,7 @@ function toTenantClient(client: DeviceClient): DeviceClient {
   };
 }
 
+/** Adds the tenant prefix to every device in a decoding result, which is one item, a list of items or an error. */
 function toClusterDecoded(decoded: Decoded, client: DeviceClient): Decoded {
   if ('kind' in decoded) return toClusterItem(decoded, client);
   if (!('fault' in decoded)) return decoded.map((item) => toClusterItem(item, client));
@@ -109,7 +115,10 @@ function toClusterDecoded(decoded: Decoded, client: DeviceClient): Decoded {
 }
 
 function toClusterItem(item: DecodedItem, client: DeviceClient): DecodedItem {
+  // A `send` item is a response to the client, and names no device.
   if (item.kind === 'send') return item;
+  // A `more` item continues the decoding later: the gateway runs the directory query in `needs`, and passes the result
+  // to `read`. The query, its result and the items that follow must all be translated.
   if (item.kind !== 'more') return toClusterOrigin(item, client);
   return {
     kind: 'more',

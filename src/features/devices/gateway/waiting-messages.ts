@@ -1,7 +1,8 @@
 /**
  * Keeps the messages of one gateway client in order while one of them waits, for example for a login or a directory
- * lookup. The client's inbox chains each later message to `tail`. This class counts the chained work, so that the inbox
- * can refuse messages when too many are waiting.
+ * lookup. The queue is a promise chain: the caller chains the handling of each later message to `tail`, and passes the
+ * resulting promise to `hold`. This class counts those promises, so that the caller can refuse messages when too many
+ * are waiting.
  */
 export class WaitingMessages {
   /** Settles when the last queued work has finished. `undefined` if nothing is pending. */
@@ -10,7 +11,7 @@ export class WaitingMessages {
   #bytes = 0;
   #bytesSincePause = 0;
 
-  /** True once the queue is long. Further messages are then limited by their size. */
+  /** True once so many messages are queued that `waitingBytesMax` applies. A shorter queue has no size limit. */
   get isCrowded(): boolean {
     return this.#count >= waitingMax;
   }
@@ -21,8 +22,9 @@ export class WaitingMessages {
   }
 
   /**
-   * Counts the bytes of a message, and returns true when it is time to yield. Otherwise all queued messages would be
-   * decoded in one callback.
+   * Adds a message to the bytes queued since the last pause. Returns true if the caller must yield to the event loop
+   * before it decodes this message. Without such pauses the whole promise chain would run in one callback, and block
+   * the node.
    */
   needsPause(payloadBytes: number): boolean {
     this.#bytesSincePause += payloadBytes;
@@ -32,8 +34,8 @@ export class WaitingMessages {
   }
 
   /**
-   * Tracks `work` until it settles, and makes it the new `tail`. `messageBytes` is the size of the message that is held
-   * in memory meanwhile.
+   * Counts `work` as queued until it settles, and makes it the new `tail`. `messageBytes` is the size of the message
+   * that stays in memory meanwhile. It is omitted for work that stores no copy of a message, such as a lookup.
    */
   hold<T>(work: Promise<T>, messageBytes?: number): Promise<T> {
     const bytes = messageBytes === undefined ? 0 : messageBytes + waitingCostBytes;
@@ -50,8 +52,8 @@ export class WaitingMessages {
 }
 
 /**
- * Number of queued messages beyond which more are accepted only up to `waitingBytesMax`. A broker stops reading from a
- * client before it has this many messages pending, so its messages are never refused here.
+ * Number of queued messages from which more are accepted only up to `waitingBytesMax`. The node's MQTT broker stops
+ * reading from a client before this many of its messages are pending, so MQTT clients never reach the limit.
  */
 const waitingMax = 128;
 const waitingBytesMax = 1_048_576;

@@ -52,7 +52,10 @@ type Kind = TransportPlan['kind'];
 
 export const defaultLimits = read(listenerLimits, {});
 
-/** `cert` and `key` are optional here. `checkExposure` checks that they are given. */
+/**
+ * The TLS options of a listening socket. `cert` and `key` are optional in this schema, and `checkExposure` requires
+ * them.
+ */
 const serverTls = fields({ ...serverTlsFields.shape, ...certificateFields.shape });
 
 /** Validates the options of a listener. Throws `invalid-options` or `insecure-address`. */
@@ -61,9 +64,11 @@ export function planListener(rawOptions: DeviceListenerOptions): ListenerPlan {
   const { kind, ...endpoint } = readUrl(rawOptions);
   const of = `a listener for ${endpoint.scheme}://`;
   const tls = endpoint.isSecure ? { tls: rawOptions.connect === undefined ? serverTls : clientTls } : {};
-  // The first `read` only rejects options that this transport does not have. The second one parses the values.
+  // `read` validates an object against a schema. The first call uses the schema of this transport, only to reject the
+  // options of other transports. The second one parses the values into the type that all listeners share.
   read(fields({ ...commonFields.shape, ...transportShapes[kind], ...tls }), rawOptions, { of });
   const options: ListenerSettings = read(listenerFields, rawOptions, { of, withoutDefaults: true });
+  // Only validates the name.
   if (options.device !== undefined) toDevice('option device', options.device);
   const plan = { options, ...endpoint, ...planProtocolAndTransport(kind, options) };
   checkLogins(plan);
@@ -176,7 +181,8 @@ function planTransport(
     return { kind, filters: filters.map((filter) => `$share/${share}/${filter}`) };
   }
   if (kind !== 'tcp' && kind !== 'tcp-client') return { kind };
-  // A protocol with topics (`filters`) defaults to one message per line.
+  // A protocol that has `filters` works with MQTT-style topics. Over TCP each of its messages is a line of text, so the
+  // default is to split at line breaks. Any other protocol must be given a framing.
   const framing = options.frame ?? protocol.frame ?? (protocol.filters === undefined ? {} : { delimiter: '\n' });
   return { kind, framing: read(framingField, framing, { of: 'a listener', path: ['frame'] }) };
 }
@@ -214,7 +220,10 @@ function demandsCertificates({ tls }: ListenerSettings): boolean {
   return tls?.ca !== undefined && tls.mutual !== false;
 }
 
-/** Whether any certificate of the CA may send for any device, without `insecure` having allowed that. */
+/**
+ * Whether the listener demands a client certificate but does not map it to a device, so that any certificate of the CA
+ * may send for any device. False if the operator has accepted that with `insecure`.
+ */
 export function trustsAllCertificates({ options, transport }: ListenerPlan): boolean {
   const { listen, authenticate, insecure } = options;
   const isUnchecked = listen !== undefined && authenticate === undefined && insecure !== true;
@@ -222,8 +231,8 @@ export function trustsAllCertificates({ options, transport }: ListenerPlan): boo
 }
 
 /**
- * Whether protocol logins must have a secret, because the listener is exposed and nothing else authenticates its
- * clients.
+ * Whether the device protocol is the only thing that can authenticate the clients of a listener that other machines can
+ * reach, directly or through a proxy. The login messages of the protocol must then contain a secret.
  */
 export function needsSecrets({ options, address }: ListenerPlan): boolean {
   const { listen, authenticate, insecure } = options;

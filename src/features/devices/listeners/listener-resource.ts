@@ -26,13 +26,14 @@ export async function checkListener(
   resources: ListenerResources,
   document: ResourceDocument,
 ): Promise<void> {
-  // Variables are not expanded: the validating node may not be selected to run the listener, and need not have them.
+  // References to environment variables are not expanded. The node that validates the document may not be one of those
+  // that run the listener, so it may not have the variables.
   planListener(await documentToOptions(node, resources, document));
 }
 
 /**
- * Validates the document of a listener without a node. If the protocol comes from a module, only the individual fields
- * are checked.
+ * Validates the document of a listener without a running node. The protocol may be a JavaScript module, which is not
+ * loaded here. In that case each field is checked on its own, but not whether the fields fit together.
  */
 export async function checkListenerOffline(document: ResourceDocument): Promise<void> {
   const fields = readFields(document);
@@ -46,8 +47,8 @@ function readFields(document: ResourceDocument, variables?: Variables): Partial<
 }
 
 /**
- * Starts the listener of a document. If the node is one of several supervised processes on a machine, only one of them
- * runs a connectionless listener.
+ * Starts the listener of a document. A supervisor can run several node processes on one machine, which share their
+ * ports. A UDP, CoAP or HTTP listener then runs only in the process that gets a lock in the directory that they share.
  */
 export function runListener(
   node: HostNode,
@@ -62,16 +63,17 @@ export function runListener(
 }
 
 /**
- * Whether the transport has no lasting connections. If processes shared such a port, each request of a device could
- * reach a different process than the one that holds its commands.
+ * Whether the transport has no lasting connections. If several processes shared such a port, a device's poll for
+ * commands could reach one process while its commands are queued in another.
  */
 function isConnectionless(document: ResourceDocument): boolean {
   return /^(?:udp|coap|https?):/.test(readFields(document).listen ?? '');
 }
 
 /**
- * Runs a listener on this node. If several nodes would connect to the same peer, they elect one (`Candidacy`), and the
- * others stay paused.
+ * Runs a listener on this node. A listener that connects out, such as a Modbus poller, would read the same devices on
+ * every node that runs it. Those nodes therefore elect one of them (`Candidacy`), and the others keep their listener
+ * paused.
  */
 async function runOnNode(
   node: HostNode,
@@ -110,8 +112,9 @@ function isForOneNode({ connect, share }: DeviceListenerOptions): boolean {
 }
 
 /**
- * Converts a document to listener options, and loads the protocol and the `authenticate` hook if they are modules.
- * `resources` has the node's default protocol, and the `codeKey` with which code in documents is verified.
+ * Converts a document to listener options. The protocol and the `authenticate` hook may be JavaScript modules that are
+ * attached to the document. They are verified with the node's `codeKey`, and then imported. A document that names no
+ * protocol gets the node's default, `resources.protocol`.
  */
 async function documentToOptions(
   node: HostNode,
@@ -127,8 +130,7 @@ async function documentToOptions(
     (await protocolOfDocument(document, node.parts.clock, codeKey)) ??
     // A Modbus listener (`registers`) derives its own protocol, so it does not get the default one.
     (parsed.registers === undefined ? resources.protocol : undefined);
-  // `texts` has the fields as they were written. A field that was given with `!file` has the name of one of the
-  // `files`.
+  // With `authenticate: !file login.js`, the written value is the name of an attached file, so the hook is a module.
   if (files.has(String(readAnySpelling(texts, 'authenticate')))) {
     options['authenticate'] = readField(await importCode(document, 'authenticate', codeKey), 'authenticate');
     if (options['authenticate'] === undefined) {

@@ -1,8 +1,9 @@
 /**
- * The rules by which the cluster agrees on whether a device is online, and at which node. A node carries a device while
- * it has the device's connection. It sends a claim, its statement of the device's state, to the node that owns the
- * device's record in the directory. Claims can arrive late or conflict, as when a device reconnects to another node, so
- * the owner uses these pure functions to decide which one to store.
+ * The rules by which the cluster agrees on whether a device is online, and at which node.
+ *
+ * Each device has a record in the device directory, and one node owns that record. The node to which the device is
+ * connected sends the owner a claim, such as "online at node A" or "offline". Claims can arrive late or conflict, as
+ * when a device reconnects to another node, so the owner uses these pure functions to decide which one to store.
  */
 import type { DeviceState } from '../api/device.js';
 
@@ -13,11 +14,11 @@ export interface Claim {
   /** Higher each time a node of this name starts. */
   readonly epoch: number;
   /**
-   * Orders the claims about a device. The nodes that carry devices issue even versions. An odd version marks a claim
-   * that the record's owner has derived.
+   * Orders the claims about a device. The node to which a device is connected issues even versions. The owner of the
+   * record uses the next odd version for a claim that it derives itself, after the loss of a node or a partition.
    */
   readonly version: number;
-  /** The version at which the device connected. Set only while the node carries the device. */
+  /** Identifies the connection: the version of its first claim. Undefined in a claim that reports a disconnect. */
   readonly session?: number | undefined;
   readonly sinceMs: number;
   readonly reason?: string | undefined;
@@ -32,8 +33,8 @@ export interface Claim {
    */
   readonly untilMs?: number | undefined;
   /**
-   * Start of the period that ends at `untilMs`. Outages of the cluster since then extend the period. Earlier releases
-   * omit this field.
+   * Start of the period that ends at `untilMs`. If the cluster was unreachable for some time since then, the period is
+   * extended by that time. Earlier releases omit this field.
    */
   readonly heardMs?: number | undefined;
   /** The topic of one of the device's messages. Set only together with `untilMs`. */
@@ -52,8 +53,8 @@ export function judgeClaim(current: Claim | undefined, claim: Claim, isLive: (cl
     const isNewer = claim.epoch === current.epoch ? claim.version > current.version : claim.epoch > current.epoch;
     return isNewer ? 'accepted' : 'stale';
   }
-  // `unknown` means that a node has lost the edge of the device. The edge may have reconnected to another node, so such
-  // a claim never replaces that of another node.
+  // A node claims `unknown` when it loses the link to the edge at which the device is connected. If another node has
+  // made the current claim, the edge has probably reconnected there, and that node knows better.
   if (claim.state === 'unknown') return 'stale';
   const isConnectedElsewhere = current.session !== undefined && isLive(current);
   // A claim without a session reports a disconnect, which must not end a live connection at another node.
@@ -79,8 +80,9 @@ export function applyClaim(current: Claim | undefined, claim: Claim): Claim {
 }
 
 /**
- * Returns the claim for a device whose node is gone. The version is deterministic, so a repetition by another owner can
- * be recognised.
+ * Returns the claim for a device whose node has left the cluster. A device at an edge may still be connected there, so
+ * its state is `unknown`. The version depends only on the current claim, so if the record moves to a new owner that
+ * repeats this step, the result is recognisably the same claim.
  */
 export function toNodeLostClaim(current: Claim, wallMs: number): Claim {
   const state = current.edge === undefined ? 'offline' : 'unknown';
@@ -95,13 +97,16 @@ export function toNodeLostClaim(current: Claim, wallMs: number): Claim {
 }
 
 /**
- * Merges the claims from two sides of a partition. If their states differ, the result gets an odd version. The device's
- * node never issues one, so it notices that the record differs from its own claim, and announces it again.
+ * Merges the claims that the two sides of a partition have stored for one device. The newer one wins.
+ *
+ * If their states differ, the result gets an odd version. The device's node only issues even versions, so it notices
+ * that the record no longer has its own claim, and announces the true state again.
  */
 export function mergeClaims(one: Claim | undefined, other: Claim | undefined): Claim | undefined {
   if (one === undefined || other === undefined) return one ?? other;
-  // The side that could reach the node wins over the side that declared it lost. A `node-lost` claim is at most one
-  // version above the claim that it was derived from, so subtracting 1.5 ranks it just below that claim.
+  // Suppose that one side has the claim 10, and the other side could not reach its node and derived the `node-lost`
+  // claim 11 from it. The node was alive, so 10 must win. Subtracting 1.5 ranks 11 just below 10, but above all earlier
+  // claims.
   const rank = ({ version, reason }: Claim): number => (reason === 'node-lost' ? version - 1.5 : version);
   const newest = rank(other) > rank(one) ? other : one;
   return one.state === other.state ? newest : { ...newest, version: toOdd(newest.version) };
@@ -134,8 +139,8 @@ export class Versions {
   }
 
   /**
-   * Records a version that another node has issued. An application can publish any version, so a value near the limit
-   * of safe integers is ignored, because `next` could not count on from it.
+   * Records a version that another node has issued. Versions arrive in bus events, which an application can also
+   * publish with any number. One near the limit of safe integers is ignored, because `next` could not count on from it.
    */
   see(version: number): void {
     if (Number.isInteger(version) && version < 2 ** 52) this.#last = Math.max(this.#last, version);

@@ -37,18 +37,20 @@ interface SecretNote {
   readonly sinceMs: number;
   readonly old?: readonly OldSecret[];
   /**
-   * Set until the first login with the secret. Holds the state of the device at the time when the secret was issued.
+   * Set on a provisioned secret until the first login with it. It records the device's online state at the time of
+   * issue, against which `findEnrolRefusal` detects a later login.
    */
   readonly unused?: { readonly version: number; readonly wasOnline: boolean };
 }
 
-/**
- * The parts of a device's record that the functions in this file need. `entry` is its directory entry. `claim` is its
- * online state: `version` grows with each change, and `session` is the version at which it connected, set only while it
- * is connected.
- */
+/** The parts of a device's record in the directory that the functions in this file need. */
 export interface SecretRecord {
+  /** What an operator has registered for the device. Undefined for an unregistered device. */
   readonly entry?: { readonly secrets?: SecretMap; readonly parent?: string; readonly disabled?: boolean } | undefined;
+  /**
+   * The last online state that a node has reported for the device. `version` grows with each connect and disconnect.
+   * `session` is the version at which the current connection began, and is undefined while the device is disconnected.
+   */
   readonly claim?: { readonly version: number; readonly session?: number | undefined } | undefined;
 }
 
@@ -81,7 +83,8 @@ export function changeSecrets(record: SecretRecord, change: SecretChange): Secre
   // What remains is `issue`. A repeated request with the same secret changes nothing.
   if (note?.secret === secret) return secrets;
   const unused = { version: claim?.version ?? 0, wasOnline: claim?.session !== undefined };
-  // Earlier unused secrets are dropped, so that nobody can collect secrets and use them later.
+  // Start from an empty map, which drops earlier unused secrets. Otherwise someone who knows the product's secret could
+  // request a password and also a token, and keep one of them valid after the real device has been provisioned.
   return findEnrolRefusal(record) ?? withNote({}, name, { secret, sinceMs: change.nowMs, unused });
 }
 
@@ -92,8 +95,9 @@ export function findEnrolRefusal({ entry = {}, claim }: SecretRecord): string | 
   const { secrets = {} } = entry;
   const isUnused = (name: string): boolean => {
     const unused = findNote(secrets, name)?.unused;
-    // An older node admits a login without updating the note, so a newer claim also counts as a use. If the device was
-    // online when the secret was issued, only a new session counts, because its disconnect also raises `version`.
+    // A node of an older release admits a login without clearing `unused`. So the secret also counts as used if the
+    // device's online state has changed since it was issued. If the device was online at that time, its disconnect
+    // changes the state too, so only a new connection counts.
     const currentVersion = unused?.wasOnline === true ? claim?.session : claim?.version;
     return unused !== undefined && (currentVersion ?? 0) <= unused.version;
   };
@@ -111,8 +115,9 @@ export interface Proof {
 }
 
 /**
- * Tries the current secrets, and then each old secret in place of its successor. `name` is the secret that `verify`
- * reads, if it reads only one.
+ * Checks the credentials of a login, and returns `undefined` if they match no valid secret. `verify` compares them with
+ * a set of secrets. It is called with the current secrets, and then once for each old secret that is still valid, which
+ * takes the place of the secret that replaced it. `name` is the secret that `verify` reads, if it reads only one.
  */
 export function findProof(
   secrets: SecretMap,
@@ -174,7 +179,8 @@ function rotate(secrets: SecretMap, change: SecretChange & { readonly kind: 'rot
   if (currentSecret === secret) return secrets;
   const sinceMs = findNote(secrets, name)?.sinceMs ?? 0;
   if (overlap.sinceMs <= sinceMs) return 'its secret has just been changed: try again';
-  // The end of this overlap also disconnects logins with older secrets, so cap their overlaps at it.
+  // When the new overlap ends, all clients with an earlier secret are disconnected, including those of previous
+  // rotations. No previous overlap may therefore last longer than the new one.
   const earlier = listOldSecrets(secrets, name, nowMs)
     .filter((old) => old.secret !== secret && nowMs < overlap.untilMs)
     .map((old) =>

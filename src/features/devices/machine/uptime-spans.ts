@@ -4,13 +4,14 @@ export type Span = readonly [fromMs: number, toMs: number];
 /** After an outage, every device gets at least this long to reconnect. */
 export const reconnectGraceMs = 30_000;
 /**
- * Tolerance for the start of an outage. After a crash, the last span ends at its last save, so an outage can seem to
- * begin this long before a message that did arrive.
+ * Uptime is saved periodically, so after a crash the last span ends at its last save, although the cluster ran a little
+ * longer. A message that arrived up to this long after the recorded start of an outage still counts as before it.
  */
 const outageStartToleranceMs = 15_000;
 /**
- * Max time by which the reconnect periods after outages extend one timeout. The same limit applies separately to the
- * time in which logins were queued. Without it, recurring outages or queues would extend a timeout forever.
+ * A timeout is always extended by the full length of an outage. This limits the two further extensions, each on its
+ * own: the time to reconnect after outages, and the time in which logins were backlogged. Without a limit, recurring
+ * outages or backlogs would keep a dead device online forever.
  */
 const graceMsMax = 300_000;
 /** Max stored spans. Older outages are forgotten, and no longer extend timeouts. */
@@ -18,8 +19,10 @@ const spansMax = 100;
 
 /**
  * Keeps an outage of the cluster from being blamed on devices. It records when the cluster was listening to devices,
- * and extends a timeout, such as the time for which a silent device stays online, by the outages in between. All times
- * are on one monotonic clock.
+ * and does not count the gaps against a device's timeout.
+ *
+ * For example, a device goes offline after 10 minutes without a message. If the cluster is down for 4 of those minutes,
+ * the timeout ends after 14. All times are on one monotonic clock.
  */
 export class UptimeSpans {
   /** The known uptime, sorted and without overlaps. */
@@ -28,7 +31,7 @@ export class UptimeSpans {
   #loginQueueSpans: readonly Span[] = [];
   readonly #startMs: number;
 
-  /** `startMs` is when this node began to watch. */
+  /** `startMs` is when this node began to record uptime. */
   constructor(startMs: number) {
     this.#startMs = startMs;
   }
@@ -48,8 +51,11 @@ export class UptimeSpans {
 
   /**
    * Returns the end of a timeout that would run from `sinceMs` to `dueMs` without outages. During an outage the result
-   * grows with `nowMs`. Time in which logins were queued is added too, but only if `needsLogin` is set or an outage has
-   * already extended the timeout.
+   * grows with `nowMs`.
+   *
+   * A backlog of logins delays only a device that has to log in. It therefore extends the timeout in two cases: the
+   * caller knows that the device must log in (`needsLogin`), or there was an outage, after which devices must
+   * reconnect.
    */
   findEndMs(sinceMs: number, dueMs: number, nowMs: number, needsLogin = false): number {
     const endMs = this.#addOutages(sinceMs, dueMs, nowMs);
@@ -75,7 +81,8 @@ export class UptimeSpans {
       if (outageStartMs >= endMs) break;
       const outageEndMs = spans[index + 1]?.[0] ?? nowMs;
       const lostMs = outageEndMs - Math.max(outageStartMs, sinceMs);
-      // A device that was seen during an outage has another route to the cluster, such as an edge.
+      // Skip an outage that ended before the timeout began. Also skip one during which the timeout began: the device
+      // then got a message through in spite of the outage, for example through an edge node, and was not affected.
       if (lostMs <= 0 || sinceMs > outageStartMs + outageStartToleranceMs) continue;
       endMsMax += lostMs;
       endMs = Math.min(endMsMax, Math.max(endMs + lostMs, outageEndMs + reconnectGraceMs));

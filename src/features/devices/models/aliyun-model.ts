@@ -7,10 +7,8 @@ import { readEach, readListed, readRange } from './native-model.js';
 
 /**
  * Converts a thing model (TSL) of Aliyun IoT, in its complete or its simplified form, to the model of a product: the
- * properties, events and commands of one kind of device. The readers are generators (`Sliced`) that yield regularly, so
- * that a large file does not block the event loop.
- *
- * A `DocumentField` is a cursor into the file. Its `given` is `undefined` if the value is missing or empty.
+ * properties, events and commands of one kind of device. A `DocumentField` is a cursor into the parsed file. The
+ * readers are generators (`Sliced`) that yield regularly, so that a large file does not block the event loop.
  */
 export function* readAliyunModel(root: DocumentField): Sliced<ThingModel> {
   return {

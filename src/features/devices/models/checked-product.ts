@@ -54,8 +54,8 @@ export class CheckedProduct implements Product {
     properties: Readonly<Record<string, unknown>>,
     isPartial = false,
   ): Checked<Readonly<Record<string, unknown>>> {
-    // A `ValueCheck` collects the first error in `why`, and the number of unlisted fields in `unknown`. Its first
-    // argument selects the strict check for commands.
+    // A `ValueCheck` does not throw, but collects its findings. The first argument is `isCommand`: commands are checked
+    // strictly, whereas a device may send `null` and fields that the model does not list.
     const check = new ValueCheck(false, isPartial);
     return this.#toResult(check.fields(properties, this.#properties), check);
   }
@@ -77,6 +77,8 @@ export class CheckedProduct implements Product {
   #checkInput(name: string, input: unknown, check: ValueCheck): unknown {
     const { commands, properties } = this.model;
     const command = findOwn(commands, name);
+    // A product may declare its own `read` or `write`. If it declares no properties or no commands, they are not
+    // checked.
     if (command !== undefined) return command.input === undefined ? input : check.value('input', input, command.input);
     if (name === 'read') return properties === undefined ? input : this.#checkRead(input, check);
     if (name === 'write') return properties === undefined ? input : this.#checkWrite(input, check);

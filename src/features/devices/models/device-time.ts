@@ -32,22 +32,28 @@ export function findTimeField(properties: Readonly<Record<string, unknown>>): st
 }
 
 /**
- * Parses an epoch timestamp, or an ISO 8601 time. If the latter has no offset, `fromLocal` converts it to UTC from the
- * zone that `offsetAt` describes. An epoch timestamp stays in its unit: the gateway detects the unit, and reports an
- * implausible value.
+ * Parses a timestamp, and returns `undefined` if the value is none.
+ * - A `Date` or an ISO 8601 string gives milliseconds since 1970. A string without an offset is a local time, which
+ *   `fromLocal` converts to UTC. `offsetAt` returns the UTC offset of the local time zone at a given time.
+ * - A number stays in its unit, which can be anything from seconds to nanoseconds since 1970. The gateway later infers
+ *   the unit from the magnitude, and reports an implausible value.
  */
 export function findTime(value: unknown, offsetAt: Offsets = () => 0, fromLocal = toTimeInZone): number | undefined {
   if (typeof value === 'object' && value !== null) return isDate(value) ? fromMs(value.getTime()) : undefined;
   const epoch = typeof value === 'bigint' ? Number(value) : findNumber(value);
-  // Below 1e12 the unit is seconds, whose fraction must be preserved.
+  // A number below 1e12 is in seconds, so its fraction holds the milliseconds and must not be rounded away.
   if (epoch !== undefined) return epoch < 1e12 ? epoch : Math.round(epoch);
   const clockMs = typeof value === 'string' ? findIsoTimeMs(value) : undefined;
-  // The pattern matches a time with `Z` or an offset, which is already UTC.
+  // If the string has `Z` or an offset after the time, the parser has already converted it to UTC.
   if (clockMs === undefined || /:\d\d(?:\.\d+)? ?[Z+-]/i.test(String(value))) return clockMs && fromMs(clockMs);
   return fromMs(fromLocal(clockMs, offsetAt));
 }
 
-/** Returns 0 (an unset clock) for a time in milliseconds that is so early that it would be mistaken for seconds. */
+/**
+ * A device whose clock was never set sends dates near 1970. In milliseconds, such a date is below 1e12 (September
+ * 2001), and the gateway would mistake it for a recent time in seconds. So it becomes 0, which is implausible in any
+ * unit.
+ */
 function fromMs(timeMs: number): number {
   return timeMs < 1e12 ? 0 : timeMs;
 }

@@ -58,8 +58,8 @@ export class DocumentField {
   }
 
   /**
-   * Reads a map according to its declaration, except for the fields in `others`, which the caller reads itself. An
-   * empty value counts as not given.
+   * Validates this field as a map with the schema `group`, and returns the parsed values. The fields named in `others`
+   * are skipped, because the caller reads them itself. An empty string counts as a missing value.
    */
   fields<S extends Shape, Other extends string = never>(
     group: Group<S>,
@@ -71,7 +71,10 @@ export class DocumentField {
     return this.#read(group, Object.fromEntries(entries.map(([name, field]) => [name, field.given?.value ?? null])));
   }
 
-  /** Reads a map whose secrets may refer to environment variables. Errors do not quote a misplaced string. */
+  /**
+   * Like `fields`, for a map with secrets, which may refer to environment variables. If a string stands where a boolean
+   * or a collection is expected, the error does not quote it, because it may be a secret on the wrong line.
+   */
   secrets<S extends Shape>(
     group: Group<S>,
     options: Pick<ReadOptions, 'variables' | 'variablePrefix'>,

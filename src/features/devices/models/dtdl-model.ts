@@ -7,10 +7,9 @@ import { readEach, readListed } from './native-model.js';
 
 /**
  * Converts a model in DTDL 2, Azure's Digital Twins Definition Language, to the properties and commands of a product.
- * `first` is the interface of the device, and `others` are the interfaces that it refers to. Nothing is fetched. The
- * readers are generators (`Sliced`) that yield regularly, so that a large file does not block the event loop.
- *
- * A `DocumentField` is a cursor into the file. Its `given` is `undefined` if the value is missing or empty.
+ * `first` is the interface of the device, and `others` are the interfaces that it refers to, each as a cursor into its
+ * parsed file. Nothing is fetched. The readers are generators (`Sliced`) that yield regularly, so that a large file
+ * does not block the event loop.
  */
 export function* readDtdlModel(first: DocumentField, others: readonly DocumentField[]): Sliced<ThingModel> {
   const reader = new DtdlReader();

@@ -6,10 +6,8 @@ import { readListed, readRange } from './native-model.js';
 
 /**
  * Converts the thing model that the IoT platform JetLinks exports to the model of a product: the properties, events and
- * commands of one kind of device. The readers are generators (`Sliced`) that yield regularly, so that a large file does
- * not block the event loop.
- *
- * A `DocumentField` is a cursor into the file. Its `given` is `undefined` if the value is missing or empty.
+ * commands of one kind of device. A `DocumentField` is a cursor into the parsed file. The readers are generators
+ * (`Sliced`) that yield regularly, so that a large file does not block the event loop.
  */
 export function* readJetLinksModel(root: DocumentField): Sliced<ThingModel> {
   return {

@@ -8,11 +8,11 @@ import type { DocumentField } from './document-field.js';
 
 /**
  * Reads the model of a product (a kind of device) in the native YAML format of scalebus: its `properties`, `events`,
- * `commands` and `settings`, with their types and limits. Like all model readers, it is a generator that yields after
- * each member, so that a large file does not block the event loop.
+ * `commands` and `settings`, with their types and constraints. Like all model readers, it is a generator that yields
+ * after each member, so that a large file does not block the event loop.
  *
- * A `DocumentField` is a cursor into the file. `at` selects a child by its exact name, and `part` by any accepted
- * spelling. `given` is `undefined` if the value is missing or empty. `fields` reads all fields except the listed ones.
+ * A `DocumentField` is a cursor into the parsed file. Its method `fields` parses a map with a schema, and skips the
+ * listed keys, which the caller then reads itself.
  */
 export function* readNativeModel(root: DocumentField): Sliced<ThingModel & Pick<ProductModel, 'settings'>> {
   return withoutUndefined({
@@ -58,7 +58,7 @@ function* readCommand(field: DocumentField): Sliced<CommandModel> {
 
 const limits = ['min', 'max', 'lengthMax', 'oneOf', 'fields', 'items'];
 
-/** The limits that a value of each type can have. */
+/** The constraints that a value of each type can have. */
 export const limitsOf: Readonly<Record<ValueModel['type'], readonly string[]>> = {
   number: ['min', 'max', 'oneOf'],
   integer: ['min', 'max', 'oneOf'],

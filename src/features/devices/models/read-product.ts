@@ -29,11 +29,12 @@ export function* readProductInSlices(
   variables?: Variables,
 ): Sliced<ProductModel> {
   const root = new DocumentField(document, [], typed);
-  // `part` selects a child under any accepted spelling, and `given` is `undefined` if it is missing or empty.
+  // A document with a `kind` is in the native format. Any other may be the model of another platform.
   const foreign = root.part('kind').given === undefined ? yield* findForeignModel(root.items()) : undefined;
   if (foreign !== undefined) return { name: defaultName, ...foreign };
   root.part('kind').given?.word(['product']);
-  // The policy consists of all fields except the listed ones, which are read separately.
+  // Read the options that say how the product's devices are treated, such as `ifUnknown`. The listed fields are skipped
+  // here, and read separately.
   const policy = root.fields(productFields, [
     'kind',
     'name',

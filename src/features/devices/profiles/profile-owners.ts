@@ -4,21 +4,24 @@ import type { Profile, TopicEntry } from './read-profile.js';
 import type { TopicTemplate } from './topic-template.js';
 
 /**
- * Derives the topic permissions of devices from a profile, a device protocol written in YAML. For each topic, the
- * result says which device it belongs to, and which devices may publish on it (`senders`).
+ * Derives the topic permissions of devices from a profile, a device protocol written in YAML. A profile has entries for
+ * the topics that devices publish on (`topics`), entries for the topics of their commands (`commands`), and further
+ * filters that they may subscribe to (`ignore`).
  *
- * Devices are given as `product/id` patterns. `{device}` stands for that level of the topic, and `*` for a name that
- * the topic does not reveal. For example, `tele/{device}/STATE` belongs to `tasmota/{device}`. A skipped entry has only
- * a topic, and its messages are not decoded.
+ * Each `TopicOwner` in the result says which device a topic belongs to, and which devices may publish on it
+ * (`senders`). Devices are given as `product/id` patterns, in which `{device}` stands for that level of the topic, and
+ * `*` for a name that the topic does not reveal. For example, `tele/{device}/STATE` belongs to `tasmota/{device}`.
+ *
+ * A parent (`via`) is a device that publishes for its children, such as a Zigbee bridge for its lamps.
  */
 export function profileToOwners(profile: Profile): readonly TopicOwner[] {
   const { topics, commands, ignore } = profile;
-  // The parent devices that the entries name. `viaId` is the id of the parent, and `deviceId` that of the device.
+  // The patterns of all parents that the entries name.
   const parents = new Set(
     topics.flatMap((entry) => (entry.viaId === undefined ? [] : parentPattern(profile, entry.topic, entry.viaId))),
   );
-  // If the profile has a single fixed parent (a bridge), that parent may also publish on child topics that do not name
-  // it.
+  // If all entries name the same parent without variables, such as `zigbee2mqtt/bridge`, that parent may also publish
+  // on the topics that do not mention it. The list has that one pattern, or is empty.
   const bridge = parents.size === 1 ? [...parents].filter((parent) => !/[{*]/.test(parent)) : [];
   // For a topic that names no parent: the product whose devices may publish on it on behalf of their children.
   const parentProduct = profile.viaProduct ?? (parents.size === 0 ? undefined : (profile.product ?? '*'));
@@ -32,13 +35,16 @@ export function profileToOwners(profile: Profile): readonly TopicOwner[] {
       ...(parent.length === 0 && { parentProduct }),
     };
   };
+  // A skipped entry has only a topic, and discards the messages that match it. Those without `{device}`, such as
+  // `zigbee2mqtt/bridge/#`, do not say whose topics they cover.
   const skippedEntries = topics.filter(({ isSkipped, topic }) => isSkipped && !topic.names.includes('device'));
   const overlapsSkippedEntry = ({ topic }: Pick<TopicEntry, 'topic'>): boolean =>
     skippedEntries.some((entry) => filtersOverlap(entry.topic.filter, topic.filter));
   const anyDevice = `${profile.product ?? '*'}/*`;
   return [
-    // The first matching owner applies. These commands come first, because a skipped entry often exists only to keep
-    // their topics from matching a wider entry.
+    // The first matching owner applies, so the order matters. A profile often skips its own command topics, such as
+    // `shellies/{path...}/command`, so that a wider entry such as `shellies/{device}/{path...}` does not read them as
+    // reports. Those commands come first here too, or the wider entry would decide who owns their topics.
     ...commands.filter(overlapsSkippedEntry).map(({ topic }) => ownerOfTopic(topic)),
     ...topics
       .filter((entry) => !skippedEntries.includes(entry))
@@ -58,8 +64,8 @@ function ownerOfEntry(
   const device = `${product}/${deviceId}`;
   const parent = viaId === undefined ? [] : [parentPattern(profile, topic, viaId)];
   const specificSenders = [device, ...parent].filter(isSpecific);
-  // If only the payload names the device (`isCommon`), any device of the product may publish, and the gateway checks
-  // the name.
+  // If all devices publish on the same topic and only the payload names the device, the topic cannot restrict the
+  // sender. Any device of the product may then publish, and the gateway checks the name after decoding.
   const senders = specificSenders.length === 0 && isCommon ? [device, ...parent] : specificSenders;
   return { topic: topic.text, device, senders, ...(!parent.some(isSpecific) && { parentProduct }) };
 }

@@ -1,8 +1,11 @@
 /**
- * Runs a profile: a device protocol written in YAML, whose entries map MQTT topics such as `tele/{device}/STATE` to
- * reports, events and replies with CEL expressions. The gateway calls it to decode messages into such items, and to
- * encode commands. A child is a device behind a parent (`via`), such as a lamp behind a Zigbee bridge, and a parent may
- * publish a list of its children. `changed` is an expression, such as a press counter, that suppresses repeated events.
+ * Runs a profile: a device protocol written in YAML. Each of its entries matches an MQTT topic such as
+ * `tele/{device}/STATE`, and has CEL expressions that produce decoded items: reports, events, replies and online
+ * states. The expressions are evaluated in a `Scope`, which holds the payload and the topic variables, such as
+ * `{device}`.
+ *
+ * A child is a device behind a parent (`via`), such as a lamp behind a Zigbee bridge. A parent may publish a retained
+ * list of its children, which brings them online.
  */
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../config/field-errors.js';
@@ -38,9 +41,8 @@ import { toClusterName } from '../../../base/tenant-names.js';
  * Implements `DeviceProtocol` by interpreting a compiled profile. The first entry whose topic and condition match
  * decodes a message, or encodes a command.
  *
- * Most messages are decoded without state. Per connection, the protocol remembers the topic variables that commands
- * need, the devices named in each list of children, and the parents whose retained messages were replayed. Only the
- * values of `changed` outlive a connection. All of this state is bounded.
+ * Most messages are decoded without state. The exceptions are the mutable fields below, which are all bounded. A
+ * `ClientMemory` is a map for each client connection, and ends with it.
  */
 export class ProfileProtocol implements DeviceProtocol {
   readonly name: string;
@@ -52,20 +54,25 @@ export class ProfileProtocol implements DeviceProtocol {
   /** The filters that devices may subscribe to: those of the command topics, and those in `ignore`. */
   readonly #grantedFilters: readonly string[];
   readonly #unknownTopic: DeviceFault;
-  /** For each device, the last values of the topic variables that its commands need. */
+  /**
+   * For each device, the last values of the topic variables that its commands need. For example, a command topic may
+   * contain `{application}`, which is known only from the topics that the device has published on.
+   */
   readonly #topicVariables = new ClientMemory<Scope>();
-  /** For each topic, the devices that its last list has named. */
+  /** For each topic with a list of children, the devices that its last message has named. */
   readonly #listedDevices = new ClientMemory<ReadonlyMap<string, DeviceOrigin>>();
   /**
-   * The topics with the states of children, if the profile has a retained list of children. Lists come last, so that an
-   * offline child does not appear online briefly.
+   * The topics whose retained messages are replayed when a parent comes online. Empty unless the profile has a list of
+   * children. The topics with the state of a single child come before the lists, because a list alone would briefly
+   * bring an offline child online.
    */
   readonly #childTopics: RetainedWish['topics'];
   /** The parents for which the retained messages of the children were already replayed. */
   readonly #replayedParents = new ClientMemory<true>();
   /**
-   * The last result of `changed`, by device and topic. It outlives connections, because a button may reconnect for each
-   * press.
+   * Some devices repeat their last event in every status message. The expression `changed` of an entry extracts a
+   * marker, such as a count of button presses, and an event is dropped if its marker is unchanged. This map has the
+   * last marker by device and topic. It outlives connections, because a button may reconnect for each press.
    */
   readonly #lastChanged = new BoundedMap<string, string>(100_000);
 
@@ -115,7 +122,7 @@ export class ProfileProtocol implements DeviceProtocol {
       }
       return this.#unknownTopic;
     } catch (error) {
-      // An empty message only removes a retained one.
+      // An empty payload is how MQTT deletes a retained message, so it is no error if the expressions cannot read it.
       return message.payload.length === 0 && error instanceof ClusterError
         ? []
         : { ...toDeviceError(error), ...(matched && this.#findSender(matched, message.topic)) };
@@ -123,13 +130,14 @@ export class ProfileProtocol implements DeviceProtocol {
   }
 
   /**
-   * A filter alone does not identify a device: group topics have the same form, and other programs subscribe to
-   * commands too. The user name or the client id must therefore match the device.
+   * Returns the device that subscribes to its own commands with this filter. The subscription then brings it online.
+   * The filter alone proves nothing: the topic of a group of devices has the same form, and monitoring programs
+   * subscribe to commands too. So the user name or the client id must also match the device.
    */
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
     // With `onlineForMs`, the state of a device follows its messages, and must not end with a connection.
     if (this.#profile.onlineForMs !== undefined) return undefined;
-    // A filter that also matches the messages of devices belongs to an observer, which must not take them over.
+    // A client that also subscribes to what devices publish is a monitoring program, and not the device itself.
     return this.filters.some((readFilter) => filtersOverlap(readFilter, filter))
       ? undefined
       : this.#findSubscriber(filter, client);
@@ -210,8 +218,8 @@ export class ProfileProtocol implements DeviceProtocol {
   }
 
   /**
-   * Decodes a message with its matching entry, once, or with `each` once per item. A failing item does not affect the
-   * others.
+   * Decodes a message with its matching entry. If the entry has `each`, that expression returns an array, and the entry
+   * is applied to every element. An element that fails does not affect the others.
    */
   #decodeWithEntry(entry: TopicEntry, scope: Scope, client: DeviceClient, message: TransportMessage): Decoded {
     if (entry.payload !== undefined) scope['payload'] = entry.payload(scope);
@@ -230,15 +238,17 @@ export class ProfileProtocol implements DeviceProtocol {
         return [];
       }
     });
-    // A preview only looks for the device of a message, so it must not change state.
+    // An entry with `each`, `retained` and `online` reads a list of children. A preview decodes a message only to find
+    // its device, so it must not replace the remembered list.
     const isList = entry.retained !== undefined && entry.online !== undefined && message.isPreview !== true;
     if (isList) decoded.push(...this.#findRemoved(decoded, client, message.topic, errors.length === 0));
     return errors.length === 0 ? decoded : withErrors(decoded, errors, this.#findSender(entry, message.topic));
   }
 
   /**
-   * Returns `offline` items for the devices that a retained list no longer names, since each list replaces the previous
-   * one. If an item was unreadable (`isComplete` is false), nothing is removed, because that item may name any device.
+   * Returns `offline` items for the devices that a list of children no longer names, since each list replaces the
+   * previous one. If an element was unreadable (`isComplete` is false), nothing is removed, because that element could
+   * be any of the missing devices.
    */
   #findRemoved(
     items: readonly DecodedItem[],
@@ -274,7 +284,7 @@ export class ProfileProtocol implements DeviceProtocol {
       `${origin.device.product}/${origin.device.id} ${message.topic.slice(0, 256)}`,
     );
     const [last, next] = [this.#lastChanged.get(key), toJson(counter).slice(0, 256)];
-    // A retained message can be older than the last live one.
+    // A retained message can be older than the last live one, so it must not overwrite a known marker.
     if (message.isRetained !== true || last === undefined) this.#lastChanged.set(key, next);
     return last === next ? items.filter(({ kind }) => kind !== 'event') : items;
   }
@@ -298,7 +308,10 @@ export class ProfileProtocol implements DeviceProtocol {
     this.#topicVariables.set(client, device, variables);
   }
 
-  /** Returns the device that the topic names, or else the parent that it names. */
+  /**
+   * Finds the device to which a decoding error is attributed: the one that the topic names, or else the parent that it
+   * names. `deviceId` and `viaId` are templates such as `{device}`, or `*` if the topic does not determine the id.
+   */
   #findSender({ topic: template, deviceId, viaId }: TopicEntry, topic: string): Pick<DeviceFault, 'sender'> {
     const names = template.match(topic) ?? {};
     const deviceProduct = names['product'] ?? this.#profile.product;
@@ -348,7 +361,8 @@ function readItems(entry: TopicEntry, scope: Scope, origin: DeviceOrigin, missin
   const isOnline = entry.online && evaluateCondition(entry.online, scope);
   if (isOnline === false) return [{ kind: 'offline', ...origin }];
   if (isOnline === true) items.push({ kind: 'online', ...origin });
-  // One item without values must not fail the other items of its message.
+  // In an array, an element may lack the keys of the report. That is logged, and the element's event or reply is still
+  // read.
   const properties =
     entry.each === undefined ? (entry.report?.(scope, missing) ?? null) : runOptional(entry.report, scope, missing);
   if (isRecord(properties)) {
@@ -377,6 +391,7 @@ function findReply(entry: TopicEntry, scope: Scope, origin: DeviceOrigin): Decod
   return { kind: 'reply', ...origin, commandId, success, output, ...(entry.more?.(scope) === true && { more: true }) };
 }
 
+/** Evaluates an optional expression. Its default is the current element of `each`, or else the parsed payload. */
 function orValue(expression: Expression | undefined, scope: Scope, missing?: ClusterError[]): unknown {
   return expression === undefined ? (scope['item'] ?? scope['value']) : expression(scope, missing);
 }

@@ -47,7 +47,10 @@ export interface Profile {
   readonly onlineForMs: number | undefined;
   readonly topics: readonly TopicEntry[];
   readonly commands: readonly CommandEntry[];
-  /** Variables in command topics whose values come from the latest message of the device. */
+  /**
+   * The variables in command topics that a command cannot supply itself, such as `{application}`. Their values are
+   * remembered from the topics on which the device last published.
+   */
   readonly remembered: readonly string[];
   /** Additional filters that devices may subscribe to. */
   readonly ignore: readonly string[];
@@ -75,7 +78,8 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
     throw root.part('topics').error("give a list, such as [{ topic: 'meters/{device}', report: value }]");
   }
   const knownVariables = new Set([...commandVariables, ...topics.flatMap(({ topic }) => topic.names)]);
-  // The ways in which the entries match replies to commands. A command may only choose among these.
+  // How the entries of `topics` match a reply to its command: by the command's id, or by taking the next message
+  // (`reply: next`). A command may only use a mode that some entry implements.
   const replyModes = new Set(
     fields.flatMap((field) => field.part('reply').given ?? []).map(({ value }) => (value === 'next' ? value : 'id')),
   );
@@ -91,12 +95,13 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
     remembered: [...new Set(commands.flatMap(({ topic }) => topic.names))].filter(
       (name) => !commandVariables.includes(name),
     ),
+    // A level that contains `*` becomes the MQTT wildcard `+`.
     ignore: ignore.map((filter) => filter.replaceAll(/[^/]+/g, (level) => (level.includes('*') ? '+' : level))),
   };
 }
 
 function readTopic(field: DocumentField, language: ProfileLanguage, product: string | undefined): TopicEntry {
-  // Called only for validation. In a `DocumentField`, `part` selects a child, and `given` is undefined if it is empty.
+  // Called only to validate the entry against its schema.
   field.fields(topicFields);
   checkFilled(field);
   checkDependencies(field);
@@ -142,6 +147,7 @@ function readTopic(field: DocumentField, language: ProfileLanguage, product: str
 function readIds(field: DocumentField, { names }: TopicTemplate): Pick<TopicEntry, 'deviceId' | 'viaId' | 'isCommon'> {
   const [device, via] = ['device', 'via'].map((name) => {
     const inner = field.part(name);
+    // Without an expression, the id is the topic variable of the same name, if the topic has one.
     if (inner.given === undefined) return names.includes(name) ? name : undefined;
     return typeof inner.value === 'number' ? `"${inner.text()}"` : inner.value;
   });
@@ -157,8 +163,8 @@ function readIds(field: DocumentField, { names }: TopicTemplate): Pick<TopicEntr
 }
 
 /**
- * Converts the expression of `device` or `via` to a template of topic variables. Returns `*` if it depends on more than
- * the topic.
+ * Converts the expression of `device` or `via` to a template of topic variables. For example, `site + "-" + id` becomes
+ * `{site}-{id}`. Returns `*` for anything but a concatenation of topic variables and string literals.
  */
 function expressionToId(expression: unknown, names: readonly string[]): string {
   if (typeof expression !== 'string') return '*';
@@ -235,8 +241,9 @@ function readCommand(
 const channelsMax = 8;
 
 /**
- * A function for profile expressions. It adds a field for each number in a list, so `Power: [23, 67]` adds `Power1` and
- * `Power2`, because the history stores a list as a string. The list itself stays, because rules read it by index.
+ * A function that profiles can call in their expressions. A meter with several channels reports an array, such as
+ * `Power: [23, 67]`, but the history would store that as one string. So this adds a numeric field for each element:
+ * `Power1` and `Power2`. The array itself stays, because rules read it by index.
  */
 function withChannels(value: unknown): unknown {
   if (!isRecord(value)) return value;

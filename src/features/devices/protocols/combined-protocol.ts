@@ -34,8 +34,9 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly listAnnounced: DeviceProtocol['listAnnounced'];
   readonly #protocols: readonly DeviceProtocol[];
   /**
-   * The protocols in the order for ambiguous topics. A protocol that implements `yieldsTopic` comes last, because it
-   * lets the others try such a topic first. JetLinks does so for topics without a leading slash.
+   * The order in which the protocols try an ambiguous topic. A protocol's `yieldsTopic` returns true for a topic that
+   * it can read, but that more likely belongs to another protocol. JetLinks does so for topics without a leading slash.
+   * Such a protocol comes last in this order.
    */
   readonly #yieldingLast: readonly DeviceProtocol[];
   readonly #unknownTopic: DeviceFault;
@@ -51,7 +52,8 @@ export class CombinedProtocol implements DeviceProtocol {
    */
   readonly #clientsWithOverrides = new WeakSet<DeviceClient>();
   /**
-   * The first protocol, if all are variants of one protocol. It encodes commands for a device that has sent nothing.
+   * Encodes the commands for a device that has sent nothing yet. It is set only if all protocols have the same name, as
+   * the profiles for the two topic layouts of Tasmota do, and is then the first of them.
    */
   readonly #fallback: DeviceProtocol | undefined;
 
@@ -87,8 +89,9 @@ export class CombinedProtocol implements DeviceProtocol {
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
     let isClaimed = false;
     for (const protocol of this.#protocolsFor(filter)) {
-      // Once a protocol has claimed the filter as its own, only later protocols that also claim it are tried. There can
-      // be several, because profiles may share the first levels of their topics.
+      // `claimsFilter` means that the filter is for the topics of that protocol. From then on, skip the protocols that
+      // do not claim it, because they could mistake it for the command topic of one of their devices. Several protocols
+      // can claim the same filter, if their topics begin with the same levels.
       const claims = protocol.claimsFilter?.(filter) === true;
       if (isClaimed && !claims) continue;
       isClaimed = claims;
@@ -150,7 +153,8 @@ export class CombinedProtocol implements DeviceProtocol {
       if (item.kind === 'more') {
         return { ...item, read: (response) => this.#rememberAll(client, item.read(response), protocol) };
       }
-      // Do not learn from a will: a broker retains it even on topics that the device no longer uses.
+      // An offline message is usually an MQTT will, which a broker retains even on a topic that the device no longer
+      // uses. It therefore does not show which protocol the device speaks now.
       if (item.kind === 'offline') return item;
       if ('device' in item) this.#remember(client, item.device, protocol);
       if ('via' in item && item.via !== undefined) this.#remember(client, item.via, protocol);

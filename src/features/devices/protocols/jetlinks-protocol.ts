@@ -31,8 +31,8 @@ type Body = Readonly<Record<string, unknown>>;
 export class JetLinksProtocol implements DeviceProtocol {
   readonly name = 'jetlinks';
   /**
-   * Topics without the leading slash are listed individually, because a single filter for them would match every topic
-   * of a broker.
+   * The filters with which a listener subscribes at an external broker. Topics without the leading slash are listed
+   * individually, because `+/+/#` would match almost every topic of that broker.
    */
   readonly filters: readonly string[] = ['/+/+/#', ...uplinkSubtopics.map((subtopic) => `+/+/${subtopic}`)];
   readonly topics: readonly TopicOwner[] = ['/', ''].flatMap((slash) =>
@@ -78,7 +78,10 @@ export class JetLinksProtocol implements DeviceProtocol {
     });
   }
 
-  /** A subscription identifies a device only if the client id equals the device id. Any other client is an observer. */
+  /**
+   * Returns the device that subscribes to its own commands with this filter. The client id must equal the device id,
+   * because monitoring programs subscribe to command topics too.
+   */
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
     const parsed = parseTopic(filter);
     if (parsed === undefined || parsed.device.product === '+' || !hasCommands(parsed)) return undefined;
@@ -124,8 +127,9 @@ export class JetLinksProtocol implements DeviceProtocol {
 
   #toTopic({ device, child }: Pick<ParsedTopic, 'device' | 'child'>, subtopic: string, client?: DeviceClient): string {
     const name = orderKeyOf(device);
-    // HTTP and CoAP paths never have the leading slash. Their clients are pooled, but unlike the client of an external
-    // broker they have no `hasOtherTopics`.
+    // Use the form in which the device has subscribed. Without a subscription, omit the slash only for HTTP and CoAP.
+    // Their clients stand for many devices (`isPooled`). So does the client of an external broker, but only that one
+    // has `hasOtherTopics`.
     const isBare = this.#omitsSlash.find(client, name) ?? (client?.isPooled === true && client.hasOtherTopics !== true);
     return `${isBare ? '' : '/'}${name}/${child === undefined ? '' : `child/${child}/`}${subtopic}`;
   }
@@ -154,7 +158,7 @@ export class JetLinksProtocol implements DeviceProtocol {
   }
 }
 
-/** A parsed topic. `what` is the part after the device and the child. */
+/** A parsed topic of the form `/{product}/{device}/child/{child}/{subtopic}`, in which the child is optional. */
 interface ParsedTopic {
   readonly device: DeviceRef;
   readonly child: string | undefined;
@@ -291,8 +295,8 @@ function readReply(origin: DeviceOrigin, body: Body): Decoded {
 }
 
 /**
- * Reads a reply whose values are top-level fields next to the common ones. It also becomes an event, because a device
- * sends it after a restart too, when no command is waiting.
+ * Reads the reply to a built-in command such as `firmware/read`, whose values are top-level fields of the message. It
+ * also becomes an event, because a device sends it after a restart too, when no command is waiting for it.
  */
 function readOtherReply(origin: DeviceOrigin, body: Body, subtopic: string): Decoded {
   const event = readAsEvent(origin, body, subtopic);

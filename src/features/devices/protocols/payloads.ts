@@ -52,9 +52,11 @@ export function valueToPayload(value: unknown): Uint8Array | DeviceFault {
 }
 
 /**
- * Returns the readable items of a list, followed by one error for the others. A list of items cannot contain an error,
- * so it is wrapped in a `more` item, which the gateway evaluates later. The error comes last, so that it does not mask
- * the refusal of a device.
+ * Builds the result for a message that was only partly readable: the decoded items, followed by one error for the rest.
+ *
+ * A result is either a list of items or an error. To return both, the error is wrapped in a `more` item, whose `read`
+ * the gateway calls after it has handled the items before it. The error comes last, because it would otherwise hide the
+ * outcome of those items, such as that their device is not authorized.
  */
 export function withErrors(
   items: readonly DecodedItem[],

@@ -19,7 +19,7 @@ import { nameToRef, toName } from '../directory/device-name.js';
 import type { NodeDevices } from '../directory/node-devices.js';
 import { tokenSecret } from '../directory/record-index.js';
 
-/** A client's claim to be a device, backed by the secret of its product. */
+/** A client that presents the secret of a product, in order to get a secret for the device `name` (`product/id`). */
 interface Claim {
   readonly name: string;
   readonly secret: Uint8Array;
@@ -36,11 +36,13 @@ export interface KeyRequest {
 
 /**
  * Provisioning: issues a secret of its own to a device that presents the secret of its product, so that a fleet can
- * ship with identical firmware.
+ * ship with identical firmware. See docs/decisions/0084-provisioning.md.
  *
  * There are two ways. With `logIn`, the device uses the product secret as its password, and gets a short-lived login
- * that can only request a secret (`enrol`). With `admitByKey`, one ThingsBoard message has both the product's key and
- * its secret. Wrong secrets count as guesses, which are rate-limited. See docs/decisions/0084-provisioning.md.
+ * that can do nothing but request a secret. With `admitByKey`, one ThingsBoard message has both the product's key and
+ * its secret.
+ *
+ * Both ways use the node's limiter of failed logins, so that nobody can guess the product secret by trying.
  */
 export class Provisioner {
   readonly #node: HostNode;
@@ -54,9 +56,9 @@ export class Provisioner {
   /**
    * Admits a client for provisioning if its password is the product secret, and otherwise falls back to `authenticate`.
    *
-   * Each refused password also counts as a guess for the product, because an attacker can name a new device each time.
-   * Above the guess limit, the correct product secret is treated like a wrong one, while devices with their own secrets
-   * can still log in.
+   * Failed logins are normally limited per device, but someone who guesses the product secret can name a new device
+   * each time. So each refused password also counts against the product. Above that limit, even the correct product
+   * secret is treated like a wrong one. Devices with their own secrets can still log in.
    */
   async logIn(name: string, attempt: ConnectAttempt, authenticate: Authenticate): Promise<Admission> {
     const { password: secret = emptyBytes, remote } = attempt;
@@ -66,7 +68,7 @@ export class Provisioner {
     const guess = toGuess(product, claim);
     if (this.#findSecretExpiryMs(product, secret) !== undefined && guesses.allows(guess)) {
       const admission = await this.#admit(claim);
-      // Check the limit again, because concurrent guesses have all passed the first check.
+      // Many concurrent attempts can pass the check above before any of them is recorded as a failure, so check again.
       if (admission !== undefined && guesses.allows(guess)) {
         if (admission.kind === 'admitted') guesses.recordResult(guess, true);
         return admission;
@@ -92,7 +94,8 @@ export class Provisioner {
       .all()
       .filter(({ model, provisioning }) => provisioning?.key === key && findTenant(model.name) === undefined)
       .map(({ model }) => model.name);
-    // All guesses for a key share one counter, so that the limit does not reveal which secret is correct.
+    // Several products can have the same key. Count all attempts against the first of them, so that the behaviour of
+    // the limiter does not reveal which product a secret belongs to.
     const guess = toGuess(products[0] ?? '', { secret, remote });
     if (!guesses.allows(guess)) throw new ClusterError('overloaded', 'too many wrong secrets: try again in a minute');
     const product = products.find((one) => this.#findSecretExpiryMs(one, secret) !== undefined);
@@ -118,9 +121,9 @@ export class Provisioner {
       throw new ClusterError('unauthorized', 'the client has logged in for another device');
     };
     const endMs = this.#findSecretExpiryMs(nameToRef(claim.name).product, claim.secret) ?? 0;
-    // `majorityMs` is the wall-clock time according to most nodes.
+    // Expiry is judged by the time on which most nodes agree, in case the clock of this node is wrong.
     const untilMs = Math.min(majorityMs(clock) + enrolMs, endMs);
-    // The client may not send for any device. Its login (`pass`) only lets it request a secret until `untilMs`.
+    // The client may not send for any device. It can only call `enrol` to get its secret, until `untilMs`.
     return { kind: 'admitted', allows: () => false, pass: { enrol, untilMs } };
   }
 
@@ -132,7 +135,8 @@ export class Provisioner {
     const entry = { user: name, from: remoteToHost(remote), action: 'devices/provision', subject: name };
     try {
       const isUnknown = (await this.#checkEligible(claim)) === 'unknown';
-      // A new device takes memory in the directory. It is charged to the product, and refused if the heap is short.
+      // An unregistered device gets a new record in the directory, which takes memory. That memory is accounted to the
+      // product, and the device is refused if the node has no heap to spare for that product.
       if (isUnknown && usage.isShortOfHeap(owner)) throwRefusal(usage.refuseByHeap({ owner, quotas: {} }));
       const secret = await this.#devices.secrets.issue(name, secretName, isUnknown);
       if (isUnknown) usage.left.register(owner, name, heapCosts.record);

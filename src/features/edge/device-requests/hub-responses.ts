@@ -6,13 +6,18 @@ import type { DeviceRef } from '../../devices/api/device.js';
 import { hubRequestsContract } from '../edge-contract.js';
 
 /**
- * A device can request its desired values (`wanted`) and its pending firmware update (an order). In an edge cluster,
- * this adds those of the hub to the edge's own responses. For values the hub has priority, and for firmware the edge. A
- * request fails while the hub is unreachable, because a device that got only some of its values would reset the others.
+ * A device can request its desired values (the method `wanted`) and its pending firmware update. If the device is
+ * connected to an edge, a cluster at a remote site, both the edge and its central hub may have such data. This wraps
+ * the services of the edge, so that they also query the hub. The feature loader requires the name `extend`.
+ *
+ * Desired values are merged, and those of the hub win. The request fails while the hub is unreachable, because a device
+ * that got only the edge's values would reset the others. For firmware, the hub is queried only if the edge has no
+ * update.
  */
 export function extend(host: FeatureHost<{ readonly edge: unknown }>): OverrideServices {
   const { rpc } = host.clusterParts;
-  // The tenants of an edge are not those of its hub.
+  // The hub is reached through this node or through another node of the edge. It is never queried for the device of a
+  // tenant, because it does not know the tenants of the edge.
   const hasHub = ({ product }: DeviceRef): boolean =>
     findTenant(product) === undefined &&
     (host.options.edge !== undefined || rpc.instances(hubRequestsContract.name).length > 0);

@@ -3,8 +3,8 @@ import { shareOfHeap } from '../../../base/heap-table.js';
 import type { StoppageParts } from '../stoppage.js';
 
 /**
- * Estimated heap size of a position (see `EdgePositions`), without its name. A follower's position is larger, because
- * it is a stream consumer.
+ * Estimated heap size of each kind of position, without its name. A follower is larger, because it is a stream
+ * consumer.
  */
 const positionBytes = { log: 512, follower: 8192 } as const;
 /**
@@ -29,12 +29,13 @@ interface EdgeUsage {
 }
 
 /**
- * Limits the heap that an edge can fill on its hub with positions, through this node. A position records how far
- * records have been copied. A stream of the hub keeps one for each `log` of an edge that writes to it, and for each
- * `follower`, by which an edge copies that stream. The edge chooses their names, so it could create any number.
+ * Limits the heap that an edge, a remote cluster, can fill on its hub with positions, through this node. A position
+ * records how far the records of a stream have been copied. There are two kinds:
+ * - `log`: the edge sends one of its logs to a stream of the hub, which stores how much of it has arrived.
+ * - `follower`: the edge copies a stream of the hub, which stores the progress as a consumer named `EDGE.NAME`.
  *
- * A stream cannot evict a position, or it would store records twice. So new positions are refused, and the edge keeps
- * their records.
+ * The edge chooses the names, so it could create any number of them. A stream cannot evict a position, or it would
+ * store records twice. So at the limit new positions are refused, and their records stay on the edge.
  */
 export class EdgePositions {
   readonly #parts: StoppageParts;
@@ -55,8 +56,8 @@ export class EdgePositions {
     const key = [kind, stream, name].join(' ');
     if (usage.keys.has(key)) return;
     const bytes = usage.bytes + estimateBytes(kind, key);
-    // Stored followers do not count against logs, because an edge must be able to register its logs again after the hub
-    // restarts.
+    // The counts are only in memory, so after a restart an edge registers all its logs again. Followers from before the
+    // restart are ignored for that, because they could fill the limit and lock out logs that already exist.
     if (bytes + (kind === 'follower' ? usage.storedBytes : 0) > this.#bytesMax) throw this.#refuse(edge, usage);
     usage.keys.add(key);
     usage.bytes = bytes;
@@ -64,8 +65,8 @@ export class EdgePositions {
 
   /**
    * Counts the followers that an edge had in a stream before this node started, even above the limit. `list` returns
-   * the stream's consumer names, and its errors are passed on. Stored logs cannot be counted, because they do not name
-   * their edge.
+   * the stream's consumer names, and its errors are passed on. The same is not possible for the positions of logs,
+   * because their stored names do not say which edge they belong to.
    */
   async countStored(edge: string, stream: string, list: () => Promise<readonly string[]>): Promise<void> {
     const listing = this.#consumers.get(stream) ?? list();

@@ -25,20 +25,20 @@ import {
 /** The settings of a network component. They can change while it runs, so they are read on each use. */
 export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   readonly paused: boolean;
-  /** The protocol needs topics. */
+  /** The device protocol expects an MQTT-style topic with each message. */
   readonly hasTopics: boolean;
   /** The protocol reads and writes JSON. */
   readonly isJson?: boolean;
   readonly findRoute?: DeviceProtocol['findRoute'];
   /**
-   * Set with replication, where an acknowledgement must mean that the message is stored. A failure then gets no
-   * acknowledgement at all, not even one with an error. @defaultValue false
+   * True if the cluster replicates messages. A device must then be able to take any acknowledgement as proof that its
+   * message is stored, so a message that fails gets none, not even one with an error code. @defaultValue false
    */
   readonly withholdsAcks?: boolean;
   readonly authenticate: Authenticate | undefined;
   /** Trusted proxies, which may give the client's address in `X-Forwarded-For`. */
   readonly proxies?: readonly IpRange[];
-  /** The protocol has a login. */
+  /** The device protocol has its own login message, which a device must send first. */
   readonly needsLogin?: boolean;
 }
 
@@ -54,8 +54,8 @@ type Counter = Refusal | 'connections' | 'clients' | 'accepted' | 'received' | '
 export const pausedMessage = 'the listener is paused';
 
 /**
- * Byte budget of unauthenticated connections. It is larger than on other ports, because the first request of an HTTP
- * device also contains its report.
+ * Max total bytes that the listener accepts from connections that have not logged in yet. It is larger than on the
+ * node's other ports, because the first request of an HTTP device has its report as well as its credentials.
  */
 const unauthenticatedBytesMax = 64 * 1024 * 1024;
 
@@ -152,8 +152,8 @@ export class ComponentContext {
     };
     const unauthenticated = this.#unauthenticated.enter({ remote, drop });
     if (unauthenticated === undefined || needsLogin || authenticate !== undefined) return unauthenticated;
-    // Without logins every sender is a device, and its first messages may be as large as later ones. So each read
-    // counts as a single byte against the budget of unauthenticated connections.
+    // This listener has no logins, so the first bytes of a connection are already reports, and can be large. Counting
+    // them in full would exhaust the budget for unauthenticated connections, so each read counts as one byte.
     return { addReceivedBytes: () => unauthenticated.addReceivedBytes(1), leave: () => unauthenticated.leave() };
   }
 

@@ -20,8 +20,8 @@ export interface FrameWire {
   readonly remote: string;
   readonly user?: string | undefined;
   /**
-   * The connection's entry in the listener's limit on unauthenticated connections. It is released when the
-   * `authenticate` hook admits the client, or when its first message is accepted.
+   * The listener limits the connections that have not authenticated yet, and this handle counts against that limit. The
+   * client calls `leave` on it when the `authenticate` hook admits it, or when its first message is accepted.
    */
   readonly stranger?: UnauthenticatedConnection | undefined;
   /** Frames end with a delimiter and cannot contain arbitrary bytes, so file chunks are sent in Base64. */
@@ -51,7 +51,7 @@ export class FrameClient implements DeviceClient {
   /** How long a device stays online after a message. Set only for UDP, which has no connection. */
   readonly onlineForMs: number | undefined;
   allows: DeviceClient['allows'] = admitAll.allows;
-  /** Details of the client's login. This client never has any. */
+  /** Details of the client's login, such as when its secret was issued. Only the WebSocket service sets them. */
   pass: DeviceClient['pass'];
   readonly #context: ComponentContext;
   readonly #wire: FrameWire;
@@ -176,7 +176,8 @@ export class FrameClient implements DeviceClient {
     const { paused, bufferedBytesMax, idleMs } = this.#context.settings;
     if (!paused) this.#deliverBacklog();
     if (this.#isClosed) return;
-    // A UDP client stays open for twice `onlineForMs`, so that its device goes offline by its own timeout first.
+    // Closing the client would take its device offline. A UDP client therefore stays open for twice `onlineForMs`, so
+    // that the device's own timeout ends first.
     if (this.#hasNewActivity) this.#idle.allow(this.onlineForMs === undefined ? idleMs : 2 * this.onlineForMs);
     this.#hasNewActivity = false;
     const isReading = this.#backlog.length <= bufferedBytesMax;
@@ -212,8 +213,11 @@ export class FrameClient implements DeviceClient {
   }
 
   /**
-   * Reacts to the gateway's outcome. A connection cannot refuse a single frame, so on `retry` it is closed to signal
-   * the failure. A UDP client is closed if none of its messages was ever accepted.
+   * Reacts to the gateway's outcome for one frame. `retry` means that the gateway could not accept the frame for now.
+   * TCP and WebSocket cannot refuse a single frame, so the connection is closed to signal that.
+   *
+   * A UDP client, recognizable by `onlineForMs`, is closed if none of its frames was ever accepted. Otherwise stray
+   * datagrams would fill the listener's table of clients.
    */
   #onOutcome(outcome: MessageOutcome): void {
     if (isAccepted(outcome)) {
@@ -222,7 +226,6 @@ export class FrameClient implements DeviceClient {
       this.#hasNewActivity = true;
     } else if (this.onlineForMs === undefined) {
       if (outcome === 'retry') this.close('overloaded');
-      // Otherwise stray datagrams would fill the listener's table of UDP clients.
     } else if (!this.#hasBeenAccepted && this.#backlogCount === 0) this.close('protocol');
   }
 

@@ -75,8 +75,8 @@ export class RequestClient implements DeviceClient {
   }
 
   /**
-   * Only forces a new check of the credentials. There is no connection to close, and other devices may share the
-   * credentials.
+   * Called by the gateway to disconnect a device. There is no connection to close, and other devices may share this
+   * client, so it stays open. Its next request must pass the `authenticate` hook again.
    */
   close(end?: DisconnectReason): void {
     this.admittedUntil = 0;
@@ -85,7 +85,10 @@ export class RequestClient implements DeviceClient {
     if (end === 'not-authorized' && this.user?.includes('/') === true) this.box.dismissWatchers();
   }
 
-  /** Records a request. The client stays open longer than its devices stay online, even during a long poll. */
+  /**
+   * Records a request, and restarts the idle timeout. Ending the client takes its devices offline, so the timeout is
+   * longer than the time for which a message keeps a device online, plus one long poll.
+   */
   onRequest(remote: string): this {
     this.remote = remote;
     this.#idle.allow(2 * this.onlineForMs + this.#context.settings.pollMs);
@@ -112,7 +115,7 @@ export class RequestClient implements DeviceClient {
     return outcome === 'granted' ? 'taken' : outcome;
   }
 
-  /** Really ends the client, unlike `close`: removes it from the listener and notifies the gateway. */
+  /** Ends the client for good: removes it from the listener and notifies the gateway. `close` does neither. */
   end(end: DisconnectReason): void {
     const handlers = this.#handlers;
     this.#handlers = undefined;

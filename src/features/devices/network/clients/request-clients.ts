@@ -53,7 +53,8 @@ export class RequestClients {
     }
     if (settings.authenticate === undefined) return this.#open(user ?? '', credentials);
     // The hook can decide by address, so its result is cached per host. A client that requests its first secret has
-    // proved nothing yet and may control a whole address range, so it is keyed by that range.
+    // proved nothing yet, and could fill the cache by varying its address within a range that it controls. All
+    // addresses of such a range therefore share one key.
     const host = credentials.isEnrolling === true ? [remoteToSource(remote)] : remote.slice(0, remote.lastIndexOf(':'));
     const key = JSON.stringify([user, password, isToken, certificate, host]);
     const cached = this.#clients.get(key);

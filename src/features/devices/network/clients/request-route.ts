@@ -11,7 +11,7 @@ export function withRouteLogin(
   { token, user }: RequestRoute,
   { authenticate }: ComponentSettings,
 ): Credentials {
-  // Without authentication the token cannot be resolved, so it serves as the user name.
+  // Only the `authenticate` hook can map a token to a device. Without the hook, the token serves as the user name.
   if (authenticate === undefined) return token === undefined ? credentials : { ...credentials, user: token };
   if (token !== undefined) return { ...credentials, user: undefined, password: token, isToken: true };
   return credentials.password === undefined ? credentials : { ...credentials, user: credentials.user ?? user };

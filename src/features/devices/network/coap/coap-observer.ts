@@ -11,7 +11,10 @@ export interface ObserverDeps {
   readonly box: CommandBox;
   /** The observed path. It selects the commands whose topic begins with it. */
   readonly path: string;
-  /** Sends a notification. `onFetched` is called with its last block. */
+  /**
+   * Sends a command as a notification, and resolves with the device's reaction. A large command is split into blocks,
+   * which the device must fetch. `onFetched` is called when the last or only block is sent.
+   */
   readonly notify: (command: WaitingCommand, onFetched: () => void) => Promise<Confirmation>;
   readonly onEnd: () => void;
 }

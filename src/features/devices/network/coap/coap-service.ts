@@ -28,7 +28,7 @@ interface Request {
   readonly packet: ParsedPacket;
   readonly client: RequestClient;
   readonly route: RequestRoute;
-  /** Identifies the sender, its credentials and the resource. */
+  /** The sender's address with the path and query. Block-wise transfers and observations are stored under it. */
   readonly key: string;
   /** The block size that the client accepts. */
   readonly size: number;
@@ -101,9 +101,11 @@ export class CoapService implements DatagramService {
       if (typeof client === 'string') return refuse(client);
       const key = `${from} ${path}?${query.join('&')}`;
       const block = findBlock(packet, 'Block2');
+      // A later block of a large response, whose body was stored when its first block was sent.
       if (block !== undefined && block.index > 0) return this.#blocks.download(key, block);
       const request = { from, packet, client, route, key, size: block?.size ?? blockBytesMax };
-      // A route with a `payload` turns a GET into a message, such as a request for attributes.
+      // The device protocol can turn a GET into a message for the gateway, such as a query for the device's settings.
+      // The route then has the payload of that message.
       return method === 'send' || route.payload !== undefined ? this.#forwardMessage(request) : this.#poll(request);
     };
     const credentials = {
@@ -124,12 +126,14 @@ export class CoapService implements DatagramService {
     const block = findBlock(packet, 'Block1');
     const bytes = new Uint8Array(packet.payload.buffer, packet.payload.byteOffset, packet.payload.length);
     const payload = block === undefined ? bytes : this.#blocks.upload(request, block, bytes);
+    // The upload is incomplete or has failed, so this is the CoAP response to the block rather than the whole body.
     if ('code' in payload) return payload;
     if (payload.length > this.#context.settings.messageBytesMax) return this.#blocks.refuseSize(request.from);
     const response: ResponseSlot = { bytesMax: partBytesMax };
     const finish = (outcome: MessageOutcome): CoapResponse => {
       if (!isAccepted(outcome)) {
-        // The sender's address can be spoofed, so an error response is never much larger than its request.
+        // The sender's address can be spoofed. Truncate the reason, so that an attacker cannot use small requests to
+        // direct large responses at a victim.
         const result = refuse(outcome, response.why?.slice(0, Math.min(200, 2 * (topic.length + bytes.length))));
         const isUnsupportedFormat =
           outcome === 'payload-invalid' && this.#context.settings.isJson === true && !isReadable(format);
@@ -179,7 +183,8 @@ export class CoapService implements DatagramService {
     const observe = findNumber(packet, 'Observe');
     if (observe !== undefined) this.#observers.get(key)?.end();
     if (observe === 1) return noCommand;
-    // A command includes its topic, unless the route says that the protocol's own body format needs none (`isOwnForm`).
+    // A device needs the topic of a command to know which command it is, so the body includes it. The exception is a
+    // protocol that has its own body format for commands.
     const encoding = this.#findEncoding(request, this.#context.settings.hasTopics && route.isOwnForm !== true);
     if (encoding === undefined) return notAcceptable;
     const outcome = client.onPoll(path);

@@ -8,8 +8,8 @@ import type { UnauthenticatedConnection } from '../../../../io/transport/unauthe
 export class ConnectionStream extends Duplex {
   readonly connection: Connection;
   /**
-   * The connection's entry in the listener's limit on unauthenticated connections. The service releases it after a
-   * login.
+   * Counts the connection against the listener's limit on unauthenticated connections. The HTTP or WebSocket service
+   * calls `leave` on it after a login.
    */
   readonly stranger: UnauthenticatedConnection;
   /** Ends the connection of a client that is too slow. */
@@ -42,7 +42,8 @@ export class ConnectionStream extends Duplex {
         this.#drain();
       },
     });
-    // After an upgrade there is no other error listener. A write to a disconnected peer is reported by `close`.
+    // After a WebSocket upgrade, `node:http` removes its error listener, and an unhandled `error` event would crash the
+    // process. The error needs no report, because the `close` event follows.
     this.on('error', () => this.destroy());
   }
 

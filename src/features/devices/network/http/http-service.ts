@@ -114,10 +114,11 @@ export class HttpService implements ConnectionService {
     const found = this.#clients.find(login);
     const client = found instanceof Promise ? await found : found;
     if (typeof client === 'string') return refuse(response, client);
-    // The client is authenticated, so release its entry (`stranger`) in the limit on unauthenticated connections. A
-    // request for a first secret (`isEnrolling`) has proved nothing yet.
+    // The connection no longer counts against the limit on unauthenticated connections. The exception is a provisioning
+    // request, in which a new device asks for its first secret: its proof is in the body, and has not been checked yet.
     if (route.isEnrolling !== true) stream.stranger.leave();
-    // A route with `payloadAt` is a file download, and one with `payload` turns a GET into a message.
+    // The device protocol can turn a GET into messages for the gateway. For a file download, the route has a function
+    // that builds the request for each chunk. For any other query, it has one fixed payload.
     if (route.payloadAt !== undefined) return this.#download(exchange, login, route.topic, route.payloadAt);
     if (method === 'GET' && route.payload === undefined) return this.#poll(exchange, client, route);
     const format = findFormat(request);
@@ -159,7 +160,7 @@ export class HttpService implements ConnectionService {
       const message = { topic, payload, qos: 1, headers: noHeaders, response: result } as const;
       const outcome = typeof client === 'string' ? client : await client.onMessage(message);
       const { body = emptyBytes, fileBytes = 0, why } = result;
-      // `taken` means accepted. A different size means that the file was replaced during the download.
+      // Stop if the gateway has refused the request, or if the size has changed because the file was replaced.
       if (outcome !== 'taken' || (size ?? fileBytes) !== fileBytes) {
         // Once the headers are sent, the only way to signal an error is to truncate the body.
         return size === undefined ? refuse(response, outcome, why) : void stream.destroy();
@@ -214,8 +215,8 @@ export class HttpService implements ConnectionService {
       after(clock.now(), requestedMs >= 0 ? Math.min(requestedMs, settings.pollMs) : 0),
       endPoll,
     );
-    // A poll is dismissed when the cluster disconnects its device. Just end the poll then: the device may still have a
-    // valid password, so only the check of its next request can refuse it.
+    // `onDismissed` is called when the cluster disconnects the device. Respond as if no command had arrived, and not
+    // with 401, because the device may still have a valid password. Its next request is authenticated again.
     const unwatch = client.box.watch(path, { onCommand, onReplaced: endPoll, onDismissed: endPoll });
     response.once('close', release);
     onCommand();

@@ -84,9 +84,11 @@ export class WebSocketService implements ConnectionService {
   }
 
   /**
-   * Whether to accept an `Origin` header. Device libraries send `file://` or the server's own address, so both are
-   * allowed. An own host name, as opposed to an IP address, is accepted only if logins are required, because with DNS
-   * rebinding a web page can point its name at this server.
+   * Whether to accept an `Origin` header. The check keeps foreign web pages out, but device libraries send the header
+   * too, with `file://` or the address of this server.
+   *
+   * An origin that equals the `Host` header is safe if it is an IP address. A host name is not, because with DNS
+   * rebinding a web page can point its own name at this server. It is therefore accepted only if clients must log in.
    */
   #allowsOrigin(origin: string, host = ''): boolean {
     if (origin === 'file://' || this.#origins.includes(origin)) return true;
@@ -103,7 +105,6 @@ export class WebSocketService implements ConnectionService {
     const client: FrameClient = new FrameClient(context, {
       remote,
       user,
-      // The connection's entry in the limit on unauthenticated connections, which the client releases.
       stranger: stream.stranger,
       write: (frame) => {
         if (socket.readyState !== socket.OPEN) throw new ClusterError('unavailable', `${remote} has disconnected`);

@@ -7,17 +7,21 @@ import { joinBytes } from '../framing/byte-window.js';
 import { modbusFrameBytesMax, type ModbusFrames, type ModbusRequest, rtuFrames, tcpFrames } from './modbus-frames.js';
 
 /**
- * A request that failed. `silent`: the unit did not respond. `address`: it refused the range, but may accept a part of
- * it. `refused`: any other error.
+ * A request that failed.
+ * - `silent`: the unit (the addressed device) did not respond.
+ * - `address`: it refused the requested range of registers, but may accept a part of that range.
+ * - `refused`: any other error.
  */
 export interface ModbusFailure {
   readonly why: string;
   readonly kind: 'silent' | 'address' | 'refused';
 }
 
-/** The framing and timing of a line. `answerMs` is the response timeout. */
+/** The framing and timing of a line. */
 export interface LinePlan {
+  /** Whether the line carries Modbus RTU frames, the serial format, instead of Modbus TCP frames. */
   readonly isRtu: boolean;
+  /** The response timeout. */
   readonly answerMs: number;
   /** Min time between a response and the next request. */
   readonly gapMs: number;
@@ -27,6 +31,7 @@ interface PendingRequest extends ModbusRequest {
   readonly finish: (result: Uint8Array | ModbusFailure) => void;
   /** The most recent bytes received since the request was sent, at most one frame. */
   bytes: Uint8Array;
+  /** The number of all bytes received since the request was sent. */
   byteCount: number;
   /** Handles a response, which may belong to an earlier request. */
   readonly take: (response: Uint8Array | ModbusFailure) => void;
@@ -112,8 +117,9 @@ export class ModbusLine {
       };
       let outstanding = this.#outstanding.get(unit) ?? 0;
       this.#outstanding.delete(unit);
-      // If earlier requests have timed out, this response may belong to one of them. Responses arrive in order, so wait
-      // for a further one. If none arrives in time, the last one received is taken as the response to this request.
+      // After a timeout, an RTU response is ambiguous: it may be the late response to the earlier request. Responses
+      // arrive in order, so wait for one more for each request that has timed out. If no further response arrives in
+      // time, the earlier ones were lost, and the last one received belongs to this request.
       const onResponse: PendingRequest['take'] = (response) => {
         if (outstanding === 0) return finish(response);
         outstanding -= 1;
@@ -147,6 +153,7 @@ function readResponse(request: Uint8Array, response: Uint8Array): Uint8Array | M
   // cannot reach the unit.
   if (code > 0x80) {
     const why = `exception ${exception}: ${exceptions[exception] ?? 'refused'}`;
+    // The unit does not have one of the addresses (2), or does not accept this many registers (3).
     if (exception === 2 || exception === 3) return { why, kind: 'address' };
     return { why, kind: exception >= 10 ? 'silent' : 'refused' };
   }

@@ -62,8 +62,9 @@ export class ModbusPoller implements DeviceClient {
   /** Modbus has no subscriptions, so a device's commands go to the client that last reported for it. */
   readonly takesOver = true;
   /**
-   * Whether the client stands for unrelated devices, and may report them offline at any node. False for a modem, whose
-   * dead connection must not report units offline that have moved to another node.
+   * The gateway lets a pooled client report a device offline even if the device's session is at another node. That is
+   * right if this node has dialed the connection. A modem, however, may have reconnected to another node, and its dead
+   * connection here must not take its units offline there.
    */
   readonly isPooled: boolean;
   readonly allows: DeviceClient['allows'];
@@ -163,7 +164,8 @@ export class ModbusPoller implements DeviceClient {
     const { properties, failures, blocks } = await this.#read(unit, unit.blocks);
     unit.faults = this.#reportFailures(unit, failures, unit.faults);
     const hasValues = Object.keys(properties).length > 0;
-    // Remember the split blocks only after a success. A unit that refuses everything may just be starting up.
+    // `#read` splits a block that the unit refuses into smaller ones. Keep the split only if the poll returned values.
+    // A unit that is starting up may refuse everything, and would then be polled register by register forever.
     if (hasValues) unit.blocks = blocks;
     unit.misses = hasValues ? 0 : unit.misses + 1;
     unit.isSilent = !hasValues && failures.every(({ kind }) => kind === 'silent');

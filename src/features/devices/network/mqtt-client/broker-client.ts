@@ -36,18 +36,9 @@ type Arrival = Pick<PublishPacket, 'topic' | 'qos' | 'packetId'> & {
 };
 
 /**
- * One connection to an external MQTT broker, which the gateway sees as a single client that carries all devices of that
- * broker. A `Redialer` creates one for each connection. It logs in, subscribes to the filters, and runs until `#end`,
- * which is final.
- *
- * Inbound, at most `handlingMax` messages are at the gateway at a time. Further ones wait in `#backlog`, and reading
- * pauses. Messages are acknowledged in their order of arrival, and only after the gateway has handled them. If a
- * message with QoS 1 must be retried, the connection ends without acknowledging it, so that the broker can resend it.
- *
- * Outbound, a command moves from `#unsent` to `#unconfirmed`, and settles when the broker confirms it. When the
- * connection ends, unsent commands fail with `unavailable`, and unconfirmed ones with `link-lost`.
- *
- * With `hostState` (Sparkplug), the client publishes its online state, and sets the offline state as its will.
+ * In the Sparkplug protocol, devices watch whether the application that they report to, the primary host, is online. If
+ * `hostState` is set, this client is that host: it publishes a retained online message, and registers the offline
+ * message as its MQTT will.
  */
 export class BrokerClient implements DeviceClient {
   readonly clientId: string;
@@ -202,7 +193,8 @@ export class BrokerClient implements DeviceClient {
       this.#readRetained();
     }
     const { hostState } = this.#options;
-    // The will of an earlier connection can arrive after this one has published its online state.
+    // The broker may notice the loss of an earlier connection only now, and publish its will. That offline message
+    // overwrites the online message of this connection, so publish the latter again.
     if (arrival.topic === hostState?.topic && arrival.payload !== undefined && hostState.saysOffline(arrival.payload)) {
       this.#publishOnline();
     }
@@ -275,6 +267,7 @@ export class BrokerClient implements DeviceClient {
       counters.sent += 1;
       this.#client.machine.publish(clock.now(), { topic, payload, qos: qos === 0 ? 0 : 1, retain }, command);
     }
+    // Writes the output, and pauses reading while there is a backlog.
     this.#client.flush(this.#backlog.length > 0, isFull);
   }
 
@@ -298,7 +291,8 @@ export class BrokerClient implements DeviceClient {
 
 const handlingMax = 32;
 /**
- * The smallest common queue size of a broker, that of Mosquitto 1. If fewer retained messages arrive, none was dropped.
+ * The smallest queue that common brokers have for a client, that of Mosquitto 1. A broker drops the QoS 1 messages that
+ * do not fit. If fewer retained messages than this arrive, none can have been dropped.
  */
 const brokerQueueMin = 100;
 /**

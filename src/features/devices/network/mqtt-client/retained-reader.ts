@@ -31,7 +31,8 @@ export class RetainedReader {
   readonly #context: ComponentContext;
   readonly #options: RetainedReaderOptions;
   /**
-   * The filters without `$share`. As a member of the group, the reader would take live messages from the other members.
+   * The filters of the main connection, without any `$share/GROUP/` prefix. If the reader joined a shared subscription,
+   * the broker would give it some of the group's live messages, which it discards.
    */
   readonly #filters: readonly string[];
   #client: ClientConnection<never> | undefined;
@@ -117,8 +118,8 @@ export class RetainedReader {
   }
 
   /**
-   * Subscribes to narrow filters one at a time, so that the broker never has more than two small results queued for
-   * this client.
+   * Handles a SUBACK, in which codes from 0x80 on are refusals. The next narrow filter is subscribed to only now, so
+   * the broker has at most two small results queued for this client: that of this filter and that of the next.
    */
   #onSubscribed(codes: readonly number[]): void {
     // A refusal of the initial filters is reported by the main connection.

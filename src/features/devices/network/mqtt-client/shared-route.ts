@@ -20,12 +20,13 @@ export interface SharedRouteOptions {
 
 /**
  * Lets several nodes read an external MQTT broker through one shared subscription (`share`). The broker delivers each
- * message to an arbitrary node, so a device would move between nodes with every message, and its replies would miss
- * their commands.
+ * message to an arbitrary node. A device would then move between nodes with every message, and its reply could reach
+ * another node than the one that is waiting for it.
  *
  * The returned handlers therefore wrap those of the gateway. They decode a message just to find its device, and forward
- * it over the bus to a consumer group of all these nodes. The group delivers all messages with the same key to the same
- * node. The key is the device's name, or that of its parent (`via`).
+ * it over the cluster's bus to a consumer group of all these nodes. The group delivers all messages with the same key
+ * to the same node. The key is the device's name, or that of its parent (`via`), so that children stay on the node of
+ * their parent.
  */
 export function createSharedRoute(
   { bus, protocol, share }: SharedRouteOptions,
@@ -65,7 +66,8 @@ export function createSharedRoute(
   return {
     ...gateway,
     onMessage: (message) => {
-      // `isPreview` tells the protocol that the message will be decoded again. A request names its device in `needs`.
+      // Find the first decoded item that names a device. An item that waits for a directory query names it in that
+      // query (`needs`). `isPreview` keeps the protocol from treating the real decoding, which follows, as a duplicate.
       const item = [protocol.decode({ ...message, isPreview: true }, client)]
         .flat()
         .map((one) => ('needs' in one ? one.needs : one))

@@ -9,7 +9,9 @@ import type { UnauthenticatedConnection } from '../../../../io/transport/unauthe
 export interface FramedOptions {
   readonly framing: Framing;
   readonly user?: string | undefined;
-  /** The entry of an accepted connection in the listener's limit on unauthenticated connections, until it logs in. */
+  /**
+   * Counts an inbound connection against the listener's limit on unauthenticated connections, until `leave` is called.
+   */
   readonly stranger?: UnauthenticatedConnection;
   readonly onEnd: (end: DisconnectReason) => void;
 }

@@ -38,11 +38,14 @@ export class AnnouncedDevice {
   }
 
   /**
-   * Returns the property, event or command name of a binding. If two entities share an object id, one gets its platform
-   * as a suffix: the sensor, or else the one whose platform sorts later.
+   * Returns the property, event or command name of a binding: the object id, followed by the attribute if there is one,
+   * as in `lamp_brightness`.
+   *
+   * If two entities share an object id, one gets its platform as a suffix. A switch and a sensor `power` become `power`
+   * and `power_sensor`. If neither is a sensor, the suffix goes to the platform that sorts later.
    */
   nameOf({ entity, platform, part, kind }: Binding): string {
-    // An empty entity stands for the whole device. `part` is an attribute of the entity, such as `brightness`.
+    // An empty object id marks a value of the whole device.
     if (entity === '') return part ?? '';
     const others = kind === 'event' ? [] : [...(this.#platforms.get(entity)?.keys() ?? [])];
     const name = others.some((other) => rankOf(other) < rankOf(platform)) ? `${entity}_${platform}` : entity;
@@ -59,9 +62,11 @@ export class AnnouncedDevice {
   }
 
   /**
-   * A device is available while any of its entities is. After a live message, an entity is available unless one of its
-   * topics says otherwise. With retained messages, all its topics must confirm it on this connection, because a
-   * contradicting one may still arrive. Returns `undefined` if the state is not known.
+   * Returns whether the device is available, or `undefined` if that is not known. It is available while any of its
+   * entities is, and each entity can have several availability topics.
+   * - If the message being decoded is live (`isLive`), an entity is available unless one of its topics says otherwise.
+   * - If it is a retained one that the broker replays, the retained messages of the other topics may still be on their
+   *   way. All topics of the entity must then have confirmed it on the current connection.
    */
   findAvailability(isLive: boolean, connection: number): boolean | undefined {
     const find = (topic: Binding): boolean | undefined => {
@@ -71,7 +76,8 @@ export class AnnouncedDevice {
     let hasUnavailable = false;
     for (const topics of this.#availabilityBindings.values()) {
       const states = topics.map(find);
-      // `needsOne` is Home Assistant's `availability_mode: any`.
+      // With Home Assistant's `availability_mode: any`, one topic is enough. Otherwise all must agree, and a topic
+      // without a state agrees only for a live message.
       if (topics[0]?.needsOne === true ? states.includes(true) : states.every((state) => state ?? isLive)) return true;
       hasUnavailable ||= states.includes(false);
     }

@@ -44,13 +44,14 @@ export interface Discovery {
  * `config`.
  */
 export function readDiscovery(levels: readonly string[], rawConfig: Config): Discovery {
-  // The topic is `{platform}/{node id}/{objectId id}`, or `{platform}/{objectId id}`.
+  // The levels are `{platform}/{node id}/{object id}`, or `{platform}/{object id}`.
   const [platform = '', nodeId = '', objectId = nodeId] = levels;
   const config = expandAbbreviations(rawConfig);
   const device = [expandAbbreviations(config['device'])['identifiers']].flat().map(toText).find(isName) ?? nodeId;
   const shared = Object.fromEntries(Object.entries(config).filter(([key]) => sharedKeys.test(key)));
   const components = isRecord(config['components']) ? Object.entries(config['components']) : [];
   if (components.length > 500) return { device, bindings: [], faults: ['a device has up to 500 components'] };
+  // The pseudo-platform `device` announces all entities of a device in one message, as its `components`.
   const entities =
     platform === 'device'
       ? components.map(([name, component]) => [name, { ...shared, ...expandAbbreviations(component) }] as const)
@@ -164,8 +165,8 @@ function findUse(
     /^(?:(\w{1,32})_)?command_topic$/.exec(key) ?? /^set_(position|fan_speed)_topic$/.exec(key) ?? [];
   if (commandKey !== undefined) return { kind: 'command', part: target, convert: values.writer(key, target) };
   if (key === 'json_attributes_topic') {
-    // Older releases of Zigbee2MQTT give each entity the whole state as its attributes, so store it only once per
-    // device.
+    // Older releases of Zigbee2MQTT give each entity the whole state of the device as its attributes. An empty object
+    // id assigns the value to the device instead of the entity, so that it is stored only once.
     const isWholeState = config[key] === config['state_topic'] && config['json_attributes_template'] === undefined;
     return { kind: 'property', part: 'attributes', convert: values.attributes(), ...(isWholeState && { entity: '' }) };
   }

@@ -14,8 +14,12 @@ export type Config = Readonly<Record<string, unknown>>;
  * its discovery message. For a switch, for example, they map `ON` to `true` and back.
  *
  * An entity is one function of a device, and its platform is its type, such as `light`. A `part` is one of its
- * attributes, such as `brightness`, and `undefined` stands for its main state. A decoder returns `undefined` if a
- * payload has no value for the entity.
+ * attributes, such as `brightness`, and `undefined` stands for its main state.
+ *
+ * The configuration may contain Jinja templates. Compiled templates, decoders and encoders all have the type
+ * `ValueTemplate`. In its input, `value` is the payload as a string or the value of a command, `json` is the parsed
+ * payload, and `more` has additional template variables. A decoder returns `undefined` if a payload has no value for
+ * the entity.
  */
 export class EntityValues {
   /** Errors of templates that could not be compiled. Each disables only its own value or command. */
@@ -46,7 +50,8 @@ export class EntityValues {
     const convert = this.#converterOf(part);
     const isJsonLight = part === undefined && this.#platform === 'light' && this.#config['schema'] === 'json';
     return (input) => {
-      // Zigbee2MQTT sends all values of a device on the topic of its light.
+      // Zigbee2MQTT sends all values of a device on the topic of its light. A message without `state` is about
+      // something else, such as the link quality.
       if (isJsonLight && isRecord(input.json) && !Object.hasOwn(input.json, 'state')) return undefined;
       const value = template(input);
       const text = toText(value).trim();
@@ -73,6 +78,7 @@ export class EntityValues {
     const template = this.#decodingTemplate(['json_attributes_template']);
     return (input) => {
       const value = template(input);
+      // Without a template the value is the payload itself, which is already parsed.
       const data = value === input.value ? input.json : typeof value === 'string' ? findJson(value) : value;
       return isRecord(data) ? data : undefined;
     };
@@ -177,6 +183,7 @@ export class EntityValues {
       if (number === undefined) return findJson(text) ?? text;
       // A number cannot hold this many digits exactly.
       if (/^-?\d{16,}$/.test(text)) return text;
+      // Anything but a measurement becomes a number only if the number is written in the same way, apart from `.0`.
       return isMeasured || (!isVersion && String(number) === text.replace(/\.0+$/, '')) ? number : text;
     };
   }

@@ -78,7 +78,8 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     this.#clock = clock;
     this.#prefix = `${prefix}/`;
     this.#statusTopic = `${prefix}/status`;
-    // A device could announce the topic of another device, so an announcement grants no permission.
+    // These are the topic permissions. A device may publish its own discovery messages, in which `{id}` is its id. The
+    // topics that it announces are not added, because it could announce the topic of another device.
     const device = `${product}/*`;
     this.topics = [
       { topic: `${prefix}/+/{id}/+/config`, device, senders: [`${product}/{id}`] },
@@ -111,7 +112,8 @@ export class HomeAssistantProtocol implements DeviceProtocol {
       bindings !== undefined || isRetained ? payloadBytesMax : unknownBytesMax,
     );
     if (bindings !== undefined) return this.#decodeState(bindings, last, client);
-    // The device may have announced itself before a restart, or at another node.
+    // The topic is unknown, but the device may have announced it before this node started, or at another node. So ask
+    // the broker once per client to replay the retained announcements.
     if (!this.#clientsWithDiscovery.has(client)) client.replayRetained?.(this.#discoveryReplayRequest);
     this.#clientsWithDiscovery.add(client);
     if (!this.#awaitingStatus.delete(client)) return unknownTopic;
@@ -172,7 +174,8 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   #announce(subtopic: string, { payload, isRetained = false }: TransportMessage, client: DeviceClient): Decoded {
     const text = payload.length > payloadBytesMax ? undefined : bytesToText(payload);
     const [before, connection] = [this.#announced.get(subtopic), this.#payloads.numberOf(client)];
-    // A listener can read the retained messages twice.
+    // Ignore a duplicate. A listener that connects to an external broker may fetch the retained messages a second time,
+    // in case the broker has dropped some.
     if (isRetained && before?.connection === connection && before.text === text) return [];
     const config = text === '' ? {} : findJson(text ?? '');
     if (text === undefined || !isRecord(config)) {
@@ -244,6 +247,9 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   /**
    * Decodes the cached states that arrived before their announcement. A state counts as a live update only if it is
    * younger than `recentMs` and the entity is new, and otherwise as a retained one. Events are never replayed.
+   *
+   * A `StateReading` collects the values of several bindings, and turns them into items for the gateway. Its second
+   * argument says whether they are live.
    */
   #decodeCachedStates(
     { device: id, bindings }: Discovery,
@@ -256,7 +262,9 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     const staleReading = new StateReading(this.#devices, false, nowMs);
     const liveReading = new StateReading(this.#devices, true, nowMs);
     const shared = new Set(bindings.map(({ entity }) => entity).filter((entity) => device.isShared(entity)));
-    // The new entity can take the name of another one, whose value then moves to its new name.
+    // A new entity can take the property name of another one with the same object id. When a switch `power` is
+    // announced, the sensor `power` becomes `power_sensor`. So clear the properties of all such entities, and read
+    // their values again under the new names.
     const renamedBindings = shared.size === 0 ? [] : [...device.bindings].filter(({ entity }) => shared.has(entity));
     for (const binding of renamedBindings) if (binding.kind === 'property') staleReading.clear(binding);
     for (const binding of new Set([...renamedBindings, ...bindings])) {

@@ -13,9 +13,11 @@ const bytesMax = 32 * 1024 * 1024;
 
 /**
  * Caches the last payload of each topic, because a Home Assistant device can publish a state before the discovery
- * message that says how to decode it. Entries are per client, so that announcing another client's topic reveals
- * nothing. There are two generations: when the young one is full, the old one is discarded, and those entities have no
- * value until their next message.
+ * message that says how to decode it. Each client has its own entries. Otherwise a client could announce the topic of
+ * another one, and get its cached value.
+ *
+ * Memory is bounded by two maps. New payloads go into `#young`. When that is full, it replaces `#old`, whose payloads
+ * are lost.
  */
 export class LastPayloads {
   readonly #clientIds = new WeakMap<DeviceClient, number>();

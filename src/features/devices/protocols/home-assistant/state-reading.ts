@@ -31,8 +31,8 @@ export class StateReading {
   readonly #isLive: boolean;
   readonly #nowMs: number;
   /**
-   * The steps that all templates of one reading share. They take about 35 ms at worst, and twice that while the process
-   * is warming up.
+   * The work budget that all Jinja templates share which this instance evaluates. These steps take about 35 ms at
+   * worst, and twice that while the process is warming up.
    */
   readonly #budget = { steps: 100_000 };
   readonly #inputs = new Map<LastPayload, TemplateInput>();
@@ -59,8 +59,9 @@ export class StateReading {
   }
 
   /**
-   * Clears the value under both names that an entity can have, with and without its platform as a suffix. It is needed
-   * when a second entity with the same object id is announced, which can rename the first one.
+   * Removes the values that an entity may have reported so far. An entity is named after its object id, such as
+   * `power`, but becomes `power_sensor` when a second entity with the same id is announced. Both names are cleared, so
+   * that no value is left under the wrong one.
    */
   clear(binding: Binding): void {
     const name = this.#devices.get(binding.device)?.nameOf(binding);
@@ -74,8 +75,9 @@ export class StateReading {
     const items: DecodedItem[] = [];
     for (const [id, { values, events, faults, connection }] of this.#updates) {
       const device = { product, id };
-      // `retainedAs` normally names the source topic. All items use the same value, so that a later result replaces an
-      // earlier one.
+      // `retainedAs` marks an item as retained. The gateway keeps one retained state for each distinct value of it,
+      // normally the topic. Here the result already combines all topics of the device, so all items use one constant,
+      // and a later result replaces an earlier one.
       const origin: DeviceOrigin = this.#isLive ? { device } : { device, retainedAs: product };
       for (const [event, data] of events) items.push({ kind: 'event', ...origin, event, data });
       if (values.size > 0) items.push({ kind: 'report', ...origin, properties: Object.fromEntries(values) });

@@ -59,10 +59,12 @@ export class Birth {
   }
 
   /**
-   * Converts metrics to reports: one, plus another for each historical or repeated value. `sentAt` is the time for
-   * metrics without their own, and `isBirth` means that they come from the birth message itself. `unknown` counts the
-   * metrics that the birth did not declare and that cannot be decoded without it. `bdSeq`, the session number of the
-   * edge node, is not reported.
+   * Converts the metrics of a message to reports. The live values normally form one report. Historical values, which
+   * the edge node has buffered, and further values of the same metric go into additional ones.
+   *
+   * `sentAt` is the time for metrics without their own, and `isBirth` means that they come from the birth message
+   * itself. The result also counts the metrics that cannot be decoded, because the birth did not declare them. The
+   * metric `bdSeq`, the session number of the edge node, is not reported.
    */
   read(
     metrics: readonly WireMessage[],
@@ -89,8 +91,8 @@ export class Birth {
       ...origin,
       ...(time > 0 && { timeMs: time }),
       properties: Object.fromEntries(values),
-      // A template is a metric with members. It is incomplete in a data message, and also when a member has a bad
-      // quality, so the report must then be merged into the latest values.
+      // A template is a metric with members, like a struct. A data message has only the members that have changed, and
+      // members with a bad quality are not stored. `partial` makes the other members keep their latest values.
       ...(hasTemplate && (!isBirth || quality.size > 0) && { partial: true }),
       ...(quality.size > 0 && { quality: Object.fromEntries(quality) }),
     });
@@ -107,16 +109,13 @@ export class Birth {
   }
 }
 
-/** The metrics that form one report. `isStored` marks historical values, which the edge node has buffered. */
+/** The metrics that form one report. */
 interface ReportGroup {
   time: number;
   readonly isStored: boolean;
   readonly values: Map<string, unknown>;
   readonly quality: Map<string, ValueQuality>;
-  /**
-   * The group contains a template. After the birth, a template has only the members that have changed, so the report is
-   * partial.
-   */
+  /** One of the values is a template, a metric with members. */
   hasTemplate: boolean;
 }
 

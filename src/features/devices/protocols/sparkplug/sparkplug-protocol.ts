@@ -96,7 +96,7 @@ export class SparkplugProtocol implements DeviceProtocol {
     return edge.births.has(node.id) ? [] : this.#requestRebirth(edge, node);
   }
 
-  /** A subscription identifies no device: only a birth brings a device online. */
+  /** A subscription never brings a device online. Only a birth does. */
   findCommandTarget(): undefined {
     return undefined;
   }
@@ -165,7 +165,8 @@ export class SparkplugProtocol implements DeviceProtocol {
             areMetricsKnown = unknown === 0;
             return [...(areMetricsKnown ? [] : requestRebirth()), ...leadingItems.splice(0), ...reports];
           });
-    // Report an error only if nothing else came of the message, as when the rebirth request was rate-limited.
+    // Unknown metrics normally lead to a rebirth request. If that was suppressed by `rebirthPauseMs`, and the message
+    // has produced no other item, return an error, so that the message does not vanish unnoticed.
     return areMetricsKnown || lastItems.length > 0
       ? lastItems
       : payloadError('its birth is not known; the edge node was asked for a rebirth');
@@ -250,8 +251,8 @@ function applyBirthOrDeath(
 }
 
 /**
- * Handles an NDEATH. It is ignored if its `bdSeq` does not match, because the will of an earlier connection can arrive
- * after the next birth.
+ * Handles an NDEATH, which an edge node registers as its MQTT will. The broker can publish the will of an earlier
+ * connection after the edge node has reconnected, so it is ignored unless its `bdSeq` matches that of the last birth.
  */
 function readDeath(edge: Edge, origin: DeviceOrigin, bdSeq: unknown): Decoded {
   if (bdSeq !== undefined && edge.bdSeq !== undefined && bdSeq !== edge.bdSeq) return [];
@@ -262,8 +263,8 @@ function readDeath(edge: Edge, origin: DeviceOrigin, bdSeq: unknown): Decoded {
 }
 
 /**
- * Reads the birth and `bdSeq` of a birth or death message. The whole birth is read before the device goes online,
- * because a queued command then needs its metric types.
+ * Reads the metric declarations of a birth message, and the `bdSeq` of an NBIRTH or NDEATH. All declarations are read
+ * before the device goes online, because queued commands are sent at that moment, and need the types of the metrics.
  */
 function* readAnnouncement(type: string, message: WireMessage): Steps<{ birth?: Birth | undefined; bdSeq?: unknown }> {
   const birth = type.endsWith('BIRTH') ? new Birth() : undefined;

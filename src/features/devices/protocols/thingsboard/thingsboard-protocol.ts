@@ -64,9 +64,11 @@ export class ThingsBoardProtocol implements DeviceProtocol {
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     const { topic, payload, response } = message;
-    // An external broker (`hasOtherTopics`) hides the sender of a message, and only the sender identifies the device.
+    // All devices use the same topics, so only the client identifies the device. That is impossible if the client is
+    // the connection to an external broker (`hasOtherTopics`), which does not say who sent a message.
     if (!isThingsBoardTopic(topic) || client.hasOtherTopics === true) return unknownTopic;
-    // Tenants cannot provision here, because the key identifies a product of the operator.
+    // The key in a provisioning request can only select a product outside all tenants, so clients of tenants are
+    // refused.
     if (topic === provisionTopic) return client.tenant === undefined ? decodeProvision(payload) : unknownTopic;
     const device = findDevice(client);
     if (device === undefined) return payloadError('a device of ThingsBoard gives its access token as the user name');

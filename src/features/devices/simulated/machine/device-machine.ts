@@ -29,15 +29,18 @@ export interface DeviceEffects extends Pick<UpdateEffects, 'fetch' | 'endFetch'>
   /** Closes the connection after sending the queued messages. The driver does not call `lost` afterwards. */
   disconnect(): void;
   subscribe(filter: string): void;
-  /** When the broker has acknowledged a message with a `mark`, the driver calls `confirmed`. */
+  /**
+   * Publishes a message. If `mark` is given, the driver passes it to `confirmed` when the broker has acknowledged the
+   * message.
+   */
   publish(topic: string, json: string, qos: 0 | 1, mark?: object): void;
   emit(event: SimulatedEvent): void;
 }
 
 const backoff = { backoffMs: 1000, backoffMaxMs: 30_000 };
 /**
- * The backoff is reset only after a connection has lasted this long, so that two clients with the same name do not
- * evict each other in a tight loop.
+ * The backoff is reset only after a connection has lasted this long. If two simulations use the same device name, each
+ * login disconnects the other one, and without a growing backoff they would do so in a tight loop.
  */
 const stableConnectionMs = 10_000;
 const provisionTimeoutMs = 30_000;
@@ -152,8 +155,9 @@ export class DeviceMachine {
   /** Called when the connection has failed or closed. */
   lost(nowMs: number, why: string, isLoginRefused = false): void {
     if (nowMs - this.#onlineSinceMs >= stableConnectionMs) this.#failures = 0;
-    // The cluster may have forgotten the device, so try provisioning. If it still knows the device, it refuses the
-    // secret, and the password is retried.
+    // The device may have been removed from the cluster, which makes its password invalid. So after each refused login,
+    // alternate between the password and the product secret. The product secret works only if the cluster has no
+    // password in use for the device.
     if (isLoginRefused && this.#plan.productSecret !== undefined && this.#password !== undefined) {
       this.#usesProductSecret = !this.#usesProductSecret;
     }
@@ -316,7 +320,10 @@ export class DeviceMachine {
     this.#effects.emit({ kind: 'event' });
   }
 
-  /** Sends a report. A full report includes the firmware version, and uses QoS 1 because the cluster waits for it. */
+  /**
+   * Sends a report. A full report includes the firmware version, from which the cluster learns that an update has
+   * succeeded, so it always uses QoS 1.
+   */
   #report(at: Moment, isFull: boolean): void {
     const json = JSON.stringify(this.values.measure(at, isFull));
     this.#effects.publish(`${this.name}/report`, json, isFull ? 1 : this.#plan.qos);

@@ -1,8 +1,10 @@
 /**
  * The expressions of the Jinja interpreter, which runs the untrusted templates that Home Assistant devices announce.
- * Each expression becomes a closure (`Compute`) over a `Run`, the state of one evaluation. Every operation charges its
- * work to the run's step budget, which throws when it is exhausted. `undefined` is the missing value, such as an absent
- * field of the payload.
+ * Each expression becomes a closure (`Compute`) over a `Run`, the state of one evaluation. `undefined` is the missing
+ * value, such as an absent field of the payload.
+ *
+ * A run has a budget of steps, and throws when it is exhausted. `run.charge(n)` uses up `n` steps.
+ * `run.chargeFor(value)` uses up steps according to the size of a value, and returns the value.
  */
 import { describeGiven } from '../../../../../base/option-checks.js';
 import { findOwn } from '../../../models/document-field.js';
@@ -66,6 +68,7 @@ export class ExpressionReader {
       let value: unknown;
       for (const operand of operands) {
         value = operand(run);
+        // Short-circuit: `or` stops at the first true operand, and `and` at the first false one.
         if (evaluateCondition(run, () => value) === (word === 'or')) break;
       }
       return value;
@@ -128,7 +131,7 @@ export class ExpressionReader {
     return this.#readMembers((run) => (run.charge(1), findMember(value(run), name)));
   }
 
-  /** Reads an index `[i]` or a slice `[from:to]`. `chargeFor` charges for the size of a value, and returns it. */
+  /** Reads an index `[i]` or a slice `[from:to]`. `to` is undefined for an index, and `nothing` for an open end. */
   #readItem(value: Compute): Compute {
     const tokens = this.#tokens;
     const from = tokens.peek() === ':' ? nothing : this.read();
@@ -203,6 +206,7 @@ export class ExpressionReader {
     if (tokens.take('(')) return this.#readItems(')');
     if (tokens.take('[')) return this.#readItems(']');
     if (tokens.take('{')) return this.#readObject();
+    // A token that is neither a string literal nor a number must be a name.
     if (!/^(?:['"][^]|\d)/.test(tokens.peek())) return this.#readName(tokens.name());
     const word = tokens.next();
     const constant = /^\d/.test(word)
@@ -224,6 +228,7 @@ export class ExpressionReader {
   #readItems(end: ')' | ']'): Compute {
     const items: Compute[] = [];
     const hasComma = this.#readList(end, () => void items.push(this.read()));
+    // `(a)` only groups, whereas `(a,)` is a tuple.
     if (end === ')' && items.length === 1 && !hasComma) return items[0] ?? nothing;
     return (run) => (run.charge(1 + items.length), items.map((item) => item(run)));
   }
@@ -265,8 +270,9 @@ function lookUpOrThrow<Found>(table: Readonly<Record<string, Found>>, name: stri
 }
 
 /**
- * The result of an `if` without `else`. It is counted in `omittedCount`, because any other missing value in the output
- * means that the payload lacks a field, which discards the template's whole result.
+ * The result of `a if condition` without `else`, when the condition is false. A missing value in the output normally
+ * means that the payload lacks a field, and the template's whole result is then discarded. This one is intended, and
+ * raising `omittedCount` lets the renderer tell the two apart.
  */
 function omitValue(run: Run): undefined {
   run.omittedCount += 1;

@@ -1,8 +1,10 @@
 /**
  * The built-in filters, methods, functions and tests of the Jinja interpreter, which runs the templates that Home
- * Assistant devices announce. Templates are untrusted, so each evaluation (`run`) has a budget of steps. A built-in
- * whose work exceeds one pass over its arguments must deduct it with `run.charge`. `undefined` is the missing value,
- * which most built-ins pass on.
+ * Assistant devices announce. `undefined` is the missing value, which most built-ins pass on.
+ *
+ * Templates are untrusted, so each evaluation (`run`) has a budget of steps, and throws when it is exhausted. A
+ * built-in that does more work than one pass over its arguments must pay for it: `run.charge(n)` uses up `n` steps, and
+ * `run.chargeFor(value)` uses up steps according to the size of a value, and returns the value.
  */
 import { findNumber } from '../../../../../config/read-leaf.js';
 import { isLongInteger } from '../../../../../base/parse-json.js';
@@ -51,7 +53,10 @@ function stringBuiltIn(transform: (text: string, call: Call) => unknown): Callab
   return (value, call) => (value === undefined ? undefined : transform(toText(value), call));
 }
 
-/** Like `stringBuiltIn`, with an extra charge for per-character work, which is slower than copying. */
+/**
+ * Like `stringBuiltIn`, for work on single characters, which is slower than copying. It costs one step per four
+ * characters.
+ */
 function perCharacterBuiltIn(transform: (text: string, call: Call) => unknown): Callable {
   return stringBuiltIn((text, call) => {
     call.run.charge(

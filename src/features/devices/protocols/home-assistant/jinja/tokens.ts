@@ -24,7 +24,7 @@ export class Tokens {
     return this.peek(-1);
   }
 
-  /** Consumes the next token if it is `tokenPattern`. */
+  /** Consumes the next token if it equals the given one, and returns whether it did. */
   take(word: string): boolean {
     if (this.peek() !== word) return false;
     this.#at += 1;
