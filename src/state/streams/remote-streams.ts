@@ -26,8 +26,8 @@ import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './
 /** Flow control credit of a reader, in chunks: 512 KiB in total. */
 const chunksAhead = 2;
 /**
- * Flow control credit for a leader's messages to a consumer's member. The member's own credit limits the events in
- * them.
+ * Flow control credit of a consumer's member (see `RemoteMember`), in messages from the leader. One message can carry
+ * many events, whose number the member limits separately with `request`.
  */
 const messagesAhead = 64;
 /**
@@ -51,9 +51,13 @@ export class RemoteStreams implements StreamHost {
   }
 
   /**
-   * Appends a batch. `beatOf` lets the leader sync it together with the batches of other nodes. With `isBrief`, the
-   * leader may send one receipt for all records. `isRetried` tells the RPC layer which errors the caller retries
-   * itself.
+   * Appends a batch of records. Several records are sent _packed_ into one buffer, which is more compact than an array
+   * of objects. The hints are:
+   *
+   * - `beatOf`: this node's name, if it is under load and sends its batches at a fixed interval. The leader may then
+   *   wait briefly for the batches of other nodes, and sync them together.
+   * - `isBrief`: nobody reads the receipts, so the leader may respond with one receipt for all records.
+   * - `isRetried`: selects the errors that the caller retries itself, so that the RPC layer does not retry them too.
    */
   async append(
     stream: string,
@@ -162,7 +166,7 @@ function toResult(sent: SentResult): AppendResult {
   if (!('code' in sent)) return sent;
   const details = sent.reason === undefined ? undefined : { reason: sent.reason };
   const error = new ClusterError(isErrorCode(sent.code) ? sent.code : 'remote', withoutCode(sent.text), { details });
-  // `markAsMayHaveRun` marks the error as that of a call which may have had an effect.
+  // If the record may have been stored despite the error, the caller must know that the outcome is uncertain.
   return { error: sent.mayBeStored === true ? markAsMayHaveRun(error) : error };
 }
 
@@ -231,7 +235,8 @@ class RemoteMember implements MemberPort {
 
   leave(isSettled = false): void {
     this.#hasLeft = true;
-    // Tells the leader that the program has settled all that it saw, so that the other deliveries cost no attempt.
+    // `settled` tells the leader that the program has reported on every event that it saw. Any other event that was
+    // delivered to this member never reached the program, so that delivery does not count as a failed attempt.
     if (isSettled) this.send({ kind: 'settled' });
     this.messages.end();
   }

@@ -35,8 +35,10 @@ const retryMs = 100;
  *
  * The events are stored in placement, the replicated key-value store for small state. A _role_ is one namespace of it,
  * and a _slot_ is a group of keys with one owner node. This role has only slot 0, whose owner publishes the events when
- * they are due. A key is `<due time> <counter> <life>`. It is deleted only when the sinks of its topic (the streams,
- * rules and bridges that select it) have the event.
+ * they are due.
+ *
+ * A key consists of the due time, a counter, and an id that is unique to this start of the node. It is deleted only
+ * when the _sinks_ of the event (the streams, rules and bridges that select its topic) have accepted it.
  */
 export class ReplicatedScheduler {
   readonly #parts: ReplicatedSchedulerParts;
@@ -83,7 +85,7 @@ export class ReplicatedScheduler {
     if (dueQueue.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time in this cluster`);
     }
-    // `findRoomFault` returns an error if a replica of slot 0 has no space for more data.
+    // Refuse the event if a replica of the slot has no space left, because placement cannot roll the write back.
     const capacityError = this.#role?.findRoomFault?.(0);
     if (capacityError !== undefined) throw capacityError;
     const confirmed = (): void => {
@@ -124,6 +126,8 @@ export class ReplicatedScheduler {
     const { sinks, codec, logger } = this.#parts;
     const { topic, encoded, headers } = readScheduledEvent(role.read(key) ?? emptyBytes);
     try {
+      // Publish the event and wait for its sinks. The key serves as its id, so a stream stores a repeated event only
+      // once.
       const outcome = await sinks.keepOutput(topic, codec.decode(encoded), { headers, id: key }).outcome;
       // `retry` means that this node stops. The key stays, so that the next owner publishes the event.
       if (outcome.kind === 'retry') return;

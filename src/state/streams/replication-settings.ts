@@ -1,6 +1,9 @@
 /**
- * Resolves the replication settings of a stream (`copies` and `strict`) from three sources: the definition that a
- * program gives, the existing stream, and the node option `copies`.
+ * Resolves the replication settings of a stream from three sources: the definition that a program gives, the existing
+ * stream, and the node option `copies`.
+ *
+ * There are two settings. `copies` is the number of replicas, including the leader. `strict` means that the stream
+ * never has two leaders, and acknowledges an append only when a follower has it too.
  */
 import { ClusterError } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
@@ -86,8 +89,9 @@ function completeExplicit(
 }
 
 /**
- * Throws if an explicitly strict stream does not always sync. `sync` is omitted for `always`. A stream that inherits
- * `strict` may have another value, which `syncOf` overrides.
+ * Throws if a definition asks for `strict` together with a `sync` other than `always`. A validated definition omits
+ * `sync: 'always'`, so any value here is a weaker one. A stream that only inherits `strict` from the node option may
+ * keep its weaker value, because `syncOf` overrides it.
  */
 function checkSync(definition: StoredDefinition): StoredDefinition {
   const { strict, sync } = definition;
@@ -105,8 +109,8 @@ export function inherit(definition: StreamDefinition, copies: ReplicationFactor)
 }
 
 /**
- * Like `inherit`, but not strict yet. Used while the first follower catches up, because a strict stream would issue no
- * receipts until then.
+ * Like `inherit`, but not strict yet. Used while the first follower catches up, because a strict stream would
+ * acknowledge no append until then.
  */
 export function inheritReplicasOnly(definition: StreamDefinition, copies: ReplicationFactor): StoredDefinition {
   return { ...withoutReplication(definition), copies, inherited: true };

@@ -59,13 +59,14 @@ export interface RunningStreams {
 export async function start(host: FeatureHost<StreamsHostOptions>): Promise<RunningStreams> {
   const { name: self, environment, storage } = host;
   const { bus, rpc, membership, streamTable } = host.clusterParts;
-  // The extension carries records between clusters: from an edge cluster to its hub, and from source streams.
+  // Another feature supplies the code that copies records between streams: from an edge cluster to its hub, and from
+  // the `sources` of a stream into that stream.
   const [createExtension] = await host.loadExtensions(streamsExtension);
   assert(createExtension !== undefined, 'a feature that carries records between clusters');
   const extension = createExtension(() => streams);
   const codec = createMsgpackCodec(host.options, host.environment.logger);
   const { clock, logger, secrets } = environment;
-  // Persists the last known leader (`home`) of each stream.
+  // Persists the last known leader of each stream, so that a stream whose leader is offline is not created again.
   const leaders = storage && new RetryingTable(createExemptTable(storage.state, 'stream homes'), clock);
   const directory = new StreamDirectory(self, streamTable, leaders);
   const owners = new StreamOwners(dataOwnersOf(host), clock);
@@ -82,8 +83,8 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
     isStarting: () => isStarting,
   });
   const { local } = streams;
-  // Register the service before opening the logs, which takes time. Older releases treat a missing service as proof
-  // that their stream was removed.
+  // Register the service before opening the logs, which takes time. If a node of an older release called in the
+  // meantime and found no service, it would conclude that the stream it wanted had been removed.
   if (local !== undefined) {
     const handlers = { ...streamHandlers(local, durablePublisherOf(host)), whenKnown: () => streams.whenKnown() };
     rpc.register(streamContract, handlers, { id: 'node' });
@@ -110,8 +111,9 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   isStarting = false;
   extension.start(codec);
   const sinks = durablePublisherOf(host);
-  // Makes the durable publisher, which delays the acknowledgement of device reports, also deliver to streams whose
-  // leaders run without replication.
+  // With replication, a device report is acknowledged only when the streams that record its topic have stored it. A
+  // leader with replication registers its streams for that itself. `ForeignSinks` registers those whose leaders still
+  // run without replication.
   const foreignSinks = sinks && new ForeignSinks(directory, sinks, environment, (name) => streams.forgetRemoved(name));
   const removeLagSource = local && lagsOf(host).add(() => findStreamLags(local, clock));
   const stop = async (): Promise<void> => {
@@ -129,7 +131,8 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
 }
 
 function openLogs(host: FeatureHost, { logs, state }: NonNullable<FeatureHost['storage']>, owners: StreamOwners): Logs {
-  // Lets a stream whose retention was lowered use the reserved disk space, because it must write before it can delete.
+  // A part of the disk is reserved, and ordinary writes may not use it. Let a stream whose retention was just lowered
+  // use it: on a full disk, the stream must store its new definition before it can delete records.
   state.usesReserve = owners.usesReserve;
   return owners.wrap(reportDrops(logs, healthOf(host)));
 }
@@ -157,7 +160,8 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Repl
   });
   const join = (): void => (stopRequested.cancelled ? undefined : scheduler.join());
   if (hasStoredRole(storage.state, laterRole)) join();
-  // Join after this turn, so that placement has processed the same table row first.
+  // Join when a row for the role appears in the placement table, which means that another node has joined it. Wait
+  // until the end of this turn of the event loop, so that placement has processed that row first.
   stopRequested.listen(watchRole(host.clusterParts.placementTable, laterRole, () => clock.afterTurn(join)));
   return scheduler;
 }

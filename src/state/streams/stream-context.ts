@@ -156,7 +156,7 @@ export interface ReplicatedStreamManager {
   create(stream: string, definition: StreamDefinition): Promise<void>;
   /**
    * Converts an unreplicated stream to a replicated one. `release` closes the unreplicated stream, and returns the
-   * changes that must be stored together with the new row.
+   * changes to the state store that must be written together with the metadata of the new replica.
    */
   adopt(adopted: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void>;
   redefine(stream: string, definition: StreamDefinition): Promise<void>;

@@ -26,9 +26,15 @@ export interface Transfer extends Chunk {
   readonly from: number;
 }
 
-/** The state of a stream, with the details that a stream which collects it needs. */
+/**
+ * The info of a stream, with the details needed by another stream that has it among its `sources` and copies its
+ * records.
+ */
 export interface SourceInfo extends StreamInfo {
-  /** The generations of the log, oldest first. A leader of an older release does not send them. */
+  /**
+   * The generations of the log, oldest first. Each time a leader opens the log, a new generation with a random id
+   * begins. A leader of an older release does not send them.
+   */
   readonly lives?: readonly LogGeneration[];
   /** Since when the stream has been missing events without being able to store a gap record. */
   readonly failingSinceMs?: number | undefined;
@@ -49,13 +55,14 @@ export interface ReadRequest {
   /** Also yields chunks without records, so that the reader learns its position. */
   readonly tellsProgress?: boolean;
   /**
-   * Reads only from the log with this id. A stream that was removed and defined again has another id. Passing the id of
-   * the newest generation also excludes a later reopening.
+   * For a reader that copies the records into another stream: reads only if the stream's log still has this id. A
+   * stream that was removed and defined again has another id. The id of the newest generation is accepted too, and also
+   * rejects a log that was reopened since. The leader syncs the records before it sends them.
    */
   readonly log?: string;
   /**
-   * Like `log`, for a reader that does not store the records elsewhere. It waits for no write, so it also works on a
-   * full disk. Older releases ignore it.
+   * For any other reader: reads only if the stream still has this id. Unlike `log`, it waits for no write to the disk,
+   * so it also works on a full one. Older releases ignore it.
    */
   readonly id?: string | undefined;
 }
@@ -74,7 +81,8 @@ export interface ChunkSource {
  * - `later` requests a redelivery. With `isStopping`, no handler has seen the event, and the member wants no more.
  *   Older releases do not read this flag.
  * - `never` sends the event to the dead-letter stream.
- * - `working` restarts the acknowledgement deadline. With `beginsTurn`, it is the response to `Deliveries.needsTurn`.
+ * - `working` restarts the acknowledgement deadline. With `beginsTurn`, it reports that the member is ready to handle
+ *   an event alone, as `Deliveries.needsTurn` has demanded.
  */
 export type Settlement =
   | { readonly kind: 'done'; readonly sequence: number; readonly upTo?: boolean }
@@ -87,8 +95,9 @@ export interface Deliveries {
   readonly chunk: Chunk;
   readonly attempts: readonly number[];
   /**
-   * True for a single event that is suspected of crashing its process, and must be handled while no other one runs
-   * there. The member reports when that is the case, and waits for the leader's response.
+   * True for a single event that is suspected of crashing its process. It must be handled in a _turn_ of its own, while
+   * no other event is handled in that process, so that another crash is not blamed on other events. When the others
+   * have finished, the member sends `working` with `beginsTurn`, and calls the handler once the leader has responded.
    */
   readonly needsTurn?: boolean;
 }
@@ -125,8 +134,8 @@ export interface ConsumerRequest {
 /** Hints on how a batch of records is appended. */
 export interface AppendHints {
   /**
-   * The sending node, if it has batched the records at its regular interval under load (its beat). The leader may then
-   * wait for the batches of other nodes.
+   * The name of the sending node, if it is under load and sends its batches at a fixed interval (its beat). The leader
+   * may then wait briefly for the batches of other nodes, and sync them together.
    */
   readonly beatOf?: string | undefined;
   /**

@@ -31,6 +31,7 @@ export interface RecordWatcher {
 /** The dependencies that all leaders and followers of a node share. */
 export interface LeaderParts {
   readonly logger: Logger;
+  /** The heap budget that the indexes of all streams share. */
   readonly capacity?: IndexCapacity;
 }
 
@@ -72,8 +73,8 @@ export class StreamLeader {
   /** The error with which all writes fail after `refuse`. */
   #refusal: ClusterError | undefined;
   /**
-   * The cached error for a full stream. Thousands of reports can hit it at a time, and creating stack traces would be
-   * most of their cost.
+   * The cached error for a full stream. Thousands of appends can fail with it at a time, and creating stack traces
+   * would be most of their cost.
    */
   #limitError: ClusterError | undefined;
   /** The cached result of the size check, valid while the log has the same `first` and `end`. */
@@ -391,9 +392,13 @@ function toFailure(error: unknown): { readonly error: ClusterError } {
   return { error: ClusterError.from(error, 'disk-failed') };
 }
 
-/** The encoding buffer. All streams share it and the constants below, so that an idle stream uses little memory. */
+/**
+ * The buffer in which heads are encoded. All streams share it and `lastHead`, so that an idle stream uses little
+ * memory.
+ */
 const headWriter = new ByteWriter();
 const lastHead: { head?: RecordHead | undefined; bytes: Uint8Array } = { bytes: headWriter.view() };
+/** The indexes that have finished their initial scan of the log. */
 const completeIndexes = new WeakSet<StreamIndex>();
 
 const durabilities: Readonly<Record<NonNullable<StreamDefinition['sync']>, Durability>> = {

@@ -75,14 +75,16 @@ export class StreamOwners {
     const nowMs = this.#clock.now();
     for (const [name, untilMs] of this.#shrinksUntilMs) if (untilMs < nowMs) this.#shrinksUntilMs.delete(name);
     const stopsRefusing = before.whenFull === 'refuse' && after.whenFull !== 'refuse';
-    // `texts` describes each limit that the change lowers.
+    // A change frees space if it lowers a retention limit (`texts` has one description for each), or lets a full stream
+    // drop its oldest records instead of refusing new ones.
     if (!this.#owners.isDiskLow() || (!stopsRefusing && findRetentionLoss(before, after).texts.length === 0)) return;
     this.#shrinksUntilMs.set(stream, nowMs + shrinkMs);
   }
 
   /**
-   * Returns true if the disk is low, and the limits of the stream or of its resource were lowered. The resource counts
-   * too, because full replicas may have no leader.
+   * Returns true if the disk is low, and the retention limits of the stream or of its owner were lowered. The owner is
+   * checked too, because a stream whose replicas are all full may have no leader, so that nobody applies the new limits
+   * to its definition and calls `noteChange`.
    */
   isShrinking(stream: string): boolean {
     if (!this.#owners.isDiskLow()) return false;
@@ -106,8 +108,9 @@ export class StreamOwners {
     const open: Logs['open'] = (name, options) => {
       if (!name.startsWith(logName(''))) return logs.open(name, options);
       const stream = name.slice(logName('').length);
-      // A history manages the grace period of its streams itself, so that erasures stay immediate. It deletes data by
-      // writing to its `commits` stream, which may therefore need the reserve.
+      // The logs of a history get no grace period here. A history applies it itself, so that data which a user erases
+      // is still deleted immediately. A history deletes data by writing to its `commits` stream, so that stream may use
+      // the reserve.
       const historyPurpose = /^history\..+\.(inbox|commits|young|days|hours)(?:\.part-\d+|\.\d+-of-\d+)?$/.exec(
         stream,
       )?.[1];
@@ -128,13 +131,14 @@ export class StreamOwners {
   #findGrace(stream: string): LogGrace | undefined {
     const limits = this.#owners.findEarlierLimits(listLimitingIds(stream));
     if (limits === undefined) return undefined;
-    // A bridge would skip hidden messages permanently, so its records stay readable and it keeps sending them.
+    // The discarded records of a bridge's queue stay readable. If they were hidden, the bridge would move past them,
+    // and would not send them even after a rollback.
     const isReadable = stream.startsWith('bridge.');
     return {
       ...withoutUndefined({ ageMs: limits['ageMs'], bytes: limits['bytes'], records: limits['events'] }),
       isReadable,
-      // Trimming deletes the records that consumers have acknowledged. 0 means that the earlier limits retained none of
-      // those.
+      // Trimming deletes the records that all consumers have acknowledged. It may continue during the grace period if
+      // the earlier limits would have deleted those records too, which `acknowledged: 0` indicates.
       allowsTrim: isReadable || limits['acknowledged'] === 0,
     };
   }

@@ -50,11 +50,13 @@ function isInvalidEventError(error: unknown): error is ClusterError {
 /**
  * Records the `topics` of a stream on its leader, by appending the events that the bus delivers. It never slows a
  * publisher down. Events that it cannot store are represented by a _gap record_, which gives the period in which events
- * are missing. A publisher that waits for `handled` knows that its event is stored.
+ * are missing. A publisher can still choose to wait until its event is handled, and then knows that it is stored.
  *
  * A loss sets `#missedSinceMs`. The gap record is written before the next event, or by a retry timer, so it always
- * precedes the events that follow the loss. With replication, the recorder also registers the stream as a sink
- * (`#sinkRegistration`), so that a device report is acknowledged only once the stream has stored it.
+ * precedes the events that follow the loss.
+ *
+ * With replication, the recorder also registers the stream as a _sink_: a destination that must have stored a device
+ * report before the report is acknowledged.
  */
 export class StreamRecorder {
   /** The bus subscription that delivers the events. */
@@ -76,11 +78,13 @@ export class StreamRecorder {
   #plainHead: RecordHead | undefined;
   #isStopped = false;
   /**
-   * The gap record that was written while the stream was full. A full stream gets one, so that readers learn of the
-   * loss, and the next one waits for space. `first` is the log's first sequence at that time.
+   * Set once a gap record was written although the stream is at its size limit. A full stream gets one such record, so
+   * that readers learn of the loss. Further ones wait for space, or they would let the stream grow without bound.
+   * `sinceMs` is the start of that gap. `first` is the log's first sequence at that time, which changes when records
+   * are deleted.
    */
   #gapWhileFull: { readonly sinceMs: number | undefined; readonly first: number } | undefined;
-  /** The last promise of the leader that was watched for a failure. */
+  /** The last promise from `leader.stored` that has a failure handler attached. */
   #lastWatchedWrite: Promise<void> | undefined;
   /** Clears the warning. Set while the stream rejects events. */
   #clearWarning: (() => void) | undefined;
@@ -187,8 +191,8 @@ export class StreamRecorder {
   }
 
   /**
-   * Reports an event that can never be stored. The warning stays after the next event, because a consumer skips the gap
-   * silently.
+   * Warns about an event that can never be stored. Unlike the warning of `#reportStop`, this one is not cleared by the
+   * next stored event. Consumers skip a gap silently, so the warning may be the only sign of the loss.
    */
   #reportSkipped(topic: string, error: ClusterError): void {
     const { clock, logger, concerns } = this.#parts;
@@ -266,8 +270,8 @@ export class StreamRecorder {
     const sinceMs = this.#missedSinceMs;
     if (sinceMs === undefined) return;
     const missed = { sinceMs, untilMs: this.#parts.clock.wallMs() };
-    // These headers tell readers that no acknowledged device report is missing in the gap, because acknowledgements
-    // wait for this stream.
+    // If the stream is a replicated sink, no device report was acknowledged during the gap, so the devices resend
+    // theirs. These headers tell readers that the gap hides no acknowledged report.
     const headers = this.#sinkRegistration !== undefined && this.#leader.replicated !== undefined ? heldGapHeaders : {};
     const head = { source: '', headers, id: undefined, key: undefined, edge: undefined, missed };
     this.#leader.write({ topic: '', head, value: new Uint8Array(0) });

@@ -4,8 +4,9 @@ import type { TenantPart } from '../../host/tenant-part.js';
 import { searchStreams } from './api/search-streams.js';
 
 /**
- * The contribution of streams to the tenants feature. When a node searches for the data that tenants have stored, this
- * adds their streams, including those whose resource documents were deleted.
+ * Extends the tenants feature, which loads this module on demand and calls the export `extend`. When a node searches
+ * for the data that tenants have stored, the returned function adds their streams. That includes streams that have
+ * outlived the resource document which declared them.
  */
 export function extend(host: FeatureHost): TenantPart {
   return (search) => searchStreams(host, search, 'streams', findTenant);

@@ -35,7 +35,7 @@ export interface LinksFixture extends Waiter {
 /** The two sides of a link, with the helper functions that the tests of `checkLinks` use. */
 export class LinkPair {
   readonly fixture: LinksFixture;
-  /** Number of streams that the acceptors of `incoming` have received. */
+  /** Number of streams that have been accepted through `acceptStreams`. */
   acceptedCount = 0;
 
   constructor(fixture: LinksFixture) {

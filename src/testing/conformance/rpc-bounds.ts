@@ -7,7 +7,10 @@ import { payloadBytesMax } from '../../base/limits.js';
 import { collect, rejected, type RpcFixture } from './rpc-fixture.js';
 import { describeCases, type TestRunner, useFixture } from './suite.js';
 
-/** Tests of the size limits of calls, for any implementation of `Links`. */
+/**
+ * Tests the size limits of calls, and that a call does not keep using the caller's buffers, for any implementation of
+ * `Links`. In each test, node `one` calls a service of node `two`.
+ */
 export function checkRpcBounds(runner: TestRunner, name: string, make: () => Promise<RpcFixture>): void {
   describeCases(runner, `the bounds of calls over ${name}`, cases, async (check) =>
     useFixture(await make(), async (fixture) => {
@@ -17,6 +20,10 @@ export function checkRpcBounds(runner: TestRunner, name: string, make: () => Pro
   );
 }
 
+/**
+ * `size` and `mirror` echo their input. `large` responds with more than the limit, and `many` does so in its second
+ * item.
+ */
 const bounds = defineService('conformance.bounds', {
   version: '1.0.0',
   methods: {
@@ -37,6 +44,8 @@ const bufferReuse = defineService('conformance.lending', {
 const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = {
   'refuses what no link carries where it is, before any of it is sent': async (fixture) => {
     const { client, runs } = await serve(fixture);
+    // The second argument says whether the error must admit that the handler may have run. It is false for an oversized
+    // request, which is never sent, and true for an oversized response or a later item of a channel.
     const expectTooLarge = async (calling: Promise<unknown>, ran: boolean): Promise<void> => {
       const error = await fixture.settle(rejected(calling));
       assert.deepEqual([error.code, mayHaveRun(error)], ['too-large', ran], error.message);

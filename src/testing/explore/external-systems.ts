@@ -9,7 +9,7 @@ type Callback = (...args: unknown[]) => unknown;
 /** The simulated process that makes a call, and the source location (`place`) of that call in the program. */
 type Caller = Pick<ProgramTimer, 'owner' | 'place'>;
 
-/** Callbacks from the external systems to their `ProgramRun`. */
+/** Callbacks from the external systems to `ProgramRun`, which executes one run of the test. */
 export interface ExternalsHooks {
   findCaller(): Caller;
   runAs(owner: SimProcess, work: () => unknown): unknown;
@@ -120,16 +120,19 @@ export class ExternalSystems {
    */
   #send(call: ExternalCall): Promise<unknown> {
     const { owner, place, system } = call;
-    // `world` is the pseudo-process of the test itself, whose timers survive the death of any node.
+    // The request travels on the clock of the test itself (`world`), so that it arrives even if the calling node dies.
     const { clock, random } = this.#time.world;
-    // The delay is constant per node and system, so that a fault still hits the same moment when a plan is shrunk.
+    // The delay is the same for all calls from this node to this system. A failing run is minimized by repeating it
+    // with fewer steps. If each call drew its own delay, removing a step would shift the later calls, and the faults
+    // would miss them.
     const delayMs = 1 + random.fork(`${owner.name} to ${system}`).below(10);
     const wait = (durationMs: number, fire: () => void): (() => void) =>
       this.#time.setTimer({ owner, place, isPending: () => true, fire }, durationMs);
     return new Promise((resolve) => {
       if (!owner.isAlive) return;
       this.#hooks.onActivity(owner);
-      // This timer only exists so that the story can show where the process is waiting.
+      // This timer does nothing when it fires. It marks the process as waiting at this source line, which the timeline
+      // of a failed run prints if a fault hits the process meanwhile.
       const endWait = wait(2 * delayMs, () => undefined);
       clock.setTimer(after(clock.now(), delayMs), () => {
         const outcome = this.#perform(call);
@@ -185,7 +188,8 @@ function isCallback(value: unknown): value is Callback {
 }
 
 /**
- * Creates a plain error instead of a `ClusterError`, whose code a node would interpret as the outcome of its own call.
+ * Creates an error like that of a real socket. It must not be a `ClusterError`: if a handler let that escape, its
+ * caller would take the code for the outcome of the RPC call itself.
  */
 function createSocketError(text: string, code: string): Error {
   return Object.assign(new Error(text), { code });

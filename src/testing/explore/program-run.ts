@@ -19,6 +19,7 @@ import { errorToLine, findSourceLine, type StoryLine, formatValue } from './stor
 
 export interface RunSettings {
   readonly createTest: (world: SimWorld) => ProgramTest;
+  /** The time between the last step or fault and the final check. */
   readonly settleMs: number;
   readonly signal: AbortSignal | undefined;
   /** The kinds of faults that the run draws at random and adds to its plan. */
@@ -52,7 +53,7 @@ export interface RunResult {
 }
 
 const checkMs = 100;
-/** Upper bound for the timeout of the `atEnd` check, which is otherwise `settle`. */
+/** The final check `atEnd` may take `settleMs`, but no longer than this. */
 const checkEndMsMax = 600_000;
 /** How long the run waits for each setup. A setup may never end, for example if it waits to become the leader. */
 const setupMsMax = 5000;
@@ -64,15 +65,17 @@ const faultsAfterMs = 10_000;
  */
 const aimedFaultsMax = 3;
 /**
- * Offset of all faults from whole milliseconds, at which nodes do their periodic work. In a tie, a fault that was drawn
- * during the run would be ordered differently than in its replay.
+ * Every fault is injected this long after its planned time, which is a whole millisecond. Nodes do their periodic work
+ * at whole milliseconds too, and simultaneous timers fire in the order in which they were set. A replay sets the timer
+ * of a fault earlier than the run that drew it, so without the offset the two runs could differ.
  */
 const faultOffsetMs = 0.437;
 
 /**
  * One run of a user's program on a simulated cluster. `exploreFaults` creates one for each seed, and for each attempt
  * to shrink a failing plan. The plan says when each step of the test's workload is called and which faults hit which
- * nodes. The test supplies a setup function for each node, an invariant `always`, and a final check `atEnd`.
+ * nodes. The test supplies a setup function for each node, an invariant `always`, and a final check `atEnd`. The steps
+ * and the final check run on an additional node, the _client_, which no fault hits.
  *
  * A run starts the nodes and their setups, executes the steps and faults of the plan, waits `settleMs` after the last
  * of them, and then checks `atEnd`. After the setups, `always` is checked on each activity of the program and every
@@ -346,8 +349,9 @@ export class ProgramRun implements Sandboxed {
   }
 
   /**
-   * Returns an interceptor that records the calls to the program's services, and applies `lose` faults to their
-   * responses. A connection cannot lose a single response, so the node is partitioned instead.
+   * Returns an interceptor that records the calls to the program's services. It also injects the fault `lose`, by which
+   * the response to a completed call does not reach the caller. A TCP connection cannot lose a single response, so the
+   * node is partitioned just before it responds.
    */
   #watchCalls(node: string): ServerInterceptor {
     return (input, { service, method, caller }, next) => {

@@ -22,8 +22,9 @@ export interface ProgramTimer {
 }
 
 /**
- * A node's timers up to this duration count as periodic work. A longer one is a deadline or pause that the program has
- * chosen, and prevents skips while it is pending.
+ * The longest timer of a node that counts as its routine periodic work, which need not be simulated while the program
+ * is idle. A longer timer must be a deadline or pause that the program has chosen, so no time is skipped while it is
+ * pending.
  */
 const periodMsMax = 60_000;
 /** No time is skipped for this long after any activity, so that all shorter timeouts expire first. */
@@ -48,7 +49,11 @@ export class ProgramTime {
   readonly #timers = new Map<ProgramTimer, { readonly dueMs: number; readonly cancel: CancelTimer }>();
   /** The pending node timers that are longer than `periodMsMax`. */
   readonly #longTimers = new Set<{ readonly owner: SimProcess }>();
-  /** The work announced by `Clock.expect`. Maps each due time to how long before it a skip must end. */
+  /**
+   * The work that nodes have announced with `Clock.expect`, such as a scheduled event. Maps each due time to the
+   * interval at which the node polls for that work. A skip must end that long before the due time, so that a poll finds
+   * the work on time.
+   */
   readonly #expected = new Map<number, number>();
   #skippedMs = 0;
   /** No time is skipped before this time. */
@@ -76,6 +81,7 @@ export class ProgramTime {
    */
   createProcess(name: string, machine: Clock): SimProcess {
     const wallMs = (): WallMs => toWallMs(machine.wallMs() + this.#skippedMs);
+    // `background` is the process's clock with untracked timers: even a long one does not prevent a skip.
     const background: Clock = {
       ...machine,
       wallMs,
@@ -150,6 +156,8 @@ export class ProgramTime {
     const skipMs = Math.floor((untilMs - nowMs) / 1000) * 1000;
     if (skipMs <= 0 || skipMs === Infinity) return;
     this.#skippedMs += skipMs;
+    // The underlying timers run on monotonic clocks, which the skip has not advanced. Set them again for their
+    // remaining time.
     for (const [timer, { dueMs, cancel }] of this.#timers) {
       cancel();
       this.#arm(timer, dueMs);

@@ -47,10 +47,12 @@ export class PartitionedConsumer implements StreamConsumer {
     let hasEnded = false;
     const notifyOnce = (error: ClusterError): unknown => (hasEnded ? undefined : ((hasEnded = true), onError?.(error)));
     const stops = partitions.map((consumer, partition) => {
+      // `undefined` if there are no serializers, because every partition has its own share of the concurrency.
       const serialize = serializers[partition % serializers.length];
       const run = (event: HandledEvent): unknown => {
         Object.assign(event, { partition });
         if (serialize === undefined) return handle(event);
+        // The event may wait behind those of other partitions, and must not time out and be redelivered meanwhile.
         const release = this.#keepReserved(event);
         return serialize(async () => {
           void release(true);
@@ -106,8 +108,12 @@ export class PartitionedConsumer implements StreamConsumer {
   }
 
   /**
-   * Keeps extending the acknowledgement deadline (`ackWait`) of a buffered event, which may have to wait for one event
-   * of each other partition. Call the result with true when the program takes the event, or false to hand it back.
+   * Keeps extending the acknowledgement deadline (`ackWait`) of a buffered event, so that it is not redelivered before
+   * the program has seen it. The event may have to wait for one event of each other partition, so the extensions last
+   * for at most one `ackWait` per partition.
+   *
+   * The returned function ends the extensions. Pass it true when the program takes the event, or false to hand the
+   * event back to the stream for redelivery.
    */
   #keepReserved(event: HandledEvent): (isTaken: boolean) => Promise<void> | undefined {
     const { clock, ackWaitMs, partitions } = this.#parts;

@@ -16,6 +16,7 @@ export interface PartitionParts extends Pick<
   LocalStreamsParts,
   'self' | 'edge' | 'directory' | 'clock' | 'logger' | 'concerns'
 > {
+  /** The streams that this node leads. `undefined` on a node without a data directory. */
   readonly local: LocalStreams | undefined;
   /** Returns a member whose release does not support partitions. */
   readonly findEarlierMember?: () => string | undefined;
@@ -27,6 +28,7 @@ export interface SingleStreams {
   create(name: string, definition: StoredDefinition): Promise<void>;
   change(name: string, definition: StoredDefinition): Promise<void>;
   remove(name: string): Promise<void>;
+  /** Drops the stream from this node's directory if it was removed while this node was offline. */
   forgetRemoved(name: string): Promise<void>;
   /** Rejects with `unavailable` if this node does not know a stream that another one may have. */
   checkKnown(name: string): Promise<void>;
@@ -73,7 +75,7 @@ export class PartitionedStreams {
   /** Returns the reason why no stream can be partitioned now, if there is one. */
   findObstacle(): string | undefined {
     if (this.#parts.edge !== undefined) return 'an edge sends only streams without partitions to its hub';
-    // A node of an earlier release would write each report to all partitions.
+    // A node of an earlier release does not know partitions, and would write each device report to all of them.
     const olderNode = this.#parts.findEarlierMember?.();
     return olderNode === undefined ? undefined : `node ${olderNode} has an earlier release: update it`;
   }
@@ -167,13 +169,15 @@ export class PartitionedStreams {
   }
 
   async remove(group: string): Promise<void> {
-    // All partitions must be known, because one that survives would recreate the others.
+    // Before starting a removal, make sure that no other node has a partition that this node does not know. That
+    // partition would survive, and its leader's repair would then recreate all the others.
     const missing = this.isBeingRemoved(group) ? [] : this.findMissing(group);
     await finishAll(missing.map((one) => this.#singleStreams.checkKnown(one)));
     const partitions = this.find(group);
     const marked = partitions.find(hasRemovalMark) ?? partitions.find(({ place }) => place.present);
-    // The mark is the creation time of the newest partition, and only partitions up to that time are removed. The node
-    // of a marked partition may come back much later, when a new stream has the same name.
+    // The node of the marked partition may go offline during the removal, and resume it much later, when a new stream
+    // has the same name. To spare that new stream, the mark is the creation time of the newest partition, and
+    // partitions that were created after it are not removed.
     const removedMs = marked?.partition.removedMs ?? Math.max(...partitions.map(({ place }) => place.createdMs));
     if (marked !== undefined && !hasRemovalMark(marked)) await this.#markAsRemoved(marked, removedMs);
     const others = partitions.filter((one) => one !== marked && one.place.createdMs <= removedMs);
@@ -199,7 +203,7 @@ export class PartitionedStreams {
     }
   }
 
-  /** Returns the partitioned streams to which those of these streams belong that this node leads. */
+  /** Takes the streams in `names` that are partitions led by this node, and returns the names of their groups. */
   #findGroups(names: readonly string[]): readonly string[] {
     return names.flatMap((name) => partitionOf(this.#parts.local?.definitionOf(name) ?? {})?.group ?? []);
   }
@@ -257,6 +261,10 @@ function hasRemovalMark({ partition }: PlacedPartition): boolean {
   return partition.removedMs !== undefined;
 }
 
+/**
+ * Returns the name and the definition of the ordinary stream that stores one partition. The partitioning options of the
+ * whole stream are replaced with the field `partition`.
+ */
 function toPartition(
   { partitions: _partitions, keyLevels: _keyLevels, keyAfter: _keyAfter, ...given }: StoredDefinition,
   partition: Partition,

@@ -7,6 +7,7 @@ import { rememberBytes } from '../../../io/codec/known-bytes.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import type { StreamEvent, StreamGap } from '../api.js';
 
+/** The `captures` of every stored event. Only bus subscriptions capture parts of a topic. */
 const noCaptures: Readonly<Record<string, string>> = Object.freeze({});
 const undecodable = Symbol('undecodable');
 
@@ -41,9 +42,11 @@ export class EventReader {
   }
 
   /**
-   * Decodes the single large record of `slice` ahead of time, in steps between which the caller yields to the event
-   * loop. The next `read` MUST get the same batches. It stops early once `isNeeded` returns false, so that other
-   * readers do not wait.
+   * Decodes a large record ahead of `read`, without blocking the event loop: the caller can pause at each `yield`.
+   * `slice` MUST contain just that one record, apart from gaps, and its batches MUST be the next ones passed to `read`.
+   *
+   * A node decodes one large record at a time. So the work stops as soon as `isNeeded` returns false, and other readers
+   * need not wait for a value that nobody will use.
    */
   *prepare(slice: readonly LogBatch[], isNeeded: () => boolean): Sliced<void> {
     const batch = slice.find(({ kind }) => kind === 'records');
@@ -84,6 +87,8 @@ export class EventReader {
     while (cursor.move()) {
       const { sequence } = cursor;
       const head = this.#heads.read(cursor.bytes, cursor.headersStart, cursor.valueStart);
+      // An unreadable head or value is reported as a corrupt record. A head with `missed` is not an event: it marks a
+      // period in which the stream recorded nothing.
       if (head === undefined) onGap({ from: sequence, to: sequence + 1, reason: 'damaged' });
       else if (head.missed === undefined) {
         const value = this.#decode();

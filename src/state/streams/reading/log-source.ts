@@ -32,14 +32,16 @@ export interface SourceParts {
   readonly newest?: NewestPerTopic | undefined;
   readonly counts?: StreamCounts;
   /**
-   * Syncs the log before each chunk, for readers that copy its records into another stream. After a power failure the
-   * sequence of a lost record is reused, and such a reader would mistake the new record for a duplicate.
+   * Set for a reader that copies the records into another stream, and so must get only records that are synced to disk.
+   * A power failure can lose an unsynced record, whose sequence is then reused. A reader that had already copied the
+   * lost record would skip the new one as a duplicate.
    */
   readonly syncs?: boolean;
   /**
-   * The generations of the log, one for each time it was opened. Readers that copy the log identify a record by its
-   * generation and sequence. So a record is returned only when its generation is on disk: after a crash, it could
-   * otherwise be read again as part of another generation.
+   * The generations of the log. Each time the log is opened, a new generation with a random id begins. A reader that
+   * copies the log identifies a record by its generation and sequence, so no chunk is returned until the current
+   * generation is stored. If a crash lost the generation but not its records, they would count as part of another
+   * generation, and be copied twice.
    */
   readonly lives?: LogGenerations | undefined;
   /** Returns the reason why the log was closed. Without it, a source that follows the log just ends. */
@@ -83,8 +85,8 @@ export class LogSource implements ChunkSource {
       if (batches.length === 0) return this.#onLogClosed();
       const matching = this.#filter === undefined ? batches : this.#filter.select(batches);
       this.#counts?.addRead(matching);
-      // Skip chunks without a match. With `tellsProgress`, an empty chunk at the end of the log gives the reader its
-      // position.
+      // Skip a chunk without a match, unless it is the last one of the log and the reader has asked to learn its
+      // position even from empty chunks (`tellsProgress`).
       const shouldReturn =
         matching.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
       if (!shouldReturn) continue;

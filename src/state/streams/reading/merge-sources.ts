@@ -1,9 +1,15 @@
 import type { StreamDefinition } from '../api.js';
 
 /**
- * Returns the streams that a definition collects from one location, each with its patterns; `undefined` means every
- * topic. `edge` selects the location: an edge, `hub`, or `undefined` for this cluster. Sources that name the same
- * stream are merged, because they would otherwise skip each other's records.
+ * Returns the `sources` of a stream definition that are in one location. A source is another stream whose records are
+ * copied into this one. The result maps the name of each source stream to the topic patterns to copy, or to `undefined`
+ * for all topics.
+ *
+ * `edge` is the location: the name of an edge cluster, `'hub'` for the central cluster, or `undefined` for this
+ * cluster. A source with `edge: '*'` applies to every edge.
+ *
+ * Sources that name the same stream are merged into one entry. The copying keeps only one position per source log, so
+ * with two entries, each would move that position past the records of the other.
  */
 export function mergeSources(
   { sources = [] }: StreamDefinition,

@@ -2,7 +2,7 @@ import type { StreamGap } from '../api.js';
 import { findGenerationFork, type LogGeneration } from '../generations/log-generations.js';
 import type { ChunkSource, ReadRequest, StreamHost } from '../stream-host.js';
 
-/** The range of sequences that one reading has returned, and the log generations (`lives`) from which they came. */
+/** The range of sequences that one reading has returned, and the generations of the log from which they came. */
 interface PastReading {
   readonly lives: readonly LogGeneration[];
   readonly first: number;
@@ -24,11 +24,13 @@ export class PastReadings {
   readonly #readings: PastReading[] = [];
 
   /**
-   * Opens a reading. If it continues an earlier one from a different history, reports the records that it thereby skips
-   * as a `merged` gap.
+   * Opens a reading. One that starts within or at the end of a remembered reading is taken to continue it. If the two
+   * logs diverge before that start, the reader has never seen the current log's records between those two points, so
+   * they are reported as a `merged` gap.
    */
   async open(host: StreamHost, request: ReadRequest, onGap: (gap: StreamGap) => void): Promise<ChunkSource> {
     const { lives } = await host.sourceInfo(request.stream);
+    // A leader of an older release reports no generations, so there is nothing to compare.
     if (lives === undefined) return host.read(request);
     // 0 stands for a start that is not a sequence, which continues no earlier reading.
     const first = request.from.kind === 'sequence' ? request.from.sequence : 0;

@@ -5,15 +5,18 @@ import { shortenKey } from '../../../io/nodejs/shorten-key.js';
 import { type IndexedRecord, readStored, type StreamIndex } from '../stream-index.js';
 
 /**
- * Size of the Bloom filter, as a fraction of the index's size at its first eviction. The filter then has one false
- * positive in 1,000 after about ten times the index's entries have been evicted.
+ * Size of the Bloom filter of evicted topics, as a fraction of the bytes that the index takes at its first eviction.
+ * With this size, the filter has one false positive in 1,000 once it holds about ten times as many topics as the index.
  */
 const filterShare = 1 / 6;
 
 /**
- * An in-memory index of the newest sequence of each topic. An append with `expect` needs it, because it must fail if
- * its topic has a record after the expected sequence. A topic that was evicted from the heap is looked up in the log,
- * so every result is exact.
+ * An in-memory index of the newest sequence of each topic in a stream. An append with the option `expect` needs it,
+ * because that append must fail if its topic has a record after the expected sequence.
+ *
+ * The index evicts topics when the heap is short. To keep the check exact, the caller first calls `requestLookUp`. If
+ * that returns true, the caller awaits `lookUp`, which finds the evicted topic by scanning the log. Only then does it
+ * call `get`.
  */
 export class TopicHeads implements StreamIndex {
   /** Resolves when the initial scan of the log has filled the index. */
@@ -22,7 +25,10 @@ export class TopicHeads implements StreamIndex {
   readonly #sequences: IndexTable<number>;
   /** Bloom filter of the evicted topics, so that a new topic needs no look-up. */
   #evicted: BloomFilter | undefined;
-  /** The highest sequence among the evicted entries. A larger `expect` needs no look-up. */
+  /**
+   * The highest sequence of any evicted topic. If `expect` is at least this, no evicted topic can have a record after
+   * it, so no look-up is needed.
+   */
   #newestEvicted = 0;
   /** The topics that the next look-up will search for, each with the initial result 0. */
   #requested: Map<string, number> | undefined;
@@ -68,7 +74,8 @@ export class TopicHeads implements StreamIndex {
     this.#updateLookUpResult(key, sequence);
     const indexed = this.#sequences.get(key);
     if (indexed !== undefined) return this.#sequences.replace(key, Math.max(indexed, sequence));
-    // During the initial scan, a newer record of this topic may already have been appended and evicted.
+    // During the initial scan, a newer record of this topic may already have been appended and evicted. Indexing the
+    // older record would make it look like the newest one, so leave the topic to a look-up.
     if (sequence < this.#newestEvicted && this.#evicted?.mayHave(key) === true) return;
     this.#sequences.add(key, sequence);
   }
@@ -86,8 +93,9 @@ export class TopicHeads implements StreamIndex {
   }
 
   /**
-   * Returns true if the entry was still useful. Starts a new filter once retention has deleted all that the old one
-   * covers.
+   * Adds an evicted topic to the Bloom filter, and returns true. Returns false if nothing was lost, because retention
+   * has already deleted the topic's records. A Bloom filter cannot forget, so it is replaced once retention has deleted
+   * the records of all topics in it.
    */
   #onEvicted(key: string, sequence: number): boolean {
     if (sequence < this.#log.first) return false;

@@ -2,8 +2,8 @@ import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 import { Pending } from '../../../base/pending.js';
 
 /**
- * Longest wait for the batches of other nodes. It is half of the 20 ms between two batches of a node, so that of two
- * nodes one always waits for the other, whatever the offset of their clocks.
+ * Longest wait for the batches of other nodes. Each node sends a batch every 20 ms, so however the timers of two nodes
+ * are offset, the batch of one arrives at most 10 ms after that of the other.
  */
 export const joinMs = 10;
 /** A batch is expected only from nodes that have sent one within this time. */
@@ -45,7 +45,10 @@ export class BeatJoin {
     return this.#currentWait.all.promise;
   }
 
-  /** Whether a node is active, but has not sent its batch of this beat yet: its last one is older than `joinMs`. */
+  /**
+   * Whether some node is about to send a batch: it is still active, but its last batch came more than `joinMs` before
+   * `sinceMs`, the start of the current wait.
+   */
   #isAnotherBatchExpected(sinceMs: number): boolean {
     for (const [node, lastMs] of this.#lastMs) {
       if (sinceMs - lastMs >= expectedMs) this.#lastMs.delete(node);

@@ -50,8 +50,9 @@ export interface HeldRow extends StreamMetadata {
   /** Set while a stream that had one replica waits for its first follower to become complete. */
   readonly isGrowing?: true | undefined;
   /**
-   * The id of the state store's last corruption (`damageId`) after which the consumers and positions here were replaced
-   * with intact ones. If the store has another id, they may be corrupt again.
+   * The state store gives each corruption that it finds an id (`damageId`). This field holds the id that was current
+   * when this replica last got intact consumers and positions from a leader, or became the leader itself. If the
+   * store's id differs now, there has been a new corruption since.
    */
   readonly mended?: number | undefined;
   /**
@@ -108,17 +109,20 @@ export class HeldStream {
   /** Random id of this run of the replica, which lasts from its start to its stop. */
   readonly run: string;
   /**
-   * Records before this sequence were trimmed as no longer needed, so followers may delete them. It excludes records
-   * that the leader has deleted only because of its limits or a full disk.
+   * On the leader: the records before this sequence were deleted with `Log.trim` because nobody needs them any more, so
+   * followers may delete them too. It does not advance when the leader deletes records for its retention limits or a
+   * full disk, because each follower applies the limits itself, and its disk may have space.
    */
   trimmedBefore = 0;
   /**
-   * True if the end of the log was found to be incomplete, until this node is a complete follower or the leader again.
+   * True from when this replica finds that its disk has lost its newest records, until it is a complete follower or the
+   * leader again.
    */
   hasLostEnd = false;
   /**
-   * True if this replica has had every confirmed record at some time since its start, and has lost no files since. Its
-   * disk is then neither restored nor truncated.
+   * True if this replica has had every confirmed record at some time since its start, and has lost no files since. That
+   * proves that its disk is not an old backup and has not lost records, which a replica that has just started cannot
+   * know.
    */
   isProven = false;
   /** True from a takeover until this node aligns its log with another leader. */
@@ -146,7 +150,10 @@ export class HeldStream {
   /** True from dropping records for a full disk until `checkSpace` succeeds. */
   #hasDropped = false;
 
-  /** `mayDropAlone` decides whether a nearly full disk may drop records that no other leader has deleted. */
+  /**
+   * `mayDropAlone` decides whether a nearly full disk may drop records without a leader on another node having deleted
+   * them first. That is the case to decide while this node is the leader, or the stream has none.
+   */
   constructor(row: HeldRow, parts: ReplicationParts, mayDropAlone: (isFull: boolean) => boolean) {
     this.run = parts.newId();
     this.#row = row;
@@ -220,7 +227,8 @@ export class HeldStream {
       findGrace: () => this.#leaderGrace,
     });
     const log = this.#log;
-    // A grace period may have retained records that an earlier definition had released.
+    // After the retention was lowered, the log keeps discarded records on disk for a grace period. If the change was
+    // rolled back, they are readable again, and followers must not be told to delete them.
     this.trimmedBefore = Math.min(this.trimmedBefore, log.first);
     this.hasLostEnd ||= log.loss !== undefined;
     log.listenMissing?.(() => {
@@ -365,8 +373,8 @@ export class HeldStream {
   }
 
   /**
-   * Stores the graceful-shutdown marker `HeldRow.stopped`. This run MUST NOT take part in any later receipt. Never
-   * rejects.
+   * Stores the graceful-shutdown marker `HeldRow.stopped`. The marker states that the disk is final for this run, so
+   * the replica MUST NOT help to confirm any record afterwards. Never rejects.
    */
   async markStopped(): Promise<void> {
     if (this.#log === undefined || !this.isProven || this.#row.definition.strict !== true) return;
@@ -398,8 +406,8 @@ export class HeldStream {
 
   /** Stores an update from the leader. With `isFirst`, its consumers and positions replace the local ones. */
   apply(update: ReplicationUpdate, isFirst: boolean): Promise<void> {
-    // Set these first, because a full disk refuses the update until it has dropped the records that the leader has
-    // deleted.
+    // Set these before writing. A full disk refuses the update until it has made space, and `#mayDrop` needs the
+    // leader's first sequence to let it drop records.
     this.#leaderFirst = update.first;
     this.#leaderGrace = update.grace;
     if (this.#isShrinking) this.keepFrom(update.first);
@@ -485,10 +493,12 @@ export class HeldStream {
   #attachLog(log: Log): void {
     this.#repairs = new Repairs(this, log, this.#parts);
     this.#hold?.release();
-    // The leader decides what may be deleted. The exception is `eventsPerTopic`, which each node applies itself.
+    // Hold all records until `keepFrom` releases them, because the leader decides what may be deleted. The exception is
+    // a stream with `eventsPerTopic`, which each replica compacts itself.
     if (this.#row.definition.retention?.eventsPerTopic === undefined) this.#hold = log.hold(log.first);
-    // Normally the hold advances with confirmations. But followers with full disks confirm nothing until the leader has
-    // deleted records, so release the records that are known to be confirmed right away.
+    // Normally the hold advances as records are confirmed. That can deadlock on full disks: followers confirm nothing
+    // until they have space, and they delete only what the leader has deleted. So let retention delete the records that
+    // are already known to be confirmed right away.
     if (this.#isShrinking) {
       this.keepFrom(Math.min(log.end, Math.max(this.#retainedFrom, this.#row.confirmed?.next ?? 0)));
     }

@@ -73,8 +73,8 @@ export class RemovedStreams {
   notifyIfRemoved(leader: string, stream: string, id = ''): boolean {
     const note = this.find(id);
     if (note === undefined) return false;
-    // Omitting `by` makes that leader keep its stream, which an unreplicated one of the same name is about to merge
-    // into.
+    // If an unreplicated stream has since been created under this name, it is about to hand its records over to that
+    // leader, whose stream must therefore stay. A leader keeps its stream if the tombstone has no `by`, so omit it.
     const by = this.#hasUnreplicatedNamesake(stream) ? undefined : note.by;
     void Promise.allSettled([this.#parts.peer(leader).dropLate({ stream, id, by, history: note.history })]);
     return true;
@@ -123,9 +123,11 @@ export class RemovedStreams {
     // `isNoted` means that the node has stored the tombstone. One stored tombstone is enough.
     if ([...responses.values()].some((response) => response?.isNoted === true)) return;
     await local.closed.whenDeleted(stream);
-    // No other node has the tombstone. So this node must store it, unless all replicas have deleted their files. These
-    // are the replicas of all terms since the last one with a follower: a leader with a full disk may have continued
-    // alone, while that follower still has its files.
+    // No other node has the tombstone, so this node must store it. A failure to store it is tolerated only if all
+    // replicas have deleted their files, because then none can bring the stream back.
+    //
+    // Count the replicas from the last term that had a follower (`copy`) onwards. A leader with a full disk may have
+    // continued alone after that term, while the follower still has its files.
     const replicas = terms
       .slice(
         Math.max(
@@ -167,12 +169,17 @@ export class RemovedStreams {
   /** True if the replica may have records from after the removal, or is about to get some. */
   #isInUse({ row, history: localHistory }: HeldStream, { by, history }: RemovalNote, isServing: boolean): boolean {
     const isStrict = row.definition.strict === true;
+    // A serving leader keeps a stream that is not strict if the tombstone names no remover, or if an unreplicated
+    // stream of the same name is about to hand its records over.
     if (isServing && !isStrict && (by === undefined || this.#hasUnreplicatedNamesake(row.stream))) return true;
+    // Whether this replica may have acknowledged records that the remover never saw. `undefined` if the tombstone has
+    // no history, or one that does not reach back far enough.
     const hasUnseen = history === undefined ? undefined : hasUnseenRecords(localHistory, history, row.confirmed);
     if (hasUnseen !== undefined || isStrict || by === undefined) return hasUnseen === true;
-    // The tombstone has no usable history, so the local terms must decide: records of a term after the last one that
-    // included the remover are newer than the removal. Only the leader checks this, because it has all that its
-    // followers have.
+    // The tombstone has no usable history, so the local terms must decide. The remover has not been a replica since the
+    // removal, so records written after the last term that included it may be newer than the removal. Only the node
+    // that led the stream (`home`) when the last record was written keeps them, because it has all that its followers
+    // have.
     const hasWrittenWithout = (node: string): boolean => {
       const later =
         localHistory.terms[localHistory.terms.findLastIndex((term) => replicasOfTerm(term).includes(node)) + 1];
@@ -221,8 +228,9 @@ function splitTombstone(note: Uint8Array): readonly (string | undefined)[] {
 }
 
 /**
- * Selects the tombstones of one removal that have the most information about this replica's records. A less informed
- * one must not override them.
+ * Different nodes can hold more or less detailed tombstones of one removal. Returns only the most detailed ones, so
+ * that a vague one cannot decide the fate of this replica's records. In order of preference, they have a history, name
+ * a remover that was a replica, or name any remover.
  */
 export function selectBestTombstones(notes: readonly RemovalNote[], { terms }: HeldRow): readonly RemovalNote[] {
   const replicas = new Set(terms.flatMap(replicasOfTerm));

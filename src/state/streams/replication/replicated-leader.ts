@@ -34,9 +34,12 @@ const markIntervalMs = 5000;
  * `tick` periodically, and finally `stop`. It is never reused.
  *
  * It hosts the stream in `LocalStreams` on a `ConfirmedLog`, so that writers and readers see only _confirmed_ records,
- * which all in-sync replicas have. `ReplicaSet` (`copies`) does the replication. The leader announces its followers and
- * its _term_, the current period with these followers, in the directory. It also appends the records that only a
- * returning replica has (`merge`), and watches its own disk.
+ * which all in-sync replicas have. `ReplicaSet` does the replication. The leader announces its followers and its
+ * _term_, the current period with these followers, in the directory. It also appends the records that only a returning
+ * replica has (`merge`), and watches its own disk.
+ *
+ * A _strict_ stream must never have two leaders, so its leader is also named in the registry, and is _deposed_ once the
+ * registry names another one.
  *
  * It never steps down by itself. It sets `mustStepDown` when it is deposed, its start or its disk has failed, or a
  * follower should lead instead, and `StreamReplica` then ends it. After `stop`, nothing more is confirmed.
@@ -56,8 +59,8 @@ export class ReplicatedLeader {
   #merger: StreamMerger | undefined;
   #lastMergeAtMs = 0;
   /**
-   * Merged records before this sequence count as confirmed even if no follower has them, because their sender has
-   * deleted them.
+   * The end of the records that `merge` has appended while no follower could confirm them. They count as confirmed
+   * anyway, because the replica that submitted them has deleted its own.
    */
   #mergedEnd = 0;
   #registryCheckedAtMs: number;
@@ -238,9 +241,9 @@ export class ReplicatedLeader {
   }
 
   /**
-   * Marks merged records as confirmed although no follower has them yet, because the sender deletes them now. If this
-   * leader is replaced before they are replicated, it must submit them again. Without the mark, a strict stream would
-   * truncate them as records that never got a receipt.
+   * Stores that the merged records are confirmed, although no follower has them yet. Their sender deletes them next,
+   * which leaves this node with the only instance. If this node were replaced as the leader now, it would truncate them
+   * as unconfirmed when it rejoins. With the stored mark, it submits them to the new leader instead.
    */
   async #markMergedAsConfirmed(end: number): Promise<void> {
     const next = (this.#mergedEnd = Math.max(this.#mergedEnd, end));
@@ -289,8 +292,8 @@ export class ReplicatedLeader {
 
   /**
    * The nodes to which a disk problem may move the stream. If this node has work that only the leader can do, such as
-   * sending a queue, only nodes with the same work qualify. That work frees disk space, and would otherwise never
-   * continue. A hanging disk overrides this.
+   * sending the queue of a bridge, only nodes with the same work qualify. On any other node the queue would never be
+   * sent, and so would never shrink. If the local disk hangs, any electable node will do.
    */
   #findDiskTargets(): readonly string[] {
     const { directory, dataNodes } = this.#parts;
@@ -303,8 +306,9 @@ export class ReplicatedLeader {
   }
 
   /**
-   * Refreshes the registry entry. A recreated registry must learn of the stream while all its replicas are online,
-   * because after the failure of one, the remaining ones could not register it.
+   * Checks that the registry still names this leader. This also detects a registry that was recreated and has lost the
+   * entry. The leader then steps down, and the election registers the stream again. That must happen early, while all
+   * replicas are online: without an entry, no replica takes over while another one that may have records is missing.
    */
   async #checkRegistryEntry(): Promise<void> {
     this.#registryCheckedAtMs = this.#parts.clock.now();

@@ -58,6 +58,7 @@ export class SpaceSearch {
   mayDrop(isFull: boolean): boolean {
     const result = this.#findResult();
     if (!this.#isSearching) void this.#search();
+    // Keep the records until a search has finished, and also if it has found a follower that will take over.
     if (result === undefined || result.target !== undefined) return false;
     const nowMs = this.#parts.clock.now();
     this.#waitingSinceMs = result.isOpen ? (this.#waitingSinceMs ?? nowMs) : undefined;
@@ -73,8 +74,9 @@ export class SpaceSearch {
   async #search(): Promise<void> {
     const { self, clock } = this.#parts;
     const { complete, able } = this.#listFollowers();
-    // Also query the nodes of the last term (period of leadership) that had a follower (`copy`). They may be offline or
-    // behind now. The eligible nodes come first in `names`, so that their indexes match those of `spaces`.
+    // Also query the nodes of the last term (period of leadership) that had a follower (`copy`). They are offline or
+    // behind now, but may have space and be worth waiting for. `able` comes first in `names`, so that its indexes match
+    // those of `spaces`.
     const lastReplicatedTerm = this.#held.row.terms.findLast(({ copy }) => copy !== undefined);
     const formerReplicas = lastReplicatedTerm === undefined ? [] : replicasOfTerm(lastReplicatedTerm);
     const names = [...able, ...formerReplicas.filter((name) => name !== self && !complete.includes(name))];

@@ -19,9 +19,13 @@ interface SequenceRun {
  * sides can have the same record: from an edge cluster that sent it to both, from a writer that repeated an id, or from
  * an earlier merge.
  *
- * A record is identified by its _origin_: the source log from which it was collected, or else the term (period of
- * leadership) in which it was written, together with its sequence there. An origin's `life` is the generation of the
- * source log, or 0 if the origin is a term.
+ * A record is identified by its _origin_, the place where it was first written, and by its sequence there. The origin
+ * is one of two things:
+ *
+ * - Another stream's log, from which the record was copied. `origin.log` identifies that log, and `origin.life` is its
+ *   generation, which is never 0.
+ * - A term (period of leadership) of this stream, if a writer appended the record directly. `origin.log` is then the id
+ *   of the term, and `origin.life` is 0. Such a record has no stored origin until it is merged.
  */
 export class StreamMerger {
   readonly fork: number;
@@ -44,8 +48,8 @@ export class StreamMerger {
   }
 
   /**
-   * Registers the records that were written in the terms of this leader. Call it before each `select`, because a merger
-   * serves several merges.
+   * Registers the records that were written in this leader's terms, up to the sequence `end`. Call it before each
+   * `select`, because a merger serves several merges, and the log grows between them.
    */
   addTerms(terms: readonly Term[], end: number): void {
     for (const [index, { id, first }] of terms.entries()) {
@@ -56,7 +60,8 @@ export class StreamMerger {
   addOrigin({ log, first, next }: BatchOrigin): void {
     const runs = this.#runsByOrigin.get(log) ?? [];
     this.#runsByOrigin.set(log, runs);
-    // Binary search, because a source with a filter leaves many runs.
+    // Use a binary search, because there can be many runs: copying only some topics of another stream leaves a hole for
+    // each skipped record.
     const index = countUpTo(runs, first);
     const before = runs[index - 1];
     if (before !== undefined && before.next >= first) before.next = Math.max(before.next, next);
@@ -77,8 +82,8 @@ export class StreamMerger {
       const { sequence } = cursor;
       const log = origin?.log ?? findTerm(terms, sequence)?.id;
       if (log === undefined || this.#has(log, sequence + originOffset)) continue;
-      // Deduplicate by id only for own records and those of an earlier merge (`life` 0). The ids of records from
-      // sources belong to the source streams.
+      // Also skip a record whose id the stream already has, but only if it originated in a term of this stream (`life`
+      // is 0). The id of a record that was copied from another stream is unique only within that stream.
       if ((origin?.life ?? 0) === 0 && this.#hasId(cursor)) continue;
       const last = runs.at(-1);
       if (last?.log === log && last.next === sequence) last.next += 1;

@@ -39,8 +39,8 @@ const partnerWaitMs = 10_000;
 /** How long a replica of a strict stream that has all confirmed records still defers to another replica. */
 const deferMs = 2000;
 /**
- * How long a replica waits for a new leader that the registry already names to start. It is shorter than the wait in
- * `#mayDrop`.
+ * How long a replica waits for another one to start leading, after that one has written its name to the registry. It is
+ * shorter than the time after which `#mayDrop` lets a replica without a leader drop records.
  */
 const registeredLeaderWaitMs = 15_000;
 
@@ -92,8 +92,9 @@ export class StreamReplica {
   /** Tail of the queue of steps. It never rejects. */
   #steps: Promise<unknown> = Promise.resolve();
   /**
-   * Until this time, the node does not take over while another node of its last term is offline. 0 while it is a
-   * complete follower.
+   * Until this time, the node does not take over while another node of its last term is offline, because that node may
+   * have more records. The special value 0 means that this node had every confirmed record at its last update, and need
+   * not wait.
    */
   #waitsUntilMs: number;
   /** When the last update from a leader was stored. */
@@ -460,9 +461,9 @@ export class StreamReplica {
     const others = await queryOtherReplicas(this.row, this.#candidate, this.#parts, unresponsive);
     this.#entry.clearWarningIfOutdated(others);
     if (others.removals.length > 0) return this.#removeUnlessInUse(selectBestTombstones(others.removals, this.row));
-    // `isProven`: this replica has had every confirmed record at some time since its start, so its disk is not an old
-    // backup. `isPatient`: it still defers to other replicas. `awaitsRegisteredLeader`: it still waits for a leader that the
-    // registry names to start.
+    // For a limited time after the stream has lost its leader, wait for missing responses and let a higher-ranked
+    // replica go first. The time is shorter for a strict stream if this replica `isProven`: it has had every confirmed
+    // record at some time since its start, so its disk is not an old backup.
     const { isProven, stoppedRun, history } = this.#held;
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? deferMs : partnerWaitMs);
     if (!isNextLeader(this.#standing, others, isPatient, this.#parts.logger)) return;
@@ -479,9 +480,9 @@ export class StreamReplica {
         found: prefetchedEntry,
       });
     } catch (error) {
-      // Report a failed disk, so that the other replicas do not wait for this node, but only if they can continue
-      // without it. One of them is enough if this replica is proven. Otherwise they treat it as offline, which needs
-      // two of them.
+      // If the takeover failed on this node's disk, report the disk as failed, so that the other replicas stop waiting
+      // for this node. Do that only if enough of them have responded (`others.ids`) to elect a leader without it. That
+      // takes one other replica if this one is proven, and otherwise two.
       if (others.ids.length > (isProven ? 0 : 1) && isDiskError(error)) this.#markDiskFailed();
       throw error;
     }
@@ -546,8 +547,8 @@ export class StreamReplica {
       admission?.isDoubtful ?? (succession !== undefined && mayMissRecords(this.#standing, succession.others));
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
     const terms = addTerm(this.row.terms, term, firstRetainedOf(held.log));
-    // `mended` records that the consumers and positions count as intact despite any earlier corruption of the state
-    // store.
+    // The leader's consumers and positions are authoritative from now on, even if the state store was corrupt earlier.
+    // Storing the id of that corruption in `mended` makes the replica count as intact again.
     await held.save({ terms, mended: this.#parts.store.damageId });
     held.noteTakeOver();
     this.#hasDiskFailed = false;
@@ -630,8 +631,9 @@ export class StreamReplica {
   async #remove(note?: RemovalNote): Promise<void> {
     this.#checkOpen();
     const isInitiator = note === undefined;
-    // `hasRegistered` covers a replica with a full disk, which registers itself in the registry and then fails to take
-    // over.
+    // The registry entry is deleted by the node that starts the removal, and by a node that the entry names as the
+    // leader. That includes a replica that wrote its name there (`hasRegistered`), and then failed to take over because
+    // its disk was full.
     if (isInitiator || this.#entry.hasRegistered || this.#leader !== undefined) await this.#strict?.delete(this.row.id);
     await this.discard(note);
   }

@@ -29,8 +29,9 @@ interface Entry {
   /** Set while the leader has not listed its followers yet, and so has acknowledged no append. */
   readonly isIdle?: true | undefined;
   /**
-   * Set once a leader has seen `largeClusterNodes` nodes, so that the cluster must survive two failures. It is stored
-   * because a starting node cannot know how many are offline.
+   * Set once a leader has seen `largeClusterNodes` nodes with a data directory. A cluster of that size must survive two
+   * failures instead of one, so a takeover needs more responses. The flag is stored because a starting node cannot know
+   * how many other nodes exist but are offline.
    */
   readonly isLargeCluster?: true | undefined;
   /**
@@ -326,12 +327,16 @@ export class StrictEntry {
   }
 
   /**
-   * Returns the nodes to wait for when the registry is new and has no entry.
+   * Returns the nodes to wait for when the registry is new and has no entry. These are the nodes that may have
+   * confirmed records according to the local terms, but reported no replica (`missing`).
    *
-   * A node that responds without its replica has lost its disk. Before that, it may have continued the stream with a
-   * node that is now offline. So it is skipped only if another up-to-date replica has responded, or if any other
-   * replica has responded and the options of this node name exactly as many nodes as are online, which shows that none
-   * is offline.
+   * Such a node may respond normally and just have no replica, because it has lost its disk. That alone is no reason to
+   * skip it: before the loss, it may have continued the stream with a node that is now offline. It is skipped only in
+   * two cases:
+   *
+   * - Another up-to-date replica has responded (`hasPartner`).
+   * - Any other replica has responded, and exactly as many nodes are online as this node's options name, which shows
+   *   that none is offline.
    *
    * A live member that has not reported its records (is not in `accountedFor`) is awaited too, because the local terms
    * may be too old to name it.
@@ -378,8 +383,8 @@ export class StrictEntry {
     // An entry of an earlier release has no node names, so use its leader and the nodes from the local terms.
     const nodes = named.length === listed.length ? named : [...new Set([entry.home, ...others.missing])];
     if (!entry.holders.includes(replica)) return nodes;
-    // If the leader of an idle entry has acknowledged nothing, a replica that has reached its term has every confirmed
-    // record.
+    // While `isIdle` is set, the leader that the entry names has acknowledged nothing. So a replica that has all
+    // records up to the start of that leader's term has every confirmed record.
     const hasAll = isProven || (entry.isIdle === true && reachedTerms(history).some(({ id }) => id === entry.term));
     // A replica of an earlier release reports no id, and is trusted.
     if (hasAll || others.ids.includes(undefined) || listed.some((id) => others.proven.includes(id))) return [];
@@ -388,7 +393,9 @@ export class StrictEntry {
     const reported = listed.filter((id) => others.ids.includes(id));
     if (reported.length === 0) return unavailable;
     if (reported.length === listed.length || entry.isLargeCluster !== true) return [];
-    // A failing disk is one of the two tolerated failures, so one of the other replicas is intact.
+    // Two of the three replicas have responded, and both could be restored from backups, so wait for the third. The
+    // exception is a third node that responds that its disk is failing. That is already one of the two failures that
+    // the cluster must survive, so at most one of the other two is restored.
     return unavailable.filter((node) => !others.responded.includes(node));
   }
 
@@ -520,8 +527,10 @@ function pathOf(stream: string): string {
 }
 
 /**
- * Marks a replica as proven if its disk is as it was at the end of the run that the registry lists. Every receipt under
- * that list needed that run, so the disk has every confirmed record. A restored disk names no run or an earlier one.
+ * Marks this replica as proven if it stopped gracefully, and has lost nothing since. The entry records in which run the
+ * replica was listed, and a graceful stop writes the id of the run to the disk. If the two match, the replica stored
+ * every record that was confirmed under that list, and still has it. A disk restored from a backup names no run or an
+ * earlier one.
  */
 function proveByGracefulStop(
   { holder: replica }: HeldRow,
@@ -534,8 +543,9 @@ function proveByGracefulStop(
 }
 
 /**
- * True if another replica should take over. If that one has no more records than this one, the wait is limited, because
- * it may be unable to reach the registry.
+ * True if another replica should take over instead of this one. This replica yields to a listed replica with more
+ * records for as long as it is not proven itself. To a listed replica that merely ranks higher, it yields only for a
+ * limited time, because that replica may be unable to reach the registry.
  */
 function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven, isPatient }: Succession): boolean {
   if (entry?.id !== id) return entry === undefined && others.higherRanked.length > 0;

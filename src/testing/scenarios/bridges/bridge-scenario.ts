@@ -36,7 +36,10 @@ class BridgeRun {
   /** The values whose publish was confirmed, and which must therefore arrive. */
   readonly #confirmed = new Set<number>();
   #published = 0;
-  /** Number of times that the counters of one of the bridge's queues (`parts`) were checked. */
+  /**
+   * Number of checks of the bridge's counters. A bridge reports one set of counters for each of its `parts`, and each
+   * set counts as a check.
+   */
   #counterChecks = 0;
 
   constructor(seed: number) {
@@ -53,6 +56,7 @@ class BridgeRun {
       for (const target of this.#targets) await cluster.settle(target.listen());
       await this.#repair();
       for (let step = 0; step < 2; step += 1) await this.#injectFaults();
+      // `set` without an argument ends the fault of a server.
       for (const target of this.#targets) target.set();
       await this.#until(() => this.#findViolations());
       await this.#run.stopAll();
@@ -93,7 +97,8 @@ class BridgeRun {
       const queues = await Promise.all(
         this.#names.map(async (name) => (await cluster.node(name).streams.open('bridge.up')).info()),
       );
-      // All nodes must agree on the leader of the queue's stream. `copy` is set once it has an in-sync follower.
+      // The queue is stored in a stream. All nodes must agree on its leader and, unless there is only one node, it must
+      // have an in-sync follower.
       const isSafe = queues.every(
         ({ home: leader, copy }) => leader === queues[0]?.home && (this.#kind === 'alone' || copy !== undefined),
       );
@@ -122,6 +127,8 @@ class BridgeRun {
 
   async #injectNodeFault(name: string): Promise<void> {
     const { cluster } = this.#run;
+    // 0 is a graceful stop in every variant. Otherwise the variant decides the fault. In the variant `copies`, 1 kills
+    // the node without resetting its connections, and 2 also erases its disk.
     const fault = this.#run.random.below(4);
     this.#run.count('nodeFaults');
     if (fault === 0) await cluster.settle(cluster.stop(name));

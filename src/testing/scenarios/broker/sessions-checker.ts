@@ -7,9 +7,7 @@
 export interface SentMessage {
   readonly payload: string;
   readonly qos: 1 | 2;
-  /**
-   * The ordering key. Messages with the same `line` have the same publisher, topic and QoS, so they must stay in order.
-   */
+  /** Equal for messages with the same publisher, topic and QoS, which must stay in order. */
   readonly line: string;
   /** True if the message must arrive. */
   readonly isPromised: boolean;
@@ -54,8 +52,9 @@ export function findDeliveryViolations(
 }
 
 /**
- * Checks what a final subscriber receives on one retained topic. `hasFullGuarantees` is false if a partition has weakened the
- * guarantees.
+ * Checks what a subscriber that connects at the end of the run receives on one retained topic. If any message had to
+ * arrive, one must be retained. It must be the last one that its publisher sent at that QoS, unless `hasFullGuarantees`
+ * is false, as it is after a partition without replication.
  */
 export function findRetainedViolations(
   sent: readonly SentMessage[],
@@ -95,7 +94,10 @@ export function findWillViolations(received: readonly string[], admitted: Readon
 export interface ClientsAtEnd {
   /** Clients that share one id. */
   readonly twins: readonly { readonly state: string }[];
-  /** Clients with a persistent session. */
+  /**
+   * Clients with a persistent session. `newSessionCount` counts the connections for which the broker had no session,
+   * which may happen only at the first one.
+   */
   readonly roamers: readonly { readonly clientId: string; readonly newSessionCount: number }[];
   /** Clients whose will payload is the name of their node. */
   readonly devices: readonly { readonly node: string; readonly state: string }[];

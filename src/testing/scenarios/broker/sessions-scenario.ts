@@ -228,7 +228,8 @@ class SessionsRun {
       this.#scheduleActions(15, pauseMs);
       await cluster.pass(pauseMs);
     }
-    // The brokers assume that the records of a returned node are merged after `mergedMs`, and then work normally.
+    // When a node returns, its stored sessions are merged with those that the others have created meanwhile. The
+    // brokers allow `mergedMs` for that, and work normally only afterwards.
     await cluster.pass(mergedMs);
   }
 
@@ -259,6 +260,7 @@ class SessionsRun {
     return this.#anyNode();
   }
 
+  /** Schedules `count` random publishes or reconnects, at random times within the next `overMs`. */
   #scheduleActions(count: number, overMs: number): void {
     const { simulator } = this.#cluster;
     for (let step = 0; step < count; step += 1) {
@@ -328,7 +330,8 @@ class SessionsRun {
           isPromised:
             one.by.acknowledged.has(one.payload) && (hasFullGuarantees || (one.qos === 1 && !this.#uncertain.has(one))),
         }));
-    // A message that was in flight when all nodes died may be queued for a session that has already received it.
+    // Without replication, a staggered restart can duplicate even a QoS 2 message: one that was in flight when all
+    // nodes died may be queued again for a session that has already received it.
     const guarantees = {
       isOnce: this.#isReplicated || (hasFullGuarantees && this.#failure !== 'staggered'),
       isOrdered: hasFullGuarantees,

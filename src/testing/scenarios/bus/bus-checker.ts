@@ -2,7 +2,8 @@ import { matchesSegments, parsePattern, topicToSegments, type TopicPattern } fro
 import type { BusEvent, Gap, Receipt } from '../../../cluster/bus/api.js';
 
 /**
- * A value that identifies an event: the generation of its publisher (`life`, as `NODE@EPOCH`) and a sequence number.
+ * The value of a test event, which identifies it. `life` names the process of its publisher, as `NODE@EPOCH`, and
+ * `number` counts the events of that process.
  */
 export interface MarkedValue {
   readonly life: string;
@@ -11,9 +12,8 @@ export interface MarkedValue {
 
 /**
  * Checks the guarantees of the event bus in a simulation, as a black box. A scenario reports each publish, receipt,
- * delivery and loss report to it, and calls `checkLosses` at the end. Violations are collected in `faults`. Publishers
- * are identified by their generation (`life`), which is one process of a node from its start to its end, written as
- * `NODE@EPOCH`.
+ * delivery and loss report to it, and calls `checkLosses` at the end. A _generation_ is one process of a node from its
+ * start to its end, written as `NODE@EPOCH`. Publishers and subscriptions each belong to one.
  *
  * Each delivery is checked immediately: the event must have been published, match the subscription, arrive only once,
  * and be in order for its publisher.
@@ -36,10 +36,11 @@ export class BusChecker {
    * Records that an event is about to be published. This must come first, because subscriptions on the same node get
    * the event before the receipt exists.
    *
-   * `knownLanes` lists the lanes to the nodes that the publisher knows to be interested. A lane is an ordered channel of
-   * events to one node: `shared NODE` serves its ordinary subscriptions, and `lane N NODE` serves one lossless
-   * subscription. A receipt says nothing about other nodes. Whether the publisher should have known them is checked at
-   * the end.
+   * A _lane_ is an ordered channel of events to one node. The lane `shared NODE` serves all ordinary subscriptions of
+   * that node, and `lane N NODE` serves one lossless subscription. `knownLanes` lists the lanes on which the publisher
+   * will send this event. It is not expected at subscriptions behind other lanes, because the publisher does not know
+   * of them, and so could not report a loss. The scenario checks separately, at the end, that all nodes have learned of
+   * all subscriptions.
    */
   willPublish(value: MarkedValue, topic: string, knownLanes: ReadonlySet<string>): void {
     const expected = this.#subscriptions.filter(
@@ -155,8 +156,9 @@ export class BusChecker {
   }
 
   /**
-   * Checks an event whose receipt reports drops. The receipt only has their number: one per lane, or per subscription
-   * on the publisher's node.
+   * Checks an event whose receipt reports drops. The receipt gives only their number, where a drop stands for one lane
+   * to another node, or one subscription on the publisher's node. So the subscriptions that miss the event for no other
+   * reported reason must be behind at most that many such destinations.
    */
   #checkDropped({ value }: Published, dropped: number, missingAt: readonly CheckedSubscription[]): void {
     const unreported = missingAt.filter((one) => one.dropped() + this.#reportedLossesOf(one, value.life) === 0);
@@ -313,8 +315,9 @@ export class GapLog {
   }
 
   /**
-   * Records the subscription's delivery number `onEvent`. If that exceeds the events received before a gap, this event came
-   * after the gap and bounds it.
+   * Records that the event `number` of a publisher was delivered, as the subscription's `deliveryCount`-th delivery
+   * overall. If that count exceeds the events that had been received before a gap, this event arrived after the gap,
+   * which must therefore end before it.
    */
   recordDelivery(generation: string, number: number, deliveryCount: number): void {
     for (const gap of this.#openEnded.get(generation) ?? []) {

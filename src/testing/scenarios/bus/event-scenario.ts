@@ -125,7 +125,7 @@ class EventRun {
     }
     this.#losses.watch(host);
     this.#hosts.set(name, host);
-    // `life` identifies this process of the node, as `NODE@EPOCH`.
+    // Identifies this process of the node, as `NODE@EPOCH`.
     const { life } = host;
     host.node.bus.respond(`/ask/${name}`, (event) => `${life} ${String(event.value)}`);
     for (let count = 0; count < 3; count += 1) host.subscriptions.add();
@@ -181,6 +181,8 @@ class EventRun {
   #kill(name: string): void {
     this.#counts.kills += 1;
     const host = must(this.#hosts.get(name), `a node ${name}`);
+    // The events that the process holds die with it, and nobody reports them. Tell the checkers how many are in its
+    // queues and in flight from it, so that they excuse these losses.
     for (const { group, member, subscription } of host.members) group.died(member, subscription.stats.queued);
     for (const { node, epoch, inFlight } of host.node.bus.links()) {
       for (const group of this.#allGroups()) group.publisherDied(host.life, `${node}@${epoch}`, inFlight);
@@ -244,6 +246,8 @@ class EventRun {
       // member is local.
       const link = host.node.bus.links().find(({ sent }, index) => sent > (before[index]?.sent ?? 0));
       const to = link === undefined ? host.life : `${link.node}@${link.epoch}`;
+      // The receipt says that the event was sent to a member, so the checker expects a delivery or a reported loss
+      // there.
       if (receipt.groups === 1 && receipt.dropped === 0) group.promised(value, to);
     }
   }
@@ -339,8 +343,9 @@ class EventRun {
       findInterestErrors(listInterests([...this.#hosts.values()], topics));
     const isEqual = (): boolean => everyTopic.every((topic) => differences([topic]).length === 0);
     if (!(await simulator.runUntil(isEqual, healMaxMs))) this.#violations.push(...differences(everyTopic));
-    // A slow lossless subscription takes 30 ms for each of up to 1024 events from each node. A deadlocked lane never
-    // becomes idle.
+    // Wait until all queues have drained. A slow lossless subscription takes 30 ms for each of up to 1024 events from
+    // each node, hence the long timeout. If a lane is deadlocked, the wait times out, and `checkLosses` reports its
+    // events as missing.
     await simulator.runUntil(() => isQuiet([...this.#hosts.values()]), 180_000);
     await this.#cluster.pass(quietMs);
     for (const { life, open } of this.#hosts.values()) this.#requests.ended(life, open);

@@ -22,13 +22,13 @@ export type ReportedLosses = (from: string, to: string) => number;
 
 /**
  * Checks the deliveries to one subscription group in a simulation. A group is a set of subscriptions, its members, of
- * which the publisher chooses one for each event. Processes are identified as `NODE@EPOCH`, in fields named `life`.
- * Violations are collected in `faults`.
+ * which the publisher chooses one for each event. Each process of a node, from its start to its end, is identified by a
+ * string `NODE@EPOCH`.
  *
  * Each event must reach at most one member. If it reached none, the loss must be explained: either by a report about
  * the chosen node (a drop, a gap, an unknown or refused delivery), or because a killed process held the event. Each
- * report and each held event explains one loss. A killed process can have held an event only if the event is recent and
- * no later event on the same route was delivered.
+ * report and each held event explains one loss. A killed process can have held an event only if the event is recent,
+ * and no later event from the same publisher to the same process was delivered.
  */
 export class GroupChecker {
   readonly faults: string[] = [];

@@ -30,6 +30,7 @@ const clusterFaults = [...singleNodeFaults, 'partitions', 'pauses', 'stops', ...
 const steps = 4;
 const devices = ['pump/1', 'pump/2', 'pump/3', 'valve/1', 'valve/2'];
 
+/** A reading that the scenario has sent. Its only value is `n`, a number that is unique within the run. */
 interface Reading {
   readonly device: string;
   readonly timeMs: number;
@@ -54,9 +55,11 @@ class HistoryRun {
 
   constructor(seed: number) {
     this.#names = seed % 2 === 0 ? ['a'] : ['a', 'b', 'c'];
+    // Two of every 50 seeds use a partitioned history: an even one, with a single node, and an odd one, with three.
     this.#partitions = [4, 9].includes(seed % 50) ? 3 : 1;
     this.#run = new ChaosRun(seed, this.#names, [...clusterFaults, 'clockJumps', 'lostNodes', 'answers']);
-    // Nodes distrust a jump of their own clock, as real nodes do.
+    // Make the nodes distrust a sudden jump of their wall clock, as real nodes do. Otherwise a jump of a year ahead
+    // would make the readings expire.
     this.#run.cluster.doubtsJumps = true;
     this.#startMs = this.#run.cluster.simulator.wallMs() - 4 * dayMs;
   }
@@ -116,7 +119,10 @@ class HistoryRun {
     this.#write(readings).catch(() => this.#run.count('refused'));
   }
 
-  /** Creates a reading at a random time. Adding the reading's number makes the time unique. */
+  /**
+   * Creates a reading at a random time within about five days. The random part is a multiple of 100 s, so adding the
+   * reading's number in milliseconds makes the time unique.
+   */
   #createReading(device: string): Reading {
     const n = this.#sent.length + 1;
     const reading = {
@@ -144,7 +150,10 @@ class HistoryRun {
     this.#removed.add(device);
   }
 
-  /** Waits until a node has just started to write a page, and returns its name. */
+  /**
+   * Waits until a node is in the middle of writing pages of the history, which only a leader does, and returns its
+   * name.
+   */
   async #awaitWritingLeader(): Promise<string> {
     const { cluster, random } = this.#run;
     await cluster.pass(1000 + random.below(3000));
@@ -204,8 +213,9 @@ class HistoryRun {
   }
 
   /**
-   * Queries the whole history. Soon after a fault, the leader may still be moving or lagging, and the store must report
-   * that. Unless `isQuiet`, the result is then `undefined`.
+   * Queries the whole history. Soon after a fault, the leader may still be moving or lagging. The store must then
+   * report that it is incomplete or unavailable instead of returning too little, and this method returns `undefined`.
+   * With `isQuiet`, no such excuse is accepted.
    */
   async #query(isQuiet: boolean): Promise<SeenHistory | undefined> {
     const store = this.#anyStore();

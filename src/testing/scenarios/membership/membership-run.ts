@@ -81,10 +81,11 @@ export class MembershipRun {
     const { probePeriodMs, healthMax, gossipPeriodMs, reconnectPeriodMs } = this.#swim;
     const { nodes, stallMaxMs } = this.plan;
     const times = suspicionTimes(this.#swim, nodes);
-    // An unhealthy node needs this long to recover, and then a full probe round to find the failed members.
+    // Each node has a health score (Lifeguard) from 0 to `healthMax`, and its probe period is multiplied by the score
+    // plus 1. Recovering from the worst score takes at most one such period at each score.
     const recoverMs = (probePeriodMs * (healthMax + 1) * (healthMax + 2)) / 2;
-    // Each probe of a failed member worsens the node's health score. If most members have failed, each may cost a full
-    // extended probe period.
+    // One round of probing all members, to find those that have failed. Each failed probe worsens the health score
+    // again, so if most members have failed, each may take the longest probe period.
     const roundMs = probePeriodMs * (healthMax + 1) * nodes + probePeriodMs * (nodes - 1);
     // A node may delay the expiry of a suspicion for a limited time.
     const suspicionDelayMs = times.minMs * 8;

@@ -100,7 +100,8 @@ export class PlacedCluster {
   /** Starts a node without defining the role. `join` defines it. */
   async startMember(name: string, seeds: readonly string[]): Promise<void> {
     const { isStrict, isStored, isThrottled } = this.kind;
-    // A role needs the registry if it is or was strict, or if the schedule `redefined` may make it so.
+    // A strict role needs the registry, and so does one that is changing from or to strict. The fault schedule named
+    // `redefined` makes such changes, and has a counter once it has begun.
     const hasRegistry = isStrict || this.#wasStrict || this.counts['redefined'] !== undefined;
     if (!isStrict) this.checker.wasNonStrict(allSlots);
     const starting = this.sim.start(name, {
@@ -152,7 +153,7 @@ export class PlacedCluster {
    * next fault may then be injected.
    */
   async awaitStable(): Promise<void> {
-    // After a partition, the last records are offered for merging within a second.
+    // After a partition, wait longer: the nodes take up to a second to submit their last records for merging.
     const stableMs = this.checker.isSplit ? 1500 : 200;
     // Wait until the cluster has been stable for `stableMs` without interruption.
     for (let waitedMs = 0, sinceMs = 0; waitedMs - sinceMs < stableMs;) {
@@ -214,7 +215,8 @@ export class PlacedCluster {
     if (operation === 'delete') return { answer: old, change: { value: undefined } };
     const value = textToBytes([...bytesToList(old), operation].join());
     if (!role.isStrict || !this.kind.isStrict) return { answer: value, change: { value } };
-    // A slot counts as strict once it has confirmed a change in strict mode.
+    // A slot of a role that has just become strict may still merge records from before. The checker allows that until
+    // the slot has confirmed its first change in strict mode.
     return { answer: value, change: { value }, confirmed: () => this.checker.becameStrict(slot) };
   }
 }

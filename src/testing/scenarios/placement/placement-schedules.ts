@@ -20,8 +20,8 @@ export type Schedule = (cluster: PlacedCluster, clients: PlacementClients) => Pr
  */
 export const schedules: Readonly<Record<string, Schedule>> = {
   /**
-   * Kills a node. A response may contain only changes that the follower has. The node may restart before its failure is
-   * detected.
+   * Kills a node. No change that a client has seen may be lost, so an owner must not respond with a change before its
+   * follower has it. The node may restart before the others have detected its failure.
    */
   async kill(cluster, clients) {
     const { faults } = cluster.sim.network;
@@ -46,7 +46,6 @@ export const schedules: Readonly<Record<string, Schedule>> = {
    */
   async seedDies(cluster, clients) {
     const { faults } = cluster.sim.network;
-    // `unusedMachine` is a machine that runs no node yet.
     const { unusedMachine } = cluster;
     const seed = cluster.pick();
     if (unusedMachine === undefined) return;
@@ -65,7 +64,11 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     faults.heal();
   },
 
-  /** An owner that resumes after a pause must not rely on a lease from a node that joined in the meantime. */
+  /**
+   * Pauses a node, and may add another one meanwhile. An owner serves its slots only while other nodes grant it a
+   * lease. When it resumes, its slots may have new owners, so it must not serve them on the strength of a lease from
+   * the new node.
+   */
   async pause(cluster) {
     const name = cluster.pick();
     const durationMs = 300 + cluster.random.below(cluster.random.below(2) === 0 ? 2000 : 12_000);
@@ -142,7 +145,10 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     faults.heal();
   },
 
-  /** Chunks of old transfers arrive late, while other nodes are chosen to hold the replica. */
+  /**
+   * Slows down the disk and the network of a node. Data that was sent to fill a replica then arrives late, when other
+   * nodes may have been chosen to hold that replica, and must do no harm.
+   */
   async slowNode(cluster, clients) {
     const { faults } = cluster.sim.network;
     const name = cluster.pick();
@@ -173,8 +179,9 @@ export const schedules: Readonly<Record<string, Schedule>> = {
 
   /** Restarts the nodes gracefully, one at a time. No call may fail. */
   async rollingRestart(cluster, clients) {
-    // After an earlier cut (`piecesHeld` counts the data that it delayed), a connection stalls until it retransmits.
-    // That takes at most as long as the cut lasted, and so at most as long as the run so far.
+    // If an earlier schedule has cut a link (`piecesHeld` counts the data that it delayed), a TCP connection may still
+    // be stalled until its next retransmission, and would make calls fail. The stall lasts at most as long as the cut
+    // did, so waiting for as long as the run has lasted so far is enough.
     if (cluster.sim.network.faults.counts.piecesHeld > 0) await cluster.sim.pass(cluster.sim.simulator.now());
     if (cluster.kind.isStrict && cluster.nodes.size < 3) await join(cluster);
     await cluster.awaitStable();
@@ -236,8 +243,8 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     await cluster.awaitStable();
     const isStrict = random.below(4) === 0 ? kind.isStrict : !kind.isStrict;
     cluster.kind = { ...kind, isStrict, copies: random.below(2) === 0 ? 2 : 3 };
-    // The index of the restart that is a crash. One past the last node adds a restart, and any higher index means no
-    // crash.
+    // The index in `names` of the restart that is a crash. If it equals the number of nodes, a random node is appended,
+    // and crashes after all have restarted. Any higher index means no crash.
     const crashAt = random.below(2 * cluster.nodes.size);
     const names = [...cluster.names, ...(crashAt === cluster.nodes.size ? [cluster.pick()] : [])];
     for (const [index, name] of names.entries()) {
