@@ -10,21 +10,28 @@ import { PushQueue } from '../../base/collections/push-queue.js';
 /** Maximum size of a decompressed chunk: the largest record plus its head. */
 const chunkBytesMax = 17 * 1024 * 1024;
 /**
- * Maximum number of batches, and of records, in one chunk. An edge reads 256 KiB at a time, which holds at most a third
- * of this number.
+ * Maximum number of batches, and of records, in one chunk. A correct edge stays far below it: it reads 256 KiB at a
+ * time, which is at most a third of this number of records.
  */
 const itemsMax = 65_536;
-/** Overhead that is counted for each part and batch, because a few bytes on the wire can create one. */
+/**
+ * Bytes that each part and each batch count against `waitingBytesMax` in addition to their size. Without this, an edge
+ * could fill the heap with tiny messages, each of which creates an object.
+ */
 const objectBytes = 64;
-/** Estimated heap size of a batch. A record becomes a batch of its own if its neighbours are dropped. */
+/**
+ * Estimated heap size of a batch object. It is also counted for each record, because the hub may later drop some
+ * records of a batch, which in the worst case leaves one batch per record.
+ */
 const itemHeapBytes = 256;
 /** Maximum number of bytes of one channel that wait to be stored. Above it, the hub stops reading the channel. */
 const waitingBytesMax = 4 * 1024 * 1024;
 
 export interface StorePartsDeps {
   /**
-   * Returns the function that stores parts in a stream of the hub. `log` identifies their origin on the edge. Throws if
-   * the edge may not write to the stream.
+   * Returns the function that appends records to a stream of the hub, and resolves with the new position (see
+   * `storeParts`). `log` is the id of the edge's log from which the records come. Throws if the edge may not write to
+   * the stream.
    */
   readonly open: (stream: string, log: string) => (transfer: Transfer) => Promise<number>;
   readonly compressor: Compressor | undefined;
@@ -44,10 +51,12 @@ interface WaitingPart {
 }
 
 /**
- * The hub side of the `send` channel, on which an edge uploads the records of one stream. A part is one message with a
- * range of records, which may be compressed. This stores the parts, and after each write yields the position: the
- * edge's sequence before which all records are stored. Parts that arrive during a write are stored together in the next
- * one.
+ * The hub side of the `send` channel, on which an edge uploads the records of one stream. After an `open` message, the
+ * edge sends *parts*. Each part carries one *chunk*, which is a list of record batches and may be compressed. A
+ * `Transfer` is a decoded chunk together with its place in the edge's log.
+ *
+ * This stores the parts, and after each write yields the position: the sequence number in the edge's log before which
+ * the hub has stored all records. Parts that arrive during a write are stored together in the next one.
  */
 export async function* storeParts(
   messages: AsyncIterable<ChannelMessage>,
@@ -68,6 +77,7 @@ export async function* storeParts(
   try {
     for (let parts = await waiting.take(); parts.length > 0; parts = await waiting.take()) {
       for (const transfer of joinParts(parts)) {
+        // The throttle splits a transfer into smaller ones, and yields each when the rate limit allows it.
         for await (const step of throttle?.(transfer) ?? [transfer]) yield await store(step);
       }
     }
@@ -91,6 +101,7 @@ async function receive(
     const message = next.value;
     if (message.kind !== 'part') throw new ClusterError('protocol', 'a transfer is opened once');
     const { from, chunk, packed } = message;
+    // `enter` waits until the edge is within its memory budget, and runs one decompression at a time.
     await capacity.enter(async () => {
       if (waiting.isEnded) return;
       waiting.add(readPart(packed === undefined ? chunk : await unpack(chunk, packed, compressor), log, from));
@@ -127,6 +138,7 @@ function unpack(chunk: Uint8Array, method: string, compressor: Compressor | unde
 /** Buffer of the parts that were received but are not yet stored. */
 class WaitingParts {
   readonly #capacity: EdgeCapacity;
+  /** Wakes a waiting `take` when the first part arrives or the channel ends. Its values have no meaning. */
   readonly #arrivals = new PushQueue<true>();
   #parts: WaitingPart[] = [];
   #bytes = 0;
@@ -191,6 +203,7 @@ class WaitingParts {
     this.#wake();
   }
 
+  /** Empties the buffer. The memory of its parts stays reserved in the `EdgeCapacity` until `#release`. */
   #markAllWriting(): void {
     for (const { memoryBytes } of this.#parts) this.#writingBytes += memoryBytes;
     this.#parts = [];

@@ -51,8 +51,8 @@ export class Upstream {
   /** Raises a health warning for errors that only an operator can fix. */
   readonly #stoppage: Stoppage;
   /**
-   * Set permanently when the hub has records of this generation that this process has not sent. Sending would skip the
-   * local records with those sequences.
+   * Set permanently if the hub reports a position beyond what this process has sent. Continuing from that position
+   * would skip local records that the hub has never received, so nothing more is sent.
    */
   #hubAheadError: ClusterError | undefined;
   /** Upper bound on a valid position of the hub: no record from this sequence on has been sent. */
@@ -67,8 +67,8 @@ export class Upstream {
     this.#requested = requested;
     this.#stream = stream;
     this.#parts = parts;
-    // Start no later than the newest generation: if the log has lost its tail, new records get sequences below the
-    // stored position.
+    // A crash can lose the tail of the local log after the hub has stored it. The newest generation then reuses
+    // sequences below the saved position, and its records would be skipped. So start no later than at its first record.
     this.#position = Math.min(parts.position, stream.generations().at(-1)?.first ?? 1);
     this.#sentBefore = stream.next;
     this.#stoppage = new Stoppage(`transfer of stream ${requested.stream} to ${requested.target} of the hub`, parts);
@@ -76,7 +76,7 @@ export class Upstream {
     stream.keepFrom(this.#position);
   }
 
-  /** What the hub has requested: the local stream, the hub stream that collects it, and the topics. */
+  /** What the hub has requested: the local stream, the hub stream into which it is copied, and the topics. */
   get wanted(): CollectedStream {
     return this.#requested;
   }
@@ -112,13 +112,13 @@ export class Upstream {
     return this.#hub === hub;
   }
 
-  /** Releases the held records, because the hub no longer collects this stream. */
+  /** Lets retention delete the unsent records, because the hub no longer requests this stream. */
   release(): void {
     this.#stream.keepFrom(undefined);
     this.#stoppage.end();
   }
 
-  /** Stops sending, but keeps holding the records. */
+  /** Stops sending. The unsent records stay protected from retention. */
   disconnect(): void {
     this.#connectionId += 1;
     this.#hub = undefined;
@@ -150,6 +150,7 @@ export class Upstream {
       if (connectionId !== this.#connectionId) return;
       this.#unknownSinceMs ??= clock.wallMs();
       const text = 'records of an edge do not reach the hub; they are kept and sent again';
+      // `report` raises the health warning and returns true if the error needs an operator. Only log the others.
       if (!this.#stoppage.report(error)) logger.warn(text, { stream, target, error });
       const priorRetries = this.#position > start ? 0 : retries;
       const retryAt = after(
@@ -190,8 +191,9 @@ export class Upstream {
     const cancelChecks = this.#checkWhileIdle(hub, connectionId);
     try {
       for await (const transfer of readTransfers(reader, generations, this.#position)) {
-        // `life` and `log` are both ids of a generation. Each generation has its own channel, and channels are not
-        // ordered among each other, so start a generation only when the hub has stored the previous one.
+        // `transfer.log` is the id of the generation to which the records belong. Each generation has its own channel,
+        // and messages on different channels can overtake each other. So wait until the hub has stored the previous
+        // generation before the next one is sent.
         if (sender?.life !== transfer.log) await sender?.finish();
         if (connectionId !== this.#connectionId) return;
         if (sender?.life !== transfer.log) sender = open(transfer.log);
@@ -208,8 +210,9 @@ export class Upstream {
   }
 
   /**
-   * Polls the hub's position while idle, and restarts if it has moved back. The hub's stream may be restored on a node
-   * other than the connected one, which otherwise only the next record would reveal.
+   * Polls the hub's position while no records are sent, and restarts the transfer if the position has moved back. That
+   * happens when the hub's stream is restored on another hub node: the connection stays up, so without polling the edge
+   * would not notice the missing records until it sends the next one.
    */
   #checkWhileIdle(hub: HubConnection, connectionId: number): CancelTimer {
     const { clock, logger } = this.#parts;

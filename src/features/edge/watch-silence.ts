@@ -26,13 +26,18 @@ const pingTicks = 4;
 const silentTicks = 6;
 /** Quiet ticks after which a slow link counts as silent. This allows a round trip of 2.5 s. */
 const slowSilentTicks = 9;
-/** A link counts as slow from its second late response within this many ticks, until it has had none for as long. */
+/**
+ * A link becomes slow when two responses are late within this many ticks. It becomes normal again after this many ticks
+ * without a late response.
+ */
 const slowWindowTicks = 120;
 
 /**
  * Lets an edge detect a dead link to its hub early, so that it can switch to another. Calls `onChange` when the link
- * has received nothing for three seconds, and again when traffic resumes. A slow link gets 4.5 s. Otherwise it would
- * often count as silent, and each silence costs a new connection.
+ * has received nothing for three seconds, and again when traffic resumes.
+ *
+ * A link whose responses are repeatedly late counts as slow, and gets 4.5 seconds instead. With the normal limit it
+ * would often be mistaken for dead, and the edge would open a new connection each time.
  */
 export function watchSilence(clock: Clock, pulse: Pulse, { isWanted, onChange }: SilenceListener): CancelTimer {
   let bytes = pulse.countBytes();
@@ -40,7 +45,6 @@ export function watchSilence(clock: Clock, pulse: Pulse, { isWanted, onChange }:
   let ticksSinceLate = Infinity;
   let isSlow = false;
   let isSilent = false;
-  // `onGrid` calls the function once per tick.
   return onGrid(clock, tickMs, () => {
     const before = bytes;
     bytes = pulse.countBytes();

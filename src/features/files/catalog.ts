@@ -9,7 +9,10 @@ import { nameToPath } from '../../state/registry/api/registry-checks.js';
 import type { FileInfo } from './api.js';
 import { findQuotaError, type Occupant, type Quotas, type SeenUpload } from './machine/catalog-rules.js';
 
-/** A complete file in the catalog. Besides its metadata, it has the id of its `content`, the stored bytes. */
+/**
+ * A complete file in the catalog. Its bytes are stored in a stream of their own. These stored bytes are called a
+ * *content*, and the inherited field `content` is their id.
+ */
 export interface StoredFile extends FileInfo, Occupant {
   /** Id of the upload that last stored this file. */
   readonly upload: string;
@@ -18,8 +21,10 @@ export interface StoredFile extends FileInfo, Occupant {
 }
 
 /**
- * A content (stored bytes) that belongs to no file: an upload in progress, or garbage that is to be deleted. `size` is
- * the space that it has reserved. `keepMs` is how long an upload may be idle, and is 0 for garbage.
+ * A content that belongs to no file. It is either an upload in progress, or garbage that waits to be deleted. The
+ * inherited fields are:
+ * - `size`: the bytes that it has reserved against the quotas.
+ * - `keepMs`: how long an upload may be idle before it is deleted. The value 0 marks garbage.
  */
 export interface Pending extends Occupant, SeenUpload {
   readonly sha256?: string | undefined;
@@ -43,16 +48,16 @@ export interface Listing {
 export const catalogRoot = '/scalebus-files';
 const [filesPath, pendingPath] = [`${catalogRoot}/stored`, `${catalogRoot}/pending`];
 /**
- * Key that every reservation writes conditionally, so that two concurrent ones cannot take the same space. Its value is
- * the prefix of the content ids (`Listing.mark`).
+ * Key that every reservation writes, on the condition that its revision is unchanged. Of two concurrent reservations
+ * one therefore fails and checks the quota again, so they cannot both take the last free space. The key's value is the
+ * prefix of all content ids.
  */
 const spacePath = `${catalogRoot}/room`;
 const triesMax = 20;
 
 /**
- * The list of files and uploads, stored in the registry. The bytes of each are a *content*, which is stored in a stream
- * of its own. A content is listed from before its stream is created until after the stream is deleted, so a crash
- * leaves no unlisted stream.
+ * The list of files and uploads, stored in the registry (the cluster's Raft key-value store). A content is listed from
+ * before its stream is created until after the stream is deleted, so a crash leaves no unlisted stream.
  */
 export class Catalog {
   readonly #registry: Registry;
@@ -114,7 +119,10 @@ export class Catalog {
     });
   }
 
-  /** Records that the uploader is alive. A conflict is ignored, because the other change shows that too. */
+  /**
+   * Records that the uploader is alive, by giving the entry a new revision. If the commit fails because the entry has
+   * changed meanwhile, it already has a new revision, so that is ignored.
+   */
   async touch(upload: Pending, touchedMs: number): Promise<void> {
     await this.#commit({ conditions: [revisionCondition(upload)], writes: [putPending({ ...upload, touchedMs })] });
   }
@@ -146,6 +154,7 @@ export class Catalog {
 
   /** Marks the content of a file or an upload for deletion. Resolves with `undefined` if its entry has changed meanwhile. */
   async discard(entry: StoredFile | Pending): Promise<Pending | undefined> {
+    // Only a pending entry has `keepMs`, and it is overwritten in place. A file has its own key, which is deleted.
     const writes = [putPending(toGarbage(entry, 0))];
     const path = nameToPath(filesPath, entry.name);
     const revision = await this.#commit(
@@ -215,6 +224,7 @@ export function noUploadError(name: string): ClusterError {
   return new ClusterError('not-found', `this upload of ${name} has ended, or was silent for too long: begin a new one`);
 }
 
+/** Creates a garbage entry. `revision` is not stored, so callers pass 0 for an entry that is about to be written. */
 function toGarbage({ name, content, size }: Occupant, revision: number): Pending {
   return { name, content, size, keepMs: 0, revision };
 }

@@ -25,8 +25,8 @@ export class DiskClaims {
    */
   async claim({ id, bytes }: SpaceRequest): Promise<number> {
     const nowMs = this.#clock.now();
-    // Sum the claims before reading the free space, which may not yet reflect the bytes of a claim that is released
-    // meanwhile.
+    // Sum the other claims before reading the free space. In the opposite order, a writer could write its bytes and
+    // release its claim between the two steps, and those bytes would be counted in neither.
     let neededBytes = bytes;
     for (const [key, other] of this.#claims) {
       if (other.untilMs <= nowMs) this.#claims.delete(key);
@@ -34,8 +34,9 @@ export class DiskClaims {
     }
     if (id !== undefined) this.#claims.set(id, { bytes, untilMs: nowMs + claimMs });
     const space = await this.#readHeadroom?.();
-    // `untilFullBytes` is negative if the disk is already full. Allow the write then: the disk refuses it, and only
-    // that refusal makes the cluster move its streams to nodes with space.
+    // `untilFullBytes` is negative if the disk is already full. In that case, let the write go ahead and fail on the
+    // disk. Only a failed write makes the cluster move streams to nodes with space, so refusing here would leave them
+    // on the full disk.
     if (space === undefined || space.untilFullBytes < 0) return 0;
     // `spaceForFiles` is the free space minus a reserve that files may not use.
     return Math.max(0, neededBytes - spaceForFiles(space));

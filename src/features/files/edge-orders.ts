@@ -4,33 +4,36 @@ import type { AdaptedRequest } from '../edge/api/hub-files.js';
 import { findFileUrl } from './file-url.js';
 import { filesRef } from './files-ref.js';
 
-/** The file to which a command from the hub refers. `ticket` is the token of its signed URL. */
+/** The file to which a device command from the hub refers. */
 interface FileReference {
+  /** The signed token that grants access to the file. */
   readonly ticket: string;
   readonly url: string | undefined;
   /**
-   * Whether the command has the signed token in its own `ticket` field, so that the device can fetch the file without a
-   * URL.
+   * Whether the command also has the token in a separate field, `value.ticket`. The device can then fetch the file over
+   * its own protocol, such as MQTT, without a URL.
    */
   readonly hasTicket: boolean;
 }
 
 /**
- * Error codes with which the hub has not confirmed the token. The URL may then belong to another server, and stays
- * unchanged.
+ * Error codes which mean that the hub does not know the token or cannot be reached. The URL may then just look like one
+ * of ours and belong to another server, so the command is passed on unchanged.
  */
 const unconfirmedTokenCodes: ReadonlySet<unknown> = new Set(['not-found', 'unavailable']);
 
 /**
- * On an edge, rewrites a command from the hub so that the device downloads the file from the edge. This applies if the
- * input is a signed URL, has one as `url`, or is a firmware order with only a `ticket`. Returns `undefined`
- * synchronously for all other requests. Rejects if the edge cannot cache the file.
+ * On an edge, rewrites a device command from the hub, so that the device downloads a file from the edge's cache instead
+ * of from the hub. This applies if `value` is a signed URL, has one in its field `url`, or is a firmware command with a
+ * token but no URL.
+ *
+ * Returns `undefined` synchronously for all other requests. Rejects if the edge cannot cache the file.
  */
 export function adaptOrder(host: FeatureHost, topic: string, value: unknown): Promise<AdaptedRequest> | undefined {
   const order = topic.startsWith('/device/') ? findFileReference(topic, value) : undefined;
   if (order === undefined) return undefined;
-  // Without a download port on the edge, the device can only use the cache if it fetches the file by its token.
   const hasPort = findFileUrl(host.clusterParts.rpc, order.ticket, '') !== undefined;
+  // Without a download port, the device can only use the cache if it fetches the file by its token.
   return hasPort || order.hasTicket ? adapt(host, order, value) : undefined;
 }
 
@@ -59,7 +62,8 @@ async function adapt(host: FeatureHost, order: FileReference, value: unknown): P
   const otherFields = Object.entries(isObject(value) ? value : {}).filter(([field]) => field !== 'url');
   return {
     value: typeof value === 'string' ? (url ?? value) : { ...Object.fromEntries(otherFields), ...(url && { url }) },
-    // Restore the original URL in the reply: Tasmota echoes it, and the hub compares it with its own.
+    // Restore the original URL in the reply. Devices with the Tasmota firmware echo the URL, and the hub compares it
+    // with the one that it has sent.
     adaptResponse: (reply) => (url === undefined || order.url === undefined ? reply : replace(reply, url, order.url)),
   };
 }

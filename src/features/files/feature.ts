@@ -50,7 +50,7 @@ function serveStore(host: FilesHost): void {
     ['list', 'info', 'read', 'begin', 'write', 'finish', 'abort', 'remove', 'sign'],
   );
   host.clusterParts.rpc.register(filesContract, handlers, { id: 'node' });
-  // On an edge, `serveHubCache` has registered this service.
+  // On an edge, `serveHubCache` has already called `serveSpace`.
   if (host.options.edge === undefined) serveSpace(host);
 }
 
@@ -61,8 +61,8 @@ function serveSpace(host: FilesHost): void {
 }
 
 /**
- * On an edge (a remote cluster), registers the cache of its hub's files (`copies`), and rewrites the signed URLs in
- * commands from the hub so that devices download from that cache.
+ * On an edge (a cluster at a remote site), registers the service that caches the files of its hub (the central
+ * cluster). Also rewrites the signed URLs in commands from the hub, so that devices download from that cache.
  */
 function serveHubCache(host: FilesHost): void {
   const { rpc } = host.clusterParts;
@@ -73,8 +73,8 @@ function serveHubCache(host: FilesHost): void {
 }
 
 /**
- * Starts the feature as soon as the cluster has a file stream, so that nodes that never served a file also clean up
- * after a dead uploader.
+ * Starts the feature as soon as the cluster has a stream with the bytes of a file. The running feature deletes
+ * abandoned uploads, and that must also happen if the only node that has used the file store dies during an upload.
  */
 function startWithFirstFile(host: FilesHost): void {
   const start = (): void => {

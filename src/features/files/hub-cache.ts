@@ -21,10 +21,12 @@ import { verifySignedToken, createSignedToken, noContentError, parseSignedToken 
 import { partBytes, type Seal } from './wires.js';
 
 export interface HubCacheParts {
+  /** Name of this node. */
   readonly self: string;
   readonly streams: NodeStreams;
   readonly hub: () => NonNullable<HubAccess['files']>;
   readonly bytesMax: number;
+  /** Checks that the disk has room, before a download and before each write. */
   readonly reserve: DiskReserve;
   readonly clock: Clock;
   readonly secrets: Secrets;
@@ -158,8 +160,9 @@ export class HubCache {
   }
 
   /**
-   * Fetches the seal of an unknown content. Only one request crosses the link at a time, with fair scheduling, so
-   * invalid tokens cannot saturate the link, and delay a valid one from another requester by only one round trip.
+   * Fetches the seal of an unknown content from the hub. Anybody can cause such a lookup with a made-up token, so only
+   * one is sent at a time, and the requesters take turns. A client that sends many invalid tokens can therefore not
+   * saturate the link, and delays the lookup of another client by only one round trip.
    */
   async #fetchSeal(content: string, ticket: string, requester: string): Promise<Seal> {
     const requesterLookups = this.#lookups.get(requester) ?? 0;
@@ -219,7 +222,10 @@ export class HubCache {
     return entry;
   }
 
-  /** Evicts the least recently used entries. Those in use stay, or two files would evict each other repeatedly. */
+  /**
+   * Evicts the least recently used entries until a new file fits. Throws instead of evicting one that was used within
+   * `partTimeoutMs`, because two concurrent downloads would otherwise keep evicting each other.
+   */
   async #makeSpace({ name, size }: Seal): Promise<void> {
     const { bytesMax, clock } = this.#parts;
     const entries = [...this.#entries.values()].toSorted((left, right) => left.usedAtMs - right.usedAtMs);
@@ -264,6 +270,7 @@ export class HubCache {
       changes.tell(undefined);
     };
     await stream.create({ copies: 1 });
+    // Resume after the parts that are already stored. The last part is not marked ready until the hash is verified.
     let from = Math.min(count, await stream.countRecords());
     setReady(Math.min(from, count - 1));
     const request = { ticket: this.#createToken(entry, seal), from };
@@ -284,7 +291,10 @@ export class HubCache {
     return createSignedToken(this.#parts.secrets, content, key, this.#parts.clock.wallMs() + unusedTtlMs);
   }
 
-  /** Deletes the unused entries, and those in use whose file the hub has replaced or removed. */
+  /**
+   * Deletes the entries that were not used for `unusedTtlMs`. For each entry that was used since the last cleanup, it
+   * checks whether the hub still has the file, and deletes the entry if not.
+   */
   async #cleanUp(): Promise<void> {
     const { clock, logger } = this.#parts;
     for (const entry of this.#entries.values()) {

@@ -27,8 +27,8 @@ export interface SignedContentsParts {
 }
 
 /**
- * Source of the parts of a content. `check` runs before each read, even if the part is cached. `isNextPart` is true if
- * the reader has moved on from another part.
+ * Loads the parts of a content. `check` runs before each read, even if the part is cached. A reader often reads the
+ * same part several times in a row, and `isNextPart` is true for its first read after it has moved to another one.
  */
 interface PartSource {
   readonly check?: (isNextPart: boolean) => Promise<void>;
@@ -44,12 +44,12 @@ const laneCount = 4;
 const edgeCallMs = 70_000;
 
 /**
- * Gives read access to a file for the token of a signed URL (`ticket`). HTTP downloads, devices and edges all read
- * through this class, which works without the registry.
+ * Gives read access to a file for the token of a signed URL. HTTP downloads, devices and edges all read through this
+ * class, which works without the registry.
  *
  * A token names a *content*: the bytes of one version of a file. They are stored in a stream, in *parts* of 256 KiB,
  * followed by a *seal* with the metadata and the signing key. Parts and seals are cached here. On an edge, a token for
- * an unknown content is assumed to be the hub's.
+ * an unknown content is assumed to refer to a file of the hub.
  */
 export class SignedContents {
   readonly #parts: SignedContentsParts;
@@ -64,14 +64,16 @@ export class SignedContents {
   }
 
   /**
-   * Verifies a token and opens its content. `requester` identifies the requester: an address or a device. Rejects with
-   * `not-found`, or with `unauthorized` if the token has expired or its tenant is suspended.
+   * Verifies a token and opens its content. `requester` is the client's address or device name, by which an edge
+   * schedules its requests to the hub fairly. Rejects with `not-found`, or with `unauthorized` if the token has expired
+   * or its tenant is suspended.
    */
   async open(text: string, requester: string): Promise<OpenContent> {
     const { streams, secrets, clock, access } = this.#parts;
     const ticket = parseSignedToken(text);
     const stream = new ContentStream(streams, contentStreamPrefix + ticket.content);
-    // This node may have been down while the file was removed, so drop its definition of the stream in that case.
+    // If the file was removed while this node was down, the node still believes that its stream exists. `forgetRemoved`
+    // corrects that, so that `isKnown` can be trusted.
     await streams.forgetRemoved(stream.name);
     if (!stream.isKnown) return this.#openAtEdge(ticket, { ticket: text, asker: requester });
     const seal = await loadCached(this.#sealCache, stream.name, async () => {
@@ -96,9 +98,12 @@ export class SignedContents {
   }
 
   /**
-   * Creates a reader. If the content is larger than the cache and has no other reader, each part is removed from the
-   * cache once it has been read. Otherwise these parts would evict all others without ever being used again, and pile
-   * up to several times the cache size before garbage collection frees them.
+   * Creates a reader for one download.
+   *
+   * A single download of a file that is larger than the cache would evict the parts of all other files, although nobody
+   * reads its own parts again. Those parts would also stay in memory long enough for garbage to pile up to several
+   * times the cache size. So such a reader removes each part from the cache when it moves on, unless another reader of
+   * the same content was active meanwhile and may still need it.
    */
   #createReader(content: string, seal: Seal, { check, load }: PartSource): OpenContent {
     const isLarge = seal.size > cachedPartsMax * partBytes;
@@ -106,8 +111,8 @@ export class SignedContents {
     const readPart = async (index: number): Promise<Uint8Array> => {
       const isNextPart = lastIndex >= 0 && index !== lastIndex;
       if (isLarge) {
-        // `lastIndex` is -1 before the first read. `isOnlyReader` means that no other reader has read during the current
-        // part.
+        // `isOnlyReader` stays true while no other reader touches this content, and is reset to true for each new part.
+        // `lastIndex` is -1 before the first read.
         isOnlyReader &&= lastIndex < 0 || this.#lastReaders.get(content) === opened;
         this.#lastReaders.set(content, opened);
         if (isNextPart && isOnlyReader) this.#partCache.delete(`${content} ${lastIndex}`);
@@ -122,8 +127,8 @@ export class SignedContents {
   }
 
   /**
-   * Opens a content of the hub. All nodes of an edge use the same node's cache for one content, so it crosses the link
-   * once.
+   * On an edge, opens a file of the hub through the edge's cache. The content id decides which node caches it, so the
+   * file is fetched from the hub only once, whichever nodes the devices are connected to.
    */
   async #openAtEdge({ content }: SignedToken, request: { ticket: string; asker: string }): Promise<OpenContent> {
     const { rpc } = this.#parts;

@@ -18,8 +18,8 @@ export interface SweeperParts {
 
 const sweepIntervalMs = 15_000;
 /**
- * Interval of sweeps when nothing seems to be pending. They are needed because a node that died between two steps may
- * have left no trace.
+ * Interval of sweeps while the catalog has no upload or garbage. Sweeps cannot stop entirely, because another node may
+ * die in the middle of a removal without this node being notified.
  */
 const idleSweepIntervalMs = 600_000;
 
@@ -50,8 +50,8 @@ export class Sweeper {
   }
 
   /**
-   * Marks an entry as garbage (`keepMs` 0) and deletes its content. Resolves with false if the entry has changed
-   * meanwhile.
+   * Marks a file or an upload as garbage in the catalog, and deletes its content. An entry whose `keepMs` is 0 is
+   * already marked. Resolves with false if the entry has changed meanwhile.
    */
   async discard(entry: StoredFile | Pending): Promise<boolean> {
     this.wake();
@@ -86,8 +86,9 @@ export class Sweeper {
     const { mark, files, pending } = await catalog.list();
     if (pending.length > 0) this.wake();
     for (const upload of this.#idle.findIdle(pending, clock.now())) await this.discard(upload);
-    // `mark` is the prefix of the content ids of this registry. Keep the streams with another prefix, because their
-    // registry may come back.
+    // Delete the streams that the catalog does not list, but only those whose id begins with `mark`, a random prefix
+    // that each new registry chooses. If the registry was lost and recreated empty, the streams of all earlier files
+    // are unlisted. They must stay, because the old registry may still be restored.
     if (mark === undefined) return;
     const listed = new Set([...files, ...pending].map(({ content }) => contentStreamPrefix + content));
     for (const name of names.filter((one) => one.startsWith(contentStreamPrefix + mark) && !listed.has(one))) {

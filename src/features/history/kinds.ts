@@ -37,8 +37,8 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       const definition = documentToDefinition(document);
       await checkDatabase(definition, host.parts.clock);
       (await load()).check(definition);
-      // A draft is a document that is checked before its commit. Only a history without a database has its own storage
-      // streams.
+      // `isDraft` is true while a user applies the document, before it is stored. A history with a database stores
+      // nothing in streams, so it needs no such check.
       if (document.isDraft === true && definition.database === undefined) await checkStreams(host, definition);
     },
     // Values that no two documents of a tenant may share, so that each product has only one history.
@@ -52,9 +52,10 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       if (after === undefined) return undefined;
       const next = documentToDefinition(after);
       if (before !== undefined) return findLoss(toLimits(documentToDefinition(before)), next);
-      // A new document may find existing data: from the nodes' `history` option, or from an earlier document that is no
-      // longer known. The old limits are then unknown, which `{}` stands for. A history with a database has a bridge
-      // queue, a stream of the reports that wait to be written.
+      // Even a new document may delete data, because a history of this name can be left over from the nodes' `history`
+      // option or from a deleted document. Its streams reveal that, or, if it used a database, the queue of its bridge.
+      // Its earlier retention is unknown, so pass no limits (`{}`), which makes every new limit count as a possible
+      // loss.
       const nodeStreams = (await host.use(streams)).streams;
       const hasQueue = nodeStreams.definitionOf(`bridge.${next.name}.history`) !== undefined;
       return hasQueue || listStoredCounts(nodeStreams).has(next.name) ? findLoss({}, next) : undefined;
@@ -88,8 +89,8 @@ function findLoss(before: RetentionLimits, after: HistoryDefinition): DataLoss {
 }
 
 /**
- * Returns the limits beyond which a history deletes data. The queue of a database has such a size limit only if it
- * drops old messages when it is full.
+ * Returns the ages and the size beyond which a history deletes data. `bytes` is the size of the queue of reports that
+ * wait for an external database. It only counts if that queue drops old messages when it is full.
  */
 function toLimits({ settings: { keepMs, keepSummariesMs }, database }: HistoryDefinition): RetentionLimits {
   const { bytes = findSizeBytes(defaultQueueSize), whenFull } = database?.queue ?? {};

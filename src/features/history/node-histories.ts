@@ -15,8 +15,8 @@ export interface HistoriesDeps {
 
 export interface RunOptions {
   /**
-   * Whether the history's document still exists. This is needed because `stop` is never called for a history that
-   * failed to start.
+   * Whether the history's document still exists. A history that failed to start keeps its products reserved, and nobody
+   * calls its `stop`. This is how the reservation ends when its document is deleted.
    */
   readonly isWanted?: () => boolean;
   readonly runStore?: HistoriesDeps['runStore'];

@@ -1,11 +1,16 @@
 /**
  * Declares the HTTP endpoints and CLI commands for the history, the stored readings and events of devices.
  *
- * In an operation, `right` is the required permission, and `wire` is the RPC method behind it. `answer` handles the
- * HTTP request, and `relay` handles a client that calls the RPC method directly. `tenants` translates between a
- * tenant's names and cluster-wide names, and is `by-view` if the operation only calls methods that already do so.
- * `audit` lists the inputs for the audit log, a boolean one as `[field, word for true, word for false]`. In a command,
- * `work` is the CLI's connection to a node and its output.
+ * The less obvious fields of an operation are:
+ * - `right`: the required permission.
+ * - `wire`: the RPC method behind the operation.
+ * - `answer`: handles the HTTP request. `relay` handles a client that calls the RPC method directly.
+ * - `tenants`: translates between a tenant's names and cluster-wide names. It is `by-view` if the operation only calls
+ *   methods that already do so.
+ * - `audit`: the inputs for the audit log. A boolean one is given as `[field, word for true, word for false]`.
+ * - `commands`: the CLI commands that do the same, and `differs` says how the endpoint differs from them.
+ *
+ * The first argument of a command's `run` has the CLI's connection to a node, and prints its output.
  */
 
 import { boolean, fields } from '../../config/kinds.js';

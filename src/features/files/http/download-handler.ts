@@ -31,8 +31,8 @@ const securityHeaders = { 'x-content-type-options': 'nosniff', 'cache-control': 
 const statuses: Readonly<Partial<Record<ErrorCode, number>>> = { 'not-found': 404, unauthorized: 403 };
 
 /**
- * Serves GET and HEAD requests for signed URLs, `/TOKEN/NAME`. The token (`ticket`) grants access to a *content*: the
- * bytes of one version of a file, stored in parts of a fixed size. `source` identifies the client's address.
+ * Serves GET and HEAD requests for signed URLs, `/TOKEN/NAME`. The token grants access to a *content*: the bytes of one
+ * version of a file, stored in parts of a fixed size.
  */
 export class DownloadHandler {
   readonly #parts: Pick<HostParts, 'clock' | 'logger' | 'metrics'>;
@@ -70,7 +70,8 @@ export class DownloadHandler {
       // Use the last two segments, because a proxy may leave its own path prefix before the token.
       const [ticket = '', name = ''] = (url.split('?')[0] ?? '').split('/').slice(-2);
       const content = await this.#contents.open(ticket, source);
-      // Tasmota, a device firmware, also tries variants of the name in the URL, and must not get this file for them.
+      // The name must match too. The device firmware Tasmota also requests variants of the file name with the same
+      // token, and must get a 404 for those instead of this file.
       if (name.replaceAll(/%2b/gi, '+') !== content.name) throw noContentError();
       await this.#withinDownloadLimits(source, () => {
         onAdmitted();
@@ -133,7 +134,8 @@ export class DownloadHandler {
   /** Reads the next chunk. It is a copy, so that a slow client does not keep the whole part in memory. */
   async #readChunk(content: OpenContent, at: number, length: number): Promise<Uint8Array> {
     const part = await retryThroughFailover(this.#parts, () => content.readPart(Math.floor(at / partBytes)));
-    // Throttle after the read, because all downloads that wait for one part get it in the same turn.
+    // Limit the bytes that are sent per event loop turn. This must come after the read: all downloads that wait for the
+    // same part resume in the same turn, however they were spread out before.
     if (!this.#budget.take(chunkBytes)) await this.#budget.runLater(chunkBytes, () => undefined);
     return new Uint8Array(slicePart(part, at, length));
   }

@@ -3,10 +3,6 @@
  * with their completeness notes, and can be restricted to a device scope and a tenant.
  */
 
-/**
- * Exports for rules that run over the history. Unlike `node.history`, these RPC methods return batches with their
- * completeness notes, and can be restricted to a device scope and a tenant.
- */
 export { HistoryIntake } from '../intake/history-intake.js';
 export { nestReadings } from '../query/nest-readings.js';
 export { readRange } from '../query/query-fields.js';

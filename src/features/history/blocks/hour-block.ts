@@ -7,9 +7,11 @@
  * of its hours, and a part with one list of values per summary field. The times part is empty if it equals that of the
  * previous column. Parts and lists are length-prefixed, so that a query skips what it does not need.
  *
- * Version 1 stores every field of every hour. The short form (`shortVersion`) omits the fields that can be derived for
- * hours with few readings. A complete block (`completeVersion`) has only such hours, so the raw readings can be
- * recovered from it.
+ * An hour is *short* if it has at most two readings, and *long* otherwise. The first and last reading of a short hour
+ * are all its readings, so its other fields can be derived from them. The first byte of a block is its version:
+ * 1. Stores every field of every hour.
+ * 2. The *short form*: stores only the readings of short hours, and every field of long hours.
+ * 3. A *complete* block: the short form without any long hour. All raw readings can be recovered from it.
  */
 import { must } from '../../../base/assert.js';
 import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
@@ -61,17 +63,11 @@ type Field = readonly HistoryValue[] | undefined;
  */
 export const columnsPerSlice = 256;
 
-/**
- * Block version of the short form: an hour with at most `shortHourReadingsMax` readings stores only those readings, and its other
- * fields are derived from them.
- */
+/** Block version of the short form. */
 const shortVersion = 2;
 /** The most readings that an hour can have for its first and last reading to describe it fully. */
 const shortHourReadingsMax = 2;
-/**
- * Block version of a short form in which no hour has more than `shortHourReadingsMax` readings, and which therefore contains every
- * reading.
- */
+/** Block version of a complete block. */
 const completeVersion = 3;
 
 /** Encodes the hourly summaries of the readings of one device. */
@@ -87,8 +83,7 @@ export function* encodeHours(columns: readonly Column[]): Sliced<Uint8Array> {
 }
 
 /**
- * Re-encodes a block in the short form if most of its hours have at most `shortHourReadingsMax` readings. Release 98126cf8 cannot
- * read that form.
+ * Re-encodes a block in the short form if most of its hours are short. Nodes of release 98126cf8 cannot read that form.
  */
 export function* shortenHours(block: Uint8Array): Sliced<Uint8Array> {
   const isSliceFull = countSteps(columnsPerSlice);
@@ -239,7 +234,8 @@ function joinByHour(parts: readonly Summary[]): Summary[] {
  * their readings.
  */
 function joinOverlapping(earlier: Summary, later: Summary): void {
-  // `numbers` counts the numeric readings of a summary.
+  // `joinSummaries` assumes that all readings of `later` come last. Save the fields that it overwrites, to correct them
+  // below. `numbers` is the count of numeric readings.
   const { last, lastMs, lastNumber, increase, numbers } = earlier;
   joinSummaries(earlier, later);
   if (lastMs > later.lastMs) Object.assign(earlier, numbers > 0 ? { last, lastMs, lastNumber } : { last, lastMs });
@@ -282,8 +278,8 @@ function roundTo(number: number, scale: number): number {
 }
 
 /**
- * Writes a column, and omits its times if they equal those of `previousColumn`. Returns its summaries, to be passed as `previousColumn`
- * for the next column.
+ * Writes a column, and omits its times if they equal those of `previousColumn`. Returns its summaries, which the caller
+ * passes as `previousColumn` for the next column. `isShort` selects the short form.
  */
 function writeColumn(
   writer: ByteWriter,
@@ -377,6 +373,7 @@ function readTimes(part: ByteReader): HourTimes {
   return { firstsMs, lastsMs, counts, texts: stringCounts };
 }
 
+/** Reads the value lists of a column in the order of `listFields`, and skips those that `aggregates` does not need. */
 function readLists(
   part: ByteReader,
   block: Uint8Array,
@@ -395,6 +392,7 @@ function readLists(
     return values;
   };
   const hours = counts.length;
+  // The length of a list that the short form stores only for hours with more than `threshold` readings.
   const countAbove = (threshold: number): number =>
     isShort ? counts.filter((count) => count > threshold).length : hours;
   const longHourCount = countAbove(shortHourReadingsMax);
@@ -462,6 +460,7 @@ function deriveFields(stored: StoredFields, counts: readonly number[]): StoredFi
     if (needsSums) roundSums(summary, findScale([first, last]));
     return summary;
   });
+  // Builds a full list: the derived value for each short hour, and the next stored value for each long one.
   const fill = (field: Field, name: 'min' | 'max' | 'sum' | 'increase'): Field => {
     let at = 0;
     return field && derived.map((summary) => summary?.[name] ?? valueAt(field, at++));

@@ -1,12 +1,20 @@
-/** Compact, lossless encoding of the lists of numbers in the embedded history, such as timestamps and sensor values. */
+/**
+ * Compact, lossless encoding of the lists of numbers in the embedded history, such as timestamps and sensor values.
+ *
+ * Most sensor values have few decimals, so a list is scaled to integers, which compress well: 21.3 and 21.45 become
+ * 2130 and 2145. A number that does not survive the scaling is an *exception*, and is stored separately as a float,
+ * with its index. If scaling does not pay, the whole list is stored as floats.
+ */
 import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { integerMax, readIntegers, writeIntegers } from './integer-list.js';
 
 const scales: readonly number[] = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12];
 
 /**
- * Flags in the first byte of a list, which also holds the number of decimals. `singleFlag`: the numbers are 32-bit
- * floats. `exceptionsFlag`: exceptions follow the integers. The value `floatsForm` means that the list has only floats.
+ * The first byte of a list is either `floatsForm`, if all numbers are stored as floats, or the number of decimals plus
+ * these flags:
+ * - `singleFlag`: the numbers were 32-bit floats, so the reader must round them to 32 bits after unscaling.
+ * - `exceptionsFlag`: exceptions follow the integers.
  */
 const singleFlag = 0x20;
 const exceptionsFlag = 0x40;
@@ -22,10 +30,7 @@ const bitsOfException = 72;
 const sharedList = new Float64Array(4096);
 const sharedCounts = new Uint32Array(scales.length + 1);
 
-/**
- * Writes numbers losslessly. Numbers with few decimals are scaled to integers. The others are *exceptions*, and are
- * written as floats.
- */
+/** Writes numbers losslessly. The count is not written, so the caller must store it. */
 export function writeNumbers(writer: ByteWriter, numbers: readonly number[]): void {
   const count = numbers.length;
   if (count === 0) return;
@@ -59,7 +64,7 @@ function scaleNumbers(list: Float64Array, count: number, scale: number, isSingle
   let integer = 0;
   for (let at = 0; at < count; at += 1) {
     const number = list[at] ?? 0;
-    // An exception repeats the integer before it, which takes the fewest bits.
+    // The slot of an exception is filled with the previous integer, because a repeated value compresses best.
     if (fits(number, scale, isSingle)) integer = Math.round(number * scale);
     else exceptionIndexes.push(at);
     list[at] = integer;
@@ -128,6 +133,7 @@ interface Encoding {
  */
 function chooseForm(numbers: Float64Array, count: number): Encoding {
   const double = chooseDecimals(numbers, count, false);
+  // All numbers are integers, so no encoding is cheaper.
   if (double.bits === 0) return double;
   for (let at = 0; at < count; at += 1) if (!Object.is(Math.fround(numbers[at] ?? 0), numbers[at])) return double;
   const single = chooseDecimals(numbers, count, true);

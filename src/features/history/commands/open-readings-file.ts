@@ -21,11 +21,14 @@ export interface OpenedFile extends ReadingsFile {
 
 const chunkBytes = 65_536;
 /**
- * Number of characters of a pipe that are surveyed, which means read in advance to detect the formats. A pipe cannot be
- * rewound, so that part stays in memory until the last pass, which imports the rows.
+ * A CSV file is read in several passes: the earlier ones detect the formats of dates and numbers, and the last one
+ * imports the rows. A pipe cannot be rewound, so whatever the earlier passes read must stay in memory. They therefore
+ * stop after this many characters.
  */
 const pipeSurveyLength = 64_000_000;
-/** Roles of the columns whose cells may be numeric readings. The role of a column says what it is used for. */
+/**
+ * The import assigns each column a role, such as time, device or reading. Columns with these roles may have numbers.
+ */
 const rolesOfValues: ReadonlySet<string> = new Set(['reading', ...valueRoles.filter((role) => role !== 'text')]);
 
 /**
@@ -79,7 +82,8 @@ async function openWorkbook(bytes: Uint8Array, options: FileOptions): Promise<Op
     findHeader(bytesToText(sheetToCsv(all.slice(0, headLines))), options);
   const { rows, exact, notes } = await readSheet(bytes, options, (all) => findHeaderOf(all) !== undefined);
   const header = findHeaderOf(rows);
-  // Value columns must lose their leading zeros, or a meter reading such as 00042 would be imported as a string.
+  // A sheet can pad the number 42 to 00042. `sheetToCsv` drops such zeros in the columns that are marked here, because
+  // a meter reading would otherwise be imported as a string.
   const isValueColumn = header && findColumns(header, options).map(({ role }) => rolesOfValues.has(role));
   const csv = sheetToCsv(rows, isValueColumn);
   async function* read(): AsyncGenerator<Uint8Array> {

@@ -187,8 +187,9 @@ export class ClickHouse implements HistoryDatabase {
     }
     if (writers.size === 0) return undefined;
     this.#supportsToken ??= (await this.#select(clickHouseToken.findSql)).length > 0;
-    // Disable deduplication: a replicated table would skip an insert that restores an earlier value. From version 26.2
-    // on, only a fresh token prevents that.
+    // A replicated table skips an insert whose data equals that of a recent one. If a reading is written as A, then B,
+    // then A again, the last insert would be lost, so disable this. From version 26.2 on, the setting is not enough,
+    // and each insert also needs a new random deduplication token.
     const parameters = { query: `INSERT INTO ${target} FORMAT RowBinary`, insert_deduplicate: '0' };
     for (const { bytes } of writers.values()) {
       const refusal = await this.#http.insert({

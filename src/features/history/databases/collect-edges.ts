@@ -16,15 +16,20 @@ export interface EdgeCollection {
 
 const baseSettings: StreamSettings = { retention: { untilAcknowledged: true }, whenFull: 'refuse' };
 /**
- * Retry policy of the consumer. A queue that is full or unavailable rejects every record, so the attempts last for
- * three days.
+ * Retry policy of the consumer. While the bridge's queue is full or unavailable, every record fails. The retries last
+ * about three days, so that such an outage does not make the consumer drop records.
  */
 const retry = { attempts: 1000, backoff: '1s', backoffMax: '5m' } as const;
 
 /**
- * On a hub, feeds the data of its edges into a history that is stored in an external database. An edge with an embedded
- * history of the same name records its reports in a stream, its inbox. This collects those inboxes into one stream of
- * the hub. The bridge that writes to the database only subscribes to the bus, so a consumer forwards the records to it.
+ * On a hub, feeds the device reports of its edges into a history that is stored in an external database. They travel in
+ * three steps:
+ * 1. An edge that has a history of the same name on its own disks records them in the stream `history.NAME.inbox`.
+ * 2. The hub's stream `history.NAME.edges` lists those streams as its `sources`, so the edges upload their records to
+ *    it.
+ * 3. A consumer passes each record to the bridge that writes to the database. The bridge cannot read a stream itself,
+ *    because it only subscribes to the bus.
+ *
  * Resolves with a function that stops the consumer on this node.
  */
 export async function collectEdges(
@@ -34,6 +39,7 @@ export async function collectEdges(
   const { streams } = await host.use(streamsFeature);
   await define(streams, history, [{ edge: '*', stream: `history.${history}.inbox`, topics }]);
   const consumer = (await streams.open(nameOf(history))).consumer('database', { retry });
+  // `builtIn` marks the handler as part of scalebus itself. `outsideCalls` detaches it from any RPC call in progress.
   const options = { concurrencyMax: 1000, [builtIn]: true };
   return outsideCalls(async () =>
     consumer.handle(({ topic, value, timeMs }) => send({ topic, value, timeMs }), options),

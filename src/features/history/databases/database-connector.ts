@@ -16,7 +16,7 @@ import { HeldDevices, type HoldingParts } from './held-devices.js';
 import type { DatabaseConfig, HistoryDatabase, OpenDatabase } from './history-database.js';
 import { Removals } from './removals.js';
 
-/** The removal state of one link to the database. */
+/** The removal state of one link: the deletions that are running, and the devices whose changes are held. */
 export interface LinkRemovals {
   readonly removals: Removals;
   readonly held: HeldDevices;
@@ -106,8 +106,9 @@ async function beginRemovals(
   waitMs: number,
 ): Promise<ReadonlySet<string>> {
   const removed = new Set(items.flatMap(({ data }) => ('removed' in data ? [data.removed] : [])));
-  // If a device's removal is neither in this batch nor pending, a later message can only have got here because someone
-  // skipped that removal. Abandon it.
+  // A removal that waits in the queue blocks the later messages of its device. So if such a message arrives, and the
+  // removal is neither in this batch nor pending, an operator has skipped the removal. Stop deleting, or the new rows
+  // would be deleted too. `abandon` does nothing for a device without a removal.
   for (const { message } of items) {
     if (!removed.has(message.key) && !held.has(message.key)) removals.abandon(message.key);
   }
@@ -120,8 +121,8 @@ async function beginRemovals(
   }
   if (started.length > 0) await removals.request(started, waitMs);
   for (const device of started) {
-    // `finish` forgets a removal that has completed. One that still blocks its device becomes pending, if `add` accepts
-    // it.
+    // `finish` forgets the removal if it has completed. If it has not, try to make it pending. `add` can refuse that,
+    // for example at its limit, and the removal then waits in the queue.
     removals.finish(device);
     if (removals.findBlockReason(device) === undefined) continue;
     held.add(device);
@@ -131,8 +132,11 @@ async function beginRemovals(
 }
 
 /**
- * Splits a batch into changes to write now (`free`) and changes to hold (`aside`), and leaves the rest in the queue.
- * This ensures that an unfinished removal never deletes a row that came after it.
+ * Splits a batch so that an unfinished removal never deletes a row that came after it. Each change ends up in one of
+ * three places:
+ * - The result's `free` list, if it can be written now.
+ * - The result's `aside` list, if it must be held until the pending removal of its device has finished.
+ * - The queue, if it can be neither written nor held. It is then reported to `outcome` as waiting.
  */
 function splitChanges(
   items: readonly Item<Change>[],
@@ -149,8 +153,9 @@ function splitChanges(
     const devices = devicesOf(data);
     let reason = waitReasonByKey.get(key);
     for (const device of devices) {
-      // A removal may proceed unless it must wait in the queue. Rows need no further check if they can be held under
-      // their own key. Once a message waits, all later ones with its key wait too, which preserves their order.
+      // A removal proceeds unless `beginRemovals` has left it in the queue. Rows proceed if they can be held, which
+      // requires that the message's key is their device. Other rows wait if their device has an unfinished removal.
+      // Once a message waits, all later ones with its key wait too, which preserves their order.
       const mayProceed = 'removed' in data ? !waitingRemovals.has(device) : device === key && held.canHold(device);
       if (!mayProceed) reason ??= held.has(device) ? heldReason : removals.findBlockReason(device);
     }

@@ -88,10 +88,12 @@ export class DatabaseReader {
     const stretches = query.properties?.length === 0 ? [] : toStretches(query, groupsAtOnce);
     const devicesPerBatch = Math.max(1, Math.min(devicesAtOnce, Math.floor(groupsAtOnce / query.startsMs.length)));
     let at = 0;
-    // A query of a single statement needs no extra count, because that statement's result has it.
+    // Prepare a check that fails the query early if it needs too many raw readings in total. A query of a single
+    // statement does not need it, because the result of that statement already has the number of readings.
     if (stretches.length > 1 || query.devices.length > devicesPerBatch) {
-      // If all numbers are fetched raw, the limit on readings also keeps the counting statements short, so they can
-      // cover more devices.
+      // A counting statement scans all readings of its devices, so it normally covers no more devices than a
+      // summarizing one. If all numbers must be fetched raw, however, the check ends after `readingsMax` scanned
+      // readings, so larger batches are affordable.
       const countStep = this.#needsAllNumbersRaw(query) ? devicesAtOnce : devicesPerBatch;
       this.#checkRemainingReadings = () =>
         this.#checkReadings({ ...query, devices: query.devices.slice(at) }, stretches, countStep);

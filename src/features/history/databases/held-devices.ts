@@ -14,12 +14,13 @@ import type { Removals } from './removals.js';
 
 /** Dependencies of `HeldDevices`. They outlive any one link to the database. */
 export interface HoldingParts {
-  /** The pending removals by device (`all`), and the queue with whose position they are stored (`owner`). */
+  /** The pending removals by device. Their `owner` is the bridge's queue, which stores them along with its position. */
   readonly pending: PendingRemovals;
   readonly held: HeldChanges;
   /**
-   * Whether changes may be held. False while pending removals could be ignored or lost: if a node of an earlier release
-   * could take over the queue, or if diverged replicas of the queue can be merged.
+   * Whether removals may become pending and changes may be held. It is false if the stored list of pending removals is
+   * not safe: a node of an earlier release would ignore it after taking over the queue, and merging the queue's
+   * replicas after a network partition could lose it.
    */
   readonly mayHold: () => boolean;
   /** Reports what happened to the stream of held changes, and which devices may have lost changes. */
@@ -195,8 +196,10 @@ export class HeldDevices {
     this.#checkOpen();
     const previousId = this.#streamId;
     this.#streamId = id;
-    // Report once that the stream was removed, or was replaced by one with a different id.
+    // An empty id means that the stream was removed, and a changed id that it was also recreated. An empty `previousId`
+    // means that this was already reported.
     if (previousId !== '' && (id === '' || id !== (previousId ?? id))) onLoss('was removed', devicesWithHeldChanges);
+    // A full stream drops its oldest records. A device has lost changes if its first one is no longer retained.
     const truncated = listBefore(first);
     if (truncated.length === 0) return;
     pending.owner.countLost(first - Math.min(...truncated.map(([, { from }]) => from)));
@@ -220,6 +223,7 @@ export class HeldDevices {
       if (hasEnded) deletedDevices.push(device);
       else if (!isSkipped) requested.push(device);
     }
+    // Repeat the request in every poll, because `Removals` drops a removal that is no longer requested. Do not wait.
     if (requested.length > 0) void removals.request(requested, 0);
     return deletedDevices;
   }
@@ -229,6 +233,7 @@ export class HeldDevices {
     const { pending } = this.#parts;
     const positions = new Map<string, number>();
     await this.#writeHeld(devices, positions);
+    // More changes may have been held meanwhile. Stop holding new ones, wait for the last append, and write the rest.
     this.#isCatchingUp = true;
     await this.#appending;
     await this.#writeHeld(devices, positions);

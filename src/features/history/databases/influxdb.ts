@@ -23,8 +23,9 @@ import { digestOf, escapeText, isExactRow, readNumber, valueToCells } from './ro
  */
 const noDevice = '-';
 /**
- * Timeout of a `DELETE`. It is long because the server deletes shard by shard, and continues after the client times
- * out. It could then delete rows that are written later.
+ * Timeout of a `DELETE`. The server deletes shard by shard, which is slow, and continues even after the client has
+ * timed out. The timeout is long so that no statement is still running unnoticed, and deletes rows that are written
+ * later.
  */
 const deleteTimeoutMs = 3_600_000;
 
@@ -78,9 +79,9 @@ export class InfluxDb implements HistoryDatabase {
   }
 
   /**
-   * Deletes old points. Writes are paused meanwhile, but for at most a third of their timeout. They are paused because
-   * a `DELETE` drops empty series from the index, and InfluxDB 1.6 also drops a series whose first point is being
-   * written. It then hides that point until the next one arrives.
+   * Deletes old points. Writes are paused meanwhile, for at most a third of their timeout, to avoid a race in InfluxDB
+   * 1.6: a `DELETE` drops empty series from the index, including one whose first point is just being written. Queries
+   * then miss that point until the series gets another.
    */
   expire(beforeMs: number): Promise<void> {
     const { clock, timeoutMs } = this.#config;
@@ -107,13 +108,14 @@ export class InfluxDb implements HistoryDatabase {
         `SELECT ${columns.join()} FROM "${this.#tables.readings}" WHERE ${selectReadings(filter)}${condition} ${groups}`,
       );
     };
-    // `needsEnds` requests the first and last reading of each period.
+    // A value is stored in three fields, so the first and the last reading of a period need three columns each.
     const cells = needsEnds ? ['type', 'number', 'text'] : [];
     const ends = cells.map((cell) => `first("${cell}") AS first_${cell}, last("${cell}") AS last_${cell}`);
     const counts = 'count(ms) AS readings, min(ms) AS first_ms, max(ms) AS last_ms';
     const allRows = await select([counts, 'min(number) AS low, max(number) AS high', ...ends], '');
-    // Count and sum come from one statement, so that the mean is right while reports arrive. Huge numbers are excluded,
-    // because the server fails on an infinite sum, which JSON cannot represent.
+    // A second statement sums only the numeric readings. It also counts them, so that sum and count match even while
+    // reports arrive. Huge numbers are excluded, because the server fails on an infinite sum, which JSON cannot
+    // represent.
     const summable = await select(
       ['count(number) AS numbers, min(number) AS low, max(number) AS high, sum(number) AS total'],
       ` AND "type" != 'text' AND number < 10000000000000000.0 AND number > -10000000000000000.0`,
@@ -121,8 +123,9 @@ export class InfluxDb implements HistoryDatabase {
     const byKey = new Map(summable.map((row) => [keyOf(row), row]));
     const join = (row: Row): Row => {
       const period = Math.floor((readNumber(row['time']) - originMs) / everyMs);
-      // `numbers: 1` makes `isExactRow` check the minimum and maximum. An inexact row keeps it, so that the caller
-      // aggregates the raw readings instead.
+      // `isExactRow` checks that the minimum and maximum are within 2^53, but only if the count `numbers` is not 0, so
+      // set it to 1 for now. An exact row then gets its real count and sum, or a count of 0 if it has only strings. An
+      // inexact row is returned as it is, so the caller sees that too and aggregates the raw readings instead.
       const unsummed = { ...row, period, numbers: 1 };
       return isExactRow(unsummed) ? { ...unsummed, numbers: 0, ...byKey.get(keyOf(row)) } : unsummed;
     };

@@ -22,9 +22,7 @@ export const pendingMax = 10_000;
 export interface PendingParts {
   /** Whether the rows of a device are deleted, so that only its held changes remain to be written. */
   readonly isDeleted: (device: string) => boolean;
-  /**
-   * Called with the devices whose removal is abandoned because an earlier release may have written newer rows for them.
-   */
+  /** Called with the devices whose removal is abandoned by `load`, because it could delete rows that came after it. */
   readonly onOutdated: (devices: readonly string[]) => void;
 }
 
@@ -54,7 +52,9 @@ export class PendingRemovals implements ConnectorState {
   }
 
   /**
-   * Restores the stored removals. If `isOutdated`, an earlier release has run the queue since, so they are abandoned.
+   * Restores the stored removals. `isOutdated` means that a node of an earlier release has led the queue since they
+   * were stored. Such a node ignores them and writes new rows for their devices. Resuming the removals would delete
+   * those rows, so they are abandoned.
    */
   load(stored: unknown, owner: ConnectorStateOwner, isOutdated: boolean): void {
     const list = stored ?? [];

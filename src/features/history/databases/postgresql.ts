@@ -50,17 +50,18 @@ const timeMsSql = 'round(extract(epoch FROM time) * 1000)::float8';
 const decompressedMax = 'timescaledb.max_tuples_decompressed_per_dml_transaction';
 /** Settings that are sent before each of our statements. */
 const settings = [
-  // JIT compilation takes longer than most of these statements, and a server may be configured to round floats.
+  // Turn off JIT compilation, which takes longer than most of these statements. Request all digits of floats, because a
+  // server may be configured to round them.
   'SET LOCAL jit = off; SET LOCAL extra_float_digits = 3;',
-  // Our statements change few rows, but TimescaleDB may decompress the neighbouring rows of all devices. With its limit
-  // in place, such a statement would fail forever.
+  // To change a few rows, TimescaleDB may have to decompress the neighbouring rows of all devices. It limits their
+  // number by default, and a statement above that limit would fail on every retry, so remove the limit.
   `SELECT set_config('${decompressedMax}', '0', true) WHERE current_setting('${decompressedMax}', true) IS NOT NULL;`,
 ].join('');
 /** Prefix that identifies the statement of a removal. No other statement begins with it. */
 const removalStart = 'DELETE ';
 /**
- * Sets the lock timeout of a removal. Few removals run concurrently, so one whose rows are locked must fail quickly and
- * free its slot. Deleting fewer rows would not help it.
+ * Sets a short lock timeout for the statement that deletes the rows of a device. Only a few removals run concurrently,
+ * so one that waits for locked rows would hold up the others. It fails quickly instead, and is retried later.
  */
 const lockTimeoutSql = (timeoutMs: number): string =>
   `SET LOCAL lock_timeout = ${Math.ceil(Math.min(1000, timeoutMs / 8))};`;
@@ -118,8 +119,8 @@ class Postgresql implements HistoryDatabase {
       await this.#write(changes);
       return undefined;
     } catch (error) {
-      // A missing partition is not an error of one row: if the user has partitioned the table, it may affect all new
-      // rows.
+      // If the user has partitioned the table, a missing partition is reported as a violated constraint. It may affect
+      // all new rows, so treat it as a failure of the server and do not discard the rows.
       const isRowError =
         rowErrorStates.test(String(readField(error, 'code'))) && readField(error, 'routine') !== 'ExecFindPartition';
       if (!isRowError) throw error;
@@ -184,6 +185,8 @@ class Postgresql implements HistoryDatabase {
     const { where, values } = selectReadings(filter);
     // Huge numbers are excluded from sums, because an overflow would fail the statement.
     const small = `CASE WHEN abs(number) < 1e16 THEN number END`;
+    // The index of a row's period. Half a millisecond is added so that a rounding error cannot move a row at the start
+    // of a period into the previous one.
     const period = `floor((date_part('epoch', time - '${timeToText(originMs)}'::timestamptz) * 1000 + 0.5) / ${everyMs})`;
     let rows = `SELECT device, property, time, number, ${small} AS small, ${period} AS period FROM ${this.#readings} WHERE ${where}`;
     const columns = [
@@ -358,6 +361,7 @@ class Conditions {
 
 function selectReadings(filter: Omit<ReadingFilter, 'limit'>): Conditions {
   const conditions = new Conditions(filter).oneOf('device', filter.devices);
+  // `^@` means "starts with". With the dots, `motor` matches `motor` and `motor.speed`, but not `motorway`.
   const starts = filter.properties?.map((path) => `${path}.`);
   return starts === undefined ? conditions : conditions.any("(property || '.') ^@", starts);
 }

@@ -8,7 +8,10 @@ import type { HistoryDatabase } from './history-database.js';
 interface Removal {
   stage: 'waiting' | 'running' | 'done';
   readonly beganMs: number;
-  /** When the removal was last requested. `-Infinity` if it was abandoned during a step. */
+  /**
+   * When the removal was last requested. `abandon` sets it to `-Infinity` during a step, so that the removal is dropped
+   * afterwards as no longer requested.
+   */
   askedMs: number;
   /** Earliest time for the next step. */
   dueMs: number;
@@ -20,7 +23,10 @@ interface Removal {
   isLogged: boolean;
 }
 
-/** Maximum number of concurrent delete steps. With expiry and writes, that makes the four connections to PostgreSQL. */
+/**
+ * Maximum number of concurrent delete steps. The PostgreSQL pool has four connections, and this leaves one for writes
+ * and one for deleting expired rows.
+ */
 const concurrentStepsMax = 2;
 const backoff = { backoffMs: 1000, backoffMaxMs: 30_000 };
 /**

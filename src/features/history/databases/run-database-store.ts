@@ -76,6 +76,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   const { clock } = host.parts;
   // Converts device events to the rows to store.
   const intake = openIntake(host, context);
+  // Remembers the timestamps that were assigned to reports that came without one.
   const assignedTimes = new OwnTimes();
   const toChange = ({ event: { topic, value }, timeMs, id }: BridgeMessage): Change =>
     findSentChange(topic, value) ??
@@ -90,20 +91,22 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   const links = new Set<LinkRemovals>();
   const { onLoss, onOutdated } = createLossReports(host, name);
   const isDeleted = (device: string): boolean => [...links].some(({ removals }) => removals.isDone(device));
-  // A slow removal leaves the queue and becomes pending. The later changes of its device wait in the stream `held`.
+  // A slow removal would block the bridge's queue, so it is moved to a list of pending removals. Until it has finished,
+  // the later changes of its device are held in a separate stream, where it cannot delete them.
   const pending = new PendingRemovals({ isDeleted, onOutdated });
   const held = new HeldChanges((await host.use(streams)).streams, name);
   // Undefined at first, because the bridge can start sending before `runFeatureBridge` returns it.
   let startedBridge: FeatureBridge | undefined;
   const describe = (error: unknown): string => startedBridge?.describe(error) ?? 'the database has failed';
-  // Changes are not held while a node of an earlier release, which ignores pending removals, could take over the queue,
-  // or while a merge of its replicas could lose them.
+  // That is only safe if the list of pending removals cannot be lost. A node of an earlier release would ignore it
+  // after taking over the queue, and merging the queue's replicas after a network partition could drop it.
   const mayHold = (): boolean => startedBridge?.hasEarlierRelease() === false && !pending.owner.canMerge;
   const findKeepMs = (): number => findStoredRetention(host, context).keepMs;
   const hooks = { findKeepMs, toChange, onExpiry, links, describe, pending, held, mayHold, onLoss };
   const bridge = await runFeatureBridge(host, { ...toPlan(context, hooks), endState: pending });
   startedBridge = bridge;
-  // If the rest of the start fails, the bridge keeps queueing reports until the next attempt replaces it.
+  // A bridge in this map keeps running without its history. List this one until the start has succeeded, so that after
+  // a failure it keeps queueing reports until the next attempt replaces it.
   replacedBridgesOf(host).set(name, bridge);
   await stopInbox(host, name);
   const stopConsumer = await collectEdges(host, {
@@ -129,7 +132,8 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
     },
     stop: async (reason) => {
       await Promise.all([stopConsumer(), database.close()]);
-      // When the node stops, it stops its bridges itself, after everything that may publish.
+      // The bridge is only stopped here if the history was removed. If it was replaced, the bridge runs until the new
+      // version starts, so that no report is missed. At shutdown the node stops all bridges itself.
       if (reason === 'replaced') replacedBridgesOf(host).set(name, bridge);
       if (reason !== 'removed') return;
       await bridge.stop(true);
@@ -195,14 +199,17 @@ function toConfig(definition: HistoryDefinition): Pick<DatabaseConfig, 'tables' 
 function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan {
   const { type } = settingsOf(definition);
   const system = databaseTypes[type];
+  // `fields` is the parsed resource document, and `texts` has the same fields as raw source strings. The bridge gets
+  // the `database` part of each.
   const { fields, texts, keepsPlaceholders = false, warn } = must(definition.document, 'the document of a history');
   const options = (): DatabaseConnectorOptions => ({
     ...toConfig(definition),
     ...must(hooks, 'the hooks of a history that runs'),
   });
-  // A forward selects the events of a bridge. The plan's `keyOf` overrides the forward's `key`, but the constant key
-  // must stay: a queued record identifies its forward by these fields, and an earlier release, which has no `keyOf`,
-  // needs all messages in a single order.
+  // `forwards` tells the bridge which topics to queue. Its `key` is an expression, and messages with the same key stay
+  // in order. This release ignores it and uses `keyOf` below. The constant must still stay, for two reasons: queued
+  // records identify their forward by its fields, and an earlier release without `keyOf` needs all messages in one
+  // order.
   const forwards = [{ from: historyTopics(definition), key: "''" }];
   const toBridgeFields = (document: object): object => {
     const databaseField = readField(document, findSpelling('database', Object.keys(document)) ?? '');

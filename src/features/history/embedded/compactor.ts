@@ -52,17 +52,21 @@ type Planned = Pick<JobParts, 'view' | 'keepMs' | 'nowMs'>;
  * Holds the data of an embedded history on its leader node, and compacts it as in an LSM tree. `HistoryLeader` owns it,
  * and `InboxFollower` feeds it from the *inbox*, the stream that records the reports of devices.
  *
- * Inbox records collect in the `active` buffer. `freeze` makes that the frozen buffer, which a *flush* writes as
- * *tables*: immutable, sorted lists of pages, which are stream records. *Jobs*, chosen by `planJob`, then merge, move
- * and expire tables, and *settle* past days, which moves their data to long-term storage and writes hourly summaries.
- * An *erasure* copies all tables, so that no file retains data of removed devices. A *rewrite* corrects the data of one
- * device. Each step takes effect when the `Ledger` commits a new *manifest*, the list of all tables, whose *rank*
- * counts the flushes. A *trim* later deletes the replaced pages.
+ * Inbox records collect in the `active` buffer. `freeze` makes that the frozen buffer, which a *flush* writes to disk
+ * as *tables*. A table is an immutable, sorted list of pages, and each page is a stream record. The *manifest* lists
+ * all tables, and its `rank` counts the flushes. Any change takes effect when the `Ledger` commits a new manifest.
+ *
+ * Apart from flushes, there are three kinds of work:
+ * - *Jobs*, chosen by `planJob`, merge, move and expire tables. A job that *settles* a past day moves its data to
+ *   long-term storage and writes hourly summaries. The jobs of an *erasure* copy all tables, so that no file retains
+ *   data of removed devices.
+ * - A *rewrite* corrects the data of one device.
+ * - A *trim* deletes the pages that the manifest no longer lists.
  *
  * Invariants:
  * - At most one buffer is frozen, and it stays visible to queries until its flush is committed.
  * - One flush and several jobs can run concurrently. A rewrite runs alone.
- * - If `Ledger.isStored` is false, the repaired manifest is committed before any flush or job.
+ * - If the ledger had to repair the manifest (`isStored` is false), that is committed before any flush or job.
  * - Flushes and jobs check for disk space before they write, and are retried with backoff if they fail.
  * - The errors `conflict` and `not-found` mean that another leader has committed or a stream was removed. They end this
  *   leader through `onReplaced`.
@@ -79,8 +83,8 @@ export class Compactor {
   /** Bytes to claim on the next attempt of a job that ran out of space halfway, keyed by the job's first table. */
   readonly #retryClaimBytes = new WeakMap<Table, number>();
   /**
-   * Cached dry runs of settling an outdated day, keyed by the job's first table: the bytes that it writes, and the
-   * number of tables that were measured.
+   * Results of dry runs that measured how many bytes it takes to settle a day, keyed by the job's first table. A result
+   * is valid while the job has the same number of tables.
    */
   readonly #dryRunSizes = new WeakMap<Table, { readonly tables: number; readonly bytes: number }>();
   readonly #leaderEnded: CancelToken;
@@ -96,8 +100,8 @@ export class Compactor {
     | { readonly data: FreshData; readonly inboxPosition: InboxPosition; readonly keptDay: number | undefined }
     | undefined;
   /**
-   * The `keptDay` of the last flush. While it is still the first retained day, all readings that arrived while their
-   * day was retained are in tables.
+   * The first retained day at the time when the last flushed buffer was frozen. If it has not changed since, no day has
+   * expired meanwhile, so `isExpiryBlocked` need not search the buffers.
    */
   #lastFlushRetainedDay: number | undefined;
   /** Size of the tables that `#frozen` will become, once a dry run has measured it. */
@@ -114,7 +118,10 @@ export class Compactor {
   readonly #jobFailures: FailureTracker;
   /** Number of callers that wait for a full compaction. While there are any, jobs run without their normal delays. */
   fullCompactionWaiters = 0;
-  /** Inbox sequence up to which a full compaction is still due, after its caller was refused for lack of space. */
+  /**
+   * Set if a requested full compaction was refused for lack of disk space. It then runs as soon as there is space, up
+   * to this sequence of the inbox.
+   */
   deferredUntil: number | undefined;
   /** True once the records that were in the inbox when this leader started have been read. */
   hasReadInbox = false;
@@ -192,7 +199,10 @@ export class Compactor {
     return this.#frozen === undefined;
   }
 
-  /** True while the expiry of old days must wait for a flush of their late readings. */
+  /**
+   * True while a buffer in memory has readings of a day that is due to expire. Expiry must wait until those late
+   * readings are flushed, or they would be missing from the hourly summaries, which are kept longer.
+   */
   get isExpiryBlocked(): boolean {
     const retainedDay = this.#retainedDay;
     if (retainedDay === undefined || retainedDay === this.#lastFlushRetainedDay) return false;
@@ -201,12 +211,12 @@ export class Compactor {
   }
 
   /**
-   * The retention that compaction applies. It includes any grace period, unless work waits for space because the disk
-   * of any replica is short.
+   * The retention that compaction applies. After a user has shortened the retention, the old one normally stays in
+   * force for a grace period. That period is ignored while work waits for space on a replica's full disk.
    */
   get #retention(): HistoryRetention {
     const isDiskShort = this.isOutOfSpace && this.#headroom.spareBytes <= 0;
-    // `findStoredKeeping` returns the retention with the grace period that follows a shortening.
+    // `findStoredKeeping` includes the grace period, whereas `#parts` has the configured values.
     return (isDiskShort ? undefined : this.#parts.findStoredKeeping?.()) ?? this.#parts;
   }
 
@@ -215,8 +225,9 @@ export class Compactor {
   }
 
   /**
-   * The `keepMs` for jobs. It is infinite until late readings are in tables, unless space is short, because the flush
-   * may then need what expiry frees.
+   * The retention of raw readings that jobs apply. It is infinite, so that nothing expires, while late readings may
+   * still be in the inbox or in a buffer. The exception is a full disk, because the flush of those readings may then
+   * need the space that expiry frees.
    */
   get #keepMs(): number {
     const mustWait = !this.hasReadInbox || this.isExpiryBlocked;
@@ -298,7 +309,7 @@ export class Compactor {
     this.startDueWork();
   }
 
-  /** Like `proceed`, but first shortens the retry delays. Work that waits for space checks again immediately. */
+  /** Like `startDueWork`, but first shortens the retry delays. Work that waits for space checks again immediately. */
   retrySooner(): void {
     this.#flushFailures.hurry();
     this.#jobFailures.hurry();
@@ -357,7 +368,8 @@ export class Compactor {
     try {
       await wait(() => !this.#isFlushing && this.#jobs.size === 0);
       const { to, from, ...devices } = rewrite;
-      // For a move between partitions, `to` is set on the partition of the source, and `from` on that of the target.
+      // A move between partitions runs this method twice: on the partition that loses the device, with `to` set, which
+      // then calls it on the partition that receives the device, with `from` set.
       if (to !== undefined) {
         // The target's partition copies the data. Nothing is flushed here meanwhile, so the commit removes exactly what
         // was copied.
@@ -369,7 +381,7 @@ export class Compactor {
       const view = new StoreView(this.#ledger.manifest, [], this.#pages);
       const parts = this.#jobParts({ view, keepMs: this.#retention.keepMs, nowMs: cautiousMs(this.#parts.clock) });
       const sourceView = from && (await this.#openPartition(from));
-      // Gone days are those whose raw readings were deleted. This throws if the move conflicts with them.
+      // Throws if the move conflicts with the days whose raw readings have expired in one of the two partitions.
       if (sourceView !== undefined) checkGoneDays(parts, sourceView.manifest);
       const pause = (): Promise<void> =>
         cancel.cancelled ? Promise.reject(ClusterError.from(cancel.reason, 'cancelled')) : this.#pause();
@@ -530,9 +542,10 @@ export class Compactor {
     const [first] = job.tables;
     const estimatedBytes = findNeededBytes(job, this.#ledger.manifest, cleanedFileBytes);
     if (estimatedBytes === 0) return this.#runJob(job, work, planned);
-    // An outdated day is one that has already left the retention.
+    // `isOutdated` is true for a day that is older than the retention of raw readings.
     if (job.kind === 'settle' && isOutdated(job.tables, planned)) {
-      // Newly flushed tables are only deleted by settling them, so this job must not wait for the space that it frees.
+      // Settling is the only way to delete newly flushed tables. If this job had to claim space like the others, a full
+      // disk would block the very job that frees it, so it uses the check for work that frees space.
       await this.#headroom.checkFreeing(estimatedBytes, () => this.#measureJob(job, planned));
       return this.#runJob(job, work, planned);
     }

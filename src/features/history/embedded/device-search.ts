@@ -16,8 +16,9 @@ export interface SearchParts extends LeaderParts {
 }
 
 /**
- * The tables whose blocks are keyed by device, as pairs of a space (the kind of data) and a shelf (the stream that
- * stores it).
+ * The groups of tables to search, which are all whose blocks are keyed by device. The first name of a pair is the kind
+ * of data. The second is the stream that stores the tables: `young` has recently written data, `days` that of past
+ * days, and `hours` the hourly summaries.
  */
 const deviceKeyedTables = [
   ['readings', 'young'],
@@ -78,6 +79,7 @@ export class DeviceSearch {
   async #searchDay(day: number): Promise<number> {
     const { devices, pause } = this.#parts;
     const view = this.#parts.view();
+    // `addDevice` adds a device to the list, with a day on which it has data.
     const addDevice = devices.beginRestoring();
     const key = { day, device: '' };
     let nextDay = Infinity;
@@ -85,8 +87,9 @@ export class DeviceSearch {
       for (const cursor of view.cursors(space, shelf, day, { ...wholeRun, needs: (ref) => ref.day === day })) {
         let block = await cursor.peek(key);
         for (; block?.day === day; block = await cursor.peek(key)) {
-          // Skip blocks of removed devices. `removalOf` is the number of the flush that last removed a device, and
-          // `purged` the last flush whose removals the table reflects.
+          // Removing a device does not delete its blocks immediately, so skip those that are left over. Flushes are
+          // numbered: `removalOf` is the flush that last removed the device, and the table has applied all removals up
+          // to the flush `purged`. If the device was removed after that, this block is from before the removal.
           if (view.removalOf(block.device) <= (cursor.table?.purged ?? 0)) addDevice(block.device, day);
           cursor.advance();
           await pause();

@@ -37,14 +37,17 @@ export function toEmbeddedSettings(
 ): EmbeddedSettings {
   const { name, tenant, products, settings, owns } = definition;
   const { keepMs, keepSummariesMs, inboxBytesMax } = settings;
-  // The callback decides whether an event is already outside the retention. Reports are kept as summaries, so their
-  // limit is `keepSummariesMs`.
+  // The callback returns true for an event that is too old to be stored. `timeMs` is the event's own time, and
+  // `recordedMs` is when the inbox recorded it. A report still counts in the hourly summaries after raw readings have
+  // expired, so the longer `keepSummariesMs` applies to it.
   const intake = openIntake(host, { name, tenant, owns }, (kind, timeMs, recordedMs) => {
-    // The record may be dated by a clock that was ahead and has since been corrected.
+    // `recordedMs` may come from a clock that was ahead, which would make valid events look too old. `cautiousMs` is
+    // the current time, in a form that is safe for deleting data.
     const nowMs = Math.min(recordedMs, cautiousMs(host.parts.clock));
     const field = kind === 'report' ? 'keepSummariesMs' : 'keepMs';
     if (dayOf(timeMs) >= firstRetainedDay(nowMs, settings[field])) return false;
-    // For a grace period after the retention was shortened, the longer one still applies to what is stored.
+    // The event is older than the configured retention. If that was shortened recently, the previous one still applies
+    // for a grace period, and `findStoredRetention` returns it.
     return dayOf(timeMs) < firstRetainedDay(nowMs, findStoredRetention(host, definition)[field]);
   });
   // The history of a tenant gets only a share of the heap.

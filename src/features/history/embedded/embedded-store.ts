@@ -40,7 +40,7 @@ export interface EmbeddedParts {
   readonly logger: Logger;
 }
 
-/** One request in two forms: for a leader on this node (`here`), and for one on another node (`there`). */
+/** One request in two forms: a direct call for a leader on this node, and an RPC for a leader on another node. */
 interface LeaderRequest<Item> {
   readonly here: (leader: HistoryLeader) => AsyncIterable<Item>;
   readonly there: (options: CallOptions) => AsyncIterable<Item>;
@@ -73,8 +73,9 @@ export class EmbeddedStore implements HistoryStore {
   }
 
   /**
-   * Waits for the leader to read the inbox, and returns how complete a query will be. The query methods take that
-   * result, so that the leader can verify that it still holds.
+   * Waits for the leader to read the inbox, and returns how complete a query will be. The caller passes that result to
+   * the query methods as `promised`. The leader then fails the query if it can no longer deliver that much, for example
+   * after a failover.
    */
   async catchUp(
     { fromMs, toMs }: Pick<StoreRange, 'fromMs' | 'toMs'>,
@@ -177,9 +178,9 @@ export class EmbeddedStore implements HistoryStore {
   }
 
   /**
-   * Checks with the leader that it has room for these devices, and resolves with the reason if not. The leader must
-   * store whatever the inbox acknowledges, so the check comes before the write. If the leader is unreachable, the write
-   * goes ahead.
+   * The leader keeps the names of all devices in memory, up to a limit. This reserves room for these names, and
+   * resolves with an error message if there is none. It must happen before the write, because the leader cannot refuse
+   * what the inbox has already acknowledged. If the leader is unreachable, the write goes ahead.
    */
   async #expectDevices(names: readonly string[]): Promise<string | undefined> {
     const { self, supervisor, client, findLeader, streams, logger } = this.#parts;
@@ -193,7 +194,7 @@ export class EmbeddedStore implements HistoryStore {
     }
   }
 
-  /** Rethrows an error. That of a full stream gets a new message, because an inbox has different remedies. */
+  /** Rethrows an error. The generic error of a full stream is replaced by one that says how to free the inbox. */
   readonly #rethrowInboxError = (cause: unknown): never => {
     const { streams } = this.#parts;
     if (!isAtLimit(cause)) throw cause;
@@ -208,7 +209,8 @@ export class EmbeddedStore implements HistoryStore {
     let appends: Promise<unknown>[] = [];
     for (const part of cutPoints(points)) {
       if (cancel.cancelled) break;
-      // One record for many devices is faster, but a hub does not collect such records from an edge.
+      // One record for many devices is faster. But an edge uploads its inbox to the hub, which takes the device from
+      // the topic of each record, so an edge needs one record per device.
       const records = streams.isAtEdge ? toDeviceRecords(part) : [{ topic: internalTopics.write, value: part }];
       appends.push(Promise.all(records.map(({ topic, value }) => stream.append(value, { topic }))));
       if (appends.length < concurrentWritesMax) continue;
@@ -259,8 +261,8 @@ export class EmbeddedStore implements HistoryStore {
         } catch (error) {
           if (hasYielded || cancel.cancelled || !isRetryable(error)) throw error;
           untilMs ??= clock.now() + failoverWaitMs;
-          // Use a non-transient code. Otherwise the caller's node would repeat the whole wait, and its deadline would
-          // hide the reason.
+          // Give up with a code that is not retried. Otherwise the node that sent the query would repeat this whole
+          // wait, run into its own deadline, and report a timeout instead of the real reason.
           if (clock.now() >= untilMs) {
             throw new ClusterError('deadline-exceeded', withoutCode(errorText(error)), { cause: error });
           }

@@ -15,16 +15,21 @@ export interface HeadroomClaim {
 
 /** A job checks the disks again after writing an eighth of their spare space, or at most this many bytes. */
 const checkIntervalBytes = 8 * 1024 * 1024;
-/** Delays between checks after a trim. Files are deleted shortly after it, and later still on the replicas. */
+/**
+ * Delays between the checks for free space after obsolete data was released. Its files are deleted shortly afterwards,
+ * and later still on the replicas.
+ */
 const deletionWaitsMs = [50, 250, 700];
 
 /**
- * Keeps the compaction of an embedded history from using the disk space that recording needs. A stream cannot delete
- * its newest records, so the pages of work that fails halfway stay on disk for a long time. All work therefore checks
- * for space before it starts.
+ * Keeps the compaction of an embedded history from using the disk space that is needed to record new reports.
+ * Compaction appends its output to streams, which can only delete their oldest records. The output of work that runs
+ * out of space halfway would therefore occupy the disk for a long time, so all work checks for space before it starts.
  *
- * There are two limits. A compaction job claims (reserves) space below the fill level `short`, at which other streams
- * start to drop records. Work that frees space may go on to the level `full`, at which recording stops.
+ * A disk has two fill levels:
+ * - `short`: other streams start to drop records. A compaction job must stay below it, and claims (reserves) its space
+ *   in advance.
+ * - `full`: recording stops. Work that frees more than it writes may go up to this level.
  */
 export class HeadroomGuard {
   readonly #parts: Pick<LeaderParts, 'clock' | 'readHeadrooms'>;
@@ -35,7 +40,10 @@ export class HeadroomGuard {
   /** Bytes that a job could have claimed at the last check. */
   spareBytes = 0;
 
-  /** `trim` deletes all replaced pages immediately, and resolves with whether there may have been any. */
+  /**
+   * `trim` releases all data that compaction has made obsolete, without the normal delay. It resolves with true if
+   * there may have been any.
+   */
   constructor(parts: Pick<LeaderParts, 'clock' | 'readHeadrooms'>, trim: () => Promise<boolean>) {
     this.#parts = parts;
     this.#trim = trim;

@@ -80,8 +80,8 @@ export class HistoryLeader {
   /** Number of queued or running moves to another partition. */
   #movesOut = 0;
   /**
-   * End of the inbox at the last call of `DeviceList.expireReservations`, which releases old reservations for new devices. The
-   * next call waits until the inbox has been read up to here, so that their writes have been seen.
+   * End of the inbox when the device list last expired its reservations (see `expectDevices`). The next expiry waits
+   * until the inbox has been read up to here, so that no reservation is dropped while its write is still unread.
    */
   #inboxEndAtLastAging = 0;
 
@@ -158,7 +158,8 @@ export class HistoryLeader {
       isComplete ? [] : lagNote,
     );
     const completeUntilMs = Math.min(nowMs, recordedUntilMs, isComplete ? nowMs : this.#follower.recordedMs);
-    // `origin` lets `#verifyCompleteness` detect a change of the leader (`keeper`) or a new loss.
+    // `origin` records which leader made this promise, and how many losses it knew of. `#verifyCompleteness` compares
+    // both later.
     const origin = { keeper: this.#id, losses: this.#compactor.losses, fromMs: range.fromMs, toMs: range.toMs };
     return { completeUntilMs, origin, ...(notes.length > 0 && { notes }) };
   }
@@ -207,7 +208,8 @@ export class HistoryLeader {
       let confirmed = await this.#verifyCompleteness(promised, cancel);
       const pause = (): Promise<void> => this.#pause(cancel);
       const view = (): StoreView => this.#compactor.view();
-      // Confirm after every read: a corrupt page that other work has found meanwhile is skipped without an error.
+      // Verify again after each batch. If other work has found a corrupt page meanwhile, this query skips that page
+      // without an error, and only this check reveals that the result is less complete than promised.
       for await (const item of read(
         new StoreReader({ keepMs, keepSummariesMs, nowMs: majorityMs(clock), view, pause }),
       )) {
@@ -227,7 +229,8 @@ export class HistoryLeader {
   async compact(cancel: CancelToken): Promise<void> {
     const { erasures } = this.#compactor;
     await this.#compactOnce(cancel);
-    // After an erasure, it takes another flush to delete the old file of the inbox.
+    // An erasure purges the data of removed devices from the disk. If one has just run, the old file of the inbox still
+    // has such data, and it takes another flush to delete it.
     if (this.#compactor.erasures > erasures) await this.#compactOnce(cancel);
   }
 
@@ -247,8 +250,9 @@ export class HistoryLeader {
       }
     };
     const { next } = await streams.checkedEnds('inbox');
-    // `from` marks a move from another partition, and `to` a move to one. Refuse the former while one of the latter is
-    // running, because two partitions that move devices to each other would deadlock.
+    // `from` is set if a device moves in from another partition, and `to` if it moves out. A move out waits for the
+    // other partition while it blocks this one's corrections. Two partitions that move devices to each other would
+    // therefore deadlock, so refuse a move in while a move out is running.
     if (rewrite.from !== undefined && this.#movesOut > 0) {
       throw new ClusterError(
         'overloaded',
@@ -259,8 +263,8 @@ export class HistoryLeader {
     this.#movesOut += movesOut;
     await this.#serialize(async () => {
       await wait(() => follower.position >= next, follower.advances);
-      // `freeze` starts a flush of the buffer. Another flush may start between the wait and that call, and then
-      // includes these records too.
+      // Flush everything that was read. `freeze` does nothing if another flush has started since the wait ended, but
+      // that flush then includes the same records.
       await wait(() => compactor.canFreeze);
       follower.freeze();
       await wait(() => compactor.view().manifest.inboxNext >= next);
@@ -379,7 +383,8 @@ export class HistoryLeader {
       (wake) => this.#end.listen(wake),
     );
     this.#throwIfEnded(cancel);
-    // Trust `wasSatisfied`, because another waiter may have started new work since the condition held.
+    // It is enough that the condition held at some point. Another waiter may have started new work since, which would
+    // make `isDone` false again.
     return wasSatisfied || isDone();
   }
 

@@ -8,9 +8,10 @@ import { shelves, type StreamEnds } from './machine/manifest.js';
 import { deviceKey, type HistoryPartition } from './partitions.js';
 
 /**
- * The five streams (parts) of an embedded history. `inboxSettings` records incoming events until they are compacted. `commits`
- * has the successive lists of all stored tables. The three shelves store the pages of those tables: `young` for newly
- * flushed data, `days` for past days, and `hours` for hourly summaries.
+ * The five streams of an embedded history, which is stored like an LSM tree:
+ * - `inbox` records incoming events until they are compacted into tables.
+ * - `commits` has the successive lists of all tables.
+ * - `young`, `days` and `hours` (the `shelves`) store the tables: newly flushed data, past days, and hourly summaries.
  */
 export const historyParts = ['inbox', 'commits', ...shelves] as const;
 
@@ -26,8 +27,8 @@ export const internalTopics = {
 } as const;
 
 /**
- * Creates a value large enough to fill a log file, since a stream deletes only whole files, and never its last one. The
- * record after it starts a new file on every replica, without a separate command to each.
+ * Creates a value that fills a whole log file, so that the next record starts a new file on every replica. This makes
+ * the earlier records deletable, because a stream deletes only whole files, and never its last one.
  */
 export function createFiller(): Uint8Array {
   return new Uint8Array(cleanedFileBytes);
@@ -47,7 +48,10 @@ export class HistoryStreams {
   readonly streams: NodeStreams;
   /** Name for use in messages, such as `meters` or `meters/part-0`. */
   readonly history: string;
-  /** Instance id under which nodes serve `leaderContract`. No history's name can begin like the id of a partition. */
+  /**
+   * Instance id under which nodes serve the RPC service of the history's leader. The id of a partition contains a dot,
+   * so it cannot equal the name of another history.
+   */
   readonly id: string;
   readonly partition: HistoryPartition | undefined;
   readonly #name: string;
@@ -78,8 +82,8 @@ export class HistoryStreams {
   }
 
   /**
-   * Makes this node the preferred leader of a partition's other streams, so that they follow its inbox here, until the
-   * returned function is called.
+   * Makes this node the preferred leader of a partition's four other streams, until the returned function is called.
+   * They then move to the node that leads the inbox, which is where they are read and written.
    */
   preferAsLeaders(): Unlisten {
     const parts =
@@ -93,12 +97,13 @@ export class HistoryStreams {
   }
 
   /**
-   * Creates the inbox, or updates its topics. `sources` are streams of edges to collect. An edge that has a history of
-   * the same name also sends its inbox.
+   * Creates the inbox, or updates its topics. `sources` are streams on edges whose records are copied into the inbox.
+   * The inbox of any edge that has a history of the same name is always among them.
    */
   async defineInbox(topics: readonly string[], sources: readonly StreamSource[], bytesMax?: number): Promise<void> {
     const name = this.#wholeInbox;
-    // A tenant's inbox collects nothing: edges belong to no tenant, and need no permission for what a stream collects.
+    // The inbox of a tenant gets no sources. Edges belong to no tenant, and need no permission to upload to a stream
+    // that lists them, so any edge could otherwise write to the tenant's history.
     const allSources = findTenant(this.history) === undefined ? [{ edge: '*', stream: name, topics }, ...sources] : [];
     const retention = { untilAcknowledged: true, ...(bytesMax !== undefined && { bytes: bytesMax }) };
     const base = {
@@ -115,8 +120,9 @@ export class HistoryStreams {
   }
 
   /**
-   * Appends an empty record to mark the end of the recording. If the inbox records again later, the gap that it reports
-   * begins at its last record. A failure is ignored, as it only makes the gap begin earlier.
+   * Appends an empty record to mark the time at which recording stops. If the inbox records again later, it reports a
+   * gap that begins at its last record, which is this one. A failure is ignored: the reported gap then only begins
+   * earlier than necessary.
    */
   async markEnd(): Promise<void> {
     if (this.findMissing().includes('inbox')) return;
@@ -145,7 +151,8 @@ export class HistoryStreams {
       else if (this.#awaitsOtherNode()) throw new ClusterError('unavailable', 'the leader of its inbox still starts');
       else await this.streams.join(this.nameOf(part), baseSettings);
     }
-    // Register the consumer. At an edge, a stream without one deletes everything that the hub does not need.
+    // Register the consumer by acknowledging nothing. On an edge, a stream without a consumer would delete every record
+    // that the hub does not need.
     for (const part of historyParts) {
       const name = this.nameOf(part);
       const { consumers = [] } = await this.streams.hostOf(name).sourceInfo(name);
@@ -199,8 +206,8 @@ export class HistoryStreams {
   }
 
   /**
-   * Like `ends`, but first reads from the stream, which fails on a stream leader that does not know that it was
-   * replaced.
+   * Like `ends`, but never returns stale bounds from a stream leader that was replaced without noticing. It first reads
+   * from the stream, which fails on such a leader.
    */
   async checkedEnds(part: HistoryPart): Promise<PartState> {
     const stream = this.nameOf(part);

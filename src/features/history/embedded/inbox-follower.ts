@@ -46,6 +46,7 @@ export class InboxFollower {
     this.#ledger = ledger;
     this.#compactor = compactor;
     this.#end = end;
+    // A record that cannot be decoded becomes a gap, and the metadata of records is not decoded.
     this.#reader = new EventReader(parts.streams.streams.parts.decoder, 'gap', false);
     this.#pause = createYield(parts.clock);
     this.#assignedTimes = new OwnTimes(ledger.manifest.lastTimes);
@@ -64,8 +65,9 @@ export class InboxFollower {
   }
 
   /**
-   * Returns the start of a gap that the inbox dates at `sinceMs`. An inbox that was empty at startup dates the gap from
-   * its own creation. The last commit may know a later record, and the gap then starts at that one.
+   * Returns the time at which a gap in the recording began. `sinceMs` is the start that the inbox reports. If the inbox
+   * was empty when it started, it knows no last record, and reports its creation time, which may be far too early. The
+   * gap then begins at the last record that this history has read.
    */
   findGapStart(sinceMs: number | undefined): number {
     if (sinceMs === undefined) return this.#recordedMs;
@@ -114,6 +116,7 @@ export class InboxFollower {
             throw new ClusterError('conflict', 'another leader has compacted the inbox');
           }
           if (this.#compactor.active.isFull(this.#parts.sizes.freshBytes)) await this.#makeSpace();
+          // Decodes a very large record in time slices, so that `#applyBatch` does not block the event loop.
           await streams.streams.readingCapacity?.prepareLarge(this.#reader, [batch], () => !this.#end.cancelled);
           if (this.#end.cancelled) return;
           this.#applyBatch(batch);
@@ -153,8 +156,9 @@ export class InboxFollower {
     this.#compactor.active.trackRecords(this.#parts.clock.now(), batch.kind === 'records' ? batch.body.length : 0);
     this.#position = batch.next;
     if (batch.kind !== 'records') return;
-    // A batch without an `origin` was appended here, not copied from another log. Its time goes back by more than a day
-    // only when a clock that was far ahead is corrected. A flush then shortens the gaps that this clock has dated.
+    // Detect that a clock which was far ahead has been corrected: the time of a batch then goes back by more than a
+    // day. Batches with an `origin` do not count, because they were copied from another log with their old times. Gaps
+    // that were recorded with the wrong clock end in the future, and a flush cuts them back to the present.
     const wasClockCorrected = batch.origin === undefined && batch.timeMs < this.#recordedMs - dayMs;
     this.#recordedMs = wasClockCorrected ? batch.timeMs : Math.max(this.#recordedMs, batch.timeMs);
     if (wasClockCorrected && this.#compactor.gaps.some((gap) => endsTooLate(gap, batch.timeMs))) this.freeze();
@@ -203,13 +207,17 @@ export class InboxFollower {
   }
 
   /**
-   * Adds the gaps for a time in which the inbox did not record. `wasUnacknowledged` means that devices got no acknowledgements
-   * meanwhile, so no acknowledged report is missing. That never applies during an absence, a period in which the
-   * history's resource was deleted, whatever the inbox says.
+   * Adds the gaps for a time in which the inbox did not record.
+   *
+   * `wasUnacknowledged` means that the inbox held back its acknowledgements meanwhile, so devices have resent their
+   * reports, and no acknowledged one is missing. That does not hold during an *absence*, a period in which the
+   * history's resource was deleted. The gap is therefore split where an absence begins, and the rest is always
+   * `not-recorded`.
    */
   #addUnrecorded(fromMs: number, toMs: number, wasUnacknowledged: boolean): void {
     const { active } = this.#compactor;
-    // An unreplicated inbox dates its gap from its new definition, which comes after the history's absence.
+    // An unreplicated inbox reports a gap that begins only when the resource was recreated, which is after the absence.
+    // So search for an absence from the last record that was read.
     const lastMs = Math.min(fromMs, this.#recordedMs);
     // Find an absence that overlaps the gap. Its `fromMs` is undefined if the time of the deletion is not known.
     const absence = this.#parts

@@ -20,8 +20,12 @@ export interface LayerChunk<Row> {
 export type Layer<Row> = () => Promise<LayerChunk<Row> | undefined> | LayerChunk<Row> | undefined;
 
 /**
- * Returns the rank (the number of the flush) at which a device was last removed, or 0 if no table has removed data of
- * it. A table's blocks of that device are void if the table's `purged` is lower.
+ * Returns the *rank*, which is the serial number of the flush, at which a device was last removed. It returns 0 if
+ * there is no removal to apply.
+ *
+ * Removing a device does not change the tables on disk, so readers must skip its old data. Each table has the rank up
+ * to which it has applied removals in `purged`. If a device was removed at a higher rank, its data in that table is
+ * from before the removal.
  */
 export type RemovalOf = (device: string) => number;
 
@@ -77,7 +81,10 @@ export function dropRemoved(
   return entries.filter(({ device }) => removalOf(device) <= table.purged);
 }
 
-/** Merges layers in time order, with one chunk of each in memory. */
+/**
+ * Merges layers in time order, with one chunk of each in memory. Each round merges the rows up to the earliest time at
+ * which a current chunk ends, and the next round replaces the chunks that are used up.
+ */
 export async function* mergeLayers<Row>(
   shape: Shape<Row>,
   layers: readonly Layer<Row>[],

@@ -24,8 +24,8 @@ export interface OtherPartition {
  */
 export interface LeaderParts extends HistoryRetention {
   /**
-   * Returns the retention for compaction. For a grace period after the retention was shortened, it is longer than what
-   * queries see.
+   * Returns the retention by which compaction deletes data. When a user shortens the retention, queries apply the new
+   * one immediately, but this returns the old one for a grace period.
    */
   readonly findStoredKeeping?: (() => HistoryRetention) | undefined;
   readonly streams: HistoryStreams;
@@ -41,6 +41,7 @@ export interface LeaderParts extends HistoryRetention {
   readonly sizes: StoreSizes;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Raises the warnings that `scalebus status` shows. */
   readonly concerns: NodeHealth;
   readonly metrics: StoreMetrics;
 }

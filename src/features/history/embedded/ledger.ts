@@ -85,12 +85,14 @@ export class Ledger {
     const commits: Manifest[] = [];
     let sequence = 0;
     const stream = await streams.open('commits');
-    // Count corrupt commits too. Otherwise one would look like a newer commit by another leader.
+    // Advance `sequence` past corrupt commits too. Otherwise the next conditional append would fail, as if another
+    // leader had committed.
     const onGap = ({ to }: StreamGap): void => void (sequence = to - 1);
     for await (const event of stream.read({ untilNow: true, onGap })) {
       const manifest = readManifest(event.value);
-      // Keep the last commit for each log id of the shelf `young`. There are several ids if nodes that started
-      // separately have merged their streams, and only the commits with the current one refer to the right pages.
+      // Normally only the last commit matters. But if nodes that started separately have merged their streams, the
+      // commits refer to different logs of the shelf `young`, and only one of those logs still exists. So keep the last
+      // commit for each log id, and choose among them below.
       if (commits.at(-1)?.ids.young === manifest.ids.young) commits.pop();
       commits.push(manifest);
       ({ sequence } = event);
@@ -103,8 +105,8 @@ export class Ledger {
     ]);
     const ends = { inbox, young, days, hours };
     const matching = commits.findLast(({ ids }) => ids.young === young.id) ?? commits.at(-1) ?? emptyManifest;
-    // The tables of later commits with another log id cannot be read, so their days are reported as lost. `names`
-    // tables hold only the device list.
+    // Later commits refer to a log that no longer exists, so the days of their tables are reported as lost. Tables in
+    // the space `names` hold only the device list, and cover no days.
     const orphanedTables = commits.slice(commits.indexOf(matching) + 1).flatMap(({ tables }) => tables);
     const gaps = orphanedTables.flatMap(({ space, first, last }) =>
       space === 'names' ? [] : [gapOfDays(first.day, last.day, 'lost')],
@@ -129,8 +131,9 @@ export class Ledger {
   }
 
   /**
-   * False if `load` found data missing from the streams. The repaired manifest must be committed before their sequence
-   * numbers are reused.
+   * False if `load` found data missing from the streams, and has repaired the manifest in memory only. That manifest
+   * must be committed before anything else is written. New pages would reuse the sequence numbers of the missing ones,
+   * and the old manifest would then point to the wrong data.
    */
   get isStored(): boolean {
     return this.#isStored;
@@ -196,8 +199,9 @@ export class Ledger {
       for (const other of this.#runningWork) {
         if (other !== work) for (const shelf of shelves) before[shelf] = Math.min(before[shelf], other.from[shelf]);
       }
-      // This commit completes an erasure, which purges removed devices from the disk. Earlier commits contain their
-      // names, so a filler ends that file, and it can be deleted.
+      // This commit completes an erasure, which purges removed devices from the disk. Earlier commits still contain
+      // their names, and a stream never deletes its last file. So first append a commit that is padded to fill the
+      // file, which makes the real commit start a new one.
       if (change.erasure === 'over') await this.#appendCommit({ ...this.#manifest, filler: createFiller() });
       await this.#appendCommit(manifest);
       this.#manifest = manifest;

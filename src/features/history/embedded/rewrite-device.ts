@@ -34,13 +34,13 @@ export interface Rewrite {
   /** The readings to omit. */
   readonly without?: Omit<DeviceRange, 'device'> | undefined;
   /**
-   * Index of the target's partition, if that is not this one. This partition asks that one to copy the source's data,
-   * and then removes the source.
+   * For a move between partitions, this is set in the request to the source's partition, and is the index of the
+   * target's partition. The source's partition has the target's partition copy the data, and then removes it.
    */
   readonly to?: number;
   /**
-   * Partition of the source, if it is another one, and the rank of the commit at which that partition waits for the
-   * copy.
+   * For a move between partitions, this is set in the request to the target's partition. It has the index of the
+   * source's partition, and that partition's current rank, by which the copy verifies that the data has not changed.
    */
   readonly from?: { readonly index: number; readonly rank: number };
 }
@@ -59,9 +59,11 @@ export function devicesOfRewrite({ source, target, from, to }: Rewrite): readonl
 }
 
 /**
- * Checks a move from a partition that has deleted the raw readings before `goneBeforeDay`. This partition can only
- * accept summaries without readings for days that it treats as deleted too. Throws `overloaded` if it cannot, because
- * it still retains readings of those days, or has not summarized them yet.
+ * Checks that this partition can receive a device from another one, whose manifest is the second argument.
+ *
+ * The other partition may have deleted more days of raw readings, and has only summaries for them. A partition has one
+ * `goneBeforeDay` for all devices, so this one must then treat those days as gone too. That is impossible while it
+ * still retains readings of those days, or has not summarized them yet. In that case this throws `overloaded`.
  */
 export function checkGoneDays({ view, nowMs, keepMs }: JobParts, { goneBeforeDay }: Manifest): void {
   const isStillRetained = firstRetainedDay(nowMs, keepMs) < goneBeforeDay;
@@ -133,7 +135,8 @@ export class DeviceRewriter {
     const overlapsDeletion = without !== undefined && without.fromMs < (day + 1) * dayMs && without.toMs > day * dayMs;
     const stored = await this.#findHours(day);
     const builder = !isGone && (overlapsDeletion || stored.length > 1) ? new HourBuilder(undefined, pause) : undefined;
-    // On days whose readings were deleted, only runs above `goneRank` have valid readings.
+    // Readings can still arrive late for a gone day. Readers only accept them from tables with a rank above `goneRank`,
+    // so they must be written with such a rank.
     const settledRank = isGone ? goneRank + 1 : rewrittenRank;
     for await (const columns of this.#readReadings(day, 'days')) {
       await this.#writerFor('readings', 'days', settledRank).addRows(key, readingsShape, columns);
@@ -224,8 +227,8 @@ export class DeviceRewriter {
   #writerFor(space: Space, shelf: Shelf, rank: number): TableWriter {
     const { view, nowMs } = this.#parts;
     const name = `${space} ${shelf} ${rank}`;
-    // `purged` marks the new tables as written after the commit's removal of the device, so that their blocks stay
-    // valid.
+    // The commit invalidates the old data by recording a removal of the device, with the next rank. Setting `purged` to
+    // that rank says that these tables already reflect the removal, so readers do not skip their blocks.
     const label = { space, shelf, rank, level: 0, purged: view.manifest.rank + 1, sinceMs: nowMs };
     const writer = this.#writers.get(name) ?? new TableWriter(this.#parts, label);
     this.#writers.set(name, writer);

@@ -123,8 +123,9 @@ async function start(
 }
 
 /**
- * Returns the node that should lead the history: the leader of the inbox, unless that node has an earlier release or
- * does not have the option. All nodes then pick the first node by name that serves the history.
+ * Returns the node that should lead the history. That is the leader of the inbox, if it serves this history. It may
+ * not, because it runs an earlier release or was started without the `history` option. In that case all nodes agree on
+ * the first node by name that does.
  */
 function chooseLeader(host: FeatureHost, name: string, inboxLeader: string | undefined): string {
   const nodes = host.clusterParts.rpc.instances(leaderContract).flatMap(({ node, id }) => (id === name ? [node] : []));

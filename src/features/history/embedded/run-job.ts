@@ -114,9 +114,9 @@ async function mergeTables(
     if (space === 'hours') {
       const block = await view.findHours(holders, key);
       if (block !== undefined) await writer.add(block);
-      // With only one source, blocks are copied without decoding. The timeline mixes devices, so it must always be
-      // decoded to drop the entries of removed ones.
     } else if (only !== undefined && holders.length === 1 && space !== 'timeline') {
+      // Only one run has this key, so its blocks are copied without decoding, except those of a removed device. That
+      // does not work for the `timeline`, whose blocks mix the entries of all devices.
       const removalOf = space === 'names' ? () => 0 : view.removalOf;
       for (
         let block = await findBlock(only, key, removalOf);
@@ -147,6 +147,7 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
   const startDay = tables.reduce((min, { first }) => Math.min(min, first.day), Infinity);
   const settled = view.cursors('readings', 'days', startDay, range);
   const summarized = view.cursors('hours', 'hours', startDay, range);
+  // Cursors only move forward, and `writeLate` reads the young readings twice, so it needs a second set.
   const secondPassCursors = openCursors(tables, parts);
   const readings = new TableWriter(parts, label);
   const hours = new TableWriter(parts, { ...label, space: 'hours', shelf: 'hours' });
@@ -162,8 +163,9 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
     const stored = (await view.findHours(isGone || older.length > 0 ? summarized : [], key))?.bytes;
     const builder = new HourBuilder(isGone ? stored : undefined, pause);
     const target = { key, writer: isRetained ? readings : undefined, builder, parts };
-    // A complete block of summaries contains all readings of its day, which are then not stored separately. It is about
-    // to be replaced, so those older readings must be written again.
+    // Normally the settled readings stay where they are, and only the late ones are written. But if a day had very few
+    // readings, they exist only inside its summaries (`isComplete`). Those summaries are about to be replaced, so the
+    // whole day must be written again.
     const bytes =
       older.length === 0 || isComplete(stored)
         ? await writeDay(target, [...older, ...young])
@@ -197,7 +199,8 @@ async function writeDay(
   layers: readonly Layer<Column>[],
 ): Promise<Uint8Array | undefined> {
   const chunks = mergeReadings(layers, parts);
-  // No reference on a day whose readings were deleted, because its summaries include other readings too.
+  // A reference is not possible on a gone day: its summaries also include deleted readings, so the present ones could
+  // not be recovered from them.
   let mayWriteReference = parts.shortensHours && key.day >= parts.view.manifest.goneBeforeDay;
   for (let chunk = await chunks.next(); chunk.done !== true; mayWriteReference = false) {
     const columns = chunk.value;

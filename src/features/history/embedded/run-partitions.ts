@@ -32,7 +32,8 @@ export async function runPartitions(
   const createMetrics = shareMetrics(createStoreMetrics(host.environment.metrics, name));
   const partitions: RunningEmbeddedStore[] = [];
   const stop: RunningStore['stop'] = async (reason) => {
-    // The inboxes share one definition, so only the first partition may change it.
+    // Stopping with the reason `removed` changes the stream definition that all inboxes share, so only the first
+    // partition gets the real reason. `replaced` leaves the definition alone.
     await Promise.all(partitions.map((one, index) => one.stop(index === 0 ? reason : 'replaced')));
   };
   const partitionAt = (index: number): RunningEmbeddedStore => {
@@ -42,9 +43,9 @@ export async function runPartitions(
   };
   try {
     for (let index = 0; index < count; index += 1) {
-      // Every inbox collects all records of an edge, so each partition must filter for its own devices.
+      // Local events are routed to the right partition, but each partition's inbox receives all records of an edge. So
+      // a partition must skip the devices that are not its own.
       const hasDevice = (device: string): boolean => indexOf(device) === index;
-      // `take` converts an event to the rows to store.
       const partitionSettings: EmbeddedSettings = {
         ...settings,
         take: (event, times) => take(event, times, hasDevice),

@@ -78,8 +78,9 @@ export class StoreReader {
         const view = this.#parts.view();
         const { goneBeforeDay, goneRank = 0 } = view.manifest;
         const key = { day, device };
-        // Raw readings before `goneBeforeDay` were deleted, but a longer retention brings those days back into range.
-        // For them, only tables from flushes after `goneRank` are valid.
+        // Raw readings before `goneBeforeDay` were deleted, but such a day is queried again if the retention was raised
+        // since. Leftovers in older tables may be outdated values, so use only the tables that were flushed after the
+        // deletion, which have a rank above `goneRank`.
         const cursors = openCursors(view, 'readings', { last: key, fromMs, toMs }).filter(
           ({ table }) => day >= goneBeforeDay || (table?.rank ?? 0) > goneRank,
         );
@@ -225,12 +226,14 @@ export class StoreReader {
     const days = findFreshDays(view, query, firstDay);
     const cost = { readingBytes: 0, hourBytes: 0 };
     const { costFactor = 1 } = query;
-    // The raw readings of slow sensors are stored in their summaries, so those pages may have to be read too.
+    // A device with at most two readings per hour stores them only inside its hourly summaries. A query for raw
+    // readings may therefore have to read the pages of summaries instead, whose size is counted here.
     let referencedBytes = 0;
     const usesHours = (day: number): boolean =>
       day < view.manifest.goneBeforeDay || hoursSuffice(query, day * dayMs, (day + 1) * dayMs);
     for (const table of view.manifest.tables) {
       if ((table.space !== 'readings' && table.space !== 'hours') || !tableMayMatch(table, query, firstDay)) continue;
+      // Young tables are always read. Otherwise a day is read either from its summaries or from its raw readings.
       const isRead = (day: number): boolean => table.shelf === 'young' || usesHours(day) === (table.space === 'hours');
       if (table.space === 'readings' && table.first.day === table.last.day && !isRead(table.first.day)) continue;
       for (const ref of await view.pages.index(table)) {

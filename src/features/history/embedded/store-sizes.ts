@@ -15,7 +15,10 @@ export interface StoreSizes {
   readonly pageBytes: number;
   /** Number of pages at which a table is ended. */
   readonly tablePages: number;
-  /** Bytes of replaced data that a stream of pages may keep before its oldest table is worth copying to free them. */
+  /**
+   * Bytes of obsolete data that are tolerated in a stream of pages. A stream can only delete its oldest records, so
+   * freeing more requires copying the tables that come before the obsolete data.
+   */
   readonly slackBytes: number;
 }
 

@@ -60,14 +60,13 @@ export class StoreView {
   }
 
   /**
-   * Whether any of these days had its readings deleted, and may have late readings that are not yet in its hourly
-   * summaries.
+   * Whether readings have arrived late for any of these days that is *gone*, which means that its raw readings were
+   * deleted (`goneBeforeDay`). Such readings are not in the day's hourly summaries while they are still in a buffer, or
+   * on the shelf `young`, where flushes write.
    */
   hasLateReadingsOnGoneDays(firstDay: number, lastDay: number): boolean {
     const endDay = Math.min(lastDay + 1, this.manifest.goneBeforeDay);
     const hasLateReadings = ({ space, shelf, first, last }: Table): boolean =>
-      // Late readings are still on the shelf `young`, where flushes write. Days before `goneBeforeDay` have lost their
-      // raw readings.
       space === 'readings' && shelf === 'young' && first.day < endDay && last.day >= firstDay;
     if (firstDay >= endDay) return false;
     return this.fresh.some((data) => data.hasReadings(firstDay, endDay)) || this.manifest.tables.some(hasLateReadings);
@@ -86,8 +85,9 @@ export class StoreView {
   }
 
   /**
-   * Returns the layers of readings for a key. A block may only be a reference to the hourly summaries of its day. A
-   * caller that visits many keys passes its cursors over those as `summarized`, so that they are read ahead.
+   * Returns the layers of readings for a key. If a device has very few readings in a day, they are stored only inside
+   * its hourly summaries, and their block is just a reference to those. A caller that visits many keys passes its
+   * cursors over the summaries as `summarized`, so that they are read ahead.
    */
   readingLayers(
     cursors: readonly RunCursor[],
@@ -103,9 +103,9 @@ export class StoreView {
   }
 
   /**
-   * Resolves a reference block, which stands for readings that are so few that the hourly summaries contain them all.
-   * If the summaries no longer do, they were replaced together with a later run that has all readings, and the result
-   * is empty.
+   * Reads the readings of a reference block from the hourly summaries. If late readings have arrived since, the
+   * summaries may no longer contain every reading. The result is then empty, which is correct, because compaction has
+   * written all readings of that day to a newer run.
    */
   async #readFromHours(
     key: BlockKey,

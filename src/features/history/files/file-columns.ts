@@ -66,7 +66,7 @@ export function findColumns(
   toTitle = (cell: string) => cell,
 ): readonly FileColumn[] {
   const head = { ...originalHead, titles: renameTitles(originalHead.titles, rename) };
-  // `ends` are further columns with the bounds of an interval, which are not imported.
+  // If a row describes an interval, only one column gives its time. The other bounds of the interval are skipped.
   const { time, clock: timeOfDay, ends } = findTimeColumns(head, timeColumn);
   const hasEntities = head.titles[time] === 'last_changed' && head.titles.includes('entity_id');
   const isInflux = isInfluxHeader(originalHead.titles);

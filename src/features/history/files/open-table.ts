@@ -39,8 +39,8 @@ export async function openTable(table: Table, options: FileOptions): Promise<Rea
     reader.learn(row);
     if (!reader.times.dependsOnFile) order.add(row);
   });
-  // If times can only be parsed once the whole file has been seen, such as for the order of day and month, the rows are
-  // compared in a second survey.
+  // Some times can only be parsed once the whole file has been seen: whether 03/04 is in March or in April depends on
+  // the other dates. The rows of such a file are compared in a second survey.
   if (reader.times.dependsOnFile) {
     reader.times.checkOrder();
     order = new RowOrder(reader, table.columns);
@@ -125,7 +125,11 @@ class RowOrder {
   }
 }
 
-/** In a file with a `property` column, finds readings that differ only by a skipped column, such as a channel. */
+/**
+ * Detects that ignoring a column would lose data. In a file with a `property` column, the import skips all columns that
+ * it does not know. If two rows have the same device, property and time, and differ both in their value and in such a
+ * column, for example `channel`, one would silently overwrite the other.
+ */
 class SkippedColumns {
   readonly #columns: readonly FileColumn[];
   readonly #titles: readonly string[];

@@ -32,8 +32,8 @@ interface Tally {
   numbers: number;
   texts: number;
   /**
-   * Whether there is a small integer such as `980`. Without one, `1.250` may come from a program that always writes
-   * three decimals.
+   * Whether the property has an integer below 1000, such as `980`. Next to it, `1.250` may well mean 1250. Without one,
+   * the file probably comes from a program that always writes three decimals, and `1.250` is read as 1.25.
    */
   hasWhole: boolean;
   /** The first number whose separator is ambiguous, such as `1.250` or `1,250`. */
@@ -87,6 +87,7 @@ export class ValueReader {
 
   /** Parses a cell. Returns `undefined` if it has no value. Throws `invalid-value`. */
   read(path: string, cell: string, type: string): HistoryValue | undefined {
+    // A leading apostrophe marks a cell as a literal string, as in a spreadsheet. `unprotectText` removes it.
     if (type === 'text') return cell === '' ? undefined : unprotectText(cell);
     if (type === '' && cell.startsWith("'")) return unprotectText(cell);
     const text = unprotectText(cell).trim();
@@ -148,7 +149,8 @@ export class ValueReader {
   }
 
   #findNumber(path: string, text: string): string | undefined {
-    // An ambiguous number has two readings: `plain` with a decimal point, and `alternative` with a decimal comma.
+    // `alternative` is only set for an ambiguous number. `plain` then assumes a decimal point, and `alternative` a
+    // decimal comma.
     const [plain, alternative] = this.#numbers.read(path, withoutSymbol(text));
     if (alternative === undefined || this.#assumesPoint(path, text)) return plain;
     throw invalid(`${text} has two meanings: give --decimal-point for ${plain}, or --decimal-comma for ${alternative}`);

@@ -1,7 +1,7 @@
 /**
  * Detects which columns of an imported table of readings hold the time of each row. Such files come from loggers and
- * spreadsheets in many languages, so the detection uses both the column titles and the first rows. In the names here, a
- * "clock" is a column that has only the time of day, such as `08:15`.
+ * spreadsheets in many languages, so the detection uses both the column titles and the first rows. The time is either
+ * in one column, or split into a date column and a time-of-day column with cells such as `08:15`.
  */
 import { findTimeOfDay, isDateCell } from '../../../config/table-dates.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -42,8 +42,8 @@ export function toKey(title: string): string {
 }
 
 /**
- * Returns the time of day in a cell without a date. A workbook stores it on its day 0, and stores 24:00 on the next
- * day.
+ * Returns the time of day in a cell that has no real date. Excel stores such a time with the first day of its calendar,
+ * which is 1899-12-30 or 1904-01-01, and stores 24:00 as midnight of the next day.
  */
 export function findClockCell(cell: string): string | undefined {
   if (/^(?:1899-12-31|1904-01-02)T00:00:00\.000$/.test(cell)) return '24:00';
@@ -77,6 +77,7 @@ export function findTimeColumns(head: TableHead, named: readonly string[] = []):
   const time =
     first !== undefined && !clocks.includes(first) ? first : chooseOne(titles, findCandidates(head, dates, clocks));
   const hasStandardTitle = isTimeTitle(titles[time] ?? '');
+  // The time column has only dates if its cells have neither a time of day other than midnight nor an epoch timestamp.
   const isDateOnly = findColumnsMatching(head, (cell) => !/:|\d{9}/.test(cell.replace(midnight, ''))).includes(time);
   const clockCandidates = isDateOnly
     ? clocks.filter((at) => (hasStandardTitle ? isTimeTitle : isBoundOrTime)(titles[at] ?? ''))
@@ -94,8 +95,8 @@ function findCandidates(head: TableHead, dates: readonly number[], clocks: reado
   const titled = head.titles.flatMap((title, at) => (isTimeTitle(title) && !clocks.includes(at) ? [at] : []));
   const numericTimes = findColumnsMatching(head, isNumericTime).filter((at) => soundsLikeTime(head.titles[at] ?? ''));
   const epochs = numericTimes.filter((at) => head.sample.some((cells) => /^\d{9}/.test(cells[at] ?? '')));
-  // A `time` column is only demoted if it has small numbers, which are durations. Invalid cells must not make it lose
-  // to another date column.
+  // A column with a title such as `time` is preferred even if its cells are invalid, so that the user gets an error
+  // instead of times from another column. The exception is a column of small numbers, which are probably durations.
   const durations = findColumnsMatching(head, (cell) => /^\d{1,4}(?:[.,]\d+)?$/.test(cell));
   const candidatesByPriority = [
     titled.filter((at) => !durations.includes(at)),
@@ -106,7 +107,10 @@ function findCandidates(head: TableHead, dates: readonly number[], clocks: reado
   return candidatesByPriority.find((list) => list.length > 0) ?? [];
 }
 
-/** Chooses among candidate columns. An interval is dated by its start, like the periods of a query. */
+/**
+ * Chooses among candidate columns, and throws unless one remains. If a row has the start and the end of an interval,
+ * the start is its time.
+ */
 function chooseOne(titles: readonly string[], indexes: readonly number[]): number {
   const has = (word: RegExp, at: number): boolean => word.test(toWords(titles[at] ?? ''));
   const hasStart = indexes.some((at) => has(startWord, at));

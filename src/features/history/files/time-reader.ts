@@ -108,8 +108,8 @@ export class TimeReader {
   }
 
   /**
-   * Throws `invalid-value` if the order of day and month is ambiguous. If the file also has times that need no order,
-   * such a date is only an invalid row.
+   * Throws `invalid-value` if the file does not reveal whether the day or the month comes first. It does not throw if
+   * the file also has unambiguous formats, such as ISO dates: only the ambiguous rows are then rejected, by `read`.
    */
   checkOrder(): void {
     if (!this.#hasYearFirst && !this.#hasEpoch) this.#dates.findIso(this.#dates.example ?? '', orderRemedy);

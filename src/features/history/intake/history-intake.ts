@@ -73,8 +73,9 @@ export class HistoryIntake {
   }
 
   /**
-   * Converts an event, whose value may be anything that the bus can carry. `times` belongs to the reader of the
-   * records, and gives untimed events distinct times. `hasDevice` returns false for a device of another partition.
+   * Converts an event, whose value may be anything that the bus can carry. If the event has no timestamp, `times`
+   * assigns one that does not collide with earlier events. `hasDevice` returns false for a device that another
+   * partition of the history stores, whose events are skipped.
    */
   take(event: RecordedEvent, times?: OwnTimes, hasDevice?: (device: string) => boolean): EventRows {
     const { topic, value } = event;
@@ -100,8 +101,8 @@ export class HistoryIntake {
   }
 
   /**
-   * Reports data that is too old. It is still passed to the store, because the clock that recorded it may be the one
-   * that is wrong.
+   * Notifies `onDrop` of data that is older than the retention. The data is still passed to the store, because it may
+   * only look too old: the clock of the node that recorded it may be ahead.
    */
   #reportIfTooOld(event: RecordedEvent, kind: 'report' | HistoryEntryKind, timeMs: number): void {
     if (this.#options.isTooOld?.(kind, timeMs, event.timeMs) === true) {
@@ -112,9 +113,9 @@ export class HistoryIntake {
   #assignTime({ points, entries }: EventRows, { topic, recordId }: RecordedEvent, times: OwnTimes): EventRows {
     const first = points[0] ?? entries[0];
     if (first === undefined) return noRows;
-    // A series is the unit within which times must be unique: one property of a device, or all of its entries of one
-    // kind, so that they keep their order. The prefixes `!` and `.` and the length of the name keep series names
-    // distinct.
+    // Times must be unique within each series. A series is one property of a device, or all its entries of one kind,
+    // which thereby keep their order. The series name starts with the length of the device name, and uses `.` before a
+    // property and `!` before a kind, so that two different series never get the same name.
     const names = 'kind' in first ? [`!${first.kind}`] : Object.keys(first.properties).map((path) => `.${path}`);
     const series = names.map((name) => `${first.device.length} ${first.device}${name}`);
     const { timeMs, isFree } = times.take(series, first.timeMs, recordId);
@@ -149,7 +150,7 @@ export class HistoryIntake {
       return { points: [{ device, timeMs, properties: reported }], entries: emptyList };
     }
     if (isTooHeavy(reported)) return this.#drop(topic, tooHeavyMessage);
-    // `quality` marks values that the device does not vouch for. Only the good ones are stored.
+    // A report's `quality` can mark single values as bad or stale. Only the other values are stored.
     const { properties, count, dropped, why } = flattenReadings(goodValues(reported, quality));
     if (why !== undefined) this.#options.onDrop(topic, dropped, why);
     return count === 0 ? noRows : { points: [{ device, timeMs, properties }], entries: emptyList };

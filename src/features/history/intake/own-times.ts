@@ -2,17 +2,21 @@ import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { hashText } from '../../../base/hash.js';
 
 /**
- * The last time assigned to each series. Series are identified by hash, because a commit must not retain the name of a
- * removed device. A collision only makes a time later.
+ * The last time assigned to each series, in the form in which it is saved. Series are identified by the hash of their
+ * name, because the name of a removed device must not stay on disk. A hash collision is harmless: it only makes an
+ * assigned time slightly later.
  */
 export type LastTimes = readonly (readonly [hash: number, timeMs: number])[];
 
-/** How far the times assigned in a burst may run ahead of the recording time. A gateway has the same limit. */
+/** How far the times assigned in a burst may run ahead of the time at which the events were recorded. */
 const aheadMaxMs = 10_000;
 const seriesMax = 100_000;
-/** Maximum number of series that `save` returns, because every commit contains them. */
+/** Maximum number of series that `save` returns. It is small because the result is written to disk often. */
 const savedMax = 1000;
-/** Number of record ids that are remembered, which is more than a bridge has in flight. */
+/**
+ * Number of record ids that are remembered. A bridge that writes to a database converts a record again when it retries,
+ * and the record must then get the same time. This is more than a bridge has in flight.
+ */
 const idsMax = 100_000;
 
 /** The time assigned to an event that has none. */
@@ -53,8 +57,8 @@ export class OwnTimes {
     let firstUnusedMs = recordedMs;
     for (const hash of hashes) {
       const lastMs = this.#lastTimeBySeries.get(hash) ?? -Infinity;
-      // Ignore a last time beyond the limit. That only happens after the clock was set back, or for a late record from
-      // an edge.
+      // A last time beyond `endMs` is not part of this burst, so ignore it. That happens after the clock was set back,
+      // or when an old record arrives late from an edge.
       if (lastMs <= endMs) firstUnusedMs = Math.max(firstUnusedMs, lastMs + 1);
     }
     const timeMs = Math.min(firstUnusedMs, endMs);

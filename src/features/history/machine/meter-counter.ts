@@ -37,10 +37,12 @@ export class MeterCounter {
   readonly #increase: Amounts;
   readonly #run = new SteadyRun();
   /**
-   * State of the fall detection: the baseline from which the next step is counted (`from`), the last two steps (`step`
-   * and `earlierStep`), the reading before the last step (`before`), and the last reading before a presumed restart
-   * (`total`). Undefined before the first number, and after `replacedMarker`, the reading that marks the replacement of
-   * a meter.
+   * State of the heuristics in `advance` and `undo`. It is undefined before the first number, and after
+   * `replacedMarker`, the reading that marks the replacement of a meter. Its fields are:
+   * - `from`: the baseline from which the next step is counted.
+   * - `step` and `earlierStep`: the last two steps.
+   * - `before`: the reading before the last step.
+   * - `total`: the last reading before a presumed restart.
    */
   #meter: Meter | undefined;
   /** `#meter.from` with full precision, which a long integer loses as a `number`. */
@@ -86,9 +88,10 @@ export class MeterCounter {
   #addNumbers(summary: Summary): boolean {
     const { count, numbers, firstNumber, lastNumber, firstMs, lastMs, increase } = summary;
     const hasFallen = falls(summary);
-    // The summary's own `increase` is exact for a boolean, and after a replacement of the meter. A replacement shows as
-    // a fall with a string among the readings and an `increase` below the last number, because a fall that was counted
-    // as a restart would have added at least that number.
+    // The summary's own `increase` needs no correction for a boolean, or if its fall comes from a replaced meter. A
+    // summary does not say that directly, so infer it: there is a string among the readings, which may be the marker,
+    // and `increase` is below the last number. Had the fall been counted as a restart at 0, `increase` would be at
+    // least that number.
     if (isBooleanSeries(summary) || (hasFallen && count > numbers && increase < lastNumber)) {
       this.#addAsStored(summary);
       return true;
@@ -103,8 +106,9 @@ export class MeterCounter {
   }
 
   /**
-   * Estimates the increase of a summary that contains a fall. Its maximum counts only if the meter may have restarted
-   * after it.
+   * Estimates the increase of a summary that contains a fall, by replaying a plausible sequence of its known numbers.
+   * If the meter may have restarted, that is first, maximum and last. Otherwise the maximum may be a spike, and is left
+   * out.
    */
   #estimate(summary: Summary): void {
     const { firstNumber, lastNumber, min, max, firstMs, lastMs } = summary;
@@ -156,7 +160,7 @@ export class MeterCounter {
     const reading = Number(number);
     const { total } = meter;
     this.#increase.subtractLatest(undo(meter, reading));
-    // `undo` changes `total` if the last restart has turned out to be a wrong reading.
+    // If `undo` has found that the last restart was only a wrong reading, it no longer counts as a high restart.
     if (total !== meter.total && this.#isLastRestartHigh) this.#highRestarts -= 1;
     // Follow the baseline if `undo` has rolled it back.
     if (meter.from !== Number(this.#exactBaseline)) this.#exactBaseline = meter.from;
@@ -175,8 +179,9 @@ export class MeterCounter {
   }
 
   /**
-   * If the meter is steady, makes it count from its last reading, and forget any total from before a restart. `period`
-   * is -1 before the range, and the number of periods after it.
+   * If the meter is steady, discards the state that could still revise earlier readings, and counts from its last
+   * reading. Also notes whether that happened before or after the range: `period` is -1 for a time before it, and
+   * equals the number of periods for a time after it.
    */
   #resetIfSteady(meter: Meter, period: number, number: number | bigint): void {
     const { last } = this.#run;
@@ -194,9 +199,9 @@ export class MeterCounter {
 }
 
 /**
- * Finds the summaries whose first and last numbers are not enough for `MeterCounter`:
- * - those in which the meter falls or leaves 0,
- * - those with the last steps before that,
+ * Finds the summaries that the caller should replace by finer data, because `MeterCounter` needs their single readings:
+ * - those in which the meter falls or rises from 0,
+ * - the last ones before that in which it rises, because the size of the preceding steps classifies a fall,
  * - those in which it rises afterwards, until it is steady again,
  * - those with a string, which may be `replacedMarker`.
  */

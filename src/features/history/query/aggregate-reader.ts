@@ -60,10 +60,7 @@ export class AggregateReader {
   readonly #context: ReaderContext;
   readonly #builder: QueryResultBuilder;
   readonly #groupOf: (device: string) => string;
-  /**
-   * What the aggregates need: the increase of a counter (`meter`), the value in effect over time (`held`), every change
-   * of that value (`changes`), or all readings (`percentiles`).
-   */
+  /** What the requested aggregates need beyond the summary of each period. */
   readonly #needs: SeriesNeeds;
   /** Whether any aggregate needs a `SeriesCalculator`. */
   readonly #needsCalculator: boolean;
@@ -124,13 +121,15 @@ export class AggregateReader {
       batchDevicesMax,
       Math.ceil(batchBytes / summaryBytes / 2 / startsMs.length / (properties?.length ?? 1)),
     );
-    // A store rejects an oversized query before its first batch, but only if it sees the whole query.
+    // A store rejects a query that would read too much, but it would not notice that if it only saw our small batches.
+    // So start the whole query once, and stop at its first result, by which time the store has checked the cost.
     if (devices.length > batchSize) for await (const _ of untrackedSource.summarize(query)) break;
     for (let at = 0; at < devices.length;) {
       const batch = devices.slice(at, at + batchSize);
       this.#bufferedBytes = 0;
       const table = await this.#collect(source, { ...query, devices: batch });
       if (table === undefined) {
+        // The summaries of this batch take too much memory, so try again with fewer devices.
         batchSize = Math.ceil(batch.length / 4);
         continue;
       }
@@ -157,8 +156,8 @@ export class AggregateReader {
       readingsFromMs: nowMs - store.keepMs - dayMs,
       spend: (readings, what) => {
         const cost = readings + requestReadings;
-        // Hourly summaries always get the larger limit: without them, a counter that resets each day would seem to
-        // stand still.
+        // Hourly summaries are always allowed up to the larger limit. Without them, a counter that restarts every day
+        // would seem to stand still in a query by day.
         const isAffordable =
           this.#budgetUsed + cost <= (what === 'hours' ? historyLimits.singleReadingsMax : this.#budget);
         if (isAffordable) this.#budgetUsed += cost;
@@ -234,7 +233,8 @@ export class AggregateReader {
     await feedSeries(source, series, [...before, ...inside, ...after], calculator);
     this.#bufferedBytes = bufferedBytes;
     const results = calculator.finish();
-    // A series without readings in the range still counts if an earlier value is in effect there.
+    // A series without readings in the range still counts if an earlier value is in effect there. `hoursInState` has an
+    // item for every period in which any value is in effect.
     if (inside.length > 0 || results.hoursInState.periods.length > 0) {
       this.#builder.addResults(group, property, results);
     }

@@ -55,7 +55,8 @@ export function noteSplitHours(
   const retainedFromMs = nowMs - store.keepMs;
   const splitsHour = (timeMs: number): boolean =>
     timeMs % hourMs !== 0 && timeMs < retainedFromMs && timeMs >= nowMs - store.keepSummariesMs;
-  // A range such as the last 90 days nearly always begins inside an hour, which does not deserve a note.
+  // Check the ends of the range only if all of it has expired. A range that reaches the present, such as the last 90
+  // days, nearly always begins inside an hour, and a note on every such query would be noise.
   const endsMs = toMs < retainedFromMs ? [fromMs, toMs] : [];
   if (!endsMs.some(splitsHour) && !startsMs.slice(1).some(splitsHour)) return;
   const retained = `history ${store.name} keeps only hourly summaries of what is older than ${durationToText(store.keepMs)}`;

@@ -2,9 +2,12 @@
  * Keeps the latest values of a device consistent with its history after `removeRange`. The device directory stores the
  * latest value of each property separately, so a deleted wrong reading would otherwise still be shown.
  *
- * A `LastValue` is the tuple `[name, timeMs, value, isPartial, order]`. Its `order` decides which of two reports is
- * newer, and is the tuple `[connection, arrival, arrivedMs, ownMs]`: the number of the connection, the position of the
- * report in it, its arrival time, and the timestamp from the device.
+ * A `LastValue` is the tuple `[name, timeMs, value, isPartial, order]`. When nodes merge two values of a property,
+ * `order` decides which is newer. It is a tuple too:
+ * - `[0]` is the serial number of the device's connection, or 0 if that is unknown.
+ * - `[1]` is the position of the report within that connection. It is an integer, except in a replacement.
+ * - `[2]` is the time at which the report arrived.
+ * - `[3]` is the timestamp that the device sent, if any.
  */
 import type { ReportOrder } from '../../devices/api/machine/report-order.js';
 import { hasFields, keyToPath } from '../../../base/value-paths.js';
@@ -56,8 +59,8 @@ export async function correctLatest(
  */
 function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: string) => boolean): LastValue {
   const [name, timeMs, value, , order] = stale;
-  // Connection 0 means that it is unknown. Values are then ordered by time alone, so an earlier reading could not
-  // replace this one.
+  // Without a known connection, values are merged by `timeMs` alone. An earlier reading would then lose to the deleted
+  // value, so the replacement omits the deleted fields, and gets a time just after the old one.
   const isOrdered = order !== undefined && order[0] > 0;
   // Rebuilds a possibly nested value, with each deleted field replaced by its earlier reading or omitted.
   const restore = (path: string, field: unknown): unknown => {
@@ -83,15 +86,20 @@ function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: str
 }
 
 /**
- * Returns the time under which the history has stored a latest value. That is the device's timestamp (`ownMs`) if there
- * is one, because `timeMs` is that timestamp rounded up and capped at the present. A replacement, which has a
- * fractional `arrival`, carries the order of the deleted reading, so its `timeMs` is used.
+ * Returns the time under which the history has stored a latest value. If the device sent a timestamp (`order[3]`), the
+ * history uses it unchanged, whereas `timeMs` was rounded up and capped at the present.
+ *
+ * The exception is a value that is itself a replacement, which has a fractional position (`order[1]`). Its `order`
+ * still has the timestamp of the deleted reading, so `timeMs` is the right time.
  */
 function toReadingMs({ 1: timeMs, 4: order }: LastValue): number {
   return (Number.isInteger(order?.[1]) ? order?.[3] : undefined) ?? timeMs;
 }
 
-/** An order that is halfway between this one and the next report of the connection. */
+/**
+ * Returns an order that sorts after this one, but before the next report of the connection: position 7 becomes 7.5, and
+ * 7.5 becomes 7.75.
+ */
 function toNextOrder([connection, arrival, ...times]: ReportOrder): ReportOrder {
   return [connection, (arrival + Math.floor(arrival) + 1) / 2, ...times];
 }

@@ -55,7 +55,8 @@ export async function removeRange(input: unknown, context: QueryContext, nowMs: 
   // Delete even if no readings were counted. The store may lag, and an hourly summary that overlaps the range is
   // counted only if its first reading is inside it.
   await store.open().removeRange(range, context.cancel);
-  // Only the product's current history has the latest reading.
+  // Also correct the device's latest values, which are stored separately. Skip that for a history that no longer
+  // records the product, because the latest values did not come from it.
   if (context.stores.find(productOf(device))?.name === store.name) {
     await context.changeLatest?.(device, (latest) => correctLatest(context, store, range, latest));
   }
@@ -79,7 +80,8 @@ export async function move(input: unknown, context: QueryContext): Promise<Histo
     targetExtent.firstMs < sourceExtent.firstMs ? [targetExtent, sourceExtent] : [sourceExtent, targetExtent];
   const { meters, merge, dryRun } = request;
   const markerMs = earlier.lastMs + 1;
-  // A marker needs a free millisecond between the readings of the two devices.
+  // With `meters`, the marker needs a free millisecond between the readings of the two devices. Without, the readings
+  // only must not overlap, unless `merge` allows that.
   if (meters.length > 0 ? later.firstMs <= markerMs : later.firstMs < markerMs && !merge) {
     const both = `from ${timeToText(later.firstMs)} to ${timeToText(Math.min(sourceExtent.lastMs, targetExtent.lastMs))}`;
     const remedy = `delete those of one device${meters.length > 0 ? '' : ', or give merge to mix them'}`;

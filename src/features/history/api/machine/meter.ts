@@ -1,6 +1,13 @@
 /**
- * Heuristics that classify the readings of a cumulative meter as consumption, noise, wrong readings or a reset. Used by
- * `delta` in rules and by `increase` in the history.
+ * Computes the consumption from the readings of a cumulative meter, such as an energy counter. Used by `delta` in rules
+ * and by `increase` in the history.
+ *
+ * A meter normally only rises. A large drop is presumed to be a reset to 0, and a rise is counted as consumption. A
+ * later reading can prove either guess wrong, and the consumption is then corrected. Each of these sequences has a
+ * consumption of 3:
+ * - 100, 101, 12, 103: the 12 was a wrong reading, not a reset.
+ * - 100, 101, 999, 103: the 999 was a spike.
+ * - 0, 50000, 50003: the 0 was a placeholder, sent before the meter had a real reading.
  */
 
 /** A drop of at most this fraction of the previous reading is noise, and not a reset. */
@@ -38,8 +45,8 @@ export interface Meter {
  */
 export function undo(meter: Meter, reading: number): number {
   const { from, total, before, step = 0 } = meter;
-  // The meter is back at its total from before a presumed reset. Everything since then was counted from 0, so `from` is
-  // the amount to subtract.
+  // The presumed reset was a wrong reading. Consumption since then was counted from 0 up to the current baseline, so
+  // the baseline is the amount to subtract.
   if (total !== undefined && isBackAtOldTotal(total, meter, reading)) {
     Object.assign(meter, { from: total, total: undefined, before: undefined });
     return from;
@@ -49,15 +56,18 @@ export function undo(meter: Meter, reading: number): number {
     Object.assign(meter, { from: before, step: meter.earlierStep, before: undefined });
     return step;
   }
-  // A meter may report 0 or -1 until it has a real reading. The jump from there is not consumption.
+  // A meter may report 0 or -1 until it has a real reading. If the jump from there is far larger than the increase that
+  // follows it, that jump was not consumption.
   const wasPlaceholder = (before === 0 || before === -1) && (meter.earlierStep ?? 0) === 0;
   return wasPlaceholder && reading > from && step > strictJumpFactorMax * (reading - from) ? step : 0;
 }
 
 /** Whether the meter jumps back to its old total, which shows that the presumed reset was a wrong reading. */
 function isBackAtOldTotal(total: number, { from, step, before }: Meter, reading: number): boolean {
-  // No increase is known yet, so compare with the increase since the old total.
+  // The meter has never risen, so its typical increase is unknown. Use the rise above the old total in its place.
   if (step === undefined) return reading > total && reading - from > strictJumpFactorMax * (reading - total);
+  // The jump must be too large to be consumption. If the meter has already risen since the drop, a real reset is more
+  // likely, so the higher factor applies.
   return isNear(total, reading) && reading - from > (before === undefined ? stepsMax : strictJumpFactorMax) * step;
 }
 
@@ -70,8 +80,10 @@ function isAfterSpike(before: number, { step = 0, earlierStep = 0 }: Meter, read
   const keepsRising = rise > 0 && earlierStep > 0;
   // The reading must be back near the level before the jump, compared with the size of the jump.
   if (!(keepsRising || isNear(before, reading)) || Math.abs(rise) > noiseMax * step) return false;
+  // A jump that dwarfs the increases on both sides of it is a spike, however low the reading is.
   if (keepsRising && step > nearZeroJumpMin * Math.max(earlierStep, rise)) return true;
-  // The jump must be implausibly large. So must the reading, because a small one is better explained by a reset.
+  // Otherwise the jump must be implausibly large. So must the reading itself: if the meter could have counted up to it
+  // from 0 since the last reading, a reset is the better explanation.
   const thresholdMin = earlierStep > 0 ? stepsMax * earlierStep : strictJumpFactorMax * rise;
   return thresholdMin > 0 && Math.min(step, reading) > thresholdMin;
 }
@@ -88,6 +100,7 @@ export function advance(meter: Meter, reading: number): number {
     meter.before = undefined;
     return reading;
   }
+  // The meter has counted up to its old total again, so the reset can no longer be undone.
   if (meter.total !== undefined && reading >= (1 - noiseMax) * meter.total) meter.total = undefined;
   meter.before = from;
   meter.earlierStep = meter.step;
@@ -103,7 +116,7 @@ function isNoise(before: number, reading: number): boolean {
   return reading < before && (isNear(before, reading) || (before > 0 && reading <= 0));
 }
 
-/** Whether `reading` differs from `total` by no more than noise. */
+/** Whether two readings differ by no more than noise, relative to the first. */
 export function isNear(total: number, reading: number): boolean {
   return Math.abs(total - reading) <= noiseMax * Math.abs(total);
 }

@@ -79,7 +79,10 @@ export class DeviceList {
     return true;
   }
 
-  /** Releases the reservations made before the previous call, whose writes have evidently stored nothing. */
+  /**
+   * Releases the reservations that were made before the previous call of this method. A reservation normally ends when
+   * its device is added to the list, so one that is still there belongs to a write that has stored nothing.
+   */
   expireReservations(): void {
     this.#reservations = [new NameSet(), this.#reservations[0]];
   }

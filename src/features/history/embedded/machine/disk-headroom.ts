@@ -11,7 +11,9 @@ export interface NodeHeadroom extends DiskHeadroom {
  */
 export type Reserve = 'short' | 'full';
 
-/** The disk with the least space above its reserve. */
+/**
+ * The disk with the least space left until a fill level. `spareBytes` is negative if it is already above that level.
+ */
 export interface FullestDisk {
   readonly node: string;
   readonly spareBytes: number;
@@ -20,8 +22,10 @@ export interface FullestDisk {
 const mebibyte = 1024 * 1024;
 
 /**
- * Returns the disk with the least space, or infinite space if there is none. Ignores disks that are already full. Such
- * a disk rejects each write itself, and only that rejection moves its streams to nodes with space.
+ * Returns the disk with the least space left until the fill level, or infinite space if there is none.
+ *
+ * Disks that are already full are ignored, so that the write is attempted and fails there. Only a failed write makes
+ * the cluster move streams to nodes with space, so refusing the work in advance would leave them on the full disk.
  */
 export function findFullestDisk(headrooms: readonly NodeHeadroom[], reserve: Reserve): FullestDisk {
   let fullest = { node: '', spareBytes: Infinity };

@@ -46,8 +46,8 @@ export interface PlanState extends HistoryRetention {
   /** The time by which data expires. It comes from `cautiousMs`, so that a wrong clock does not expire data early. */
   readonly nowMs: number;
   /**
-   * The time that decides which days are over. `nowMs` cannot: while a clock is known to be behind, it would put today
-   * in the future.
+   * The best estimate of the current time, which decides which days are over. `nowMs` can lag on purpose, and today's
+   * data would then seem to be from the future.
    */
   readonly presentMs: number;
   /** Settles all past days, however recent their tables are, and erases without delay. */
@@ -63,9 +63,9 @@ export interface PlanState extends HistoryRetention {
 /** Number of runs of one level that triggers a merge. A reading is written once per level. */
 export const fanIn = 8;
 /**
- * Rank of the settled tables that a rewrite of a device produces. The device's older blocks are void, so these need no
- * position in the order. A higher rank could be inherited by a merged run, which would then count as newer than young
- * runs of its day.
+ * Rank of the settled tables that a rewrite (a correction of one device's data) produces. A rewrite invalidates all
+ * older data of its device, so its tables need not outrank any other. The lowest rank is the safe choice: a merged run
+ * gets the highest rank of its inputs, and could otherwise count as newer than young runs of the same day.
  */
 export const rewrittenRank = 0;
 const runningMax = 3;
@@ -79,7 +79,8 @@ const quietMs = 60_000;
 const settleBytesMin = 256 * 1024;
 const waitMaxMs = 12 * 3_600_000;
 /**
- * Number of listed removals above which tables are moved to apply them, because every commit contains the whole list.
+ * The manifest lists each removed device until all tables have been rewritten without it, and every commit contains
+ * that list. Above this length, tables are moved to shorten it.
  */
 const removalsMax = 1000;
 /** Delay before an erasure. It rewrites the whole history, so all removals of a day share one. */
@@ -109,9 +110,9 @@ export function planJob(state: PlanState): Job | undefined {
   const freeing = findFreeing(state, groups, busy);
   if (freeing !== undefined) return freeing;
   const isIdle = (group: readonly Table[]): boolean => !group.some((table) => busy.has(table));
-  // Settle readings that have left the retention first, oldest day first. Their summaries are computed together with
-  // the settled readings of the same day, and those become invalid when they expire or when a later such day is
-  // settled.
+  // Young readings whose day has left the retention come first, oldest day first. The day's hourly summaries are
+  // computed from them together with the readings that are already settled. Those settled readings become invalid once
+  // they expire, or once a later day outside the retention is settled, so neither may happen before.
   const oldest = groups.find((group) => hasExpiringReadings(group, state));
   if (oldest !== undefined) return isIdle(oldest) ? { kind: 'settle', tables: oldest } : findMerge(groups, busy);
   const due = groups.find((group) => isSettleDue(group, state) && isIdle(group));
@@ -121,8 +122,8 @@ export function planJob(state: PlanState): Job | undefined {
 }
 
 /**
- * Finds a job that frees disk space, while other jobs wait for space. It takes priority, because a waiting job would
- * otherwise block it forever.
+ * While jobs wait for disk space, finds a job that frees some. It must take priority. Otherwise the waiting job would
+ * be chosen again and again, and the space would never be freed.
  */
 function findFreeing(
   state: PlanState,
@@ -153,7 +154,8 @@ export function findNeededBytes({ kind, tables }: Job, manifest: Manifest, fileB
   // Allow for the hourly summaries.
   if (kind === 'settle' && tables[0]?.space === 'readings') return 1.5 * sumBytes(tables);
   if (kind !== 'begin-erasure') return sumBytes(tables);
-  // The inbox and each shelf get a filler. A moved table frees its space only when its last file is deleted.
+  // An erasure first makes the inbox and each shelf start a new file, by padding the current one. It then needs room to
+  // copy the largest table, plus one file, because the old copy is freed only in whole files.
   const movedBytes = manifest.tables.reduce((max, { bytes }) => Math.max(max, bytes), movedBytesMax);
   return (shelves.length + 2) * fileBytes + movedBytes;
 }
@@ -256,8 +258,9 @@ function findExpired({ manifest, nowMs, keepMs, keepSummariesMs }: PlanState): J
 }
 
 /**
- * Finds a table to move. The oldest table of a shelf keeps all later records on disk. It is moved once most of those
- * are dead, so moves cost less than the writes that caused them.
+ * Finds a table to move to the end of its shelf. A shelf can only delete its oldest records, so its oldest table keeps
+ * all dead data after it on disk. The table is moved only when most of the shelf is dead, which keeps the cost of
+ * copying small compared with the writes that produced the dead data.
  */
 function findMove({ manifest, slackBytes }: PlanState, busy: ReadonlySet<Table>): Job | undefined {
   const candidates = shelves.flatMap((target) => {
@@ -268,7 +271,8 @@ function findMove({ manifest, slackBytes }: PlanState, busy: ReadonlySet<Table>)
       ? [oldest]
       : [];
   });
-  // `purged` is the last flush whose removals a table has applied. Moving the table with the lowest shortens the list.
+  // If the list of removed devices is too long, also move the table that has applied the fewest removals (the lowest
+  // `purged`). Moving applies them, so they can be dropped from the list.
   const stale = manifest.removals.length > removalsMax ? findMinBy(manifest.tables, ({ purged }) => purged) : undefined;
   const table = [...candidates, stale].find((one) => one !== undefined && !busy.has(one));
   return table && { kind: 'move', tables: [table] };
@@ -281,7 +285,7 @@ function findErasure(state: PlanState, busy: ReadonlySet<Table>): Job | undefine
   const { unerased, erasesBefore } = manifest;
   if (erasesBefore === undefined) {
     const isErasureDue = unerased !== undefined && (isUrgent || Math.abs(nowMs - unerased.sinceMs) >= erasureWaitMs);
-    // Wait for running jobs: one that began before the last removal still writes that device's data.
+    // Wait for running jobs, because one that began before the last removal still copies the removed device's data.
     return isErasureDue && running.length === 0 ? { kind: 'begin-erasure', tables: [] } : undefined;
   }
   const unmoved = manifest.tables.filter(({ shelf, start }) => start < erasesBefore[shelf]);
