@@ -17,7 +17,7 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
   const [hash, setHash] = useState(location.hash);
   const heading = useRef<HTMLHeadingElement>(null);
   const cluster = useCluster(session);
-  // The alphabetical order puts `bad` before `warn`.
+  // Sort the most severe problems first. The tones are `bad` and `warn`, so the alphabetical order does that.
   const problems = [...(cluster.data?.problems ?? []), ...useModuleProblems(session)].toSorted((left, right) =>
     left.tone.localeCompare(right.tone),
   );
@@ -75,7 +75,8 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
 function Content({ view, ...props }: ViewProps & { view: View }): VNode {
   const [error] = useErrorBoundary(reportError);
   if (error !== undefined) return <Notice text={`This view has failed: ${messageOf(error)}`} />;
-  // `needs` holds the module that some node must run for this view, and the advice and command to show if none does.
+  // `needs` is `[module, advice, command]`. The view works only if some node runs that module, such as the MQTT broker.
+  // Otherwise the page shows the advice and the command that starts such a node.
   if (view.needs !== undefined && !props.session.modules.includes(view.needs[0])) {
     // A tenant cannot start a node, so do not suggest it.
     if (props.session.tenant !== undefined) {

@@ -18,15 +18,15 @@ export class SimFiles implements Files {
   }
 
   async lock(): Promise<() => Promise<void>> {
-    // `life` is the disk's process generation. It is read before the call, so that a process that is killed meanwhile
-    // gets no lock.
+    // Each kill starts a new generation of processes on the disk. Read the generation before the call, so that a
+    // process that is killed during the call gets no lock.
     const { life } = this.#disk;
     const unlock = await this.#disk.perform(() => this.#disk.lock(life));
     return () => Promise.resolve(unlock());
   }
 
+  /** Lists the entries of one directory. The disk's `names` is its directory tree. */
   list(directory: string): Promise<readonly FileEntry[]> {
-    // `names` is the disk's directory tree, and `names.in` lists the entries of one directory.
     const { names } = this.#disk;
     return this.#performWithDescriptor(() =>
       names.in(directory).map((name) => {
@@ -131,13 +131,14 @@ class SimOpenFile implements OpenFile {
   sync(): Promise<void> {
     const { counts, faults } = this.#disk;
     counts.syncs += 1;
-    // The sync covers the sectors that are dirty now. `makeSafe` makes them durable, and `putBack` marks them as dirty
-    // again.
+    // The sync covers the sectors that are dirty now, which `takeDirty` marks as clean. If it succeeds, they become
+    // durable. If the process is killed first, they become dirty again.
     const sectors = this.#file.takeDirty();
     return this.#disk.perform((share) => {
       if (share < 1) {
         this.#file.putBack(sectors);
       } else if (this.#disk.happens(faults.syncLiePercent)) {
+        // The disk reports success, but makes nothing durable.
         counts.syncLies += 1;
       } else if (this.#disk.happens(faults.syncFailPercent)) {
         // As on Linux, a failed sync still marks the pages as clean, so no later sync persists them.

@@ -44,7 +44,10 @@ type AsJson<Value> = Value extends Uint8Array
       ? { [Name in keyof Value]: AsJson<Value[Name]> }
       : Value;
 
-/** An API path with its parameters, branded with the type of its response. */
+/**
+ * An API path with its parameters, branded with the type of its response. The two properties exist only for the
+ * compiler.
+ */
 export type Address<Result> = string & { readonly answer?: Result; readonly isAddress: true };
 
 /** Query parameters. Empty ones are omitted. */

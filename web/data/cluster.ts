@@ -1,7 +1,7 @@
 /**
- * The cluster state that all views of the web console share. The page polls a sample, which is the statistics of all
- * nodes at one time as collected by the node `by`. This file derives rates, chart series and a list of problems from
- * consecutive samples.
+ * The cluster state that all views of the web console share. The page polls for samples. A sample has the statistics of
+ * all nodes at one time, and `by` names the node that has collected them. This file derives rates, chart series and a
+ * list of problems from consecutive samples.
  */
 import { useMemo, useRef } from 'preact/hooks';
 import type { SessionInfo } from '../../src/console/access/session-handlers.js';
@@ -48,7 +48,7 @@ export function lostOf(stats: NodeSummary | undefined): number {
 
 /** Formats the number of responding nodes and of expected nodes, such as `2 of 3`. */
 export function countNodes({ nodes, gone }: Cluster): string {
-  // `gone` lists former members. Those that failed are still expected, unlike those that left.
+  // Former members that failed are still expected, unlike those that left.
   const failed = gone.filter(({ status }) => status === 'failed');
   return `${nodes.filter(({ stats }) => stats).length} of ${nodes.length + failed.length}`;
 }
@@ -80,7 +80,8 @@ function toCluster(
 ): Cluster {
   const { nodes, atMs } = sample;
   const rate = createRate(baselineNodes);
-  // A rate needs two samples, so the first response of a node adds no point.
+  // A rate needs two samples of a node. Until every responding node has two, the sum over the cluster would be too low,
+  // so no point is added to the charts. `lostOf` serves as an arbitrary counter for this test.
   const hasRates = nodes.every((node) => node.stats?.totals === undefined || rate(node, lostOf) !== undefined);
   const appendPoint = (points: readonly Point[] | undefined, value: number): readonly Point[] =>
     points === undefined || !hasRates
@@ -149,7 +150,7 @@ function findProblems(
     });
   }
   if (lostPerSecond > 0) problems.push({ tone: 'bad', text: `${name} is losing events.`, view: 'topics' });
-  // A lane is a node's outgoing queue of events for one peer, and `heldBytes` is its size.
+  // A lane is a node's outgoing queue of events for one peer.
   for (const { node, linked, heldBytes } of stats?.lanes ?? []) {
     if (!linked) problems.push({ tone: 'warn', text: `${name} has no link to ${node}.`, view: 'topology' });
     else if (heldBytes > slowBytes) {

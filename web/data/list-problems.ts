@@ -25,7 +25,10 @@ interface Report {
   readonly parts?: readonly { readonly name: string; readonly state: string; readonly reason?: string }[];
 }
 
-/** A problem, with the name of a bridge if the problem is that this bridge cannot write. */
+/**
+ * A problem, and the name of the bridge if the problem is that a bridge cannot deliver messages to its external server.
+ * The name is used to remove duplicates.
+ */
 type FoundProblem = readonly [problem: Problem, bridge: string | undefined];
 
 /**
@@ -64,11 +67,12 @@ export function listProblems(
         tone: kind === 'at-risk' || kind === 'notice' ? 'warn' : 'bad',
         text: `${nodes.join(' and ')}, ${subject}: ${message} (${remedy})`,
       },
+      // When one queue of a bridge has stopped, the subject of the warning is `bridge <name>, part <queue>`.
       kind === 'stopped' ? /^bridge (.+), part /.exec(subject)?.[1] : undefined,
     ]),
     ...bridges
-      // `away` means that no node can send from one of the queues (`parts`) of a bridge. A bridge that is `connecting`
-      // is only a problem once an attempt has failed.
+      // A bridge buffers its messages in several queues, and is `away` if no node can send from one of them. A bridge
+      // that is `connecting` is only a problem once an attempt has failed.
       .filter(
         ({ state, parts }) =>
           state === 'away' ||

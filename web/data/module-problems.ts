@@ -11,8 +11,9 @@ const everyMs = 10_000;
  * disconnected bridges.
  */
 export function useModuleProblems(session: SessionInfo): readonly Problem[] {
-  // With a `revision`, the nodes list only the resources that are not ready. Every node has reached revision 0, so none
-  // waits.
+  // Passing a `revision` of the configuration keeps the response small, because each node then lists only the resources
+  // that are not ready. It also makes each node wait until it has applied that revision, so pass 0, which needs no
+  // wait.
   const reports = useApi(
     canRead(session, 'resources') ? address('resources/status', { revision: 0 }) : undefined,
     everyMs,

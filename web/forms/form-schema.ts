@@ -57,7 +57,10 @@ export type FormSchema = {
 /** The schema of a bridge that has this `type`, or whose server URL has one of these schemes. */
 export type Variant = { readonly type: string; readonly schemes: readonly string[]; readonly schema: FormSchema };
 
-/** The schemas of all resource kinds. A `$ref` is a key of `parts`. */
+/**
+ * The schemas of all resource kinds. `parts` has the schema of each kind under its name, and the shared definitions to
+ * which a `$ref` refers.
+ */
 export interface DeclaredKinds {
   readonly kinds: readonly string[];
   /** The kinds that a tenant can have. */
@@ -65,7 +68,10 @@ export interface DeclaredKinds {
   readonly parts: Readonly<Record<string, FormSchema>>;
 }
 
-/** The kind of input that edits a value. */
+/**
+ * The kind of input that edits a value. `either` lets the user select one of the shapes in `anyOf`, and `choice` one of
+ * the values of an enum or a boolean.
+ */
 export type InputKind = 'either' | 'choice' | 'group' | 'map' | 'list' | 'number' | 'text';
 
 /** Returns the kind of input for a schema, or `undefined` if the schema does not constrain its value. */
@@ -90,8 +96,8 @@ export function itemOf({ items, additionalProperties }: FormSchema): FormSchema 
 }
 
 /**
- * Replaces each `$ref` with the part that it names, so that the schema of any field is self-contained. The result has
- * cycles.
+ * Replaces each `$ref` with the definition that it names, so that the schema of any field is self-contained. The result
+ * has cycles.
  */
 export function linkParts(unlinkedParts: DeclaredKinds['parts']): DeclaredKinds['parts'] {
   const parts = structuredClone(unlinkedParts);

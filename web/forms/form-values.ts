@@ -30,7 +30,9 @@ export function fieldOf(value: unknown, name: string, schema?: FormSchema): unkn
   return isFields(value) && key !== undefined ? value[key] : undefined;
 }
 
-/** Returns the fields of a group, expanding the scalar shorthand. */
+/**
+ * Returns the fields of a group. A scalar is shorthand for the one field that the schema names in its keyword `short`.
+ */
 export function toFields({ short }: FormSchema, value: unknown): Readonly<Record<string, unknown>> {
   if (isFields(value)) return value;
   return short === undefined || isBlank(value) ? {} : { [short]: value };
@@ -62,7 +64,10 @@ export function listCommonChoices({ anyOf = [] }: FormSchema): readonly FormSche
   return anyOf.filter(({ isRare, deprecated }) => isRare !== true && deprecated !== true);
 }
 
-/** Returns the value of a new, empty item of a list or map. */
+/**
+ * Returns the value of a new, empty item of a list or map. A group with a discriminator field (`tag`) starts with that
+ * field set, and one that has a scalar shorthand (`short`) starts as an empty string.
+ */
 export function blankOf(schema: FormSchema): unknown {
   const { initial, anyOf, tag, properties, short } = schema;
   if (initial !== undefined) return initial;
@@ -123,8 +128,9 @@ export function findSource({ format }: FormSchema, value: unknown): string | und
 }
 
 /**
- * Selects the choice of `anyOf` whose input shows a value. `preferred`, the user's last selection, wins if it fits,
- * unless it is a map. A map accepts any fields, so a group whose required fields are present takes precedence.
+ * Selects the choice of `anyOf` whose input shows a value. `preferred`, the user's last selection, wins if the value
+ * fits it, unless it is a map. Any object fits a map, so in that case a group whose required fields are present takes
+ * precedence.
  */
 export function chooseForm(schema: FormSchema, value: unknown, preferred?: FormSchema): FormSchema {
   const fallback = preferred ?? listCommonChoices(schema)[0] ?? {};
@@ -136,7 +142,8 @@ export function chooseForm(schema: FormSchema, value: unknown, preferred?: FormS
 }
 
 /**
- * Returns `value` with its string fields taken from `asWritten`, which has the scalars as they were written. A node reads
+ * Returns `value` with each field that the schema declares as a string taken from `asWritten`. That is the same
+ * document, parsed so that scalars keep their spelling. This matches what a node does: for a string field, it reads
  * `version: 2.10` as the string `2.10`, and not as the number 2.1.
  */
 export function withStringsAsWritten(schema: FormSchema, value: unknown, asWritten: unknown): unknown {
@@ -169,7 +176,10 @@ export function valueToText(value: unknown): string {
   return typeof value === 'string' ? value : JSON.stringify(value);
 }
 
-/** Returns the schema of a document. For a bridge, that is the variant for its type of server. */
+/**
+ * Returns the schema of a document. The fields of a bridge, which forwards events to an external server, depend on the
+ * type of that server, so its schema has a variant for each type. Other schemas are returned unchanged.
+ */
 export function chooseVariant(schema: FormSchema, value: unknown): FormSchema {
   // `server` is a URL, an object with its own field `server`, or a list of these. Without a `type`, the scheme of the
   // first URL decides.

@@ -18,8 +18,8 @@ interface ControlProps {
 }
 
 /**
- * Surrounds a control with its label, error and help, and passes it the attributes that link them. `isBare` marks an
- * item of a list or map, whose container shows the label and the help.
+ * Surrounds a control with its label, error and help, and passes it the attributes that link them. For an item of a
+ * list or map, the container shows the label and the help instead.
  */
 function Labelled({ slot, children }: { slot: Slot; children: (props: ControlProps) => ComponentChildren }): VNode {
   const id = useId();

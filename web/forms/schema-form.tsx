@@ -116,6 +116,8 @@ function Either(slot: Slot): VNode {
 function Group(slot: Slot): VNode {
   const { value, isRequired, isBare, tools, label, schema, path } = slot;
   const [isOpen, setOpen] = useState(!isBlank(value));
+  // A group cannot be collapsed if it is an item of a list or map, if it is required, or if it has controls beside its
+  // label, such as the drop-down of `Either`.
   if (isBare === true || isRequired === true || Boolean(tools)) {
     return (
       <Section slot={slot}>
@@ -152,8 +154,11 @@ function Collapsible(props: {
 const unfoldedMax = 6;
 
 /**
- * Reports a change of one field of a group. Preserves the scalar shorthand where possible, and removes a nested group
- * when its last field is removed.
+ * Reports a change of one field of a group, or of the part of that field at `subPath`. A nested group is removed with
+ * its last field.
+ *
+ * A group may be written as a scalar, which is shorthand for the field that `schema.short` names. A change of that
+ * field keeps the shorthand, and a change of any other field expands it to an object.
  */
 function changeField({ schema, value, path, change }: Slot, key: string, subPath: Path, next: unknown): void {
   const isWhole = subPath.length === 0;
@@ -324,7 +329,8 @@ function List(slot: Slot): VNode {
   const items = toItems(value);
   const count = Math.max(items.length, hasScalarItems ? 1 : 0);
   // Reports a change of one item. An emptied item stays as a blank row, except that emptying the only scalar removes
-  // the list. With `isSingle`, a list that is written as a single item keeps that form.
+  // the list. If the schema accepts a single item in place of a list (`isSingle`), a value that is written that way
+  // keeps its form.
   const changeItem = (index: number, below: Path, newValue: unknown): void => {
     const isEmptied = below.length === 0 && newValue === undefined;
     const next = isEmptied ? blankOf(item) : newValue;
@@ -334,6 +340,8 @@ function List(slot: Slot): VNode {
     else change([], withValue(items, [index, ...below], next));
   };
   const add = (): void => {
+    // If the value is an array with an item for each row, append to it. Otherwise write the whole list, including a
+    // blank item for the empty input that was shown.
     if (Array.isArray(value) && value.length === count) change([count], blankOf(item));
     else change([], [...items, ...Array.from({ length: count + 1 - items.length }, () => blankOf(item))]);
   };

@@ -5,6 +5,7 @@ import { type FormSchema, itemOf } from './form-schema.js';
 export interface Completion {
   /** The number of characters before the cursor that an option replaces. */
   readonly typedLength: number;
+  /** For each option, `apply` is the text that it inserts, and `info` its description. */
   readonly options: readonly { readonly label: string; readonly apply: string; readonly info: string }[];
 }
 
@@ -46,7 +47,10 @@ function findContext(lines: readonly string[], indent: string): { names: string[
   return { names, siblings };
 }
 
-/** Flattens lists and `anyOf` into all the schemas that they can contain. This file calls these alternatives forms. */
+/**
+ * Flattens lists and `anyOf` into all the schemas that they can contain. `seen` ends the recursion, because schemas can
+ * have cycles.
+ */
 function listForms(schema: FormSchema, seen = new Set<object>()): readonly FormSchema[] {
   const inner = schema.anyOf ?? schema.items;
   if (inner === undefined) return [schema];

@@ -239,7 +239,8 @@ function replace(text: string, { node, entry, isInFlow, blockStart }: PathTarget
   const span = { start: entry.head, end: entry.end };
   const anchor = node?.anchor === undefined ? '' : `&${node.anchor} `;
   if (isInFlow || anchor !== '') {
-    // An item of a flow list needs no separator, and a flow key that has no colon yet, as in `{a}`, needs one.
+    // The separator before the value is nothing for an item of a flow list, and a space after a colon or a dash. A flow
+    // key that has no colon yet, as in `{a}`, gets one.
     const gap = entry.head === entry.start ? '' : text[entry.head - 1] === ':' || !isInFlow ? ' ' : ': ';
     return replaceSpan(text, span, `${gap}${anchor}${serialize([value], true)}`, blockStart);
   }
@@ -254,7 +255,8 @@ function replace(text: string, { node, entry, isInFlow, blockStart }: PathTarget
 function add(text: string, { node }: PathTarget, added: unknown, insertBeforeKeys: readonly string[]): string {
   const entries = entriesOf(text, node);
   const next = entries.findIndex(({ name }) => insertBeforeKeys.includes(String(name)));
-  // The entry next to which the new one goes. If `next` is -1, that is the last entry.
+  // Find the neighbour of the new entry. If the new entry comes first, that is the entry after it. Otherwise it is the
+  // entry before it, which is the last one if no key matched (`next` is -1).
   const { start = 0, end = 0 } = entries.at(next > 0 ? next - 1 : next) ?? {};
   const isFirst = next === 0;
   if (isFlow(node)) {

@@ -38,8 +38,9 @@ export interface Lines {
 export type PlotValues = (number | null | undefined)[];
 
 /**
- * An interval counts as a gap if it is this many times the median interval. A device's reports are not aligned with the
- * periods into which a query groups them, so a period can be empty, and twice the median is still normal.
+ * An interval between two values counts as a gap if it is this many times the median interval. A query groups the
+ * reports of a device into fixed periods, and the device does not report in step with them. So a single period can be
+ * empty although no report is missing, and twice the median must not count as a gap.
  */
 const gapFactor = 2.5;
 
@@ -49,14 +50,16 @@ const gapFactor = 2.5;
  */
 export function toPlotValues({ timesMs, lines }: Lines): { readonly timesMs: number[]; readonly drawn: PlotValues[] } {
   const gaps = lines.map(({ values }) => findGaps(timesMs, values));
-  // A gap needs a timestamp of its own for its `null`. It is offset by half a millisecond, which no real value has.
+  // A line can only break at a timestamp for which it has a `null`, so add a timestamp for each gap. It ends in half a
+  // millisecond, and therefore never collides with the time of a real value.
   const allTimesMs = [...new Set([...timesMs, ...gaps.flatMap((gapTimesMs) => [...gapTimesMs])])].toSorted(
     (left, right) => left - right,
   );
   const indexByTime = new Map(timesMs.map((ms, index) => [ms, index]));
   const drawn = lines.map(({ values }, line) => {
     let isInGap = false;
-    // uPlot only leaves out the space around each `null`, so every timestamp in a gap needs one.
+    // Other series may have timestamps inside this line's gap. uPlot only leaves out the space around each `null`, so
+    // all of those timestamps need one.
     return allTimesMs.map((ms) => {
       const value = values[indexByTime.get(ms) ?? -1] ?? undefined;
       isInGap = value === undefined && (isInGap || gaps[line]?.has(ms) === true);

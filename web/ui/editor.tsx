@@ -26,17 +26,16 @@ export function goToLine(line: number): void {
   document.querySelector('#editor')?.dispatchEvent(new CustomEvent('go-to-line', { detail: line }));
 }
 
-/** The unsaved texts, by user and document. `began` is the document's stored text at the time of the first edit. */
+/** The unsaved texts, by user and document, each with the text that the cluster had at the time of the first edit. */
 const drafts = new Map<string, { readonly text: string; readonly began: string }>();
 
 /**
  * Holds the unsaved text of an editor. A draft survives navigation and a new login, and the browser warns before it is
- * lost. Drafts may contain a password, so they are kept in memory per `user` and `subject`, which identifies the
- * document.
+ * lost. Drafts may contain a password, so they are kept only in memory, and separately for each user.
  *
- * `stored` is the text to show while there is no draft, and `setText(undefined)` discards the draft. `origin` is the
- * document's current text in the cluster, and `began` is what that was at the first edit, so that a concurrent change
- * can be detected.
+ * The editor shows `stored` while there is no draft, and `setText(undefined)` discards the draft. `origin` is the
+ * document's current text in the cluster. The third result is what that text was at the first edit, so that the caller
+ * can detect a concurrent change.
  */
 export function useDraft(
   user: string,
@@ -77,7 +76,10 @@ interface ApplyProps {
   readonly children?: ComponentChildren;
 }
 
-/** Describes the stored version that the user would overwrite without having seen it, if any. */
+/**
+ * Describes the stored version that the user would overwrite without having seen it, if any. `before` is the text that
+ * the cluster has now, and is empty if the resource does not exist.
+ */
 function findOverwrites({ id, before }: ResourceDifference, began: ApplyProps['began']): string[] {
   if (began === undefined || before === (id === began.id ? began.text : '')) return [];
   if (id !== began.id) return [`${id} exists already. Your text replaces it.`];

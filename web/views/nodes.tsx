@@ -41,13 +41,11 @@ export function Nodes({ cluster, session }: ViewProps): VNode {
   );
 }
 
-/**
- * The table of all nodes. `gone` lists former members, and `rate` returns the increase per second of a node's counter.
- */
+/** The table of all nodes, including former members. `rate` returns the increase per second of a node's counter. */
 function NodeTable({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VNode {
   const cpuOf = (node: SampledNode): VNode | undefined => {
     const ms = rate(node, ({ totals }) => totals?.process?.cpuMs);
-    // `ms` is CPU milliseconds per second, so 1000 is one full core.
+    // 1000 ms of CPU time per second is one full core.
     return ms === undefined ? undefined : <Bar share={ms / 1000} text={`${Math.round(ms / 10)} %`} />;
   };
   const versions = new Set(nodes.flatMap((node) => versionOf(node) ?? []));

@@ -13,11 +13,8 @@ import { Table } from '../ui/table.js';
 /**
  * The Streams page of the console: the streams, the lag of their consumers, and the records of the stream that the URL
  * names. A stream records events on disk as numbered records, and a consumer is a reader whose position is stored. A
- * large stream can be split into partitions, each of which is listed like a stream.
- *
- * In a `StreamInfo`, `home` is the leader node and `copy` the replica. `first` is the sequence number of the oldest
- * record, and `next` is the one that the next record gets. `upstream` counts the records that a remote site has yet to
- * send to its central cluster, the hub. `session.mayFollow` is the permission to read records.
+ * large stream can be split into partitions, each of which is listed like a stream. Reading records needs the `follow`
+ * permission.
  */
 export function Streams({ session }: ViewProps): VNode {
   const name = parameter('name');
@@ -52,6 +49,8 @@ export function Streams({ session }: ViewProps): VNode {
                     'right',
                   ],
                   ['Size', ({ bytes }) => bytesToText(bytes), 'right'],
+                  // At a remote site, `upstream` counts the records that have yet to be sent to the central cluster,
+                  // the hub.
                   streams.some(({ upstream }) => upstream?.length) && [
                     'Not at the hub',
                     ({ upstream = [] }) => sumOf(upstream, ({ waiting }) => waiting),

@@ -16,11 +16,10 @@ const noteFields = [{ name: 'note', label: 'Note' }];
 
 /**
  * The table of active alarms, the most urgent first, with buttons to acknowledge, mute and clear them. A rule raises at
- * most one alarm for each key, which is the string by which it separates its state and usually names a device.
- * Acknowledging an alarm sets `seen`, and the alarm stays active until it clears.
+ * most one alarm for each key, which is the string by which it separates its state and usually names a device. An
+ * acknowledged alarm stays active until it clears.
  *
- * `partial` means that the response may lack alarms. `hasDevices` is false on the page of a single device, where the
- * table has neither a device column nor checkboxes.
+ * `hasDevices` is false on the page of a single device, where the table has neither a device column nor checkboxes.
  */
 export function ActiveAlarms({
   page: { alarms, partial },

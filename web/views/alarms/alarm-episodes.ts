@@ -64,9 +64,10 @@ function describeChange(entry: unknown, episode: Episode): readonly string[] {
   if (change === 'seen') return [`acknowledged ${person}`];
   if (change === 'escalated') return ['escalated'];
   if (change === 'raised') return textOf(entry, 'muted') === '' ? [] : ['muted'];
-  // `by` of a `cleared` entry names the user who cleared the alarm. But if the alarm cleared by itself, it names the
-  // user who acknowledged it. If that acknowledgement may lie before the loaded entries, the two cases look alike, and
-  // the neutral word "handled" is used.
+  // What remains is to say who cleared the alarm. In a `cleared` entry, `by` names the user who cleared it by hand. But
+  // if the alarm cleared by itself, `by` names the user who had acknowledged it, and then there is nothing to add. If
+  // the acknowledgement may be older than the loaded entries, the two cases cannot be told apart, and the neutral word
+  // "handled" is used.
   if (change !== 'cleared' || by === '' || episode.handling.includes(`acknowledged ${person}`)) return [];
   const isCertain = episode.hasRaise || episode.handling.some((one) => one.startsWith('acknowledged'));
   return [`${isCertain ? 'cleared' : 'handled'} ${person}`];

@@ -82,8 +82,7 @@ function Actions({ name, state }: Pick<BridgeInfo, 'name' | 'state'>): VNode {
 }
 
 function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange: boolean; mayEdit: boolean }): VNode {
-  // `trouble` is the reason why the bridge cannot write, and `intake.missed` counts events that never reached its
-  // queue.
+  // `intake.missed` counts the events that never reached the bridge's queue. They are shown with the dropped ones.
   const { name, type, state, trouble, counters, intake, received, parts } = bridge;
   const dropCounts = Object.entries({ ...counters.dropped, missed: intake.missed }).filter(([, count]) => count > 0);
   return (

@@ -2,7 +2,7 @@ import type { DeviceEntry, DeviceInfo } from '../../../src/features/devices/api.
 import { address } from '../../data/addresses.js';
 import { get, post } from '../../data/api.js';
 
-/** Whether the cluster knows the device: it was registered, has connected, or has queued commands (`kept`). */
+/** Whether the cluster knows the device: it was registered, has connected, or has queued commands. */
 export function isKnownDevice({ registered, state, node, kept }: DeviceInfo): boolean {
   return registered || state !== 'unknown' || node !== undefined || kept !== undefined;
 }

@@ -38,7 +38,7 @@ function QueuedCommand({
 
 /**
  * The Commands card on a device's page. It lists the commands that the product's model declares, each with a form to
- * send it, and the commands that are queued until the device connects (`kept`).
+ * send it, and the commands that are queued until the device connects.
  */
 export function Commands({ info: { device, kept = [] }, product, mayChange }: DeviceProps): VNode | null {
   const [resultMessage, setResultMessage] = useState('');

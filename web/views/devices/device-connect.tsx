@@ -95,8 +95,8 @@ function ConnectCommand({ info, product, session, fleet }: ConnectProps & { flee
 }
 
 /**
- * `missing` lists the nodes that did not report their listeners. `userPrefix` is only set for a tenant, a customer who
- * shares the cluster.
+ * Explains why there is no listener that the device can use. `userPrefix` is empty unless the user belongs to a tenant,
+ * a customer who shares the cluster and cannot configure its nodes.
  */
 function explainNoListener({ listeners, missing, userPrefix }: FleetListeners): string {
   if (missing.length > 0) {

@@ -28,9 +28,9 @@ interface LatestValues {
  * The Properties card on a device's page. It lists the properties in the order of the product's model, with the
  * reported and desired values side by side.
  *
- * A desired value (`wanted`) is one that the cluster writes to the device until the device reports it. It can be set
- * for the device itself, or be inherited from its product or one of its labels. `wanted` has all of these merged, and
- * `ownDesired` only those of the device itself, which are the only ones that can be removed here.
+ * A desired value is one that the cluster writes to the device until the device reports it. It can be set for the
+ * device itself, or be inherited from its product or one of its labels. The card shows all of them merged, but only
+ * those of the device itself (`ownDesired`) can be removed here.
  */
 export function Values({
   info: { device, wanted },
@@ -130,10 +130,7 @@ function toValue(value: unknown, model: ValueModel | undefined): VNode | undefin
   );
 }
 
-/**
- * The buttons of one property. `isWanted` means that the device has a desired value of its own for it. Sending `null`
- * removes that value.
- */
+/** The buttons that set one property, and that remove the device's own desired value for it by sending `null`. */
 function RowTools({
   device,
   name,

@@ -136,14 +136,17 @@ function Tools({ session, products, filter, page: { devices, scope } }: ListProp
   );
 }
 
-/** Removes `new` from the URL when the dialog closes. If a device was added, the URL already points to its page. */
+/**
+ * The URL parameter `new` opens the dialog that adds a device, so closing the dialog removes it. If a device was added,
+ * the URL already points to its page.
+ */
 function endAdding(): void {
   if (parameter('new') !== '') location.replace(linkWith({ new: '' }));
 }
 
 /**
- * The device table and its selection. The selection survives paging, and is reset when the filter changes. `isUnused`
- * means that even the unfiltered list is empty, so a hint on how to begin replaces the table.
+ * The device table and its selection. The selection survives paging, and is reset when the filter changes. If there are
+ * no devices at all, a hint on how to begin replaces the table.
  */
 function Rows({
   session,

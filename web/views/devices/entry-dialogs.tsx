@@ -94,7 +94,10 @@ function NameField({ initial }: { initial: string }): VNode {
   );
 }
 
-/** Appends the display name to the labels, because it is stored as the label named `label`. */
+/**
+ * Appends the display name to the labels. A device has no field for it, so it is stored as a label, under the name
+ * given in `label`.
+ */
 function withName(labels: readonly Pair[], label: string, displayName: string): readonly Pair[] {
   return displayName.trim() === '' ? labels : [...labels, [label, displayName.trim()]];
 }

@@ -20,7 +20,7 @@ interface DryRunRow extends Partial<ImportRow> {
   readonly note: string;
 }
 
-/** The parsed file, with the result of each row that was dry-run or could not be parsed (`trials`). */
+/** The parsed file, with the result of each row that was dry-run or could not be parsed. */
 interface Preview extends ImportPlan {
   readonly trials: readonly DryRunRow[];
 }

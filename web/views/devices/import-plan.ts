@@ -17,7 +17,7 @@ export interface ImportRow {
   readonly entry: DeviceEntry;
 }
 
-/** The parsed contents of a device file: the valid rows, and the errors (`faults`) of the others. */
+/** The parsed contents of a device file: the valid rows, and the errors of the others. */
 export interface ImportPlan {
   readonly columns: readonly Column[];
   readonly rows: readonly ImportRow[];

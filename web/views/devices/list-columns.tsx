@@ -26,7 +26,10 @@ function readChosenColumns(): readonly string[] {
   return splitNames(parameter('columns')).slice(0, columnsMax);
 }
 
-/** Returns the properties that the list may show. The query names them, so that the node returns them first. */
+/**
+ * Returns the properties that may become columns. A row has only a limited number of values, so the query names these
+ * properties to make the node return them first.
+ */
 export function listRequestedProperties(products: readonly ProductModel[], product: string): readonly string[] {
   const models = products.filter(({ name }) => product === '' || name === product);
   const defaults = models.flatMap(({ properties = {} }) => Object.keys(properties).slice(0, defaultColumnCount));
@@ -85,12 +88,12 @@ export function listColumns(
       'Last report',
       ({ reportedMs, fault }) => (fault === undefined ? reportedMs && timeToText(reportedMs) : `Not read: ${fault}`),
     ],
-    // `wanted` is set if the device has desired values, which the cluster writes to it until it reports them.
+    // A desired value is one that the cluster writes to the device until the device reports it.
     rows.some(({ wanted }) => wanted !== undefined) && [
       'Desired',
       ({ wanted }) => wanted && <DesiredBadge of={wanted.state} />,
     ],
-    // `refused` is the last refusal of the login or the messages of the device.
+    // When and why the cluster last refused a login or a message of the device.
     rows.some(({ refused }) => refused !== undefined) && [
       'Refused',
       ({ refused }) => refused && <Text of={`${timeToText(refused.timeMs)}: ${refused.why}`} max={240} />,

@@ -89,7 +89,7 @@ export function Labelled({
   );
 }
 
-/** A text input that suggests the values in `offers` and accepts any other. */
+/** A text input that suggests some values and accepts any other. */
 export function AutocompleteField({
   name,
   label,

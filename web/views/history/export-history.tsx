@@ -74,9 +74,8 @@ function ExportDialog({ shown, products, onClose }: ExportProps & { onClose: () 
 }
 
 /**
- * Yields the raw readings in batches. `wish` is the request for which the charts were loaded. Readings have two
- * sources. `streamed` lists the devices and time ranges that only an event stream has recorded, and is read first.
- * `recorded` lists the devices that the history, the dedicated store of readings, has.
+ * Yields the raw readings of the charts' request in batches. Readings normally come from the history, the dedicated
+ * store of readings. For some devices and time ranges, only an event stream has recorded them. Those are read first.
  */
 async function* readPoints({ wish, recorded, streamed }: ShownHistory): AsyncGenerator<readonly HistoryPoint[]> {
   const { from, to, properties } = wish;

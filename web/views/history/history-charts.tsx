@@ -136,10 +136,7 @@ function readHistoryRequest(devices: readonly string[]): HistoryRequest {
   };
 }
 
-/**
- * The selects for aggregate, period and properties. `wish` is what the URL requests, and `shown` is the data that was
- * loaded.
- */
+/** The selects for aggregate, period and properties. `shown` is the data that was loaded, if any. */
 function ChartOptions({
   wish,
   shown,
@@ -151,7 +148,7 @@ function ChartOptions({
 }): VNode {
   const { properties, devices } = wish;
   const titleOf = (property: string): string => {
-    // `known` lists all properties that have values in the range, each with a device that reports it.
+    // A title comes from the model of a product, so find a device that reports the property.
     const device = shown?.known.find((one) => one.property === property)?.device ?? devices[0] ?? '';
     return describeProperty(products, { device, property }).title;
   };
@@ -195,7 +192,7 @@ function navigate(query: Readonly<Record<string, string>>): void {
   location.hash = linkWith(query);
 }
 
-/** A labelled select that calls `take` as soon as the choice changes. */
+/** A labelled select that reports each change immediately, without a submit button. */
 export function Select({
   label,
   value,
@@ -249,8 +246,8 @@ function Charts({
   alarms: readonly Alarm[];
   products: readonly ProductModel[];
 }): VNode {
-  // `wish` is the request for this data, `every` the period, and `known` all properties with values. `isUnrecorded`
-  // means that neither a history nor an event stream stores the reports of these devices.
+  // `isUnrecorded` means that the reports of these devices are stored nowhere: neither in a history, the dedicated
+  // store of readings, nor in an event stream.
   const { wish, span, every, series, known, notes, hasHistory, isUnrecorded } = shown;
   const charts = useMemo(() => putFirst(seriesToCharts(series, products, wish), wish.first), [shown, products]);
   const aggregate = aggregates.find(([name]) => name === wish.aggregate)?.[1];

@@ -161,7 +161,7 @@ export function describeProperty(
   return { title: titles.join(' · '), unit: unitOf(model) };
 }
 
-/** Returns the unit of an aggregate, given the unit `measured` of the readings. */
+/** Returns the unit of an aggregate, given the unit of the readings. */
 export function toUnit(aggregate: HistoryAggregate, measured: string | undefined): string | undefined {
   if (aggregate === 'count') return undefined;
   if (aggregate === 'hoursInState') return 'h';

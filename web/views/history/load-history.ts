@@ -77,8 +77,8 @@ export async function loadHistory(request: HistoryRequest): Promise<ShownHistory
   const nowMs = Date.now();
   const span = findSpan(request, nowMs) ?? { fromMs: nowMs, toMs: nowMs };
   const withHistory = devices.filter((device) => findHistory(histories, device) !== undefined);
-  // How long the histories retain raw readings. For older times they only have hourly summaries, which limits the
-  // period.
+  // How long the histories retain raw readings. For older times they only have hourly summaries, so a range that
+  // reaches further back needs a period of at least an hour.
   const keepMs = Math.min(...withHistory.map((device) => findHistory(histories, device)?.keepMs ?? Infinity));
   const every = request.every || choosePeriod(span, nowMs - keepMs);
   // Query the range as a single period first, to discover the properties. Fetching every period of every property could
@@ -121,8 +121,9 @@ export async function loadHistory(request: HistoryRequest): Promise<ShownHistory
 }
 
 /**
- * Reads the reports of a device from a stream. `fromMs` is the start of the range as the node resolved it, and is
- * defined only if the history has readings of the device. Errors become a note, so that one device cannot break the
+ * Reads the reports of a device from a stream. If the history has no readings of the device, `fromMs` is undefined and
+ * the whole range is read. Otherwise `fromMs` is the start of the range as a timestamp by the node's clock, and only
+ * the time from then to the history's first reading is read. Errors become a note, so that one device cannot break the
  * other charts.
  */
 async function readStream(range: StreamPart, period: string, fromMs: number | undefined): Promise<StreamResult> {

@@ -30,7 +30,10 @@ export function readRange(defaultRange: string): TimeRange {
   return findSpan(urlRange, Date.now()) === undefined ? { from: defaultRange, to: '' } : urlRange;
 }
 
-/** Navigates to another time range. It resets the period and the page, which applied to the old range. */
+/**
+ * Navigates to another time range. It resets the aggregation period (`every`) and the pagination cursor (`after`),
+ * which applied to the old range.
+ */
 export function goToRange(range: TimeRange): void {
   location.hash = linkWith({ ...range, every: '', after: '' });
 }

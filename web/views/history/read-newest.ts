@@ -6,7 +6,6 @@ type ReadPage<Item> = (span: Span) => Promise<{ readonly items: readonly Item[];
 /**
  * Returns the last `count` stored readings or events of a time range, oldest first. The history API pages only forward
  * from the oldest item, so a range with more than one page is split recursively, and the later part is read first.
- * `isFirst` is false in the recursive calls.
  */
 export async function readNewest<Item extends { readonly timeMs: number }>(
   read: ReadPage<Item>,
@@ -16,8 +15,11 @@ export async function readNewest<Item extends { readonly timeMs: number }>(
 ): Promise<readonly Item[]> {
   const { items, next } = await read({ fromMs, toMs });
   const [firstMs = fromMs, lastMs = fromMs] = [items[0]?.timeMs, items.at(-1)?.timeMs];
+  // Stop if the page has all items of the range, or if the range is too short to be split.
   if (next === undefined || toMs - firstMs <= 1) return items.slice(-count);
-  // The first split assumes that the device reports at a steady rate, and leaves about half a page in the later part.
+  // Ranges are normally split in the middle. The outermost call takes a shortcut: a full page has covered the time from
+  // `firstMs` to `lastMs`, so if the device reports at a steady rate, a later part of half that length fits in one
+  // page.
   const splitMs = Math.max(Math.ceil((firstMs + toMs) / 2), isFirst ? toMs - Math.ceil((lastMs - firstMs + 1) / 2) : 0);
   const later = await readNewest(read, { fromMs: splitMs, toMs }, count, false);
   if (later.length >= count) return later;

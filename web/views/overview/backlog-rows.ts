@@ -42,8 +42,8 @@ export function listBacklogs(
     const stateIfConnected = ready === false ? 'not ready' : undefined;
     const waiting = counters.waiting + counters.inFlight;
     const row = { kind: 'Bridge', name, waiting, state: state === 'connected' ? stateIfConnected : state } as const;
-    // Prefer the lag to the counters, because it also counts the reports that wait in a separate stream while the
-    // bridge is stuck.
+    // While a bridge is stuck, device reports for it can wait in a separate stream instead of its queue. The bridge's
+    // counters miss those, but its lag includes them, so prefer the lag.
     const lag = lags.find((one) => one.kind === 'bridge' && one.name === name);
     return lag === undefined ? row : { ...row, waiting: lag.waiting, oldestMs: lag.oldestMs };
   });
@@ -79,6 +79,7 @@ function streamToBacklogs({ name: stream, consumers = [], upstream = [], stopped
       const state = stopped === undefined ? stateIfRunning : 'stopped';
       return { kind: 'To the hub', name: stream, stream, waiting, oldestMs, state };
     }),
+    // `stoppedSources` lists the streams from which this one has stopped copying records until an operator intervenes.
     ...stoppedSources.map(({ source }): Backlog => ({ kind: 'From an edge', name: source, stream, state: 'stopped' })),
   ];
 }

@@ -27,7 +27,7 @@ const tableRows = 12;
  */
 export function LastDay({ series }: { series: readonly Series[] }): VNode {
   const loaded = useApi(address('fleet/day'), 30_000);
-  // `columns` has the recorded values of each figure, and `endMs` is the time of the last one.
+  // `endMs` is the time of the last recorded value.
   const { columns = {}, endMs = 0 } = loaded.data ?? {};
   const minutes = countMinutes(columns);
   // Default to the shortest range that has all data. A short recording would be a thin stripe on a 24-hour axis.

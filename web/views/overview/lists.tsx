@@ -85,7 +85,6 @@ export function UrgentAlarms({ loaded, session }: { loaded: Loaded<AlarmPage>; s
   );
 }
 
-/** `seen` means that somebody has acknowledged the alarm, and `deliveries` are its notifications. */
 function describeHandling({ seen, deliveries = [] }: Alarm): string {
   if (seen) return 'acknowledged';
   return deliveries.some(({ state, failures }) => state !== 'sent' && failures > 0) ? 'new, a message failed' : 'new';

@@ -66,7 +66,7 @@ export function Overview({ session, cluster, problems }: ViewProps): VNode {
 
 /**
  * Returns the charts that the session may see, each as its title and the names of the figures that it sums. A figure is
- * a cluster-wide total, and is not recorded per tenant or for a subset of the devices.
+ * a total over the whole cluster, so a user who is limited to a tenant or to some devices must not see it.
  */
 function listSeries({ view, tenant, hasAllDevices }: SessionInfo): readonly Series[] {
   const queues: Figure[] = view.includes('streams') ? ['consumers', 'edges'] : [];
@@ -94,6 +94,8 @@ function useBacklogs(session: SessionInfo): Loaded<readonly Backlog[]> {
   const [hasBridges, hasStreams] = [canRead(session, 'bridges'), canRead(session, 'streams')];
   const bridges = useApi(hasBridges ? address('bridges') : undefined, 5000);
   const streams = useApi(hasStreams ? address('streams') : undefined, 5000);
+  // Each node's status has its lags: how many events wait for each rule, history, job or bridge. Passing revision 0
+  // keeps the response small, because the nodes then omit the resources that are ready.
   const reports = useApi(canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined, 5000);
   const lags = (reports.data ?? []).flatMap((report) => report.lags ?? []);
   const [bridgeInfos, streamInfos] = [hasBridges ? bridges.data : [], hasStreams ? streams.data : []];

@@ -37,9 +37,8 @@ interface ResourceEditorProps {
  * product or an account. It shows a form, generated from the schema of the resource's kind, next to a YAML editor. The
  * YAML text is the only state, and both modify it.
  *
- * Three other versions of the text are tracked. `initialText` is what the editor shows before any edit. `origin` is what the
- * cluster has now, and is empty if the resource does not exist. `began` is what `origin` was at the first edit, so a
- * difference between these two reveals a concurrent change.
+ * To detect a concurrent change, the editor compares the text that the cluster has now with the one that it had at the
+ * user's first edit. The cluster's text counts as empty if the resource does not exist.
  */
 export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }: ResourceEditorProps): VNode {
   const mayChange = session.manage.includes('resources');
@@ -126,9 +125,7 @@ function useSchema(kind: string, value: unknown, session: SessionInfo): FormSche
   return declared && tailorSchema(declared, value, { ids, isTenant });
 }
 
-/**
- * The result of a validation. `faults` are the errors in the document, and `error` is set if the request itself failed.
- */
+/** The result of a validation: the errors in the document, or an `error` if the request itself failed. */
 interface Check {
   readonly faults: readonly DocumentError[];
   readonly error?: string;

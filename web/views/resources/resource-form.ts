@@ -54,7 +54,8 @@ export function listNames(ids: readonly string[], kind: string, value: unknown):
 export function tailorSchema(declared: FormSchema, value: unknown, { ids, isTenant }: FormContext): FormSchema {
   const schema = chooseVariant(declared, value);
   const properties = Object.entries(schema.properties ?? {}).flatMap(([name, field]): [string, FormSchema][] => {
-    // A form hides a deprecated field unless the document already has it.
+    // A tenant cannot use these fields. Marking them as deprecated makes the form hide them, unless the document
+    // already has them.
     if (isTenant && (name === 'nodes' || name === 'tenant')) return [[name, { ...field, deprecated: true }]];
     if (name === 'tenant') return [[name, { ...field, offers: listNames(ids, 'tenant', value) }]];
     if (name === 'product') return [[name, { ...field, offers: listNames(ids, 'product', value) }]];

@@ -127,8 +127,10 @@ function StoredResource({ id, session }: { id: string; session: SessionInfo }): 
 }
 
 /**
- * Confirms an applied change, with a link to the next step if the user has permission for it. Adding a device needs
- * `manage`, and the other pages need `view`. The History page belongs to the area `devices`.
+ * Confirms an applied change, with a link to the page that shows the resource at work, if the user has permission for
+ * it. Permissions are granted by area, and `session.view` and `session.manage` list the areas that the user may view
+ * and change. A page belongs to the area of the same name, except that History belongs to `devices`. The link to
+ * `devices` adds a device, so it needs `manage`.
  */
 function Applied({ id, kind, session }: { id: string; kind: string; session: SessionInfo }): VNode {
   const [label, view] = describeKind(kind).next ?? [];
@@ -146,7 +148,8 @@ function Applied({ id, kind, session }: { id: string; kind: string; session: Ses
 
 /** Shows the errors that nodes report for a resource. A valid document can still fail to start. */
 function NodeErrors({ id }: { id: string }): VNode {
-  // With a `revision`, the nodes list only the resources that are not ready. With 0, none waits for a newer revision.
+  // Passing a `revision` of the configuration makes each node list only the resources that are not ready. It also makes
+  // each node wait until it has applied that revision, so pass 0, which needs no wait.
   const reports = useApi(address('resources/status', { revision: 0 })).data ?? [];
   const lines = reports.flatMap(({ node, resources }) =>
     resources.flatMap((one) => (one.id === id && one.reason !== undefined ? [`On ${node}: ${one.reason}`] : [])),

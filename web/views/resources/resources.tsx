@@ -84,8 +84,9 @@ function List({ mayChange, isTenant }: { mayChange: boolean; isTenant: boolean }
 }
 
 /**
- * Shows the revision of each node, and the resources that are not ready on it. Passing a revision limits the response
- * to such resources, and revision 0 avoids waiting for a newer one.
+ * Shows the revision of each node, and the resources that are not ready on it. Passing a revision makes each node list
+ * only those resources. It also makes each node wait until it has applied that revision, so pass 0, which needs no
+ * wait.
  */
 function Nodes({ isTenant }: { isTenant: boolean }): VNode {
   const loaded = useApi(address('resources/status', { revision: 0 }));

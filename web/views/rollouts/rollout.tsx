@@ -125,8 +125,7 @@ function Controls({ status: { name, state, devices }, session }: RolloutProps): 
 }
 
 function Waves({ status }: { status: RolloutStatus }): VNode {
-  // `wave` is the number of the current wave, starting at 1, and `waves` is their count. `byWave` has the size and the
-  // number of sent orders of each.
+  // Waves are numbered from 1. `byWave` has the size of each wave, and the number of orders that it has sent.
   const { byWave, wave, waves, state } = status;
   const stateOf = (number: number): VNode | string => {
     if (number === wave && state !== 'done') return <StateBadge of={state} />;

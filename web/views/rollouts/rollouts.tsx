@@ -77,7 +77,9 @@ function NoRollout({
   hasStore,
   mayStart,
 }: Readonly<Record<'hasAllDevices' | 'hasStore' | 'mayStart', boolean>>): VNode {
-  // The session does not say whether a tenant's account covers all devices of the tenant, so fetch the scope.
+  // An account that is limited to some devices does not see larger rollouts, so an empty list needs another message.
+  // `hasAllDevices` is false for every account of a tenant, even one that covers all of the tenant's devices. So fetch
+  // the account's scope, the list of devices that it may use, in which `*` means all.
   const scope = useApi(hasAllDevices || !hasStore ? undefined : address('devices/table', { limit: 1 }), 0).data?.scope;
   if (!hasStore) {
     return (

@@ -1,7 +1,7 @@
 /**
  * The forms of the composer, the console's visual rule editor, for each kind of action that a rule can run, such as
  * publishing an event or sending an HTTP request. Each input is bound by its `of` prop to a `YamlCursor`, which reads
- * and edits one field of the rule's YAML text. An input with `isKept` leaves its field in the YAML when it is empty.
+ * and edits one field of the rule's YAML text. Emptying an input normally removes its field, which `isKept` prevents.
  * `OtherFields` shows the fields for which a form has no input.
  */
 import type { VNode } from 'preact';
@@ -141,7 +141,6 @@ function chooseChannel(of: YamlCursor, channel: string): void {
 
 /** Form of the `notify` action. */
 export function NotifyForm({ of }: ActionProps): VNode {
-  // `offers.action` lists the values that an action's expressions can read.
   const { offers, receivers } = useComposer();
   const [receiver, mail, webhook, text] = [
     of.field('receiver'),

@@ -108,9 +108,9 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
 }
 
 /**
- * Returns the function that applies an edit to the latest text, and the error of a failed edit. Each edit also updates
- * the *guard*: generated checks at the start of `where`, which filter out events that lack a field that the alarm or
- * window reads.
+ * Returns the function that applies an edit to the latest text, and the error of a failed edit. After each edit,
+ * `updateGuard` regenerates the checks at the start of the rule's event filter (`where`), which drop any event without
+ * a field that the alarm or window reads.
  */
 function useChange(text: string, onInput: (text: string) => void): { change: ChangeText; error: string } {
   const [failure, setFailure] = useState({ text, error: '' });
@@ -191,7 +191,8 @@ function TopActions(): VNode | null {
   const presentKinds = topLevelKinds.filter(({ name }) => rule.field(name).isGiven);
   if (presentKinds.length === 0) return null;
   const steps = rule.field('steps');
-  // The cluster matches a hidden secret to its stored value by position, so an action with a secret cannot be moved.
+  // The text has only a placeholder for a stored secret, and the cluster finds the real value by the placeholder's
+  // position in the rule. Moving the action would lose its secret, so that is not offered.
   const canMove = !presentKinds.some(({ name }) => rule.field(name).hasSecret);
   const putInOrder = (): void => {
     const added = presentKinds.map(({ name }) => ({ [name]: rule.field(name).value }));

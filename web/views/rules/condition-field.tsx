@@ -1,9 +1,11 @@
 /**
  * The input for a condition in the console's visual rule editor. A simple condition such as
- * `value.properties.temperature > 30` is edited as rows, one for each comparison (`Clause`), and any other as text.
- * `Offers` are the values that the condition can read, from which the user chooses a property. A *presence check*, such
- * as `has(value.properties.temperature)`, is generated before a comparison so that it is false for an event without
- * that field.
+ * `value.properties.temperature > 30` is edited as rows, one for each comparison (`Clause`), and any other as text. The
+ * editor suggests the values that the condition can read, such as the properties that the model of the device's product
+ * declares.
+ *
+ * A *presence check*, such as `has(value.properties.temperature)`, is generated before a comparison, so that the
+ * comparison is false for an event without that field.
  */
 import type { VNode } from 'preact';
 import { useId, useState } from 'preact/hooks';
@@ -44,14 +46,15 @@ interface ConditionProps {
 /** Returns the initial comparison of a new condition. */
 export function firstClause({ list, base, hasModel }: Offers): Clause {
   const [first] = list;
-  // `base` is the prefix of the event's properties. Without a product model, a free-text value is no useful default, so
-  // the user types a property name after `base` instead.
+  // Compare the first suggested value. Without a product model, that may be arbitrary text such as the device id, which
+  // is rarely what the user means. In that case, start with only the prefix, such as `value.properties.`, and let the
+  // user type the name of a property.
   const hasUsefulDefault =
     first !== undefined && (hasModel || first.model?.type !== 'text' || first.model.oneOf !== undefined);
   return hasUsefulDefault ? createClause(first.expression, first.model) : createClause(base, undefined);
 }
 
-/** Returns the initial expression of a new condition. With `hasChecks`, it includes presence checks. */
+/** Returns the initial expression of a new condition. */
 export function firstCondition(offers: Offers, hasChecks = false): string {
   return conditionToText({ join: '&&', clauses: [firstClause(offers)] }, hasChecks);
 }
@@ -149,6 +152,7 @@ function ClauseInputs({
     const [old, next] = [model, modelOf(name)].map((one) => JSON.stringify([one?.type, one?.oneOf]));
     onInput(old === next ? { ...clause, field: name } : createClause(name, modelOf(name)));
   };
+  // Without a product model, the drop-down has the choice "By its name", whose value is the bare prefix.
   const isNameTypedByUser = !hasModel && field.startsWith(base) && !field.includes('[');
   const choices = list.map(({ expression, label }): Choice => [expression, label]);
   return (

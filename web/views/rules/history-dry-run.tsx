@@ -76,8 +76,8 @@ export function HistoryDryRun({ text, session }: { text: string; session: Sessio
 }
 
 /**
- * Returns the run, or throws an error that lists the rule's validation errors. They are listed here because the editor
- * does not validate the text of a tenant's user while it is typed.
+ * Returns the run, or throws an error that lists the rule's validation errors. The editor normally shows those while
+ * the user types, but not to the users of a tenant, so the message must contain them.
  */
 function resultToRun({ run, faults }: PastResult): PastRun {
   if (run !== undefined) return run;
@@ -91,7 +91,6 @@ function describeTruncation({ reachedMs, toMs }: PastRun): string {
 }
 
 function Summary({ run }: { run: PastRun }): VNode {
-  // `edited` and `stored` are the results of the two versions of the rule.
   const { events, counts, points, edited, stored, notes } = run;
   const compared = (['added', 'removed', 'changed', 'same'] as const).map(
     (difference) => `${numberToText(counts[difference])} ${difference}`,

@@ -31,7 +31,8 @@ interface InputProps {
 /** A labelled single-line input. */
 export function Input({ label, value, onInput, onLeave, hint, suggestions = [], isCode, isWide }: InputProps): VNode {
   const id = useId();
-  // A rejected character changes no state, so force a render to remove it from the input.
+  // If `onInput` rejects a character, such as a letter in a number, no state changes and the input would keep showing
+  // it. Force a render, which restores `value`.
   const [, redraw] = useState({});
   const handleInput = (typed: string): void => {
     onInput(typed);
@@ -94,6 +95,7 @@ type TextProps = Omit<InputProps, 'value' | 'onInput'> & {
   readonly of: YamlCursor;
   /** If true, the field stays in the YAML when it is empty. */
   readonly isKept?: boolean | undefined;
+  /** If true, input that spells a number or a boolean is written to the YAML as one, without quotes. */
   readonly isNumber?: boolean | undefined;
 };
 
@@ -102,7 +104,7 @@ type TextProps = Omit<InputProps, 'value' | 'onInput'> & {
  * the user retypes it.
  */
 export function TextField({ of, isKept = false, isNumber = false, ...props }: TextProps): VNode {
-  // `isPlain` is false for a map or a list, which a text input cannot edit.
+  // A text input cannot edit a map or a list.
   if (!of.isPlain) return <ReadOnlyField label={props.label} of={of} />;
   return (
     <Input

@@ -16,7 +16,7 @@ const shownMax = 300;
 /**
  * The card of the rule editor that tests a rule before it is applied. A node runs the YAML `text` on sample events
  * without sending or storing anything, and the card lists what the rule would have done. The events are loaded from a
- * stream, typed by hand, or recorded live from the rule's topic patterns, `from`.
+ * stream, typed by hand, or recorded live from the rule's topic patterns.
  */
 export function RuleDryRun({
   text,
@@ -105,9 +105,6 @@ function FromStream({ setLines }: { setLines: (lines: string) => void }): VNode 
   );
 }
 
-/**
- * `isCut` means that the node has truncated the activity, and `isOld` that the rule's text has changed since the run.
- */
 function Result({ result: { activity, isCut, rules }, isOld }: { result: TrialResult; isOld: boolean }): VNode {
   const count = (name: string): number => sumOf(rules, ({ counters }) => counters[name]);
   const rows = activity.flatMap(toRows);

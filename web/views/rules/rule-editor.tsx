@@ -34,8 +34,8 @@ interface RuleEditorProps {
  * editor. Both edit the same text, which a node validates as it changes. Below them are the dry runs, which test the
  * text without side effects.
  *
- * `initialText` is the text before any edit, and `began` is what the cluster had stored at the first edit, so that a
- * concurrent change can be detected.
+ * The editor remembers the text that the cluster had at the user's first edit, so that `Apply` can detect a concurrent
+ * change.
  */
 export function RuleEditor({ rule, product = '', file, session }: RuleEditorProps): VNode {
   const { name, text: stored, from: storedFrom } = rule ?? { name: '', text: createText(product), from: [] };
@@ -123,10 +123,7 @@ function errorToLines({ line, expected, found, example }: RuleCheck['faults'][nu
   return `Line ${line}: expected ${expected}, found ${found}${example === undefined ? '' : `\nExample: ${example}`}`;
 }
 
-/**
- * The result of a validation. `faults` are the errors in the rule, and `error` is not empty if the request itself
- * failed.
- */
+/** The result of a validation: the errors in the rule, or a non-empty `error` if the request itself failed. */
 interface ValidationResult {
   readonly faults: RuleCheck['faults'];
   /** The first errors with the paths of their fields, so that the composer can show each on its card. */

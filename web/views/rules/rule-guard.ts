@@ -2,9 +2,10 @@
  * Maintains the *guard* of a rule: checks such as `has(value.properties.co2)` that the composer, the console's visual
  * rule editor, generates at the beginning of the rule's event filter, `where`.
  *
- * An alarm clears when its condition `raise` is false, so `raise` cannot itself skip an event in which a field is
- * missing. The guard filters such events out earlier, by checking for the fields that the alarm and the window read.
- * The composer's Condition card shows only the rest of `where`, which is called the user's *own* condition here.
+ * An alarm clears when its condition `raise` is false. If these checks were part of `raise`, a report without `co2`
+ * would make it false, and so clear the alarm by mistake. The guard drops such an event before it reaches the alarm. It
+ * checks for the fields that the alarm and the window read. The composer's Condition card shows only the rest of
+ * `where`, which is the user's condition.
  */
 import { type Path, readTypedYaml } from '../../forms/yaml-edit.js';
 import { presenceChecksOf, type Clause, conditionToText, findCondition } from './conditions.js';
@@ -20,7 +21,8 @@ export function updateGuard(before: string, after: string): string {
   const [old, rule] = [createCursor(before), createCursor(after)];
   const where = rule.field('where');
   const areInputsUnchanged = JSON.stringify(inputsOf(old)) === JSON.stringify(inputsOf(rule));
-  // The fields that a free-form `raise` needs are unknown. The old guard then stays, as part of the user's condition.
+  // A new guard can only be derived if `raise` is a list of simple comparisons. Otherwise the old guard stays in
+  // `where`, and from then on counts as part of the user's condition.
   if (areInputsUnchanged || !where.isPlain || findCondition(inputsOf(rule).raise) === undefined) return after;
   const [oldGuard, guard] = [guardOf(old), guardOf(rule)];
   const own = stripGuard(where.text, oldGuard) ?? stripGuard(where.text, guard) ?? where.text;
@@ -88,7 +90,8 @@ function guardOf(rule: YamlCursor): string {
   const complete = clauses.filter(isComplete);
   const isOrOfSeveralFields =
     join === '||' && alarmChecks.size > 0 && new Set(complete.map(({ field }) => field)).size > 1;
-  // With `||`, one true comparison must raise the alarm even if the fields of the others are missing.
+  // With `a > 1 || b > 1`, an event that has only `a` must still be able to raise the alarm, but must not clear it. So
+  // let an event pass if it has all the fields, or if one of the comparisons is true.
   if (isOrOfSeveralFields && !rule.field('window').isGiven) {
     return `(${[...alarmChecks].join(' && ')} || ${conditionToText({ join, clauses: complete }, true)})`;
   }

@@ -2,8 +2,8 @@
  * Works out, for the console's visual rule editor, where a rule's events come from and what its expressions can read.
  *
  * The *source* is the topic pattern in the rule's `from`, such as `/device/boiler/{device}/online`, and a *capture* is
- * a named wildcard in it, such as `{device}`. An *offer* is a value that the editor suggests for an expression: a
- * property that the product's model declares, a capture, a result of the rule's window, or a field of its alarm.
+ * a named wildcard in it, such as `{device}`. The editor suggests these values for an expression: the properties that
+ * the product's model declares, the captures, the results of the rule's window, and the fields of its alarm.
  */
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
@@ -124,8 +124,8 @@ function findTotalFields(total: YamlCursor): { base: string; own: Offer[] } {
 }
 
 /**
- * Returns the expression under which an event has its fields (`base`), and an offer for each field that the product's
- * model declares (`own`). A model is only used if the rule has a single pattern.
+ * Returns the expression under which an event has its fields, such as `value.properties`, and a suggestion for each
+ * field that the product's model declares. A model is only used if the rule has a single pattern.
  */
 function findEventFields(from: YamlCursor, products: readonly ProductModel[]): { base: string; own: Offer[] } {
   const [first = '', ...others] = from.items.map((item) => item.text);

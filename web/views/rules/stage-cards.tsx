@@ -191,8 +191,8 @@ function findCounts({ id, fields }: StageKind, { running }: ComposerState): Step
   const rule = new YamlCursor(value, () => undefined);
   if (!fields.some((name) => rule.field(name).isGiven)) return undefined;
   const counts = countStage(tally, id === 'window' && rule.field('alarm').isGiven ? 'windowOfAlarm' : id);
-  // A rule without an explicit `to` action still reports a step `to`, which publishes each change of the alarm. The
-  // samples of that step therefore show the changes.
+  // Show the changes of the alarm as the samples of its card. A rule without a `to` action of its own publishes each
+  // change through an implicit one, so take the samples that nodes report for the step `to`.
   const usesImplicitToSamples = id === 'alarm' && valueAt(value, ['to']) === undefined;
   return usesImplicitToSamples
     ? { ...counts, samples: countAction(tally, 'to').samples.map(toAlarmChangeSample) }

@@ -4,8 +4,9 @@
  * aggregates such as an average, `alarm` raises and clears an alarm, and the output stage shapes and throttles the
  * result.
  *
- * Each input is bound by its `of` prop to a `YamlCursor`, which reads and edits one field of the rule's YAML text. With
- * `isKept`, an empty field stays in the YAML. `offers` are the values that expressions can read.
+ * Each input is bound by its `of` prop to a `YamlCursor`, which reads and edits one field of the rule's YAML text.
+ * Emptying an input normally removes its field, which `isKept` prevents. For expressions, the composer suggests the
+ * values that they can read at their position in the rule.
  */
 import type { VNode } from 'preact';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
@@ -71,7 +72,10 @@ export function WindowForm(): VNode {
   const { rule, offers } = useComposer();
   const window = rule.field('window');
   const kind = window.isMap ? (['size', 'count'].find((name) => window.field(name).isGiven) ?? 'idle') : 'size';
-  /** Input for a field next to `size`. Typing in it expands the short form of `window`, a plain duration, to a map. */
+  /**
+   * Creates the input for an option of a window with a fixed `size`. Such a window may be written as a plain duration,
+   * as in `window: 5m`. Typing an option expands that to a map.
+   */
   const besideSize = (label: string, name: string, hint: string): VNode => (
     <Input
       label={label}

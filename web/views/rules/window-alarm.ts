@@ -50,8 +50,8 @@ function conditionsOf(rule: YamlCursor): YamlCursor[] {
 
 /**
  * Rewrites the fields that the alarm's simple conditions compare. `findNew` returns the replacement, or `undefined` to
- * keep a field. All conditions except `raise` get checks that the field exists, because the rule's `where` has those
- * for `raise`.
+ * keep a field. Each rewritten condition gets checks that its fields exist. The exception is `raise`, at index 0, whose
+ * checks the editor generates in the rule's event filter, `where`.
  */
 function replaceFields(rule: YamlCursor, findNew: (field: string) => string | undefined): void {
   for (const [index, cursor] of conditionsOf(rule).entries()) {

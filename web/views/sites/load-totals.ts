@@ -34,6 +34,10 @@ export interface Total {
   readonly unit: string | undefined;
   /** The aggregates over the whole time range, for the table. */
   readonly values: Readonly<Partial<Record<HistoryAggregate, number>>>;
+  /**
+   * How the chart combines the devices: the mean of their readings, the sum of their last values, or the increase of
+   * their meters.
+   */
   readonly kind: ChartKind;
   /** The period that one point of the chart covers, such as `15m`. */
   readonly every: string;
@@ -109,8 +113,9 @@ export async function loadTotals(request: TotalsRequest, products: readonly Prod
 }
 
 /**
- * Chooses the period of each kind of chart. `increase` gets periods about ten times as long, because a meter may report
- * less than once per normal period. Before `hoursUntilMs`, the history has only hourly summaries.
+ * Chooses the period, the time that one point covers, for each kind of chart. `increase` shows how far the meters have
+ * advanced in each period. It gets periods about ten times as long, because a meter may report less than once per
+ * normal period. Before `hoursUntilMs`, the history has only hourly summaries.
  */
 function choosePeriods({ fromMs, toMs }: Span, hoursUntilMs: number): Readonly<Record<ChartKind, string>> {
   const every = choosePeriod({ fromMs, toMs }, hoursUntilMs);
@@ -124,8 +129,8 @@ function round(value: number): number {
 }
 
 /**
- * Loads the totals of one source. A query without a period (`every`) returns one value for the whole range, for the
- * table. A query with one returns the points of a chart. Warnings are added to `notes`.
+ * Loads the totals of one group of devices. A query without a period (`every`) returns one value for the whole range,
+ * for the table. A query with one returns the points of a chart. Warnings are added to `notes`.
  */
 async function readSource(
   { title, device, devices }: Source,

@@ -1,7 +1,6 @@
 /**
  * Groups devices and alarms into sites, for the console's Sites pages. A site is not stored anywhere: it is the set of
- * devices that have the same value for a label, such as `site=north`. Throughout this file, `by` is the name of that
- * label.
+ * devices that have the same value for a label, such as `site=north`.
  */
 import { findTenant, toClusterName, toOwnName } from '../../../src/base/tenant-names.js';
 import type { DeviceInfo, DeviceState } from '../../../src/features/devices/api.js';
@@ -35,8 +34,9 @@ export function listLabelNames(devices: readonly SiteDevice[]): readonly string[
 }
 
 /**
- * Returns the site name for a label value. Each tenant chooses its own labels, so an operator sees a tenant's sites
- * under names such as `tenant--acme.north`.
+ * Returns the site name for a device's label value. Two tenants, which are customers who share the cluster, may both
+ * use `site=north`. To keep their sites apart, the name gets the prefix of the device's tenant, as in
+ * `tenant--acme.north`. Only an operator of the cluster sees such prefixes.
  */
 export function toSite(device: string, value: string): string {
   return toClusterName(findTenant(device), value);
@@ -62,9 +62,11 @@ export function toSiteRows(devices: readonly SiteDevice[], by: string): readonly
 }
 
 /**
- * Whether an alarm belongs to a site. A device's alarm belongs to the device's site. A rule can also raise an alarm on
- * a total over the site's devices. That alarm has no device and the site's name as its key, or has `LABEL/SITE` as its
- * device.
+ * Whether an alarm belongs to a site. It does in three cases:
+ * - Its device is one of the site's devices.
+ * - Its device is the name under which a rule publishes the site's totals, such as `site/north`.
+ * - It has no device, and its key, the string by which its rule separates alarms, is the name of the site. A rule
+ *   raises such an alarm on a total over the site's devices.
  */
 export function isOfSite(
   { rule, key }: Pick<Alarm, 'rule' | 'key'>,

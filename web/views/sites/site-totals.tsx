@@ -29,10 +29,10 @@ const captionPrefixes = {
 };
 
 /**
- * The Totals section of a site's page, as a table and as charts. A site is the set of devices with the label `label`,
- * such as `site=north`, and a total aggregates the stored readings of one property over them for a time range. `used`
- * lists the products of these devices, and `totalDevice` is the device name under which a rule may publish further
- * totals for the site.
+ * The Totals section of a site's page, as a table and as charts. A site is the set of devices with a certain label,
+ * such as `site=north`, and a total aggregates the stored readings of one property over them for a time range. There
+ * are separate totals for each product of these devices. `totalDevice` is the device name under which a rule may
+ * publish further totals for the site.
  */
 export function SiteTotals({
   products,

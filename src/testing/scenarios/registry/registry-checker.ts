@@ -16,6 +16,7 @@ export class RegistryChecker {
   /** The revision of each value that a client or a watch has seen. */
   readonly #revisions = new Map<string, number>();
   readonly #guardedWrites: { readonly revision: number; readonly token: number }[] = [];
+  /** The lock as the most recent client acquired it. It may have been released since. */
   #holder: CheckedLock | undefined;
 
   get lastRevision(): number {
@@ -37,6 +38,8 @@ export class RegistryChecker {
 
   locked(lock: CheckedLock): void {
     const { token } = lock;
+    // The lock can expire before its client learns that it has acquired it, for example during a pause. Another client
+    // may hold it by now, so there is nothing to compare.
     if (!lock.isHeld) return;
     if (this.#holder?.isHeld === true) this.faults.push(`tokens ${this.#holder.token} and ${token} are both held`);
     if (token <= (this.#holder?.token ?? 0)) this.faults.push(`token ${token} is not above the one before`);
@@ -53,12 +56,15 @@ export class RegistryChecker {
     if (isHeld) this.faults.push(`the registry has ended the lock with token ${token}, but isHeld is true`);
   }
 
-  /** Runs the final checks, and returns all violations. */
+  /**
+   * Runs the final checks, and returns all violations. `watches` has, for each watch, the events that it has received.
+   */
   findViolations(watches: readonly (readonly RegistryEvent[])[]): readonly string[] {
     for (const events of watches) this.#checkWatch(events);
     for (const [path, calls] of this.#calls) {
-      // Writes without a response multiply the cost of the search. Try first without the writes that nobody observed,
-      // which usually suffices.
+      // A write whose response was lost may have taken effect at any time, or never, which multiplies the number of
+      // orders that the linearizability check must try. So try first without the writes whose value no client has seen.
+      // That usually suffices.
       const observedCalls = calls.filter(({ call }) => call.type !== 'write' || this.#revisions.has(call.value));
       if (checkLinearizable(registerModel, observedCalls) === 'legal') continue;
       const verdict = checkLinearizable(registerModel, calls);

@@ -24,6 +24,10 @@ const paths = ['/load/keys/a', '/load/keys/b'] as const;
  * compare-and-set, lock and watch, and report to a `RegistryChecker`. Each written value is unique.
  */
 export class RegistryLoad {
+  /**
+   * Statistics of the run. A failed call counts as `unknown` if it may have taken effect, and as `refused` if it has
+   * not. `fenced` counts the writes that the registry rejected because their client had lost the lock.
+   */
   readonly counts = { reads: 0, writes: 0, conflicts: 0, unknown: 0, refused: 0, locks: 0, fenced: 0, snapshots: 0 };
   readonly #random: Random;
   readonly #pauseMsMax: number;
@@ -85,6 +89,7 @@ export class RegistryLoad {
     }
   }
 
+  /** Reads or writes a random key. In the recorded history, the empty string stands for a key that does not exist. */
   async #useKey(registry: Registry): Promise<void> {
     const path = paths[this.#random.below(paths.length)] ?? paths[0];
     // 0 writes unconditionally, 1 only reads, and 2 reads and then does a compare-and-set.
@@ -104,8 +109,9 @@ export class RegistryLoad {
       this.counts.writes += 1;
     } catch (cause) {
       const error = ClusterError.from(cause, 'internal');
-      // A write with an unknown outcome may take effect at any later time. Revision 0 marks a value that must never
-      // appear.
+      // A write with an unknown outcome may take effect at any later time, so its call never ends in the history. Any
+      // other failed write must have had no effect. Its value is recorded with revision 0, so that the checker reports
+      // a violation if a client later sees the value with a real revision.
       if (mayHaveRun(error)) this.#checker.called(path, { start, end: Infinity, call });
       else this.#checker.recordRevision(value, 0);
       if (error.code !== 'conflict') throw error;
@@ -123,7 +129,10 @@ export class RegistryLoad {
     return entry;
   }
 
-  /** Takes the lock and writes without checking `isHeld`, as a careless program would. */
+  /**
+   * Takes the lock, waits, and writes without checking that it still holds the lock, as a careless program would. If
+   * the lock has expired meanwhile, the registry must reject the write with `conflict`.
+   */
   async #useLock({ registry, clock }: LoadClient): Promise<void> {
     const lock = await registry.lock('load', { waitMs: 4000 });
     const { token } = lock;

@@ -25,15 +25,20 @@ const clients = ['c0', 'c1'];
 class RegistryRun {
   readonly #lab: RegistryLab;
   readonly #random: Random;
+  /**
+   * The machines that run a registry server. In a run that changes the voters, they include `spare`, which is not a
+   * voter at first.
+   */
   readonly #machines: readonly string[];
   readonly #counts: Record<string, number> = {};
   readonly #down = new Set<string>();
   /**
-   * True if the run corrupts a log instead of changing the voters. It never does both, because with two voters, a lost
-   * disk means a lost majority.
+   * True if the run corrupts a voter's log, and false if it adds and removes voters. It never does both: a removal
+   * could leave only two voters, and the corruption of one would then cost the majority.
    */
   readonly #corruptsLog: boolean;
 
+  /** The faults that a step can inject, by the name under which they are counted. */
   readonly #faults: Readonly<Record<string, (voter: string) => void>> = {
     kills: (voter) => this.#kill(voter, 'process'),
     powerFailures: (voter) => this.#kill(voter, 'power'),
@@ -97,17 +102,23 @@ class RegistryRun {
       this.#step();
     }
     this.#heal();
-    // Keep healing, because a disk fault surfaces only when the disk call completes.
+    // Heal again at each poll. A disk call that was hit by a fault may fail only after the first healing. If its server
+    // was starting, `#start` then kills it, and it needs another restart.
     await lab.until(() => {
       this.#heal();
       return lab.leader !== undefined && lab.isSettled;
     });
+    // `load.stop` reads each key a last time. Retry it until those reads succeed; the signal is never aborted.
     await lab.settle(
       retryUntilAborted(lab.simulator, new AbortController().signal, () => load.stop(must(reader, 'a client'))),
     );
     await lab.until(() => load.isWatched && lab.isSettled);
   }
 
+  /**
+   * Heals all faults (30%), injects one (50%), or else corrupts a log or changes the voters. The target is the leader
+   * in half of the steps, and otherwise a random machine.
+   */
   #step(): void {
     const random = this.#random;
     const voter =

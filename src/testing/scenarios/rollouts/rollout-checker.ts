@@ -2,6 +2,7 @@ import type { RolloutDevice, RolloutStatus } from '../../../features/rollouts/ap
 
 /** The limits that the rollout must respect. */
 export interface RolloutLimits {
+  /** Maximum number of devices that may be updating concurrently. */
   readonly atOnce: number;
   /** Time after which a device with an unfinished order no longer counts towards `atOnce`. */
   readonly timeoutMs: number;
@@ -23,6 +24,7 @@ export class RolloutChecker {
   repeats = 0;
   readonly #limits: RolloutLimits;
   readonly #orderIds = new Map<string, string>();
+  /** The devices that have reported progress. An order may be repeated until then, but not afterwards. */
   readonly #withProgress = new Set<string>();
   readonly #openSinceMs = new Map<string, number>();
 

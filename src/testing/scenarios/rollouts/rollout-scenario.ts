@@ -12,8 +12,11 @@ import { type UpdateBehaviour, UpdatingDevice } from './updating-device.js';
 
 /** The parameters of one run. */
 export interface RolloutPlan {
+  /** Number of simulated devices. */
   readonly devices: number;
+  /** Maximum number of devices that may be updating concurrently. */
   readonly atOnce: number;
+  /** Number of devices in the first wave. */
   readonly firstWave: number;
   /** If true, a fifth of the devices fail, so the rollout must halt. Otherwise it must reach all devices. */
   readonly isBadFirmware: boolean;
@@ -39,10 +42,12 @@ export function runRollout(seed: number, plan: RolloutPlan): Promise<SimOutcome>
 }
 
 const names = ['n1', 'n2', 'n3'];
+/** Time that a device has to finish its update. After that, its order no longer counts towards `atOnce`. */
 const timeoutMs = 90_000;
 /**
- * Tolerance for the timeout of an order. The leader starts the timeout before the device receives the order, and the
- * clocks of the nodes differ.
+ * How much earlier the checker lets an order expire. The leader starts the timeout before the device receives the
+ * order, and the clocks of the nodes differ. Without this tolerance, the checker would still count an expired order
+ * when the leader sends the next one, and wrongly report that `atOnce` was exceeded.
  */
 const deadlineSlackMs = 2000;
 const waitMaxMs = 600_000;
@@ -118,7 +123,8 @@ class RolloutRun {
     const unusual = ['slow', 'slow', 'slow', 'slow', 'fails', 'refuses', 'hangs', 'deaf'] as const;
     const behaviours = Array.from({ length: devices }, (_, index): UpdateBehaviour => {
       if (isBadFirmware) return index % 5 === 0 ? 'fails' : 'quick';
-      // The first devices of every 250 are unusual. The list is shuffled below.
+      // Of every 250 devices, the first eight get the behaviours in `unusual`, and the others update quickly. The list
+      // is shuffled below.
       return unusual[index % Math.min(devices, 250)] ?? 'quick';
     });
     const offlineDevices: UpdatingDevice[] = [];
@@ -136,6 +142,7 @@ class RolloutRun {
       else device.connect();
       if (index % 200 === 0) await this.#cluster.pass(100);
     }
+    // Register the devices that have never connected, so that the rollout includes them.
     await this.#cluster.settle(Promise.all(offlineDevices.map(({ name }) => this.#node().devices.put(name))));
     await this.#cluster.pass(2000);
     return offlineDevices;
@@ -157,11 +164,14 @@ class RolloutRun {
     const [cluster, checker] = [this.#cluster, this.#checker];
     const { node, state } = await this.#status();
     const { devices, isBadFirmware } = this.#plan;
-    // Cap the count, because some devices are offline or need no order. The rollout may also halt first.
+    // Wait for at most 85% of the devices, because the others may be offline or need no order. Bad firmware may halt
+    // the rollout before the count is reached, so the wait is short in that case.
     const count = Math.min(checker.ordered + afterOrders, Math.floor(0.85 * devices));
     if (state === 'running') {
       await cluster.simulator.runUntil(() => checker.ordered > count, isBadFirmware ? 15_000 : waitMaxMs);
     }
+    // `reset` kills the process and resets its connections, and `silent` makes the machine disappear without notice.
+    // `power` also loses unsynced data, and `alone` isolates the node before the kill.
     const how = pickRandom(this.#random, ['reset', 'silent', 'power', 'alone'] as const);
     addCount(this.#counts, how);
     this.#runningNodes.delete(node);

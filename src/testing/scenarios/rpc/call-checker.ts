@@ -12,7 +12,10 @@ export interface CallLeftovers {
   readonly itemsWithoutCredit: number;
 }
 
-/** How late a call may settle. A deadline that falls just after a timer tick is noticed at the next one. */
+/**
+ * How long after its deadline a call may settle. Deadlines are checked by a periodic timer, and one that falls just
+ * after a tick is noticed only at the next tick.
+ */
 const lateMaxMs = 25;
 
 /**
@@ -21,7 +24,7 @@ const lateMaxMs = 25;
  */
 export class CallChecker {
   readonly faults: string[] = [];
-  /** How often the non-idempotent method ran for each call, by the call's unique number (`job`). */
+  /** How often the non-idempotent method ran for each call, by the unique id of the call. */
   readonly #ran = new Map<number, number>();
   readonly #now: () => number;
 
@@ -54,7 +57,8 @@ export class CallChecker {
     for (const { name, made, served } of nodes) {
       if (made + served > 0) this.fail(`${name} still has ${made} calls made and ${served} served`);
     }
-    // Replicated tables hold one channel open in each direction on each link.
+    // Some streams remain without any call: each node keeps one open to every other node, to replicate the tables in
+    // which it announces its services. Each stream is counted at both of its ends.
     const idle = 2 * nodes.length * (nodes.length - 1);
     if (streams !== idle) this.fail(`${streams} streams are open, not ${idle}`);
     if (itemsWithoutCredit > 0) this.fail('items were sent without credit');

@@ -32,7 +32,7 @@ interface SideState {
 
 /** A node of the search: one possible explanation of a prefix of the history. */
 interface Replay {
-  /** Index of the next event in the history's `taken`, the events that the cluster has processed. */
+  /** Index of the next event to replay, in the history's list of processed events. */
   readonly next: number;
   /** The side of the majority, or the whole cluster while there is no partition. */
   readonly main: SideState;
@@ -49,16 +49,17 @@ type Side = 'main' | 'apart';
 /**
  * Checks that a rule has behaved correctly for one key in a simulation with faults. A rule keeps separate state, such
  * as windows and alarms, for each key (a device, for example), on the node that owns the key. The history lists the
- * events that were `sent`, those that an owner has processed (`taken`), and the `runs` of the rule's action, each with
- * the output that the rule produced.
+ * events that were sent, those that an owner has processed, and the runs of the rule's action, each with the output
+ * that the rule produced.
  *
  * The reference model is a `RuleMachine` on a single node that never fails. A depth-first search feeds the key's events
  * and timers to the model, and looks for an execution whose outputs are exactly those of the cluster. The search may
  * deviate from a fault-free execution only as the rules guide allows:
  * - A dead node loses its last events (`#skipLostEvent`).
  * - An event that was delayed is processed after a timer (`#fireTimer`).
- * - In a partition, both sides continue (`#startPartition`) until one state wins (`#endPartition`): the complete one, or else the one
- *   with the newest event.
+ * - In a partition, the majority and the isolated node each continue with their own state (`#startPartition`). When it
+ *   heals, one of the two states wins (`#endPartition`). If the isolated node had to start from an empty state, the
+ *   majority normally wins. Otherwise the state with the newest event does.
  *
  * Each step returns the possible successors of an immutable `Replay`. An empty list is a dead end.
  */
@@ -161,9 +162,11 @@ export class KeyReplay {
     if (dueMs < eventMs - tieMs) return [];
     const state = copyState(sideState.state);
     const event = { topic: '', value, headers: {}, source: '', captures: {}, variables: undefined };
-    // Keep the event's time before the timer, because this branch of the search lets the event come first.
+    // This branch of the search lets the event come before the timer, although its time may be slightly later. So give
+    // the model a time just before the timer is due.
     this.#machine.take(state, event, Math.min(eventMs, dueMs - 1));
-    // A blank key with no timer is not stored, so the time of its last event is forgotten too.
+    // The cluster does not store a key whose state equals that of a new key and that has no timer, so it also forgets
+    // the time of the key's last event. The model must do the same.
     if (state.isBlank && this.#machine.dueMs(state) === Infinity) state.usedMs = 0;
     const counted = [...sideState.counted, index];
     return this.#match({ ...replay, next: replay.next + 1, [side]: { ...sideState, state, counted } }, side, sentMs);
@@ -173,8 +176,10 @@ export class KeyReplay {
   #fireTimer(replay: Replay, side: Side): Replay[] {
     const sideState = replay[side];
     if (sideState === undefined) return [];
-    // A timer cannot fire before the key's last event, although an old event can open a window that is already due.
-    // `ended` holds the alarms that a merge has ended, whose outputs are due from the time of the merge.
+    // A timer cannot fire before the key's last event. The model can still report an earlier due time, because an event
+    // with an old timestamp can open a window whose end has already passed.
+    //
+    // A merge can end alarms (`ended`), and each of them needs an output. Those outputs are due from `mergedMs` on.
     const { usedMs, ended } = sideState.state;
     const dueMs = Math.max(
       this.#machine.dueMs(sideState.state),
@@ -209,7 +214,9 @@ export class KeyReplay {
     // `replicationMaxMs` before it.
     if (beforeMs > fromMs + tieMs || afterMs < fromMs - replicationMaxMs) return [];
     if (this.#machine.dueMs(replay.main.state) < fromMs - replicationMaxMs) return [];
-    // Both sides continue a schedule. A blank state has no schedule, and would end it by winning the merge.
+    // The isolated node may start from the current state or from an empty one, so try both. The exception is a rule
+    // with a schedule, which both sides continue. An empty state has no timer in this model, so the schedule would stop
+    // if that state won the merge.
     if (this.#machine.plan.nextAt !== undefined) return [{ ...replay, apart: replay.main }];
     const blank = { state: new KeyState(this.#key), lastRun: -1, counted: [], isPartial: true };
     return [blank, replay.main].map((apart) => Object.assign({}, replay, { apart }));
@@ -220,7 +227,8 @@ export class KeyReplay {
     const { main, apart } = replay;
     if (apart === undefined) return [];
     const { sent, outages } = this.#history;
-    // If all events went to the main side, the merged state must include every one of them.
+    // An event that was sent to the isolated node may count on the losing side only. If there is such an event, accept
+    // the events of both sides as processed. Otherwise the winner must have processed every event itself.
     const mayHaveSentToBoth = sent.some(({ to, sentMs }) => isLostWith(outages, to, sentMs));
     const mergedMs = this.#partition?.fromMs;
     const merge = (newest: SideState, other: SideState): Replay[] => {
@@ -235,7 +243,8 @@ export class KeyReplay {
   }
 
   /**
-   * True if the first side must win the merge, whichever has the newest event, because only it has the complete state.
+   * True if the first side wins the merge even if `other` has a newer event. That is so if `other` started from an
+   * empty state, the first side has a state worth storing, and the rule depends on earlier events.
    */
   #hasOnlyCompleteState({ state }: SideState, other: SideState): boolean {
     const isStored = !state.isBlank || this.#machine.dueMs(state) < Infinity;

@@ -17,7 +17,7 @@ export interface SentEvent {
   readonly key: string;
   readonly value: unknown;
   readonly sentMs: number;
-  /** The node that its publisher chose. */
+  /** The node to which the bus sent the event. That node forwards it if another one owns the key. */
   readonly to: string | undefined;
 }
 
@@ -56,8 +56,8 @@ export interface RuleHistory {
 }
 
 /**
- * Tolerated delay of an output. It covers timer accuracy, the pause of timers after a key moves, and the confirmation
- * of the change.
+ * Tolerated delay of an output. Timers are not exact, and they pause briefly after their key has moved to another node.
+ * An action also waits until the change of state that caused it is confirmed.
  */
 export const slackMs = 300;
 

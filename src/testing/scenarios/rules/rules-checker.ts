@@ -21,13 +21,13 @@ import {
  * fails.
  */
 export function findRuleErrors(plan: RulePlan, history: RuleHistory): string[] {
-  // `taken` are the events that an owner node has processed. An outage with `apart` is a partition.
   const { sent, taken, outages } = history;
   const runs = withoutRepetitions(history.runs);
-  // Ids may repeat after a partition: both sides report the same clock-aligned window, each with its own events.
+  // Different outputs must have different ids, except after a partition. Each side then reports the same time window
+  // under the same id, but with the events that it has received.
   const faults = outages.some(({ apart }) => apart !== undefined) ? [] : findSharedIds(runs);
   const keys = new Set([...sent, ...runs].map(({ key }) => key));
-  // A rule with a schedule runs under one fixed key, even without events.
+  // A rule with a schedule (`nextAt`) runs under one fixed key, even without events.
   if (plan.nextAt !== undefined) keys.add(singleKey);
   for (const key of keys) {
     const keyHistory = {
@@ -91,7 +91,8 @@ function findLateEvent({ taken, outages, startMs }: RuleHistory): string | undef
   const describe = ({ event }: TakenEvent): string => `the event of ${Math.round(event.sentMs - startMs)} ms`;
   const late = taken.find(({ event, takenMs }) => takenMs > latestMs(outages, event.sentMs));
   if (late !== undefined) return `${describe(late)} came too late`;
-  // Timers and windows count from an event's arrival, so a late arrival would shift everything that the replay expects.
+  // Timers and windows count from the time when an event arrives at the rule, and the comparison with the single node
+  // uses the recorded arrival times. It would therefore accept a late arrival, so that is checked here.
   const arrivedLate = taken.find(
     (one) =>
       one.arrivedMs > one.event.sentMs + tieMs &&

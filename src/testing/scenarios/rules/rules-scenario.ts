@@ -27,6 +27,13 @@ export const rulesScenario: SimScenario = {
 };
 
 const names = ['a', 'b', 'c'];
+/**
+ * The failures that the seeds cycle through:
+ * - `kill` ends a process and resets its connections, while `silent-kill` makes the machine disappear without notice.
+ * - `stop` is a graceful shutdown, and `join` starts node `b` late.
+ * - `stall` pauses a process, and `power` cuts the power of all nodes.
+ * - `cut` isolates a node for a random time, and `partition` until the others have declared it failed.
+ */
 const failures = [
   'kill',
   'silent-kill',
@@ -195,9 +202,9 @@ class RulesRun {
     const cluster = this.#cluster;
     const links = names.flatMap((name) => cluster.node(name).parts.links().links());
     const forMs = 200 + this.#random.below(7000);
-    // An isolated node takes over the keys of the others only after half a minute. Both sides then change keys, and a
-    // merge follows. Events that the isolated node must forward would time out before that, so a long partition is used
-    // only for a node that receives no events.
+    // In a long partition, the isolated node takes over the keys of the others too. Both sides then change the same
+    // keys, and must merge them afterwards. This takes half a minute, during which the events that the isolated node
+    // must forward would time out. So the partition is only long if the victim receives no events.
     const isLong = this.#failure === 'partition' && forMs > 2000 && victim !== this.#findReceiver();
     if (this.#failure === 'stop') return cluster.settle(cluster.stop(victim));
     if (this.#failure === 'power') {
@@ -229,14 +236,14 @@ class RulesRun {
   }
 
   /**
-   * Runs `fail`, waits for recovery, and records the `Outage`. Most failures are timed within milliseconds of events or
-   * timers. Node `c` publishes, and the oldest node receives the events.
+   * Runs `fail`, waits for recovery, and records the `Outage`. To provoke races, most failures hit within a few
+   * milliseconds of the timers (at whole seconds) or of the events (at half seconds).
    */
   async #recordOutage(victim: string, fail: () => Promise<void>): Promise<void> {
     const cluster = this.#cluster;
     const mayLoseEvents = ['power', 'cut'].includes(this.#failure) || victim === this.#findReceiver();
-    // The millisecond within a second at which the failure hits. Stop 200 ms before it, to select the devices that keep
-    // sending.
+    // Choose the millisecond within a second at which the failure hits. Advance the time to 200 ms before it, and
+    // change the set of sending devices there.
     const moment = findRandom(this.#random, [0, 50, 500, 500, this.#random.below(1000)]) ?? 0;
     await this.#passUntil((moment + 800) % 1000);
     if (mayLoseEvents) this.#sending = this.#sendingAtRisk;
@@ -247,8 +254,9 @@ class RulesRun {
     const wasRemoved = this.#watchRemoval();
     await fail();
     while (!this.#rules.isAgreed && cluster.simulator.now() < fromMs + 60_000) await cluster.pass(50);
-    // The lease of a dead owner may outlast the detection of its failure. A node that is left alone waits a second for
-    // others.
+    // The outage can last beyond the detection of the failure. No node may take over a dead owner's slots until its
+    // lease (its time-limited permission to serve them) has expired, for which 500 ms are allowed. A node that is left
+    // alone also waits a second for other nodes.
     const aloneMs = cluster.running.length === 1 ? 1000 : 0;
     const untilMs = Math.max(cluster.simulator.now() + aloneMs, fromMs + 500, leaseRegainedMs());
     this.#outages.push({
@@ -307,6 +315,7 @@ class RulesRun {
     return this.#cluster.pass((1000 + partMs - (this.#cluster.simulator.now() % 1000)) % 1000);
   }
 
+  /** At every half second from now on, lets each sending device publish an event with a probability of 2/3. */
   #planEvents(): void {
     const { simulator } = this.#cluster;
     simulator.setTimer(toMonotonicMs(Math.round(simulator.now() / 1000) * 1000 + 500), () => {
@@ -320,8 +329,9 @@ class RulesRun {
   #send(device: string): void {
     const sentMs = this.#cluster.simulator.wallMs();
     const timeMs = sentMs - 1000 * this.#random.below(4);
+    // `n` identifies the event, `t` is the measurement that the rules test, and `timeMs` is up to 3 s in the past.
     const value = { n: this.#sent.length + 1, t: this.#random.below(10), timeMs };
-    // A rule with `at` has no events.
+    // A rule with a schedule (`at`) subscribes to no topics, so the checker must not expect it to process this event.
     if (this.#rule().from.length > 0) this.#sent.push({ key: device, value, sentMs, to: this.#findReceiver() });
     this.#cluster.node('c').bus.publish(`/in/${device}`, value);
   }

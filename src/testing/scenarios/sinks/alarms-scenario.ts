@@ -40,7 +40,10 @@ const ackTimeoutMs = 8000;
 
 interface Report {
   readonly isHot: boolean;
-  /** Message id, as at QoS 2. A report with an id may be repeated at any time. */
+  /**
+   * Message id by which the cluster detects duplicates, as for MQTT QoS 2. A report with an id may be repeated at any
+   * time.
+   */
   readonly id: string | undefined;
 }
 
@@ -105,8 +108,9 @@ class AlarmsRun {
   }
 
   /**
-   * Sends reports until the run ends. An unacknowledged report may take effect at any later time, so a new device then
-   * replaces its sender.
+   * Sends reports as one device until the run ends. If a report is not acknowledged, it may still take effect at any
+   * later time, and the number of alarm changes for further reports could not be predicted. So the loop then continues
+   * as a new device.
    */
   async #sendAll(): Promise<void> {
     let device: Device | undefined;

@@ -26,8 +26,8 @@ export const reportsScenario: SimScenario = {
 const names = ['a', 'b', 'c'];
 const tickMs = 400;
 /**
- * Extra clients in every third run. With this many, a node lingers: it holds reports for up to `lingerMaxMs`, so that
- * they share a batch. Most faults then hit a batch that has not been sent yet.
+ * Extra clients in every third run, which send rarely. With many slow senders, a node holds their reports for up to
+ * `lingerMaxMs`, so that they share a batch. Most faults then hit a batch that has not been sent yet.
  */
 const slowClients = { count: 24, periodTicks: 11, lingerMaxMs: 1000 };
 /**
@@ -47,6 +47,10 @@ const faultKinds = [
   ...grayFailures,
 ] as const;
 const topics = ['/mqtt/plant/**', '/device/meter/*/message/**'];
+/**
+ * Each report has its own name in the place of `{device}`, so `hot` raises one alarm for each report. `ticket`
+ * republishes each alarm, which tests a rule that consumes the output of another one.
+ */
 const rules = `
 name: hot
 from: ['/mqtt/plant/{device}', '/device/meter/{device}/message/**']
@@ -120,7 +124,8 @@ class ReportsRun {
     for (const [index, name] of names.entries()) await this.#injectFault(name, this.#seed + index);
     this.#isSending = false;
     await boilers.stop();
-    // Cut the power right after the last reports, whose values are not in any device record yet.
+    // Cut the power right after the last reports, before their values have been written to the stored state of their
+    // devices.
     if (this.#seed % 2 === 1) await this.#cutPower();
     const boilerErrors = await boilers.check();
     await cluster.pass(2000);
@@ -174,6 +179,8 @@ class ReportsRun {
       for (const one of clients) {
         const { client } = one;
         const isDue = (one.ticks += 1) % one.periodTicks === 0 && this.#isSending;
+        // `openCount` is the number of the client's messages that await an acknowledgement, and `away` means
+        // disconnected.
         const isWaiting = client.state === 'connecting' || client.openCount > 0;
         // Count the ticks in which the client has waited without a new acknowledgement. After 20 of them, it
         // reconnects.
@@ -288,9 +295,10 @@ class ReportsRun {
 }
 
 /**
- * Returns the deduplication key of a bridged message. A bridge may repeat a message under the same id. A queue forgets
- * the ids of delivered messages when its leader changes, so the duplicate can also come from a report that the device
- * resent. Only the arrival time may differ then.
+ * Returns the key by which repeats of one bridged message are counted once. A bridge may deliver a message again under
+ * the same id. That also happens if a device resends a report after the leader of the bridge's queue has changed,
+ * because the new leader does not know the ids that were already delivered. Such a repeat differs only in `timeMs`, the
+ * time when the broker received it, so the key omits that field.
  */
 function deduplicationKey({ id, text }: Arrival): string {
   return `${id} ${text.replace(/"timeMs":\d+/, '')}`;

@@ -43,11 +43,12 @@ export interface SeenRecord {
 export interface CheckerRules {
   /** True if stored bytes are corrupted. Records may then be missing where the log reports a loss. */
   readonly isCorrupt: boolean;
-  /** True if the disk reports syncs that it did not perform. A log generation (`life`) may then be reused. */
+  /** True if the disk reports syncs that it did not perform. The log may then use a generation twice. */
   readonly isLying: boolean;
   /**
-   * False if no record is safe from a power failure: on a disk that fakes syncs, or after failed syncs of a log that
-   * does not retain its records until they are synced.
+   * False if a power failure may lose even records that were acknowledged as synced. That is so on a disk that fakes
+   * syncs. It is also so if syncs fail and the log's durability is weaker than `synced`, because such a log does not
+   * keep its records in memory to write them again.
    */
   readonly keepsSafe: boolean;
 }
@@ -56,8 +57,8 @@ export interface CheckerRules {
  * Checks that an on-disk log keeps its durability promises across simulated crashes. `LogRun` reports each append,
  * acknowledgement and failure to it, and passes the log's contents after each restart. It shares no code with the log.
  *
- * A record's `number` is the checker's own unique id, and its `sequence` is the position that the log has assigned. A
- * sequence can be reused after records were lost, but only in a new generation of the log (`life`).
+ * The checker numbers the records consecutively, and never reuses a number. A record's `sequence` is the position that
+ * the log has assigned. The log can reuse a sequence after it has lost records, but must then start a new generation.
  */
 export class LogChecker {
   readonly #name: string;

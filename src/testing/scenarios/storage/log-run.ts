@@ -83,6 +83,8 @@ export class LogRun {
     this.#logs = logKinds.map((options, index) => {
       const name = `log ${index}`;
       const isLying = this.#faultMode === 'lying-disk';
+      // A power failure may lose records that were acknowledged as synced if the disk fakes syncs. It may also do so if
+      // syncs fail and the log's durability is weaker than `synced`.
       const keepsSafe = !isLying && (options.durability === 'synced' || this.#faultMode !== 'disk-errors');
       const rules = { isCorrupt: this.#faultMode === 'damage', isLying, keepsSafe };
       return {
@@ -129,7 +131,10 @@ export class LogRun {
     await this.#endProcess(directory);
   }
 
-  /** Kills a process while it is opening. An interrupted recovery must not harm logs that were not closed. */
+  /**
+   * Kills a process while it is opening. Opening recovers the logs that the previous process did not close, and an
+   * interruption of that recovery must not lose data.
+   */
   async #killWhileOpening(): Promise<void> {
     const opened = this.#open();
     opened.catch((error: unknown) => this.#faults.push(`opening: ${String(error)}`));
@@ -163,6 +168,8 @@ export class LogRun {
       secrets: { randomBytes: (length) => Uint8Array.from({ length }, () => random.below(256)) },
       checksum: crc32,
     });
+    // After faked syncs or corruption, anything may be missing from the state store, so its contents are accepted as
+    // they are.
     const isTrusted = this.#faultMode !== 'lying-disk' && this.#faultMode !== 'damage';
     if (isTrusted) this.#stateChecker.opened(directory.state);
     else this.#stateChecker.resetBaseline(directory.state);
@@ -358,11 +365,12 @@ function ignoreDiskError(error: unknown): void {
 
 const faultModes: readonly FaultMode[] = ['crashes', 'disk-errors', 'crashes', 'full-disk', 'lying-disk', 'damage'];
 
-/**
- * Small files, so that a short run creates several. The log with a retention limit must not delete any records either,
- * because `#open` pins them all with `hold`.
- */
+/** Small files, so that a short run creates several. */
 const smallFiles = { fileBytes: 0x4000 };
+/**
+ * The options of the logs under test. Even the log with a retention limit must not delete any records, because `#open`
+ * pins them all with `hold`. With `damage: 'cut'`, a log truncates itself at a corrupt record.
+ */
 const logKinds: readonly LogOptions[] = [
   { durability: 'synced', ...smallFiles },
   { durability: 'synced', retention: { bytes: 0x2_0000 }, damage: 'cut' },

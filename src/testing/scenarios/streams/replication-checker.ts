@@ -15,8 +15,8 @@ export class ReplicationChecker {
   }
 
   /**
-   * Records that an append was acknowledged at the position `sequence`. That is unknown for an append at an edge, a
-   * remote node that forwards its records later.
+   * Records that an append was acknowledged at the position `sequence`. The position is unknown for an append at an
+   * edge, which is a remote node that forwards its records to the cluster later.
    */
   acknowledge(value: unknown, sequence?: number): void {
     this.#confirmedSequences.set(value, this.#confirmedSequences.get(value) ?? sequence);
@@ -39,7 +39,7 @@ export class ReplicationChecker {
       if (found.has(value)) faults.push(`${String(value)} is there twice`);
       if (!this.#handled.has(value)) faults.push(`${String(value)} was never handled`);
       found.set(value, sequence);
-      // `edge` is set on records that the edge forwarded. It appends increasing values, which must stay in order.
+      // `edge` is set on records that the edge forwarded. The edge appends increasing values, which must stay in order.
       if (edge === undefined || !keepsSequences) continue;
       if (Number(value) < lastEdgeValue) faults.push(`${String(value)} of the edge came after ${lastEdgeValue}`);
       lastEdgeValue = Number(value);

@@ -30,7 +30,10 @@ export const replicationScenario: SimScenario = {
 interface Plan {
   readonly name: string;
   readonly nodes: 3 | 5;
-  /** Settings of the stream. If undefined, the stream follows the nodes' option `copies: 3`. */
+  /**
+   * Settings of the stream. If undefined, the nodes get the option `copies: 3`, which makes the stream strict and gives
+   * it three replicas.
+   */
   readonly settings?: StreamSettings;
   /**
    * How many nodes are lost at a time, possibly with their disks. The run then ends by flipping a bit in one replica.
@@ -63,8 +66,9 @@ const key = 'the secret key of the edge';
 /** Makes the cluster's stream receive the records of the stream `jobs` of every edge. */
 const sources = [{ edge: '*', stream: 'jobs' }];
 /**
- * With `drop-oldest`, a leader whose disk is full may delete acknowledged records while its follower is down. So only
- * plans with `losses` use that policy.
+ * The settings that the stream always has in the plans with overlapping faults. Under the default `whenFull:
+ * 'drop-oldest'`, a leader whose disk is full may delete acknowledged records while its follower is down, and the
+ * checker would report them as lost. The other plans never combine those two faults, so they keep the default.
  */
 const fixedSettings = { sources, whenFull: 'refuse' } as const;
 const recoveryMaxMs = 180_000;
@@ -186,8 +190,9 @@ class ReplicationRun {
       return replicas.length === info.definition.copies ? [] : ['the replicas are not complete'];
     });
     const backups = new Map(replicas.map((name) => [name, cluster.disk(name).backUp()]));
-    // A flapping node counts as failed at times. With two losses it would be the third of five, and a non-strict stream
-    // would merge.
+    // A flapping node, whose network keeps going off and on, counts as failed at times. So flapping is used only with a
+    // single loss and a strict stream. With two losses, three of the five nodes would be down. A non-strict stream
+    // could get a second leader, and the merge would renumber its records.
     const grayKinds = count === 1 && this.#plan.settings === undefined ? grayFailures : (['slowDisk'] as const);
     if (random.below(2) === 0) await this.#degrade(pickRandom(random, replicas), pickRandom(random, grayKinds));
     for (let lost = 0; lost < count; lost += 1) {
@@ -214,8 +219,8 @@ class ReplicationRun {
   }
 
   /**
-   * Starts a gray failure. The next faults are injected while it lasts: before the node has noticed it, during its
-   * handover, or afterwards.
+   * Starts a gray failure. A node that notices such a failure hands its leadership over to another node. After a random
+   * time, this method returns while the failure lasts, so the next fault can hit before, during or after that handover.
    */
   async #degrade(name: string, kind: GrayFailure): Promise<void> {
     const { cluster, random } = this.#run;
@@ -241,8 +246,8 @@ class ReplicationRun {
   }
 
   /**
-   * Makes the disk of a running node fill up, hang or fail to open files, often for longer than the other replicas
-   * wait.
+   * Makes the disk of a running node fill up, hang or fail to open files. The outage often lasts so long that the other
+   * replicas stop waiting for this one.
    */
   async #blockDisk(name: string): Promise<void> {
     const { cluster, random } = this.#run;
@@ -268,7 +273,6 @@ class ReplicationRun {
       await cluster.settle(cluster.stop(pickRandom(random, findRunning())));
       await this.#appendOnAllNodes();
     }
-    // `missing` lists the nodes that are not running.
     for (let { missing } = this.#run; missing.length > 0; { missing } = this.#run) {
       await cluster.settle(cluster.start(pickRandom(random, missing), this.#options()));
       await this.#appendOnAllNodes();
@@ -315,8 +319,12 @@ class ReplicationRun {
   }
 
   /**
-   * Injects one random fault on a random node, or restarts that node if it is down. Faults 5 to 7 partition it from the
-   * other nodes.
+   * Injects one random fault on a random node, or restarts that node if it is down. The values of `fault` are:
+   * - 0 to 3: a kill, a power failure, a stall and a graceful stop.
+   * - 4: no fault, but a repair of the earlier ones.
+   * - 5 to 7: a partition from the other nodes, and with 5 also from the registry.
+   * - 8: a cut of the node's TCP connections, while gossip still passes.
+   * - 9 and 10: a disk outage. 11 and 12: a gray failure.
    */
   async #injectFault(): Promise<void> {
     const { cluster, random } = this.#run;
