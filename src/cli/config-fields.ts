@@ -165,7 +165,7 @@ export const commandFields = fields({
   }),
 });
 
-/** A voter is a node that stores the embedded registry by Raft. `true` and `selfAsOnlyVoter` both make this node the only one. */
+/** A voter is a node that stores the embedded registry by Raft. `true` and `self` both make this node the only one. */
 const selfAsOnlyVoter = converted(choice(['self', true]), () => 'self' as const);
 const voters = either([selfAsOnlyVoter, configVoters], {
   expected: 'true, or a list such as [a:7700, b:7700, c:7700]',
@@ -224,7 +224,7 @@ export const configFields = fields({
       fields(
         {
           ...registryFields.shape,
-          /** The addresses of the 1, 3 or 5 initial voters. `selfAsOnlyVoter` makes this node the only voter. */
+          /** The addresses of the 1, 3 or 5 initial voters. `self` makes this node the only voter. */
           voters,
         },
         { prepare: withoutOtherStores },
