@@ -134,7 +134,7 @@ export class LinkCodec implements Codec, StreamSink {
     else if (isLent) this.#reusedBufferValuesLeft -= 1;
     // If the peer has not confirmed all definitions that these bytes refer to, send the missing ones, and meanwhile
     // encode the value again without definitions.
-    if (encoder.definitionsNeeded <= this.#confirmedCount) return bytes;
+    if (encoder.needed <= this.#confirmedCount) return bytes;
     if (this.#offeredCount === 0) this.#sendDefinitions();
     return this.#laneCodec.encode(value);
   }

@@ -1,4 +1,3 @@
-
 import { after, type Clock, setSharedTimer } from '../../base/clock.js';
 
 /**
